@@ -441,7 +441,7 @@ impl Cluster {
         // Behind whatever is on its way to it already.
         if slot.state == NodeState::Paused && process.late == 0 && !self.processor.owes(at) {
             process.keep(input, self.options.socket_buffer_bytes);
-        } else if self.processor.is_shared_by(at) {
+        } else if self.processor.owes(at) || process.late == 0 && self.processor.is_shared_by(at) {
             self.feed_in_turn(at, boot, input);
         } else if self.is_behind(at) {
             self.feed_late(at, boot, input);

@@ -352,7 +352,7 @@ impl Context {
     /// answer late; asking them twice would make it later.
     pub(crate) fn ask_retry(&self, attempt: u32) -> Duration {
         let first = (self.rtt * 4).max(ASK_RETRY_MIN) + self.asking_time();
-        first.saturating_mul(1 << attempt.saturating_sub(1).min(8)).min(ASK_RETRY_MAX.max(self.rtt * 2))
+        first.saturating_mul(1 << attempt.saturating_sub(1).min(8)).min(ASK_RETRY_MAX.max(self.rtt * 3 / 2))
     }
 
     /// A fraction in [0, 1) for jitter.

@@ -467,9 +467,11 @@ impl Node {
         Some((seen.len(), seen.ranges()))
     }
 
-    /// Whether this node waits for nothing in any scope: no round, no stop, no backoff is pending.
+    /// Whether this node waits for nothing in any scope: no round, no stop, no backoff is pending, and no other process keeps it from
+    /// taking part.
     pub fn is_quiet(&self) -> bool {
-        self.scopes.values().all(|scope| scope.is_settled() && scope.children.unstable_len() == 0)
+        !self.cx.membership.is_muted(self.cx.now)
+            && self.scopes.values().all(|scope| scope.is_settled() && scope.children.unstable_len() == 0)
     }
 
     /// Time passes. A call that comes later than the deadline asked for, by half the life of a permission, means that

@@ -1,6 +1,6 @@
 //! Scarce processor time: some nodes share one processor, each input costs some of it, and the rest waits.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use haulout::proto::Time;
@@ -8,11 +8,14 @@ use haulout::proto::Time;
 use super::{Cluster, Happening, Input, NodeState};
 use crate::NodeIdx;
 use crate::history::FaultKind;
+use crate::streams::Heard;
 
 /// What nodes need is measured over so many seconds.
 const MEASURED: u64 = 10;
 /// What an input costs when there is enough of it again: what waits is worked off.
 const ENOUGH: Duration = Duration::from_micros(20);
+/// So many bytes cost as much again as the packet that they are in.
+const BYTES_PER_COST: usize = 400;
 
 /// The processor that some nodes share.
 #[derive(Default)]
@@ -21,6 +24,8 @@ pub(super) struct Processor {
     /// What an input costs; `None` while there is enough and nothing waits.
     cost: Option<Duration>,
     waiting: VecDeque<(NodeIdx, u32, Input)>,
+    /// How many of them each node has.
+    owed: BTreeMap<NodeIdx, usize>,
     /// In which of the last seconds each node took how many inputs.
     taken: VecDeque<(u64, NodeIdx)>,
 }
@@ -42,12 +47,37 @@ impl Processor {
 
     /// Whether inputs of a node wait for the processor.
     pub(super) fn owes(&self, node: NodeIdx) -> bool {
-        self.waiting.iter().any(|(waiting, ..)| *waiting == node)
+        self.owed.contains_key(&node)
+    }
+
+    fn push(&mut self, node: NodeIdx, boot: u32, input: Input) {
+        *self.owed.entry(node).or_default() += 1;
+        self.waiting.push_back((node, boot, input));
+    }
+
+    fn pop(&mut self) -> Option<(NodeIdx, u32, Input)> {
+        let next = self.waiting.pop_front()?;
+        if let Some(owed) = self.owed.get_mut(&next.0) {
+            *owed -= 1;
+            if *owed == 0 {
+                self.owed.remove(&next.0);
+            }
+        }
+        Some(next)
     }
 
     pub(super) fn is_shared_by(&self, node: NodeIdx) -> bool {
         self.cost.is_some() && self.sharers.contains(&node)
     }
+}
+
+/// How much of the processor an input takes, as a multiple of what a small one does.
+fn weight(input: &Input) -> u32 {
+    let bytes = match input {
+        Input::Datagram { bytes, .. } | Input::Stream(_, Heard::Frame(bytes)) => bytes.len(),
+        _ => 0,
+    };
+    1 + u32::try_from(bytes / BYTES_PER_COST).unwrap_or(u32::MAX)
 }
 
 fn second(at: Time) -> u64 {
@@ -88,15 +118,16 @@ impl Cluster {
         if let Some(process) = self.slots[at.0].process.as_mut() {
             process.timer_is_late |= matches!(input, Input::Timer);
         }
-        self.processor.waiting.push_back((at, boot, input));
+        self.processor.push(at, boot, input);
     }
 
     /// The processor takes the next input.
     pub(super) fn processor_turns(&mut self) {
-        let next = self.processor.waiting.pop_front();
+        let next = self.processor.pop();
         self.processor.cost = self.processor.cost.filter(|cost| next.is_some() || *cost != ENOUGH);
         if let Some(cost) = self.processor.cost {
-            self.queue.push(self.now + cost, Happening::Turn);
+            let weight = next.as_ref().map_or(1, |(.., input)| weight(input));
+            self.queue.push(self.now + cost * weight, Happening::Turn);
         }
         let Some((at, boot, input)) = next else { return };
         let slot = &mut self.slots[at.0];
@@ -112,9 +143,29 @@ impl Cluster {
 
 #[cfg(test)]
 mod tests {
+    use haulout::ChildSpec;
+
     use super::*;
     use crate::Options;
     use crate::random::Range;
+
+    /// Goal: nothing overtakes what waits for the processor. Method: while calls wait, their node gets slow in another way, and the processor
+    /// is given to others.
+    #[test]
+    fn inputs_keep_their_order() {
+        let mut cluster = Cluster::new(Options::seeded(1));
+        let (node, other) = (cluster.add_node("a"), cluster.add_node("b"));
+        cluster.run_for(Duration::from_secs(5));
+        cluster.share_processor(&[node], 0.01);
+        let spec = ChildSpec::raw("x", "kind", "").expect("a spec");
+        let started = cluster.start(node, spec.clone());
+        cluster.share_processor(&[other], 0.01);
+        cluster.slow(node, Some(Range::millis(0, 0)));
+        let again = cluster.start(node, spec);
+        cluster.run_for(Duration::from_secs(60));
+        let answers = [started, again].map(|call| format!("{:?}", cluster.wait(call)));
+        assert_eq!(answers, ["Started(Ok(true))", "Started(Ok(false))"]);
+    }
 
     /// Goal: a node counts as slow as long as anything makes it slow. Method: it is, for a while, for two reasons at once.
     #[test]

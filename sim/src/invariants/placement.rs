@@ -126,7 +126,11 @@ impl<'a> Runs<'a> {
 
 /// Whether nodes of the first release do not run a child.
 fn has_options(spec: &Spec) -> bool {
-    has_home(spec) || spec.group().is_some() || spec.stays() || spec.inits_first() || spec.leave_stage() != 0
+    spec.waits_for_node().is_some()
+        || spec.group().is_some()
+        || spec.stays()
+        || spec.inits_first()
+        || spec.leave_stage() != 0
 }
 
 /// Whether a child belongs to nodes by their names, whichever places they have taken.

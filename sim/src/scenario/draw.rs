@@ -178,13 +178,13 @@ impl Draw {
     }
 
     /// Later nodes are of this revision. One of them, in every other seed, is reached by answers alone, but not where most
-    /// datagrams are lost for seconds: seeds of the first release do not call back, and whoever has no answer from them in
+    /// datagrams are lost or late for seconds: seeds of the first release do not call back, and whoever has no answer from them in
     /// five seconds is let in untried.
     fn upgrade(&self, names: &[String], faults: &BTreeMap<String, f64>) -> Vec<Timed> {
         let mut random = self.stream("upgrade");
         let (is_reached, at) =
             (random.chance(0.5), round(random.duration(Range::new(Duration::ZERO, self.duration / 2))));
-        let is_lossy = ["burst-loss", "weather"].iter().any(|name| faults.contains_key(*name));
+        let is_lossy = ["burst-loss", "weather", "scarce"].iter().any(|name| faults.contains_key(*name));
         let like = names.first().filter(|_| !is_reached && !is_lossy).cloned();
         let stranger = |node| Act::Stranger { node, wrong: Wrong::TranslatedDatagrams, lasting: None };
         let later = like.map(|node| Timed::new(at, stranger(node)));

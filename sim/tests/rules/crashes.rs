@@ -127,6 +127,26 @@ fn the_only_one_who_reaches_a_member_is_heard() {
     });
 }
 
+/// Goal: where nobody else can contradict, bad luck with a few answers is not enough. Method: streams between two nodes are refused and
+/// three in ten datagrams are lost, so that in some looks no probe is answered. Both look.
+#[test]
+fn whoever_looks_at_a_node_has_not_crashed() {
+    needs(Rule::WhoLooksLives, |rules| {
+        let crashed = (0..100).filter(|&seed| {
+            let mut cluster = cluster_with(Options { sabotage: rules, ..Options::seeded(seed) }, &["a", "b"]);
+            cluster.run_for(SOON);
+            let bad = Link { loss: 0.3, ..Link::default() };
+            cluster.set_link_between(A, B, Some(bad));
+            cluster.set_link_between(B, A, Some(bad));
+            cluster.reject(A, B);
+            cluster.run_for(secs(1));
+            no_crash(&cluster).is_err()
+        });
+        let crashed = crashed.count();
+        if crashed == 0 { Ok(()) } else { Err(format!("{crashed} of 100 said that the other had crashed")) }
+    });
+}
+
 /// Goal: a few that share a broken network do not, one after the other, replace all who could contradict them.
 /// Method: four of ten nodes can't reach the other six for less than silence takes to judge. By chance two witnesses are on
 /// their side for some; that all of the six are held for dead must not come of it.

@@ -159,8 +159,8 @@ fn a_newcomer_that_stood_still_does_not_go_by_old_answers() {
 }
 
 /// A machine is suspended, so that nothing waits in its sockets when it goes on, and its children are taken over. Until `healed` after
-/// that it reaches only the last of the others. For how long do children run twice?
-fn suspended_and_taken_over(rules: Rules, names: &[&str], healed: Duration) -> Promise {
+/// that it reaches only so many of the others. For how long do children run twice after it could hear of that?
+fn suspended_and_taken_over(rules: Rules, names: &[&str], healed: Duration, reached: usize) -> Promise {
     let id = id_owned(names, &[(names.len(), "a")]);
     for resume in RESUMES {
         with_seeds(rules, |options| {
@@ -170,10 +170,10 @@ fn suspended_and_taken_over(rules: Rules, names: &[&str], healed: Duration) -> P
             others.iter().for_each(|&other| cluster.cut(A, other));
             cluster.pause(A);
             cluster.run_for(secs(20));
-            let resumed = cluster.now();
+            let hears = cluster.now() + if reached == 0 { healed } else { Duration::ZERO };
             cluster.heal();
             if !healed.is_zero() {
-                others.split_last().into_iter().flat_map(|(_, others)| others).for_each(|&other| cluster.cut(A, other));
+                others.iter().rev().skip(reached).for_each(|&other| cluster.cut(A, other));
             }
             cluster.resume(A);
             cluster.run_for(healed);
@@ -181,8 +181,10 @@ fn suspended_and_taken_over(rules: Rules, names: &[&str], healed: Duration) -> P
             cluster.run_for(REST);
             let overlaps = cluster.journal().overlaps();
             let last = overlaps.iter().map(|overlap| overlap.to.expect("it is over")).max().expect("it is taken over");
-            match last.since(resumed) {
-                lasted if lasted <= millis(10) => Ok(()),
+            // Whoever reaches somebody asks at once. Otherwise somebody speaks to it before long.
+            let allowed = if reached == 0 { SOON } else { millis(10) };
+            match last.since(hears) {
+                lasted if lasted <= allowed => Ok(()),
                 lasted => Err(format!("{id} ran twice for {lasted:?} after the pause")),
             }
         })?;
@@ -194,12 +196,19 @@ fn suspended_and_taken_over(rules: Rules, names: &[&str], healed: Duration) -> P
 /// Method: the time that the child runs twice after a suspended machine has gone on: a round trip, and what the child needs to stop.
 #[test]
 fn what_was_taken_over_during_a_pause_stops_within_a_round_trip() {
-    needs(Rule::PauseEndsRuns, |rules| suspended_and_taken_over(rules, &["a", "b", "c"], Duration::ZERO));
+    needs(Rule::PauseEndsRuns, |rules| suspended_and_taken_over(rules, &["a", "b", "c"], Duration::ZERO, 2));
+}
+
+/// Goal: nor does it run on where that word takes long. Method: the same, and the node reaches nobody for twice the time in which a
+/// suspicion ends.
+#[test]
+fn what_was_taken_over_stops_though_the_word_of_it_takes_long() {
+    needs(Rule::PauseEndsRuns, |rules| suspended_and_taken_over(rules, &["a", "b", "c"], secs(8), 0));
 }
 
 /// Goal: that does not depend on whom the node happens to talk to first.
 /// Method: the same in a larger cluster, of which the node reaches a single member for the first three seconds.
 #[test]
 fn several_members_are_asked_after_a_pause() {
-    needs(Rule::PauseAsks, |rules| suspended_and_taken_over(rules, &["a", "b", "c", "d", "e", "f"], secs(3)));
+    needs(Rule::PauseAsks, |rules| suspended_and_taken_over(rules, &["a", "b", "c", "d", "e", "f"], secs(3), 1));
 }

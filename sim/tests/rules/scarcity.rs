@@ -1,6 +1,9 @@
 //! Rules for scarce processor time.
 
-use haulout::proto::Rule;
+use std::time::Duration;
+
+use haulout::proto::{ChildSet, Command, Rule, Rules};
+use haulout_sim::Options;
 
 use crate::support::*;
 
@@ -20,4 +23,38 @@ fn who_shares_a_busy_processor_is_not_given_up() {
             down => Err(format!("{down} living members were given up")),
         }
     });
+}
+
+/// Five nodes share a processor that gives them so much of what they need at rest, and are to start a thousand children.
+fn starts_a_bulk(rules: Rules, part: f64, within: Duration) -> Promise {
+    const CHILDREN: usize = 1_000;
+    for seed in 0..4 {
+        let mut cluster =
+            cluster_with(Options { sabotage: rules, ..Options::seeded(seed) }, &["a", "b", "c", "d", "e"]);
+        cluster.run_for(secs(60));
+        let nodes: Vec<_> = cluster.nodes().collect();
+        cluster.share_processor(&nodes, part);
+        let specs = (0..CHILDREN).map(|number| spec(&format!("set/{number}"), ""));
+        let (scope, set) = (cluster.scope(), ChildSet::new("set", 1, specs).expect("a set"));
+        let _ = cluster.send(A, Command::Apply { scope, set });
+        cluster.run_for(within);
+        let running = cluster.journal().runs().iter().filter(|run| run.is_alive()).count();
+        if running < CHILDREN {
+            return Err(format!("seed {seed}: {running} of {CHILDREN} run after {within:?}"));
+        }
+    }
+    Ok(())
+}
+
+/// Goal: members that are busy with a bulk are not kept busy by being asked everything three times. Method: they need seconds for what a
+/// thousand starts ask.
+#[test]
+fn a_bulk_starts_though_members_are_busy() {
+    needs(Rule::BusyAreAskedOnce, |rules| starts_a_bulk(rules, 20.0, secs(25)));
+}
+
+/// Goal: a bulk starts though most permissions expire before they arrive. Method: as above, with half as much processor time.
+#[test]
+fn a_bulk_starts_though_answers_come_too_late() {
+    needs(Rule::LateAnswersTeach, |rules| starts_a_bulk(rules, 10.0, secs(80)));
 }

@@ -11,8 +11,10 @@ use crate::proto::Time;
 /// address.
 const RENEWALS_MAX: usize = 5;
 const WINDOW: Duration = Duration::from_secs(10);
-/// How long this node is muted after that, before it tries again.
-const CONFLICT_PAUSE: Duration = Duration::from_secs(60);
+/// How long this node is muted after that, before it tries again: first this long, then twice as long each time. So a conflict that
+/// is over keeps it out for about as long again, and one that lasts disturbs the other process once a minute.
+const PAUSE_FIRST: Duration = Duration::from_secs(5);
+const PAUSE_MAX: Duration = Duration::from_secs(60);
 
 /// See the module.
 #[derive(Debug, Default)]
@@ -20,6 +22,8 @@ pub(super) struct Renewals {
     recent: VecDeque<Time>,
     is_accepted: bool,
     muted_until: Option<Time>,
+    /// How long this node was muted the last time.
+    pause: Duration,
 }
 
 impl Renewals {
@@ -36,7 +40,9 @@ impl Renewals {
         }
         if self.recent.len() > RENEWALS_MAX {
             self.recent.clear();
-            self.muted_until = Some(now + CONFLICT_PAUSE);
+            let is_same = self.muted_until.is_some_and(|until| now.since(until) < PAUSE_MAX);
+            self.pause = if is_same { (self.pause * 2).min(PAUSE_MAX) } else { PAUSE_FIRST };
+            self.muted_until = Some(now + self.pause);
             Change::AddressConflict
         } else if self.is_accepted {
             Change::Rejoined
@@ -64,6 +70,23 @@ mod tests {
         renewals.note_accepted();
         assert!((20..24).all(|second| matches!(renewals.note(at(second)), Change::Rejoined)));
         assert!(matches!((renewals.note(at(24)), renewals.note(at(25))), (Change::Rejoined, Change::AddressConflict)));
-        assert!(renewals.is_muted(at(84)) && !renewals.is_muted(at(85)));
+        assert!(renewals.is_muted(at(29)) && !renewals.is_muted(at(30)));
+    }
+
+    /// Goal: a conflict that lasts disturbs the other process less and less, and one that ends is soon forgotten. Method: conflicts one
+    /// after the other, then one long after.
+    #[test]
+    fn pauses_grow_while_the_conflict_lasts() {
+        let (mut renewals, mut now) = (Renewals::default(), Time::ZERO);
+        let mut conflict = |after: u64| {
+            now = now + Duration::from_secs(after);
+            while !matches!(renewals.note(now), Change::AddressConflict) {}
+            let from = now;
+            while renewals.is_muted(now) {
+                now = now + Duration::from_secs(1);
+            }
+            now.since(from).as_secs()
+        };
+        assert_eq!([0, 1, 1, 1, 1, 1, 59, 60].map(&mut conflict), [5, 10, 20, 40, 60, 60, 60, 5]);
     }
 }

@@ -15,6 +15,18 @@ pub(super) struct Pause {
     to: Time,
 }
 
+impl Pause {
+    fn lasted(self) -> Duration {
+        self.to.since(self.from)
+    }
+
+    /// Whether it may be why others have given this node up, if it hears of that now. What was suspected in the end was decided within
+    /// `suspicion_max`. After a long one, the word may take long too: its host is busy, or it is the first of many who go on.
+    fn explains(self, now: Time, suspicion_max: Duration) -> bool {
+        now.since(self.to) <= self.lasted().max(suspicion_max)
+    }
+}
+
 impl Node {
     /// This process stood still: what it had found out of others counts no more, and nobody had a chance to be heard.
     pub(super) fn begin_anew(&mut self, lasted: Duration) {
@@ -29,20 +41,28 @@ impl Node {
         if !rules.lacks(Rule::PauseRestartsDoubts) {
             self.suspicions.restart();
         }
+        // Nobody is given up sooner. Where processor time is scarce, short pauses follow each other, and questions make them longer.
+        let may_be_given_up = lasted >= self.cx.config.profile.suspicion_min();
         for scope in self.scopes.values_mut() {
             if !rules.lacks(Rule::PauseRestartsWait) {
                 scope.wait_anew(now);
             }
-            if !rules.lacks(Rule::PauseVoidsRounds) {
+            // What was permitted before a shorter pause expires before anybody can be given up.
+            if may_be_given_up && !rules.lacks(Rule::PauseVoidsRounds) {
                 scope.void_all_rounds(&mut self.cx);
             }
         }
-        self.pause = Some(Pause { from: now - lasted, to: now });
-        // Nobody is given up sooner. Where processor time is scarce, short pauses follow each other, and questions make them longer.
-        let may_be_given_up = lasted >= self.cx.config.profile.suspicion_min();
+        self.note_pause(Pause { from: now - lasted, to: now });
         if may_be_given_up && !rules.lacks(Rule::PauseAsks) {
             self.ask_whether_given_up();
         }
+    }
+
+    /// Where processor time is scarce, short pauses follow a long one, which is still the one that counts.
+    fn note_pause(&mut self, pause: Pause) {
+        let (now, suspicion_max) = (self.cx.now, self.cx.membership.suspicion_max());
+        let is_longer = |earlier: &Pause| earlier.explains(now, suspicion_max) && earlier.lasted() > pause.lasted();
+        self.pause = Some(self.pause.filter(is_longer).unwrap_or(pause));
     }
 
     /// Whoever has given this node up answers anything that it says with that. Several are asked, since the first may be silent; and
@@ -58,8 +78,7 @@ impl Node {
     /// can't wait until it has compared states with them.
     pub(super) fn stop_what_was_taken_over(&mut self) {
         let Some(pause) = self.pause.take() else { return };
-        // Later it is no consequence of the pause: what was suspected then was decided within this time.
-        let is_due_to_it = self.cx.now.since(pause.to) <= self.cx.membership.suspicion_max();
+        let is_due_to_it = pause.explains(self.cx.now, self.cx.membership.suspicion_max());
         if is_due_to_it && !self.cx.rules.lacks(Rule::PauseEndsRuns) {
             for scope in self.scopes.values_mut() {
                 scope.stop_what_was_taken_over(&mut self.cx, pause.from);

@@ -338,9 +338,11 @@ impl Scope {
         let ask = ScopeMessage::Ask(Ask { key: key.clone(), life, birth, over, spec, round, attempt, run });
         for &target in targets {
             cx.stats.asks_sent += 1;
-            cx.peer(target.instance).unanswered_since.get_or_insert(now);
+            let unanswered_since = *cx.peer(target.instance).unanswered_since.get_or_insert(now);
             cx.ask(target, self.id, ask.clone());
-            let is_silent = permitted.binary_search(&target.instance).is_err();
+            // Whoever answers anything is reached, and has much to do.
+            let is_busy = now.since(unanswered_since) < cx.ask_retry(1) && !cx.rules.lacks(Rule::BusyAreAskedOnce);
+            let is_silent = !is_busy && permitted.binary_search(&target.instance).is_err();
             if (attempt >= RELAY_FROM_ATTEMPT && is_silent) || (attempt == 1 && cx.sites.fires(Site::RelayAtOnce)) {
                 cx.stats.asks_relayed += self.relay(cx, target, std::slice::from_ref(&ask));
             }
@@ -625,12 +627,15 @@ impl Scope {
         let Some(sent) = round.sent_at(answer.attempt).or((!is_bound).then_some(cx.now)) else { return };
         let expires = !cx.rules.lacks(Rule::FreeExpires);
         let until = if expires { sent + cx.config.profile.ask_ttl() } else { Time::from_nanos(u64::MAX) };
-        if until <= cx.now {
+        let is_late = until <= cx.now;
+        if !is_late || !cx.rules.lacks(Rule::LateAnswersTeach) {
+            let rtt = cx.now.since(sent);
+            cx.rtt = if cx.sites.fires(Site::ForgetRtt) { RTT_GUESS } else { (cx.rtt * 7 + rtt) / 8 };
+        }
+        if is_late {
             cx.stats.frees_expired += 1;
             return;
         }
-        let rtt = cx.now.since(sent);
-        cx.rtt = if cx.sites.fires(Site::ForgetRtt) { RTT_GUESS } else { (cx.rtt * 7 + rtt) / 8 };
         round.take_free(from.instance, until);
         self.void_claims(cx, key, from.instance);
         if !self.is_claimed_elsewhere(key)

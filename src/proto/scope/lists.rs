@@ -125,6 +125,9 @@ impl Scope {
     pub(super) fn start_listed(&mut self, cx: &mut Context) {
         for (key, name) in self.listed() {
             match self.children.record(&key) {
+                // A list has removed it and this one brings it back; or a user has ended it on a node of the first release, which this
+                // one may not have seen yet. The look that follows can tell.
+                None if self.desired.seen().of(InstanceId::new(name.plain)).is_some() => {}
                 None => self.write_listed(cx, &key),
                 Some(held) if held.is_ended() && !held.ends(name) => self.write_listed(cx, &key),
                 Some(held) if held.is_ended() || self.lists.entries[&key].is_held(held) => {}

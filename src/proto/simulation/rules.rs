@@ -41,8 +41,14 @@ pub enum Rule {
     PauseEndsRuns,
     /// One who was asked to look at a member, lives and has not said what it sees is waited for.
     WitnessIsHeard,
+    /// A member that looks at this node lives, though its answers are lost.
+    WhoLooksLives,
     /// Where everything is late, a node gives others more time, and asks them less often.
     LatenessStretches,
+    /// Permissions that come too late to count show how long members take, and how long to wait before they are asked again.
+    LateAnswersTeach,
+    /// Members that answer anything are not asked through others as well.
+    BusyAreAskedOnce,
     /// Whoever stood still asks several members at once whether it was given up.
     PauseAsks,
     /// An owner that runs a child asks others that claim it to stop.

@@ -23,7 +23,7 @@ use crate::proto::node::deaths::silence::suspicion::JURORS;
 use crate::proto::packet::Packet;
 use crate::proto::scope::member_info;
 use crate::proto::wire::{Message, Purpose};
-use crate::proto::{ConnId, Identity, InstanceId, Output, StreamEvent, Time, Wakeup};
+use crate::proto::{ConnId, Identity, InstanceId, Output, Rule, StreamEvent, Time, Wakeup};
 
 pub(super) mod looks;
 
@@ -324,6 +324,12 @@ impl Node {
 
     pub(crate) fn take_probe(&mut self, from: Identity, number: u64) {
         self.send_alone(from.addr, &Message::Echo(number));
+        // It looks at this node too, since the streams between them have ended: so it has lived through that.
+        let back = self.looks.at(from).filter(|_| !self.cx.rules.lacks(Rule::WhoLooksLives));
+        if let Some(number) = back {
+            self.looks.get(number).into_iter().for_each(Look::answered);
+            self.judge(number);
+        }
     }
 
     pub(crate) fn take_echo(&mut self, from: Identity, number: u64) {
