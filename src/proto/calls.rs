@@ -232,9 +232,12 @@ impl<C, W> Calls<C, W> {
         self.lanes.unreachable(now, host, &mut self.lines, &mut self.outputs);
     }
 
-    /// Nothing more is to be asked on a stream: [`CallOutput::Close`] follows when all is answered that was.
+    /// Nothing more is to be asked on a stream: [`CallOutput::Close`] follows when all is answered that was, or its end.
     pub fn part(&mut self, now: Time, conn: ConnId) {
-        self.lanes.part(now, conn, &mut self.lines, &mut self.outputs);
+        match conn.is_accepted() {
+            true => self.lines.answer(conn, Answer::Bye),
+            false => self.lanes.part(now, conn, &mut self.lines, &mut self.outputs),
+        }
         self.settle(now, &|_, _| false);
     }
 
@@ -242,10 +245,7 @@ impl<C, W> Calls<C, W> {
     pub fn leave(&mut self, now: Time) {
         self.lanes.leave(&mut self.outputs);
         for conn in self.lines.open.keys().copied().collect::<Vec<_>>() {
-            match conn.is_accepted() {
-                true => self.lines.answer(conn, Answer::Bye),
-                false => self.lanes.part(now, conn, &mut self.lines, &mut self.outputs),
-            }
+            self.part(now, conn);
         }
         self.settle(now, &|_, _| false);
     }

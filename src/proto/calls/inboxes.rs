@@ -72,10 +72,20 @@ impl<W> Inbox<W> {
         self.waiting.len() <= REQUESTS_MAX / 2 && self.bytes <= WAITING_BYTES_MAX / 2
     }
 
-    fn remove(&mut self, at: usize) -> Option<Waiting> {
+    /// Takes a request out. Those who wait for room are told one by one, and all of them when nothing is left to take out.
+    fn remove(&mut self, at: usize, to: &Target, lines: &mut Lines<W>) -> Option<Waiting> {
         let waiting = self.waiting.remove(at)?;
         self.bytes -= waiting.request.body.len();
+        if !self.blocked.is_empty() && self.has_room_again() {
+            let told = if self.waiting.is_empty() { self.blocked.len() } else { 1 };
+            self.blocked.drain(..told).for_each(|conn| lines.answer(conn, Answer::Go { to: to.clone() }));
+        }
         Some(waiting)
+    }
+
+    fn block(&mut self, conn: ConnId, lines: &Lines<W>) {
+        self.blocked.retain(|blocked| *blocked != conn && lines.is_open(*blocked));
+        self.blocked.push_back(conn);
     }
 }
 
@@ -156,7 +166,7 @@ impl<W> Inboxes<W> {
                 let inbox = self.open.get_mut(&to)?;
                 let at = inbox.waiting.iter().position(|waiting| (waiting.conn, waiting.call) == (conn, call))?;
                 if !self.rules.lacks(Rule::WithdrawnIsNotTaken) {
-                    inbox.remove(at);
+                    inbox.remove(at, &to, lines);
                 }
                 lines.answer(conn, Answer::Ended { call, how: Ended::TimeUp });
             }
@@ -166,7 +176,7 @@ impl<W> Inboxes<W> {
                     returning.remove(&to);
                 }
                 match self.open.get_mut(&to) {
-                    Some(inbox) if !inbox.has_room_again() => inbox.blocked.push_back(conn),
+                    Some(inbox) if !inbox.has_room_again() => inbox.block(conn, lines),
                     _ => lines.answer(conn, Answer::Go { to }),
                 }
             }
@@ -232,12 +242,7 @@ impl<W> Inboxes<W> {
         for (Back { conn, call, .. }, how) in inbox.unread.drain(..) {
             lines.answer(conn, Answer::Ended { call, how });
         }
-        while let Some(Waiting { conn, call, until, request }) = inbox.remove(0) {
-            if inbox.has_room_again()
-                && let Some(blocked) = inbox.blocked.pop_front()
-            {
-                lines.answer(blocked, Answer::Go { to: to.clone() });
-            }
+        while let Some(Waiting { conn, call, until, request }) = inbox.remove(0, to, lines) {
             if !lines.is_open(conn) {
                 continue;
             }

@@ -61,8 +61,8 @@ struct Lane {
     tries: u32,
     /// Why requests wait.
     why: Undelivered,
-    /// A stream that is about to be closed, on which some are not answered. Those that follow must not overtake them on another.
-    behind: Option<ConnId>,
+    /// A stream that is about to be closed, and how many are not answered there. Those that follow must not overtake them on another.
+    behind: Option<(ConnId, u32)>,
 }
 
 impl Default for Lane {
@@ -386,7 +386,7 @@ impl<C> Lanes<C> {
         for call in self.calls.values().filter(|call| call.sent == Some(conn)) {
             open += 1;
             if let Some(lane) = self.lanes.get_mut(&call.to) {
-                lane.behind = Some(conn);
+                lane.behind.get_or_insert((conn, 0)).1 += 1;
             }
         }
         match open {
@@ -432,7 +432,7 @@ impl<C> Lanes<C> {
         }
         let mut behind = Vec::new();
         for (to, lane) in self.lanes.iter_mut() {
-            if lane.behind.take_if(|behind| *behind == conn).is_some() {
+            if lane.behind.take_if(|(behind, _)| *behind == conn).is_some() {
                 behind.push(to.clone());
             }
         }
@@ -477,6 +477,7 @@ impl<C> Lanes<C> {
         lines: &mut Lines<W>,
         out: &mut Outputs<C, W>,
     ) {
+        let caught_up = answer.call().and_then(|call| self.catch_up(conn, call));
         match answer {
             Answer::Replied { call, run, body } => {
                 let Some(lane) = self.lane_of(conn, call) else { return };
@@ -503,6 +504,19 @@ impl<C> Lanes<C> {
                 }
             }
         }
+        if let Some(to) = caught_up {
+            self.advance(now, &to, lines, out);
+        }
+    }
+
+    /// A call is answered. If it was the last one to its child on a stream that is about to be closed, that child is named: what waits
+    /// for it need not wait for the replies of others.
+    fn catch_up(&mut self, conn: ConnId, call: CallNo) -> Option<Target> {
+        self.parting.get(&conn)?;
+        let behind = &mut self.lane_of(conn, call)?.behind;
+        behind.as_mut()?.1 -= 1;
+        behind.take_if(|(_, open)| *open == 0)?;
+        self.calls.get(&call).map(|call| call.to.clone())
     }
 
     /// The lane of a call that has left on this stream and is not answered.

@@ -156,8 +156,18 @@ pub enum Answer {
         /// For which one.
         to: Target,
     },
-    /// This node leaves: nothing more is to be asked of it.
+    /// Nothing more is to be asked on this stream: its node leaves, or has dropped its key.
     Bye,
+}
+
+impl Answer {
+    /// The request that it answers, if any.
+    pub(super) fn call(&self) -> Option<CallNo> {
+        match self {
+            Answer::Replied { call, .. } | Answer::Returned { call, .. } | Answer::Ended { call, .. } => Some(*call),
+            Answer::Go { .. } | Answer::Bye => None,
+        }
+    }
 }
 
 /// Why a request comes back.

@@ -301,3 +301,49 @@ fn a_child_of_the_same_node_needs_no_stream() {
     pair.follow(0);
     assert_eq!(pair.ended[&1], Ok(Bytes::from_static(b"ok")));
 }
+
+/// Goal: a child that was too busy once is reached again. Method: its inbox runs over, and all callers give up before it takes anything.
+#[test]
+fn an_inbox_that_callers_have_emptied_has_room_again() {
+    let mut pair = Pair::new();
+    pair.nodes[0].hold(&child("c"));
+    pair.nodes[1].open_inbox(at(0), child("c"), run(1, 1));
+    let calls: Vec<_> = (0..=REQUESTS_MAX as u32).map(|n| pair.call(n, "early")).collect();
+    pair.found(1);
+    pair.deliver();
+    calls.into_iter().for_each(|call| pair.nodes[0].withdraw(at(1), call));
+    pair.call(u32::MAX, "late");
+    pair.deliver();
+    assert_eq!(pair.take_all(run(1, 1)), ["late"]);
+}
+
+/// Goal: while a stream ends, a slow child holds up no calls to another one. Method: each has a request on it, and one replies.
+#[test]
+fn calls_wait_only_for_their_own_child_when_a_stream_parts() {
+    let mut pair = Pair::new();
+    for id in ["c", "slow"] {
+        pair.nodes[1].open_inbox(at(0), child(id), run(1, 1));
+        pair.nodes[0].call((at(0), at(5_000)), &child(id), request(id), 1, &|_, _| false);
+        pair.nodes[0].found(at(0), &child(id), Ok(me(1)), &|_, _| false);
+    }
+    pair.deliver();
+    pair.nodes[0].part(at(0), CONN);
+    pair.sought.clear();
+    pair.call(2, "next");
+    assert!(pair.sought.is_empty(), "it must not overtake the first one");
+    let (taken, _) = pair.take(run(1, 1)).unwrap();
+    pair.reply(taken);
+    pair.deliver();
+    assert_eq!(pair.sought.len(), 1);
+}
+
+/// Goal: callers stop using a stream whose key the other end has dropped, before it is cut. Method: the end that has accepted it parts.
+#[test]
+fn whoever_closes_an_accepted_stream_says_so() {
+    let (mut part, conn, mut said) = (Part::new(me(0), Rules::default()), ConnId::accepted(1), Vec::new());
+    part.accepted(conn, me(1));
+    part.part(at(0), conn);
+    let frame = part.next_frame(at(0), conn, || "sender").unwrap();
+    Incoming::default().read(&frame, |answer: Answer| said.push(answer)).unwrap();
+    assert_eq!(said, [Answer::Bye]);
+}
