@@ -2,20 +2,22 @@
 //! the remedy.
 
 mod calls;
+mod client;
 
 use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use crate::child::{ChildId, GROUP_CHILDREN_MAX, Kind, Spec};
 use crate::config::ConfigError;
 use crate::key::{HOW_TO_MAKE, KEYS_MAX, KeyError};
-use crate::proto::STATE_BYTES_MAX;
 use crate::secret::hide;
 pub use calls::{CallError, InDoubt, Undelivered};
+pub use client::{ClientError, ConnectError, WatchError};
 
 /// A node that could not be started. Nothing is left behind: no socket, no thread.
 #[derive(Debug, Error)]
@@ -229,13 +231,15 @@ pub enum StateError {
     },
     /// It is too large. Write the data where the next run finds it, and hand over a reference.
     #[error(
-        "state of type {type_name} has {len} bytes, at most {STATE_BYTES_MAX} are allowed: hand over a reference to the data instead"
+        "state of type {type_name} has {len} bytes, at most {max} are allowed: hand over a reference to the data instead"
     )]
     TooLarge {
         /// The name of its type.
         type_name: &'static str,
         /// How many bytes it takes.
         len: usize,
+        /// The most: 1 MiB, or what `NodeBuilder::state_bytes_max` says.
+        max: usize,
     },
     /// The run before has left something else, maybe in another version of the service. Begin without, or give new fields
     /// `#[serde(default)]`.
@@ -257,7 +261,7 @@ impl From<std::convert::Infallible> for SpecError {
 }
 
 /// Why a call did not reach a supervisor. Nothing was changed.
-#[derive(Clone, Copy, Debug, Error, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Error, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Unavailable {
     /// The node has left the cluster or was dropped. Start a new one.

@@ -1,15 +1,20 @@
 //! What users are told: listings, members, events. Plain data.
 
+mod status;
+
 use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use serde::{Deserialize, Serialize};
+
 use crate::child::{ChildId, Kind, Spec};
 use crate::proto::{Epoch, InstanceId};
+pub use status::ChildStatus;
 
 /// One child as this node knows it.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct ChildInfo {
     /// Its id.
@@ -51,7 +56,7 @@ impl ChildInfo {
 }
 
 /// What a child is doing.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum ChildState {
     /// Accepted; its owner has not claimed it yet.
@@ -86,7 +91,7 @@ impl fmt::Display for ChildState {
 }
 
 /// Why no node runs a child.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Unplaced {
     /// No live member of the scope advertises its kind.
@@ -119,7 +124,7 @@ impl fmt::Display for Unplaced {
 
 /// Why a child does not run, as the node that was asked knows it. Nodes are named as in [`MemberInfo::name`], or by their
 /// instance while their name is not known yet.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum NotRunning {
     /// The node that was asked does not have the state of the scope yet, and this is how it stands to its cluster.
@@ -199,7 +204,7 @@ fn unsettled(standing: &Standing) -> String {
 }
 
 /// Where a child runs.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Location {
     /// The name of the node.
@@ -248,7 +253,7 @@ pub enum Which {
 }
 
 /// Why a run of a child ended.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Outcome {
     /// It returned `Ok`.
@@ -358,7 +363,7 @@ pub enum Blocked {
 ///
 /// It is decided by what the seeds answer. [`Event::Standing`] tells of each change, and the log says once a minute what is wrong
 /// while this lasts.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Standing {
     /// The seeds are being looked up and asked, for 30 s at the latest. Children wait.

@@ -123,6 +123,7 @@
 //! - [`operations`]: metrics, log lines, and what to do about them.
 //! - `docs/configuration.md`: every field of [`Config`], keys and their rotation, profiles, limits, `haulout-doctor`.
 //! - `docs/calls.md`: how any node asks a child something, and what to do if a call fails.
+//! - `docs/clients.md`: the same from outside the cluster.
 //! - `docs/placement.md`: where children run, how a few heavy ones are spread evenly, and which stay.
 //! - `docs/deployments.md`: how a new version of a service adds, changes and ends children.
 //! - `docs/arguments.md`: how the arguments of children may change from one version of a service to the next.
@@ -151,6 +152,10 @@ mod readme {}
 #[doc = include_str!("../docs/calls.md")]
 mod calls_page {}
 
+#[cfg(all(doctest, feature = "runtime"))]
+#[doc = include_str!("../docs/clients.md")]
+mod clients_page {}
+
 mod child;
 mod config;
 mod error;
@@ -175,13 +180,14 @@ pub use child::{
 };
 pub use config::{Config, ConfigError, Limits, Profile, Security};
 pub use error::{
-    ApplyError, CallError, InDoubt, JoinScopeError, LeaveError, SetKeyringError, SpecError, StartError, StartNodeError,
-    StateError, TerminateError, Unavailable, Undelivered, UpdateError, WaitError, WhereisError,
+    ApplyError, CallError, ClientError, ConnectError, InDoubt, JoinScopeError, LeaveError, SetKeyringError, SpecError,
+    StartError, StartNodeError, StateError, TerminateError, Unavailable, Undelivered, UpdateError, WaitError,
+    WatchError, WhereisError,
 };
 pub use host_port::{HostPort, HostPortError};
 pub use info::{
-    Blocked, ChildInfo, ChildState, Event, Location, MemberInfo, NotRunning, Outcome, RefusalReason, SilentMember,
-    Standing, Unplaced, Which,
+    Blocked, ChildInfo, ChildState, ChildStatus, Event, Location, MemberInfo, NotRunning, Outcome, RefusalReason,
+    SilentMember, Standing, Unplaced, Which,
 };
 pub use key::{Key, KeyError};
 pub use proto::{Epoch, Figure, FigureKind, InstanceId, ScopeStats, Stats};
@@ -190,7 +196,7 @@ pub use reason::{StartReason, StopReason};
 pub use runtime::doctor;
 #[cfg(feature = "runtime")]
 pub use runtime::{
-    Apply, BoxError, CallChild, Child, ChildContext, ChildRef, Inbox, Node, NodeBuilder, Received, ReplyTo, Request,
-    ScopeBuilder, SendToChild, StartChild, StartOrUpdate, Started, StartedOrUpdated, Supervisor, TerminateChild,
-    UpdateChild,
+    Apply, BoxError, CallChild, CallEach, Child, ChildContext, ChildRef, ChildWatch, Client, Inbox, Node, NodeBuilder,
+    Received, Replies, ReplyTo, Request, ScopeBuilder, SendToChild, StartChild, StartOrUpdate, Started,
+    StartedOrUpdated, Supervisor, TerminateChild, UpdateChild,
 };

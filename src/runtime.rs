@@ -3,6 +3,8 @@
 mod apply;
 mod arguments;
 mod calls;
+mod choices;
+mod client;
 mod clock;
 mod context;
 mod couriers;
@@ -29,11 +31,13 @@ mod sockets;
 mod state;
 mod streams;
 mod supervisor;
+mod talk;
 mod tasks;
 mod writing;
 
 pub use apply::Apply;
-pub use calls::{CallChild, ChildRef, Inbox, Received, ReplyTo, Request, SendToChild};
+pub use calls::{CallChild, CallEach, ChildRef, ChildWatch, Inbox, Received, Replies, ReplyTo, Request, SendToChild};
+pub use client::Client;
 pub use context::{BoxError, Child, ChildContext};
 pub use node::{Node, NodeBuilder};
 pub use or_update::{StartOrUpdate, StartedOrUpdated};

@@ -9,9 +9,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The pages whose names of files and items are checked.
-const CHECKED: [&str; 3] = ["ARCHITECTURE.md", PROTOCOL, "docs/changing.md"];
-/// The page that has every rule.
+const CHECKED: [&str; 4] = ["ARCHITECTURE.md", PROTOCOL, PROTOCOL_OF_CALLS, "docs/changing.md"];
+/// The pages that have every rule.
 const PROTOCOL: &str = "docs/protocol.md";
+const PROTOCOL_OF_CALLS: &str = "docs/protocol-of-calls.md";
 /// Where the rules are declared.
 const RULES: &str = "src/proto/simulation/rules.rs";
 /// What a path in a page begins with.
@@ -179,16 +180,17 @@ fn every_rule_is_on_the_page_with_its_test() {
     }
     let (page, rules) = (read(PROTOCOL), rules());
     let (mut wrong, mut explained) = (Vec::new(), BTreeSet::new());
-    for (number, line) in prose(&page) {
+    let lines_of = |name| prose(&read(name)).into_iter().map(move |line| (name, line));
+    for (name, (number, line)) in [PROTOCOL, PROTOCOL_OF_CALLS].into_iter().flat_map(lines_of) {
         for (_, rule) in spans(&line).into_iter().filter(|(_, span)| span.starts_with("Rule::")) {
             explained.insert(rule.to_owned());
             if !rules.contains(rule) {
-                wrong.push(format!("{PROTOCOL}:{number}: `{rule}` is not in {RULES}. Write its present name"));
+                wrong.push(format!("{name}:{number}: `{rule}` is not in {RULES}. Write its present name"));
             }
             let tests = named(&line).into_iter().filter(|(path, _)| path.contains("tests/") && path.ends_with(".rs"));
             let codes: Vec<String> = tests.filter_map(|(path, _)| fs::read_to_string(root().join(path)).ok()).collect();
             if line.starts_with('|') && !codes.is_empty() && !codes.iter().any(|code| code.contains(rule)) {
-                wrong.push(format!("{PROTOCOL}:{number}: the test in the row of `{rule}` does not take it out"));
+                wrong.push(format!("{name}:{number}: the test in the row of `{rule}` does not take it out"));
             }
         }
     }

@@ -20,6 +20,7 @@ mod sieves;
 mod slow;
 mod traffic;
 mod twins;
+mod watches;
 
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, VecDeque};
@@ -46,6 +47,7 @@ pub use options::{NodeOptions, Options, Resume};
 use process::{Input, Process};
 pub use sieves::{Sieve, Sifting, Topic};
 pub use traffic::Traffic;
+pub use watches::Watch;
 
 use crate::NodeIdx;
 use crate::children::Children;
@@ -116,6 +118,7 @@ pub struct Cluster {
     seen: Option<Reply>,
     asks: Vec<Ask>,
     asks_heard: usize,
+    watches: Vec<Watch>,
     children_reply: bool,
 }
 
@@ -235,6 +238,7 @@ impl Cluster {
             seen: None,
             asks: Vec::new(),
             asks_heard: 0,
+            watches: Vec::new(),
             children_reply: false,
             options,
         };
@@ -620,6 +624,7 @@ impl Cluster {
                 }
             }
             Output::Reply { request: LOOK, reply } => self.seen = Some(reply),
+            Output::Reply { request, reply } if self.told_watcher(request, &reply) => {}
             Output::Reply { request, reply } if self.found_child(at, request, &reply) => {}
             Output::Reply { request, reply } => {
                 self.trace.show(now, at, "reply", &(request, &reply));

@@ -198,6 +198,7 @@ pub(crate) fn scope_of(command: &Command) -> Option<ScopeId> {
         | Command::Whereis { scope, .. }
         | Command::AwaitReady { scope }
         | Command::Seek { scope, .. }
+        | Command::Watch { scope, .. }
         | Command::WaitUntilRunning { scope, .. } => Some(*scope),
         Command::JoinScope(setup) => Some(ScopeId::of(&setup.name)),
         Command::SetKeyring { .. } | Command::Leave { .. } => None,

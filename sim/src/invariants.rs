@@ -28,6 +28,7 @@ mod supervision;
 #[cfg(test)]
 pub(crate) mod testing;
 mod waiting;
+mod watches;
 
 use haulout::{ChildId, ChildInfo};
 
@@ -447,6 +448,13 @@ pub const ALL: &[Invariant] = &[
         "replies-never-go-back",
         asks::replies_never_go_back,
         "no reply of a child comes from an older run than one before it",
+    ),
+    invariant(
+        Safety,
+        "calls to children",
+        "watches-tell-the-truth",
+        watches::watches_tell_the_truth,
+        "whoever watches a child is told only of runs and outcomes that there were, and at rest knows the present run",
     ),
 ];
 

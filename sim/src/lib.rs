@@ -85,7 +85,7 @@ pub use bounds::Bounds;
 pub use children::{Plan, Start};
 pub use cluster::{
     Ask, Cluster, Datagram, FIRST_RELEASE, Firewall, NameService, NodeOptions, NodeState, Options, Packet, Request,
-    Resume, Traffic, Treatment,
+    Resume, Traffic, Treatment, Watch,
 };
 pub use crew::for_each_seed;
 pub use invariants::{Evidence, Invariant};

@@ -145,6 +145,7 @@ pub(crate) fn child_called(command: &Command) -> Option<&ChildId> {
         Command::Terminate { id, .. }
         | Command::Whereis { id, .. }
         | Command::Seek { id, .. }
+        | Command::Watch { id, .. }
         | Command::WaitUntilRunning { id, .. } => Some(id),
         Command::JoinScope(_)
         | Command::Apply { .. }
@@ -190,6 +191,7 @@ pub(crate) fn command(command: &Command) -> String {
         Command::AwaitReady { .. } => "say when it is ready".into(),
         Command::WaitUntilRunning { id, .. } => format!("say when {id} runs"),
         Command::Seek { id, .. } => format!("say who takes requests for {id}"),
+        Command::Watch { id, .. } => format!("watch {id}"),
         Command::SetKeyring { keys } => format!("use another keyring, of {} keys", keys.len()),
         Command::Leave { timeout } => format!("leave within {}", short(*timeout)),
     }
@@ -220,6 +222,7 @@ pub(crate) fn reply(reply: &Reply) -> String {
             format!("said that it runs on {} as {}", at.node, at.epoch)
         }
         Reply::Ready => "said that it is ready".into(),
+        Reply::Status(status) => format!("said: {status}"),
         Reply::Found(Ok(host)) => format!("named {host}"),
         Reply::Found(Err(error)) => refused(error),
         Reply::Whereis(None) => "said that it runs nowhere".into(),

@@ -13,7 +13,7 @@ pub struct Limits {
     /// Children per scope. Default: 4 million.
     pub children_max: usize,
     /// Open streams per node. At most a quarter of them, and 64, are standing ones of members that this node watches; a
-    /// node has about six. Default: 1,024.
+    /// node has about six. Half as many clients are let in beside them. Default: 1,024.
     pub streams_max: usize,
     /// Bytes queued for one stream; past that it is closed and the rest left to anti-entropy. Default: 256 MiB, the
     /// records of a million children.

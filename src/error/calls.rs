@@ -1,7 +1,10 @@
 //! Why a call to a child has brought no reply.
+//!
+//! These errors travel to clients: a new variant goes behind the last one that is serialized.
 
 use std::sync::Arc;
 
+use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use super::{SpecError, Unavailable};
@@ -22,7 +25,7 @@ use crate::info::NotRunning;
 /// }
 /// # }
 /// ```
-#[derive(Clone, Debug, Error, PartialEq, Eq)]
+#[derive(Clone, Debug, Error, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CallError {
     /// The child has not carried out the request, and will not. It is safe to call again.
     #[error("nothing was done: {0}")]
@@ -33,7 +36,7 @@ pub enum CallError {
 }
 
 /// Why a child has not carried out a request.
-#[derive(Clone, Debug, Error, PartialEq, Eq)]
+#[derive(Clone, Debug, Error, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Undelivered {
     /// No child with this id is known. Start it.
@@ -67,7 +70,7 @@ pub enum Undelivered {
     /// The request does not serialize.
     #[error("the request does not serialize: {0}")]
     Unwritable(Arc<str>),
-    /// The request is larger than 16 MiB. Send it in parts.
+    /// The request is larger than 16 MiB, or than `NodeBuilder::call_bytes_max` allows. Send it in parts.
     #[error("the request has {bytes} bytes, and {max} are the most: send it in parts")]
     TooLarge {
         /// How large it is.
@@ -87,16 +90,20 @@ pub enum Undelivered {
         /// The name of that node.
         node: Arc<str>,
     },
-    /// The id of the child can't be one.
-    #[error(transparent)]
-    Spec(#[from] SpecError),
     /// The call did not reach the supervisor.
     #[error(transparent)]
     Unavailable(#[from] Unavailable),
+    /// No node has let this client in before the time of the call was up. The text names each seed, and what is wrong with it.
+    #[error("no node lets this client in: {0}")]
+    NoNode(Arc<str>),
+    /// The id of the child can't be one. Unlike the others, this variant can't be serialized.
+    #[error(transparent)]
+    #[serde(skip)]
+    Spec(#[from] SpecError),
 }
 
 /// Why it is not known whether a child has carried out a request.
-#[derive(Clone, Debug, Error, PartialEq, Eq)]
+#[derive(Clone, Debug, Error, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum InDoubt {
     /// The child has taken the request and had not replied when the time of the call was up.
@@ -117,7 +124,7 @@ pub enum InDoubt {
     /// The reply can't be read: its type has changed between the versions of the service. The request was carried out.
     #[error("the reply can't be read: {0}")]
     Unreadable(Arc<str>),
-    /// The reply is larger than 16 MiB, or does not serialize. The request was carried out.
+    /// The reply is larger than the node of the child allows, or does not serialize. The request was carried out.
     #[error("the child could not send its reply: {0}")]
     Unsent(Arc<str>),
 }

@@ -3,7 +3,7 @@
 //! One [`Calls`] is a node's part in all of them. As who calls it keeps a lane for each child (`lanes.rs`), as who runs children an
 //! inbox for each that takes requests (`inboxes.rs`). What the two say to each other goes over streams of its own, and never
 //! through the protocol loop, which only says where a child runs. A child of the same node is reached in the same way, without a
-//! stream.
+//! stream. A client has lanes too, and all of them lead to one node, which passes its requests on (`relays.rs`).
 //!
 //! May not: decide where a child runs; know what a request means.
 
@@ -11,6 +11,7 @@ mod inboxes;
 mod lanes;
 mod lines;
 mod messages;
+mod relays;
 mod seals;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -26,6 +27,7 @@ use lanes::Lanes;
 use lines::Outgoing;
 pub use lines::{Incoming, MESSAGE_BYTES_MAX, Malformed};
 pub use messages::{Answer, CallNo, Ended, Question, Request, RequestName, Returned, RunMark, Target};
+use relays::Relays;
 pub use seals::{Hearing, Seals, Sending};
 
 /// The largest request and the largest reply, in bytes.
@@ -69,6 +71,15 @@ pub enum CallOutput<C, W> {
         /// The later run.
         epoch: Epoch,
     },
+    /// A request of a client has brought no reply: say so by [`Calls::answer`], with what the node knows of the reason.
+    Failed {
+        /// On which stream it came, and its number there.
+        from: (ConnId, CallNo),
+        /// To whom it was.
+        to: Target,
+        /// Why.
+        error: CallError,
+    },
     /// A stream takes too little, or brings nonsense, and is to be closed.
     Close(ConnId),
 }
@@ -109,11 +120,7 @@ impl<W> Lines<W> {
         if conn == ConnId::LOCAL {
             return self.inside.push_back(Inside::Question(question));
         }
-        let to = match &question {
-            Question::Ask { to, .. } | Question::Withdraw { to, .. } | Question::Again { to } => Some(to),
-            Question::Anew => None,
-        };
-        self.send(conn, |outgoing| outgoing.push(&question, to));
+        self.send(conn, |outgoing| outgoing.push(&question, question.target()));
     }
 
     fn answer(&mut self, conn: ConnId, answer: Answer) {
@@ -147,6 +154,7 @@ impl<W> Lines<W> {
 pub struct Calls<C, W> {
     lanes: Lanes<C>,
     inboxes: Inboxes<W>,
+    relays: Relays,
     lines: Lines<W>,
     outputs: Outputs<C, W>,
 }
@@ -155,7 +163,13 @@ impl<C, W> Calls<C, W> {
     /// No calls yet, on this node.
     pub fn new(me: InstanceId, rules: Rules) -> Self {
         let lines = Lines { open: BTreeMap::new(), inside: VecDeque::new(), woken: Vec::new(), broken: Vec::new() };
-        Calls { lanes: Lanes::new(me, rules), inboxes: Inboxes::new(rules), lines, outputs: VecDeque::new() }
+        Calls {
+            lanes: Lanes::new(me, rules),
+            inboxes: Inboxes::new(rules),
+            relays: Relays::new(rules),
+            lines,
+            outputs: VecDeque::new(),
+        }
     }
 
     /// What is to be done, until there is nothing.
@@ -173,7 +187,7 @@ impl<C, W> Calls<C, W> {
         caller: C,
         is_over: IsOver<'_>,
     ) -> CallNo {
-        let no = self.lanes.call(now, (to, request, until), caller, &mut self.lines, &mut self.outputs);
+        let no = self.lanes.call(now, (to, request, until), Some(caller), &mut self.lines, &mut self.outputs);
         self.settle(now, is_over);
         no
     }
@@ -211,6 +225,11 @@ impl<C, W> Calls<C, W> {
         self.lanes.sought_in_vain(now, to, &mut self.lines, &mut self.outputs);
     }
 
+    /// A node is dialled though no call has asked for it: [`opened`](Self::opened) or [`unreachable`](Self::unreachable) follows.
+    pub fn dialling(&mut self, host: InstanceId) {
+        self.lanes.dialling(host);
+    }
+
     /// A stream that was dialled to a node is open.
     pub fn opened(&mut self, now: Time, host: InstanceId, conn: ConnId) {
         self.open(conn, host);
@@ -221,6 +240,24 @@ impl<C, W> Calls<C, W> {
     /// This node has opened a stream to this one.
     pub fn accepted(&mut self, conn: ConnId, caller: InstanceId) {
         self.open(conn, caller);
+    }
+
+    /// A client has opened a stream to this node: what it asks there is passed on.
+    pub fn accepted_client(&mut self, conn: ConnId, client: InstanceId) {
+        self.open(conn, client);
+        self.relays.add(conn);
+    }
+
+    /// Asks the other end of a stream for a sign of life.
+    pub fn ping(&mut self, now: Time, conn: ConnId) {
+        self.lines.ask(conn, Question::Ping);
+        self.settle(now, &|_, _| false);
+    }
+
+    /// Says something to a client in the name of the node.
+    pub fn answer(&mut self, now: Time, conn: ConnId, answer: Answer) {
+        self.lines.answer(conn, answer);
+        self.settle(now, &|_, _| false);
     }
 
     fn open(&mut self, conn: ConnId, peer: InstanceId) {
@@ -255,6 +292,7 @@ impl<C, W> Calls<C, W> {
         if let Some(line) = self.lines.open.remove(&conn) {
             self.outputs.extend(line.waker.map(CallOutput::Wake));
             self.inboxes.caller_gone(conn);
+            self.forget_client(conn);
             self.lanes.closed(now, conn, &mut self.lines, &mut self.outputs);
             self.settle(now, &|_, _| false);
         }
@@ -267,11 +305,12 @@ impl<C, W> Calls<C, W> {
     }
 
     fn take_question(&mut self, now: Time, conn: ConnId, question: Question, is_over: IsOver<'_>) {
-        if question == Question::Anew {
-            return self.forget_others(conn);
-        }
-        if !self.lines.is_open(conn) {
-            return;
+        match question {
+            _ if !self.lines.is_open(conn) => return,
+            Question::Anew => return self.forget_others(conn),
+            Question::Ping => return self.lines.answer(conn, Answer::Pong),
+            _ if self.relays.has(conn) => return self.relay(now, conn, question),
+            _ => {}
         }
         match self.inboxes.handle(now, conn, question, is_over, &mut self.lines) {
             Some(Happened::Wake(waker)) => self.outputs.push_back(CallOutput::Wake(waker)),
@@ -289,6 +328,7 @@ impl<C, W> Calls<C, W> {
         for other in self.lines.open.iter().filter_map(of_peer).collect::<Vec<_>>() {
             self.lines.open.remove(&other);
             self.inboxes.caller_gone(other);
+            self.forget_client(other);
             self.outputs.push_back(CallOutput::Close(other));
         }
     }
@@ -378,8 +418,15 @@ impl<C, W> Calls<C, W> {
                 }
             }
         }
-        self.outputs.extend(self.lines.woken.drain(..).map(CallOutput::Wake));
-        self.outputs.extend(self.lines.broken.drain(..).map(CallOutput::Close));
+        while let Some((no, result)) = self.lanes.relayed.pop_front() {
+            self.end_relay(no, result);
+        }
+        while let Some(waker) = self.lines.woken.pop() {
+            self.outputs.push_back(CallOutput::Wake(waker));
+        }
+        while let Some(conn) = self.lines.broken.pop() {
+            self.outputs.push_back(CallOutput::Close(conn));
+        }
     }
 }
 

@@ -84,6 +84,8 @@ pub(crate) enum Alarm {
     Obituary(InstanceId),
     /// Search again for an unknown child.
     Find(ScopeId, u64),
+    /// Ask again what has become of a child.
+    Inquiry(ScopeId, ChildKey, u64),
     /// Tell again of removals.
     Removals(ScopeId, u64),
     /// Go on with the sets that are applied.
@@ -181,6 +183,8 @@ pub(crate) struct Context {
     pub(crate) draining: bool,
     /// While this node leaves, it gives away children up to this stage.
     pub(crate) leave_stage: i8,
+    /// For how long a start elsewhere waits for what a run has left here.
+    pub(crate) state_timeout: Duration,
     /// Members whose process has ended as far as this node can see, until scopes are told that they are gone.
     pub(crate) crashed: BTreeSet<InstanceId>,
 }

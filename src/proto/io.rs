@@ -11,7 +11,7 @@ use crate::error::{
     ApplyError, JoinScopeError, LeaveError, SetKeyringError, StartError, TerminateError, Undelivered, UpdateError,
     WaitError,
 };
-use crate::info::{ChildInfo, Event, Location, Outcome, Standing, Which};
+use crate::info::{ChildInfo, ChildStatus, Event, Location, Outcome, Standing, Which};
 use crate::key::Key;
 use crate::proto::calls::Seals;
 use crate::proto::{Epoch, InstanceId, ScopeId};
@@ -32,6 +32,9 @@ pub const HELLO_BYTES_MAX: usize = 2_048;
 
 /// The most that a run can leave to the next one of its child, in bytes. It fits into one frame.
 pub const STATE_BYTES_MAX: usize = 1 << 20;
+
+/// For how long the next run waits for it, unless the node that holds it is told otherwise.
+pub const STATE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A stream, named by whoever opened it: the state machine names those that it dials, the caller those that it
 /// accepts.
@@ -171,6 +174,15 @@ pub enum Command {
         /// Not to this run, which takes no more.
         not: Option<Epoch>,
     },
+    /// Reply when a child stands otherwise than is known.
+    Watch {
+        /// In which scope.
+        scope: ScopeId,
+        /// Which.
+        id: ChildId,
+        /// The last reply, if there was one.
+        known: Option<ChildStatus>,
+    },
     /// Seal with the first of these keys from now on, and open with any.
     SetKeyring {
         /// The new ring; the old one is forgotten.
@@ -225,6 +237,8 @@ pub enum Reply {
     Running(Result<Location, WaitError>),
     /// To `Seek`.
     Found(Result<InstanceId, Undelivered>),
+    /// To `Watch`.
+    Status(Box<ChildStatus>),
     /// To `SetKeyring`.
     KeyringSet(Result<(), SetKeyringError>),
     /// To `Leave`.
@@ -332,6 +346,8 @@ pub enum Output {
         peer: InstanceId,
         /// What its frames are sealed with.
         seals: Seals,
+        /// The scope, if the other end is a client.
+        client_of: Option<ScopeId>,
     },
     /// A frame for [`calls`](super::calls) was given to the protocol all the same.
     CallFrame {

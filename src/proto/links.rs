@@ -174,8 +174,10 @@ pub(crate) struct Links {
     half_open: HalfOpen,
     /// How many of the streams were accepted.
     accepted: usize,
-    /// How many of those are for calls.
+    /// How many of those are for calls of members.
     callers: usize,
+    /// How many are those of clients.
+    clients: usize,
     dialled: u64,
     accepted_max: usize,
     backlog_bytes_max: usize,
@@ -189,6 +191,7 @@ impl Links {
             half_open: HalfOpen::default(),
             accepted: 0,
             callers: 0,
+            clients: 0,
             dialled: 0,
             accepted_max,
             backlog_bytes_max,
@@ -330,7 +333,7 @@ impl Links {
         out: &mut VecDeque<Output>,
         stats: &mut Stats,
     ) -> Option<RefusalReason> {
-        if self.accepted - self.callers - self.half_open.len() >= self.accepted_max {
+        if self.accepted - self.callers - self.clients - self.half_open.len() >= self.accepted_max {
             stats.streams_refused += 1;
             out.push_back(Output::Close { conn });
             return Some(RefusalReason::StreamsFull);
@@ -354,7 +357,7 @@ impl Links {
                     Stage::Expecting => Expect::Hello,
                     Stage::Proving(purpose) => Expect::Proof { purpose },
                     Stage::Open if link.purpose == Purpose::Watch => Expect::Farewell,
-                    Stage::Open if link.purpose == Purpose::Calls => Expect::Calls,
+                    Stage::Open if link.purpose.carries_calls() => Expect::Calls,
                     Stage::Open => Expect::Messages,
                 }
             }
@@ -374,9 +377,13 @@ impl Links {
         watched < WATCHES_MAX.min(self.accepted_max / 4)
     }
 
-    /// Whether one more node may call children here.
-    pub(crate) fn has_room_for_caller(&self) -> bool {
-        self.callers < CALL_STREAMS_MAX
+    /// Whether one more node or client may call children here. Each has places of its own, and clients take only half as many files
+    /// as members may.
+    pub(crate) fn has_room_for_caller(&self, purpose: Purpose) -> bool {
+        match purpose {
+            Purpose::Client(_) => self.clients < self.accepted_max / 2,
+            _ => self.callers < CALL_STREAMS_MAX,
+        }
     }
 
     /// What both ends of a stream have drawn for it: who dialled, and the other one.
@@ -471,6 +478,7 @@ impl Links {
         match link.purpose {
             Purpose::Watch => stats.watches_opened += 1,
             Purpose::Calls => self.callers += usize::from(conn.is_accepted()),
+            Purpose::Client(_) => self.clients += 1,
             _ => drop(self.by_peer.entry(peer).or_insert(conn)),
         }
     }
@@ -486,6 +494,7 @@ impl Links {
         self.accepted -= usize::from(conn.is_accepted());
         let calls = link.purpose == Purpose::Calls && link.stage == Stage::Open;
         self.callers -= usize::from(calls && conn.is_accepted());
+        self.clients -= usize::from(matches!(link.purpose, Purpose::Client(_)));
         self.half_open.remove(conn);
         let peer = link.peer?;
         if self.by_peer.get(&peer) == Some(&conn) {
@@ -549,7 +558,7 @@ impl Links {
     pub(crate) fn sweep(&mut self, now: Time, idle_max: Duration, out: &mut VecDeque<Output>) -> Vec<Ended> {
         let is_over = |link: &Link| {
             let limit = match (link.stage, link.purpose) {
-                (Stage::Open, Purpose::Watch | Purpose::Calls) => return false,
+                (Stage::Open, purpose) if !purpose.carries_messages() => return false,
                 (Stage::Open, _) => idle_max,
                 _ => HANDSHAKE_TIMEOUT,
             };

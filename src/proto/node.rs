@@ -28,7 +28,7 @@ use super::timer::Timers;
 use super::wire::{Message, Roots};
 use super::{
     ChildEvent, Command, ConnId, Fanout, FaultSites, Identity, InstanceId, Output, Page, Reply, RequestId, Rules,
-    RunId, ScopeId, ScopeSetup, Site, Stats, StreamEvent, Time, Transmit, Wakeup,
+    RunId, STATE_TIMEOUT, ScopeId, ScopeSetup, Site, Stats, StreamEvent, Time, Transmit, Wakeup,
 };
 use crate::child::{ChildId, NAME_BYTES_MAX, misfit};
 use crate::config::{Config, ConfigError};
@@ -193,6 +193,7 @@ fn context(config: &Config, birth: &Birth, me: Identity, now: Time) -> Result<Co
         via: None,
         draining: false,
         leave_stage: i8::MAX,
+        state_timeout: STATE_TIMEOUT,
         crashed: BTreeSet::new(),
         config: config.clone(),
     })
@@ -240,6 +241,13 @@ impl Node {
             pause: None,
             known_as: me,
         })
+    }
+
+    /// The same with another time than [`STATE_TIMEOUT`].
+    #[must_use]
+    pub fn with_state_timeout(mut self, timeout: Duration) -> Self {
+        self.cx.state_timeout = timeout;
+        self
     }
 
     /// A datagram arrived.
@@ -326,6 +334,7 @@ impl Node {
             | Command::Whereis { scope, .. }
             | Command::AwaitReady { scope }
             | Command::Seek { scope, .. }
+            | Command::Watch { scope, .. }
             | Command::WaitUntilRunning { scope, .. } => match self.scopes.get_mut(&scope) {
                 Some(scope) => scope.call(&mut self.cx, request, command),
                 None => self.cx.reply(request, Reply::Unavailable(Unavailable::NodeGone)),

@@ -9,15 +9,12 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use super::context::Context;
-use super::group::{
-    Abilities, BucketMap, ChildKey, Claim, ClaimState, Desired, MemberRecord, Merge, Owned, OwnedKey, Record, Replica,
-};
+use super::group::{Abilities, BucketMap, ChildKey, Claim, Desired, MemberRecord, Owned, OwnedKey, Record, Replica};
 use super::hash::fmix64;
 use super::placement::Candidate;
 use super::wire::{ScopeMessage, Status};
 use super::{Command, Dot, Epoch, Identity, InstanceId, Output, RequestId, Rule, Runs, ScopeId, ScopeSetup, Time};
 use crate::child::{Kind, Spec};
-use crate::info::Event;
 use crate::lines::line;
 
 mod absence;
@@ -37,7 +34,9 @@ mod inheritance;
 mod listing;
 mod lists;
 mod members;
+mod merging;
 mod names;
+mod outcomes;
 mod placing;
 mod progress;
 mod reading;
@@ -53,11 +52,12 @@ mod succession;
 mod supervision;
 mod telling;
 mod unheard;
+mod watching;
 
 use absence::Absences;
 use calls::Find;
+use children::Children;
 pub(crate) use children::{Child, Doing};
-use children::{Children, Local};
 use declines::Declines;
 use earlier::Departures;
 use early::EarlyRuns;
@@ -69,6 +69,7 @@ use inheritance::Inheritances;
 use lists::Lists;
 pub(crate) use members::member_info;
 use names::Shortening;
+use outcomes::Outcomes;
 use placing::Candidates;
 use progress::Progress;
 use reading::Readings;
@@ -79,6 +80,7 @@ use settling::Settling;
 use succession::Succession;
 use telling::Direct;
 use unheard::Unheard;
+use watching::Watches;
 
 /// What is known of an active member of the scope.
 #[derive(Debug)]
@@ -168,6 +170,8 @@ pub(crate) struct Scope {
     waiters: BucketMap<ChildKey, Vec<RequestId>>,
     /// Those of them who want to know where requests go, and which run takes none.
     sought: BTreeMap<RequestId, Option<Epoch>>,
+    watches: Watches,
+    outcomes: Outcomes,
     /// Kinds of which somebody who started a child here was told that no member knows them.
     unknown_kinds: BTreeSet<Kind>,
     /// Calls that wait for acknowledgements or for a run, with their child.
@@ -260,6 +264,8 @@ impl Scope {
             find_tokens: 0,
             waiters: BucketMap::default(),
             sought: BTreeMap::new(),
+            watches: Watches::default(),
+            outcomes: Outcomes::default(),
             unknown_kinds: BTreeSet::new(),
             waits: BTreeMap::new(),
             exchanges: Exchanges::default(),
@@ -434,6 +440,8 @@ impl Scope {
             ScopeMessage::StateHeld(key, epoch) => self.note_inherited(cx, from.instance, &key, epoch),
             ScopeMessage::Succeed => self.succeed(cx, from),
             ScopeMessage::Absent { record, ago } => self.take_absence(cx, record, ago),
+            ScopeMessage::Inquiry(token, key) => self.answer_inquiry(cx, from, token, key),
+            ScopeMessage::Report(token, key, report) => self.take_report(cx, from.instance, token, &key, report),
         }
     }
 
@@ -455,212 +463,6 @@ impl Scope {
         ScopeMessage::Lead { version, echo, record }
     }
 
-    /// R3 for a desired child; `false` if it was refused or has to be learnt by the pull that is open.
-    pub(crate) fn take_desired(&mut self, cx: &mut Context, key: ChildKey, record: Record<Desired>) -> bool {
-        if self.desired.is_forged(record.dot) {
-            self.refuse_forged(cx, record.dot);
-            return false;
-        }
-        if record.value.spec.is_too_large() {
-            cx.stats.refused_limit += 1;
-            return false;
-        }
-        if self.children.desired() >= cx.config.limits.children_max && self.children.record(&key).is_none() {
-            cx.stats.refused_limit += 1;
-            return false;
-        }
-        let is_other = |held: &Record<Desired>| held.dot != record.dot && record.over != Some(held.dot);
-        let rival = self.children.record(&key).is_some_and(is_other).then(|| record.clone());
-        match self.desired.put(&mut self.children, key.clone(), record) {
-            Merge::Ignored => {
-                cx.stats.puts_ignored_in_pull += 1;
-                false
-            }
-            Merge::Known => true,
-            Merge::Lost => {
-                if let Some(beaten) = rival {
-                    self.note_beaten(cx, &key, &beaten);
-                    self.rivals.note(cx.now, &key, beaten);
-                }
-                true
-            }
-            Merge::Won(displaced) => {
-                self.desired_changed(cx, key, displaced);
-                true
-            }
-        }
-    }
-
-    /// R4 for a desired child.
-    pub(crate) fn take_delete(&mut self, cx: &mut Context, key: &ChildKey, dot: Dot, birth: u64) {
-        if self.desired.is_forged(dot) {
-            self.refuse_forged(cx, dot);
-            return;
-        }
-        cx.stats.removed_unheld += u64::from(!self.desired.seen().contains(dot));
-        if let Some(removed) = self.desired.delete(&mut self.children, key, dot, birth) {
-            self.desired_changed(cx, key.clone(), Some(removed));
-        }
-    }
-
-    /// The record of a child changed or went; `displaced` is what was held before.
-    pub(crate) fn desired_changed(&mut self, cx: &mut Context, key: ChildKey, displaced: Option<Record<Desired>>) {
-        self.follow_direct(cx, &key);
-        self.follow_node_wait(&key, displaced.as_ref());
-        let held = self.children.record(&key);
-        let over = held.filter(|new| new.dot.writer != self.me).and_then(|new| new.over);
-        cx.stats.replaced_over += u64::from(over.is_some() && over == displaced.as_ref().map(|old| old.dot));
-        if let Some(old) = &displaced
-            && let Some(new) = held
-            && new.over != Some(old.dot)
-        {
-            if old.dot.writer == self.me && !new.value.spec.is_same(&old.value.spec) && !old.is_ended() {
-                let lost = Box::new(old.value.spec.shown());
-                cx.stats.starts_lost += 1;
-                cx.event(self.id, Event::StartLost { id: key.id().clone(), lost });
-            }
-            self.rivals.note(cx.now, &key, old.clone());
-        }
-        // Nothing is looked up for what users have written, which is nearly all.
-        let is_of_list = [held, displaced.as_ref()].into_iter().flatten().any(|record| record.birth == 0);
-        let is_same_kind =
-            matches!((&displaced, held), (Some(old), Some(new)) if old.value.spec.is_same(&new.value.spec));
-        let is_gone = held.is_none();
-        if [held, displaced.as_ref()].into_iter().flatten().any(|record| record.value.spec.group().is_some()) {
-            self.follow_group(&key, displaced.as_ref());
-        }
-        if is_gone {
-            self.children.set_owner(&key, None);
-        } else if !is_same_kind || !self.declined.is_empty() {
-            self.place(&key);
-        }
-        if is_of_list {
-            self.children.count_ended(&key, displaced.as_ref());
-            self.note_unlisted(&key, displaced.as_ref());
-            self.note_revision(cx, &key, displaced.as_ref());
-        }
-        if is_of_list || is_gone {
-            self.note_listed(cx, &key);
-        }
-        self.dirty.push(key);
-    }
-
-    pub(super) fn refuse_forged(&mut self, cx: &mut Context, dot: Dot) {
-        cx.stats.refused_serial += 1;
-        self.forged += 1;
-        if self.forged.is_power_of_two() {
-            line!([dot], error!(%dot.n, "another process uses this node's instance id; stop one of them"));
-        }
-        if self.forged == 1 {
-            cx.event(self.id, Event::SerialConflict);
-        }
-    }
-
-    /// A claim or a member record, taken only from the instance that it is about, and only while that is active.
-    pub(crate) fn take_owned(&mut self, cx: &mut Context, key: OwnedKey, record: Record<Owned>) {
-        let writer = key.instance();
-        if writer == self.me {
-            if self.owned.is_forged(record.dot) {
-                self.refuse_forged(cx, record.dot);
-            }
-            return;
-        }
-        if record.dot.writer != writer || !is_shaped(&key, &record.value) || !counts(cx, writer) {
-            cx.stats.refused_not_member += 1;
-            return;
-        }
-        if self.children.owned_len() >= cx.config.limits.children_max.saturating_mul(2)
-            && self.children.owned(&key).is_none()
-        {
-            cx.stats.refused_limit += 1;
-            return;
-        }
-        match self.owned.put(&mut self.children, key.clone(), record) {
-            Merge::Ignored => cx.stats.puts_ignored_in_pull += 1,
-            Merge::Known | Merge::Lost => {}
-            Merge::Won(displaced) => self.note_owned(cx, &key, displaced),
-        }
-    }
-
-    fn take_owned_delete(&mut self, cx: &mut Context, key: &OwnedKey, dot: Dot) {
-        if dot.writer == key.instance()
-            && dot.writer != self.me
-            && cx.membership.identity_of(dot.writer).is_some()
-            && let Some(removed) = self.owned.delete_until(&mut self.children, key, dot)
-        {
-            self.note_owned_gone(cx, key, &removed);
-        }
-    }
-
-    /// A record that a member owns is new here, or has only ended what was held: its removal may have come before it.
-    pub(crate) fn note_owned(&mut self, cx: &mut Context, key: &OwnedKey, displaced: Option<Record<Owned>>) {
-        let Some(record) = self.children.owned(key).cloned() else {
-            return displaced.into_iter().for_each(|ended| self.note_owned_gone(cx, key, &ended));
-        };
-        match (&record.value, key.child()) {
-            (Owned::Member(_), None) => self.note_member(cx, key.instance(), &record),
-            (Owned::Claim(claim), Some(child)) => {
-                self.note_declined(cx, key, &record, displaced.as_ref());
-                self.note_claim(cx, key, &child, claim);
-            }
-            _ => cx.stats.refused_malformed += 1,
-        }
-    }
-
-    /// The highest run of a life outlives the claim that told of it, so that epochs rise across a failover.
-    fn note_run(&mut self, cx: &Context, child: &ChildKey, claim: &Claim) {
-        let held = self.children.record(child).filter(|record| record.birth == claim.epoch.birth);
-        let is_higher = held.is_some_and(|record| record.value.run < claim.epoch.run);
-        if is_higher
-            && !cx.rules.lacks(Rule::RunOutlivesClaim)
-            && let Some(value) = self.children.value_mut(child)
-        {
-            value.run = claim.epoch.run;
-        }
-    }
-
-    fn note_claim(&mut self, cx: &Context, key: &OwnedKey, child: &ChildKey, claim: &Claim) {
-        self.note_run(cx, child, claim);
-        let is_declined = claim.state == ClaimState::Declined;
-        let was_declined = if is_declined { !self.declined.insert(key.clone()) } else { self.declined.remove(key) };
-        // A member that declined one life and then the next looks no different, but counts for the next only now.
-        if is_declined || was_declined {
-            self.place(child);
-            self.dirty.push(child.clone());
-        } else if self.waiters.contains_key(child)
-            || self.directs.contains_key(child)
-            || !matches!(self.children.local(child), Local::Idle(_))
-            || self.may_leave_any() && self.owner(child) == Some(self.me)
-            || self.left_alone.contains(child)
-            || self.absences.keeps(child)
-        {
-            self.dirty.push(child.clone());
-        }
-        if claim.state == ClaimState::Running
-            && self.declines.fails_any()
-            && let Some(record) = self.children.record(child)
-        {
-            self.declines.note_running(cx.now, &record.value.spec.kind);
-        }
-    }
-
-    /// A record that a member owned is gone.
-    pub(crate) fn note_owned_gone(&mut self, cx: &mut Context, key: &OwnedKey, record: &Record<Owned>) {
-        match (&record.value, key.child()) {
-            (Owned::Claim(claim), Some(child)) => {
-                self.note_run(cx, &child, claim);
-                if self.declined.remove(key) {
-                    self.place(&child);
-                } else {
-                    self.note_released(cx, &child, key.instance(), claim);
-                }
-                self.dirty.push(child);
-            }
-            _ if key.instance() != self.me => self.forget_member(cx, key.instance()),
-            _ => {}
-        }
-    }
-
     /// Acts on everything that changed since the last input.
     pub(crate) fn reconcile_dirty(&mut self, cx: &mut Context) {
         if self.are_members_changed {
@@ -676,7 +478,7 @@ impl Scope {
             }
             cx.outputs.push_back(Output::Members { scope: self.id });
             // A run may have been told of before its member was.
-            self.dirty.extend(self.waiters.keys().cloned());
+            self.dirty.extend(self.waiters.keys().chain(self.watches.keys()).cloned());
         }
         self.follow_others(cx);
         loop {
@@ -684,6 +486,7 @@ impl Scope {
             while let Some(key) = self.dirty.pop() {
                 self.reconcile(cx, &key);
                 self.tell_waiters(cx, &key);
+                self.tell_watchers(cx, &key);
             }
             // Whoever has nobody to ask starts at once, or finds that there is nothing to start.
             self.ask_more(cx);
@@ -736,7 +539,7 @@ impl Scope {
 
     /// Marks a child whose claim this node changed, if somebody waits for it.
     pub(crate) fn mark_awaited(&mut self, key: &ChildKey) {
-        if self.waiters.contains_key(key) {
+        if self.waiters.contains_key(key) || self.watches.contains_key(key) {
             self.mark(key);
         }
     }

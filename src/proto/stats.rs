@@ -302,7 +302,7 @@ figures! {
     turns_late,
     /// TCP streams that this node dialled, failed attempts included.
     streams_opened,
-    /// Incoming TCP streams refused because too many were open (`limits.streams_max`).
+    /// Incoming TCP streams refused because too many were open (`limits.streams_max`), or because this node does not serve the scope of a client.
     streams_refused,
     /// Incoming TCP streams closed before their handshake, to make room for newer ones.
     half_open_evicted,

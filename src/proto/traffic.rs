@@ -71,6 +71,8 @@ impl ScopeMessage {
             | ScopeMessage::StatusRequest
             | ScopeMessage::Status(_)
             | ScopeMessage::Find(..)
+            | ScopeMessage::Inquiry(..)
+            | ScopeMessage::Report(..)
             | ScopeMessage::Found(..) => Topic::Record,
             ScopeMessage::Exchange(_) => Topic::Exchange,
         }

@@ -20,6 +20,7 @@ use super::packet::StreamNonce;
 pub use super::packet::{WIRE_VERSION, WIRE_VERSION_MIN};
 use super::{Dot, Epoch, Identity, InstanceId, ScopeId};
 use crate::child::Spec;
+use crate::info::Outcome;
 
 /// How much of a batch one frame carries: large enough that the kernel is the limit, small enough that a frame
 /// never holds up another scope's for long.
@@ -210,12 +211,19 @@ pub enum Purpose {
     Examine,
     /// To call children of the other node: after the handshake it belongs to [`calls`](super::calls).
     Calls,
+    /// The same for a client of this scope, which is no member.
+    Client(ScopeId),
 }
 
 impl Purpose {
     /// Whether messages of the protocol go over such a stream once it is open.
     pub const fn carries_messages(self) -> bool {
-        !matches!(self, Purpose::Watch | Purpose::Calls)
+        !matches!(self, Purpose::Watch) && !self.carries_calls()
+    }
+
+    /// Whether calls to children do.
+    pub const fn carries_calls(self) -> bool {
+        matches!(self, Purpose::Calls | Purpose::Client(_))
     }
 }
 
@@ -239,8 +247,12 @@ pub enum Refusal {
     Placement,
     /// This name belongs to another live member, at this address.
     Name(String, std::net::SocketAddr),
-    /// It watches as many as it may, or not one that is down there.
+    /// It watches as many as it may, or not one that is down there; or it has as many clients as it may.
     Full,
+    /// It has not joined the scope of a client.
+    Scope,
+    /// It has not settled in the scope of a client, or leaves.
+    NotReady,
 }
 
 /// One message about a scope.
@@ -305,6 +317,21 @@ pub enum ScopeMessage {
         /// For how long it has been gone.
         ago: Duration,
     },
+    /// What has become of this child? Only to members that take calls.
+    Inquiry(u64, ChildKey),
+    /// The answer.
+    Report(u64, ChildKey, Report),
+}
+
+/// What a member knows of a child that somebody watches.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Report {
+    /// Nothing.
+    Unknown,
+    /// It holds this life.
+    Live(Dot),
+    /// It had the last run, which has ended like this.
+    Completed(Epoch, Outcome),
 }
 
 /// The owner asks to start.

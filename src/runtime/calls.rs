@@ -5,14 +5,24 @@
 //! those who call and those who answer are woken on the same threads.
 
 mod asking;
+mod each;
+mod errands;
 mod exchange;
+mod gateway;
 mod inbox;
+mod reception;
 mod request;
 mod streams;
+mod watch;
 
+pub(super) use asking::{Access, WITHIN};
 pub use asking::{CallChild, ChildRef, SendToChild};
+pub use each::{CallEach, Replies};
+pub(super) use errands::{Change, Changed, List};
 pub(super) use exchange::Exchange;
+pub(super) use gateway::Gateway;
 pub(super) use inbox::Seat;
 pub use inbox::{Inbox, Received, ReplyTo};
 pub use request::Request;
 pub(super) use streams::Handover;
+pub use watch::ChildWatch;

@@ -13,7 +13,7 @@ use serde::de::DeserializeOwned;
 use tokio::sync::mpsc;
 use tracing::{Span, error_span};
 
-use super::calls::{ChildRef, Exchange, Inbox, Seat};
+use super::calls::{Access, ChildRef, Exchange, Inbox, Seat};
 use super::clock::Clock;
 use super::hand_over;
 use super::orders::{Notice, Order, Orders};
@@ -159,6 +159,7 @@ pub(super) struct Desk {
     pub(super) polls: Arc<Polls>,
     /// Where requests for its children come in.
     pub(super) exchange: Arc<Exchange>,
+    pub(super) state_bytes_max: usize,
 }
 
 impl ChildContext {
@@ -287,7 +288,8 @@ impl ChildContext {
     /// over what is merely costly to make again: a cache, a position, a list of open requests.
     ///
     /// # Errors
-    /// [`StateError`] if the state does not serialize or takes more than 1 MiB.
+    /// [`StateError`] if the state does not serialize or takes more than 1 MiB, or than
+    /// [`state_bytes_max`](crate::NodeBuilder::state_bytes_max).
     ///
     /// # Example
     /// ```
@@ -311,7 +313,7 @@ impl ChildContext {
     /// }
     /// ```
     pub fn hand_over<S: Serialize + ?Sized>(&self, state: &S) -> Result<(), StateError> {
-        self.inner.orders.leave(hand_over::write(state)?);
+        self.inner.orders.leave(hand_over::write(state, self.inner.home.desk.state_bytes_max)?);
         Ok(())
     }
 
@@ -402,7 +404,7 @@ impl ChildContext {
         I: TryInto<ChildId>,
         SpecError: From<I::Error>,
     {
-        ChildRef::new(&self.inner.home.desk.exchange, self.scope_id(), id)
+        Access::of_node(&self.inner.home.desk.exchange, self.scope_id()).child(id)
     }
 
     pub(super) fn scope_id(&self) -> ScopeId {

@@ -10,7 +10,6 @@
 mod examination;
 mod reception;
 mod station;
-mod talk;
 
 use std::collections::BTreeSet;
 use std::fmt;

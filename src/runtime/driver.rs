@@ -255,6 +255,8 @@ impl Driver {
             #[cfg(feature = "metrics")]
             self.publish(now);
         }
+        // Nothing more is answered. Clients have to hear that while their streams stand, so that they ask elsewhere.
+        drop((self.inputs.calls, self.pending));
         let written = tokio::time::timeout(news::PATIENCE, self.outlets.writing.done());
         // However far the log has come, no event is lost.
         let _ = tokio::join!(self.exchange.finish(), self.streams.finish(FAREWELL, self.inputs.inbox), written);
@@ -565,8 +567,8 @@ impl Driver {
                 self.streams.close(conn);
                 self.exchange.close(conn);
             }
-            Output::Calls { conn, peer, seals } => {
-                self.handovers.insert(conn, Handover { peer, seals, early: Vec::new() });
+            Output::Calls { conn, peer, seals, client_of } => {
+                self.handovers.insert(conn, Handover { peer, seals, client_of, early: Vec::new() });
                 self.streams.hand_over(conn);
             }
             Output::CallFrame { conn, bytes } => {

@@ -7,15 +7,14 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::error::StateError;
-use crate::proto::STATE_BYTES_MAX;
 
 /// A value as it travels: with the names of its fields, so that its type may change as that of arguments may.
-pub(super) fn write<S: Serialize + ?Sized>(state: &S) -> Result<Bytes, StateError> {
+pub(super) fn write<S: Serialize + ?Sized>(state: &S, max: usize) -> Result<Bytes, StateError> {
     let written = rmp_serde::to_vec_named(state);
     let written =
         written.map_err(|error| StateError::Serialize { type_name: type_name::<S>(), reason: error.to_string() })?;
-    if written.len() > STATE_BYTES_MAX {
-        return Err(StateError::TooLarge { type_name: type_name::<S>(), len: written.len() });
+    if written.len() > max {
+        return Err(StateError::TooLarge { type_name: type_name::<S>(), len: written.len(), max });
     }
     Ok(written.into())
 }
@@ -49,7 +48,7 @@ mod tests {
             #[serde(default)]
             paused: bool,
         }
-        let written = write(&Before { offset: 7, retries: 2 }).expect("it is small");
+        let written = write(&Before { offset: 7, retries: 2 }, 100).expect("it is small");
         assert_eq!(read::<After>(&written), Ok(After { offset: 7, paused: false }));
         let error = read::<BTreeMap<u8, u8>>(&written).expect_err("other keys").to_string();
         assert!(error.contains("BTreeMap<u8, u8>"), "{error}");
@@ -57,7 +56,7 @@ mod tests {
 
     #[test]
     fn what_is_too_large_is_refused_by_name() {
-        let error = write(&vec!['x'; STATE_BYTES_MAX + 1]).expect_err("it is too large").to_string();
-        assert!(error.contains("Vec<char>") && error.contains("1048576"), "{error}");
+        let error = write(&vec!['x'; 100], 100).expect_err("it is too large").to_string();
+        assert!(error.contains("Vec<char>") && error.contains("at most 100 "), "{error}");
     }
 }

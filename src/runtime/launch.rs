@@ -14,6 +14,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tracing::info;
 
 use super::calls::Exchange;
+use super::choices::Choices;
 use super::clock::{self, Clock, DueTimer};
 use super::couriers::Couriers;
 use super::driver::{Driver, Farewells, Inputs, Outlets};
@@ -30,7 +31,7 @@ use crate::config::{Config, ConfigError};
 use crate::error::StartNodeError;
 use crate::info::Standing;
 use crate::lines::line;
-use crate::proto::{Birth, Fanout, FaultSites, InstanceId, Node, Rules};
+use crate::proto::{Birth, Fanout, FaultSites, InstanceId, Node};
 
 /// How long a node that has left waits for users who hold its couriers up, by a log that takes nothing for instance.
 const LAST_ERRANDS: Duration = Duration::from_secs(1);
@@ -47,6 +48,7 @@ pub(super) struct Started {
 /// Everything that the thread of a protocol loop takes with it.
 struct Launch {
     config: Config,
+    choices: Choices,
     sockets: Sockets,
     clock: Clock,
     birth: Birth,
@@ -61,9 +63,10 @@ struct Launch {
 /// Opens the sockets and starts the protocol loop; what the node is, where its calls go, and who brings things to its users.
 pub(super) async fn node(
     mut config: Config,
-    rules: Rules,
+    choices: Choices,
 ) -> Result<(Started, mpsc::UnboundedSender<Call>, Couriers), StartNodeError> {
     config.check()?;
+    choices.check()?;
     keys::load(&mut config.security)?;
     let user = Handle::try_current().map_err(|_| StartNodeError::NoRuntime)?;
     let sockets = sockets::open(config.bind, config.limits.datagram_buffer_bytes)?;
@@ -73,7 +76,7 @@ pub(super) async fn node(
         instance: InstanceId::new(u64::from_be_bytes(random()?)),
         seed: random()?,
         wall_ms_at_zero: clock::wall_ms(),
-        rules,
+        rules: choices.rules,
         fault_sites: FaultSites::default(),
         fanout: Fanout::default(),
     };
@@ -82,7 +85,8 @@ pub(super) async fn node(
     let no_thread = |source| StartNodeError::System { what: "a thread", source };
     let couriers = Couriers::hire(birth.addr.port()).map_err(no_thread)?;
     let orders = calls_sender.downgrade();
-    let launch = Launch { config, sockets, clock, birth, user, calls, orders, couriers: couriers.clone(), ready };
+    let launch =
+        Launch { config, choices, sockets, clock, birth, user, calls, orders, couriers: couriers.clone(), ready };
     if let Err(source) = spawn(launch) {
         couriers.finish(Duration::ZERO);
         return Err(no_thread(source));
@@ -166,7 +170,7 @@ fn run_loop(launch: Launch, span: NodeSpan, writing: Rc<Writing>) -> Option<Fare
 }
 
 async fn drive(launch: Launch, span: NodeSpan, writing: Rc<Writing>) -> Option<Farewells> {
-    let Launch { config, sockets, clock, birth, user, calls, orders, couriers, ready } = launch;
+    let Launch { config, choices, sockets, clock, birth, user, calls, orders, couriers, ready } = launch;
     let me = (birth.instance, birth.rules);
     let (addr, buffer_bytes) = (sockets.addr, sockets.datagram_buffer_bytes);
     let opened = (UdpSocket::from_std(sockets.datagrams), TcpListener::from_std(sockets.listener));
@@ -186,27 +190,14 @@ async fn drive(launch: Launch, span: NodeSpan, writing: Rc<Writing>) -> Option<F
     };
     let about = (birth.addr, birth.instance);
     let node = match Node::new(&config, birth, clock.now()) {
-        Ok(node) => node,
+        Ok(node) => node.with_state_timeout(choices.state_timeout),
         Err(error) => {
             let _ = ready.send(Err(error.into()));
             return None;
         }
     };
     let about = About { name: node.name().to_owned(), addr: about.0, instance: about.1 };
-    line!(
-        [name = about.name.clone(), addr = about.addr, instance = about.instance],
-        info!(node = name, %addr, %instance, "node starts")
-    );
-    let wanted = config.limits.datagram_buffer_bytes;
-    if buffer_bytes < wanted {
-        line!(
-            [granted = buffer_bytes, wanted],
-            info!(
-                granted,
-                wanted, "the kernel grants less room for received datagrams; raise net.core.rmem_max on Linux"
-            )
-        );
-    }
+    log_start(&about, buffer_bytes, config.limits.datagram_buffer_bytes);
 
     let (inbox_sender, inbox) = mpsc::channel(INBOX_MAX);
     let (reports_sender, reports) = mpsc::unbounded_channel();
@@ -218,8 +209,9 @@ async fn drive(launch: Launch, span: NodeSpan, writing: Rc<Writing>) -> Option<F
     let outlets = Outlets::new(&couriers, writing, standing, &about.name);
     let state = State::new(node);
     let view = state.view();
-    let exchange = Exchange::new(me, clock.clone(), user.clone(), view.clone(), orders);
-    let home = (clock.clone(), exchange.clone());
+    let exchange =
+        Arc::new(Exchange::new(me, clock.clone(), user.clone(), view.clone(), orders, choices.call_bytes_max));
+    let home = (clock.clone(), exchange.clone(), choices.state_bytes_max);
     let tasks = Tasks::new(home, span, user, reports_sender, config.start_timeout);
     let pulse = Pulse::start(&clock);
     let driver = Driver::new(
@@ -238,6 +230,22 @@ async fn drive(launch: Launch, span: NodeSpan, writing: Rc<Writing>) -> Option<F
     sentinel.abort();
     line!([name], info!(node = name, "node has left"));
     Some(farewells)
+}
+
+fn log_start(about: &About, buffer_bytes: usize, wanted: usize) {
+    line!(
+        [name = about.name.clone(), addr = about.addr, instance = about.instance],
+        info!(node = name, %addr, %instance, "node starts")
+    );
+    if buffer_bytes < wanted {
+        line!(
+            [granted = buffer_bytes, wanted],
+            info!(
+                granted,
+                wanted, "the kernel grants less room for received datagrams; raise net.core.rmem_max on Linux"
+            )
+        );
+    }
 }
 
 /// A task that only ends when the user's runtime is shut down, and what tells of that.

@@ -9,6 +9,7 @@ use std::time::Duration;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::calls::Exchange;
+use super::choices::Choices;
 use super::couriers::Couriers;
 use super::launch::{self, Started};
 use super::pulse::Pulse;
@@ -77,14 +78,49 @@ pub(super) enum Call {
 #[must_use = "nothing happens until it is started"]
 pub struct NodeBuilder {
     config: Config,
-    rules: Rules,
+    choices: Choices,
 }
 
 impl NodeBuilder {
     /// Takes rules out, to show that a test notices. Nothing happens without the feature `simulation`.
     #[doc(hidden)]
     pub fn rules(mut self, rules: Rules) -> Self {
-        self.rules = rules;
+        self.choices.rules = rules;
+        self
+    }
+
+    /// Sets the largest request that this node makes of a child, and the largest reply of its children, in bytes: 1 to 16 MiB. Larger
+    /// ones are refused before they leave, as [`Undelivered::TooLarge`](crate::Undelivered::TooLarge) and
+    /// [`InDoubt::Unsent`](crate::InDoubt::Unsent). Default: 16 MiB, which is as much as any node takes.
+    ///
+    /// # Example
+    /// ```
+    /// let builder = haulout::Node::builder(haulout::Config::default()).call_bytes_max(1 << 20);
+    /// ```
+    pub fn call_bytes_max(mut self, bytes: usize) -> Self {
+        self.choices.call_bytes_max = bytes;
+        self
+    }
+
+    /// Sets the largest state that a child of this node can [hand over](crate::ChildContext::hand_over), in bytes: 1 to 1 MiB. Default:
+    /// 1 MiB, which is as much as any node takes.
+    pub fn state_bytes_max(mut self, bytes: usize) -> Self {
+        self.choices.state_bytes_max = bytes;
+        self
+    }
+
+    /// Sets for how long this node holds up the next run of a child while the state that it has handed over is on its way: at most a
+    /// minute. After that the child starts without it; with zero, mostly so. Default: 2 s, which is enough for a megabyte on a slow
+    /// network.
+    ///
+    /// # Example
+    /// ```
+    /// # use std::time::Duration;
+    /// let builder = haulout::Node::builder(haulout::Config::default());
+    /// let builder = builder.state_bytes_max(64 << 10).state_timeout(Duration::from_secs(5));
+    /// ```
+    pub fn state_timeout(mut self, timeout: Duration) -> Self {
+        self.choices.state_timeout = timeout;
         self
     }
 
@@ -95,7 +131,7 @@ impl NodeBuilder {
     /// [`StartNodeError`], which says what to change; nothing is left behind.
     pub async fn start(self) -> Result<Node, StartNodeError> {
         let leave_timeout = self.config.leave_timeout;
-        let (started, calls, couriers) = launch::node(self.config, self.rules).await?;
+        let (started, calls, couriers) = launch::node(self.config, self.choices).await?;
         let Started { about, view, pulse, standing, exchange } = started;
         let next_request = AtomicU64::new(0);
         let inner = Inner { about, leave_timeout, next_request, view, pulse, standing, calls, couriers, exchange };
@@ -106,7 +142,7 @@ impl NodeBuilder {
 impl Node {
     /// Begins to make a node with this configuration.
     pub fn builder(config: Config) -> NodeBuilder {
-        NodeBuilder { config, rules: Rules::default() }
+        NodeBuilder { config, choices: Choices::default() }
     }
 
     /// The stable name of the node, by which children are placed.
@@ -249,14 +285,8 @@ impl Node {
         let request = RequestId(self.inner.next_request.fetch_add(1, Ordering::Relaxed));
         let (reply, answer) = oneshot::channel();
         self.send(call(request, reply))?;
-        let mut waiting = Waiting { node: self, request, answered: false };
-        let reply = answer.await;
-        waiting.answered = true;
-        match reply {
-            Ok(Reply::Unavailable(why)) => Err(why),
-            Ok(reply) => Ok(reply),
-            Err(_) => Err(Unavailable::NodeGone),
-        }
+        // Fails only if the node is gone, and the call with it.
+        answer_or_cancel(answer, || _ = self.send(Call::Cancel(request))).await
     }
 
     /// This node's part in calls to children.
@@ -300,19 +330,26 @@ impl Node {
     }
 }
 
-/// A call that waits for its answer; dropped before that, it is cancelled.
-struct Waiting<'a> {
-    node: &'a Node,
-    request: RequestId,
-    answered: bool,
+/// Waits for the answer of the protocol loop. If this is dropped before, the call is cancelled.
+pub(super) async fn answer_or_cancel(
+    answer: oneshot::Receiver<Reply>,
+    cancel: impl FnOnce(),
+) -> Result<Reply, Unavailable> {
+    let mut waiting = Waiting(Some(cancel));
+    let reply = answer.await;
+    waiting.0.take();
+    match reply {
+        Ok(Reply::Unavailable(why)) => Err(why),
+        Ok(reply) => Ok(reply),
+        Err(_) => Err(Unavailable::NodeGone),
+    }
 }
 
-impl Drop for Waiting<'_> {
+struct Waiting<F: FnOnce()>(Option<F>);
+
+impl<F: FnOnce()> Drop for Waiting<F> {
     fn drop(&mut self) {
-        if !self.answered {
-            // Fails only if the node is gone, and the call with it.
-            let _ = self.node.send(Call::Cancel(self.request));
-        }
+        self.0.take().into_iter().for_each(|cancel| cancel());
     }
 }
 

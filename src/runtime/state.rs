@@ -44,8 +44,7 @@ impl State {
 pub(super) struct View(Weak<RwLock<Node>>);
 
 impl View {
-    /// Of a node that is gone.
-    #[cfg(test)]
+    /// Of no node.
     pub(super) fn of_nobody() -> Self {
         View(Weak::new())
     }

@@ -359,7 +359,7 @@ pub(super) async fn dial(to: SocketAddr) -> io::Result<TcpStream> {
 }
 
 /// Neither setting decides whether the stream works, so a system that refuses one is let be.
-fn prepare(stream: &TcpStream) {
+pub(super) fn prepare(stream: &TcpStream) {
     // Frames are put together here, so the kernel need not wait for more.
     let _ = stream.set_nodelay(true);
     let _ = SockRef::from(stream).set_tcp_keepalive(&TcpKeepalive::new().with_time(KEPT_ALIVE_EVERY));

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use tokio::sync::{broadcast, watch};
 
-use super::calls::ChildRef;
+use super::calls::{Access, CallEach, ChildRef, Request};
 use super::clock::Clock;
 use super::node::{Node, unexpected};
 use super::or_update::StartOrUpdate;
@@ -22,7 +22,7 @@ use crate::proto::{self, Command, Page, Reply, ScopeId, ScopeStats, Time, Unknow
 pub(super) const EVENTS_KEPT: usize = 1_024;
 
 /// How many children a handle looks at before it lets the protocol loop go on.
-const PEEKED_MAX: usize = 512;
+pub(super) const PEEKED_MAX: usize = 512;
 
 /// How many the loop itself looks at before it goes on with its other work. More, because each time is a trip there.
 const READ_MAX: usize = 4_096;
@@ -313,8 +313,34 @@ impl Supervisor {
         I: TryInto<ChildId>,
         SpecError: From<I::Error>,
     {
-        let Inner { node, scope, .. } = &*self.inner;
-        ChildRef::new(node.exchange(), *scope, id)
+        self.access().child(id)
+    }
+
+    /// Makes one request of many children: of all that this node lists when it is awaited, or of those [of a
+    /// kind](CallEach::of_kind) or [with a prefix](CallEach::with_prefix). Costs a listing, and a call for each child.
+    ///
+    /// # Errors
+    /// As for [`which_children`](Self::which_children); no child was asked then. Each call has its own result.
+    ///
+    /// # Example
+    /// ```no_run
+    /// # #[derive(serde::Serialize, serde::Deserialize)] struct Balance;
+    /// # impl haulout::Request for Balance { const NAME: &'static str = "balance"; type Reply = u64; }
+    /// # async fn example(supervisor: haulout::Supervisor) -> Result<(), haulout::BoxError> {
+    /// let mut replies = supervisor.call_each(Balance).of_kind("account").at_once(16).await?;
+    /// while let Some((id, balance)) = replies.next().await {
+    ///     println!("{id} has {}", balance?);
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn call_each<R: Request>(&self, request: R) -> CallEach<R> {
+        let supervisor = self.clone();
+        CallEach::new(self.access(), &request, Box::pin(async move { supervisor.which_children(Which::Global).await }))
+    }
+
+    fn access(&self) -> Access {
+        Access::of_node(self.inner.node.exchange(), self.inner.scope)
     }
 
     /// Says why a child does not run, as this node knows it; `None` if it runs. Answered from local state, usually within

@@ -68,14 +68,15 @@ enum Phase {
 
 impl Tasks {
     pub(super) fn new(
-        (clock, exchange): (Clock, Arc<Exchange>),
+        (clock, exchange, state_bytes_max): (Clock, Arc<Exchange>, usize),
         node: NodeSpan,
         user: Handle,
         reports: mpsc::UnboundedSender<(RunId, ChildEvent)>,
         start_timeout: Duration,
     ) -> Self {
         let threads = Threads::default();
-        let desk = Arc::new(Desk { clock, node, reports, start_timeout, polls: threads.polls(), exchange });
+        let desk =
+            Arc::new(Desk { clock, node, reports, start_timeout, polls: threads.polls(), exchange, state_bytes_max });
         Tasks { user, desk, homes: Vec::new(), runs: Runs::default(), deadlines: BTreeSet::new(), threads }
     }
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use haulout::{CallError, ChildRef, Supervisor, Unavailable, Undelivered};
+use haulout::{CallError, ChildRef, Client, Supervisor, Unavailable, Undelivered};
 use serde::{Deserialize, Serialize};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
@@ -19,6 +19,8 @@ use crate::dice::Dice;
 pub(crate) const ACCOUNTS: usize = 1_000;
 /// In each process.
 const CALLERS: u64 = 10;
+/// So many of them call as clients, through any node.
+const CLIENTS: u64 = 3;
 /// Between two deposits of one caller: the machine has other things to do, too.
 const PAUSE: Duration = Duration::from_millis(10);
 
@@ -68,13 +70,14 @@ pub(crate) struct Callers {
 
 impl Callers {
     /// Begins to pay in, from this node. `launch` is the number of this process.
-    pub(crate) fn start(supervisor: &Supervisor, launch: u64, notes: &Path) -> Callers {
+    pub(crate) fn start(supervisor: &Supervisor, client: &Client, launch: u64, notes: &Path) -> Callers {
         let notes = Arc::new(File::options().create(true).append(true).open(notes).expect("notes"));
         let (mut tasks, are_done) = (JoinSet::new(), Arc::new(AtomicBool::new(false)));
         for number in launch * CALLERS..(launch + 1) * CALLERS {
             let (supervisor, notes, are_done) = (supervisor.clone(), notes.clone(), are_done.clone());
+            let client = (number % CALLERS < CLIENTS).then(|| client.clone());
             tasks.spawn(async move {
-                let mut caller = Caller { dice: Dice(number), supervisor, notes };
+                let mut caller = Caller { dice: Dice(number), supervisor, client, notes };
                 let mut deposit = number * 1_000_000;
                 while !are_done.load(Ordering::Relaxed) && caller.pay_in(deposit).await {
                     deposit += 1;
@@ -97,6 +100,7 @@ impl Callers {
 struct Caller {
     dice: Dice,
     supervisor: Supervisor,
+    client: Option<Client>,
     notes: Arc<File>,
 }
 
@@ -104,7 +108,7 @@ impl Caller {
     /// Says whether the node is still there.
     async fn pay_in(&mut self, number: u64) -> bool {
         let id = account(self.dice.below(ACCOUNTS));
-        let account = self.supervisor.child(&*id);
+        let account = self.client.as_ref().map_or_else(|| self.supervisor.child(&*id), |client| client.child(&*id));
         self.note(&id, number, Known::Asked);
         let call = account.call(Deposit { number, amount: 5 });
         let ended = match self.dice.below(20) {
@@ -132,6 +136,10 @@ impl Caller {
 
     /// What to do about a deposit that is in doubt: ask the account, by the same handle.
     async fn look(&self, account: &ChildRef, id: &str, number: u64) -> bool {
+        // A client may have gone to another node since, and the one before may still pass the deposit on.
+        if self.client.is_some() {
+            return true;
+        }
         match account.call(Find(number)).await {
             Ok(true) => self.note(id, number, Known::Found),
             Ok(false) => self.note(id, number, Known::NotFound),

@@ -7,7 +7,7 @@ use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
-use haulout::{Config, Node};
+use haulout::{Client, Config, Node};
 use rustix::process::{Pid, Signal, kill_process};
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
@@ -109,14 +109,15 @@ async fn a_node_of_the_service() {
     let Ok(orders) = std::env::var(VARIABLE) else { return };
     let Orders { config, launch, folder } = serde_json::from_str(&orders).expect("orders are JSON");
     tracing_subscriber::fmt().with_writer(std::io::stderr).with_ansi(false).init();
-    let node = Node::builder(config).start().await.expect("a node starts");
+    let node = Node::builder(config.clone()).start().await.expect("a node starts");
     let supervisor = node.scope(SCOPE).kind::<Account>().join().await.expect("the scope is joined");
     supervisor.ready().await.expect("the cluster lets it in");
+    let client = Client::connect(config, SCOPE).await.expect("a node lets it in");
     let notes = notes(&folder, launch);
     let (mut callers, mut lines) = (None, BufReader::new(tokio::io::stdin()).lines());
     while lines.next_line().await.expect("stdin can be read").is_some() {
         match callers.take() {
-            None => callers = Some(Callers::start(&supervisor, launch, &notes)),
+            None => callers = Some(Callers::start(&supervisor, &client, launch, &notes)),
             Some(callers) => {
                 callers.finish().await;
                 File::create(notes.with_extension("complete")).expect("the folder is there");

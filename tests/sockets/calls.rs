@@ -2,128 +2,18 @@
 
 use std::time::Duration;
 
-use haulout::{
-    BoxError, CallError, Child, ChildContext, ChildSpec, InDoubt, Key, Request, Security, Supervisor, Undelivered,
-};
-use serde::{Deserialize, Serialize};
+use haulout::{CallError, ChildContext, ChildRef, ChildSpec, Client, InDoubt, Key, Node, Security, Undelivered};
+use tokio::sync::mpsc;
 
-use crate::support::{Cluster, Member, require, until};
-
-#[derive(Serialize, Deserialize)]
-struct Deposit(u64);
-
-impl Request for Deposit {
-    const NAME: &'static str = "deposit";
-    type Reply = Result<u64, String>;
-}
-
-/// Where the account is, and in which epoch.
-#[derive(Serialize, Deserialize)]
-struct Place;
-
-impl Request for Place {
-    const NAME: &'static str = "place";
-    type Reply = (String, String);
-}
-
-/// The account panics, or replies with so many bytes.
-#[derive(Serialize, Deserialize)]
-enum Odd {
-    Panic,
-    Forget,
-    /// It refuses.
-    Refuse,
-    /// It asks another child where that is, and replies with the length of the answer.
-    Pass(String),
-    Long(usize),
-}
-
-impl Request for Odd {
-    const NAME: &'static str = "odd";
-    type Reply = Vec<u8>;
-}
-
-/// Every second run of a child ends over it.
-#[derive(Serialize, Deserialize)]
-struct Picky;
-
-impl Request for Picky {
-    const NAME: &'static str = "picky";
-    type Reply = u32;
-}
-
-/// Nobody knows it.
-#[derive(Serialize, Deserialize)]
-struct Unheard;
-
-impl Request for Unheard {
-    const NAME: &'static str = "unheard";
-    type Reply = ();
-}
-
-#[derive(Serialize, Deserialize)]
-struct Account {
-    balance: u64,
-}
-
-impl Child for Account {
-    const KIND: &'static str = "account";
-
-    async fn run(mut self, ctx: ChildContext) -> Result<(), BoxError> {
-        let mut inbox = ctx.inbox();
-        while let Some(mut received) = inbox.next().await {
-            if received.name() == Picky::NAME && ctx.epoch().run % 2 == 1 {
-                return Err("not this one".into());
-            }
-            if received.read::<Picky>().map(|(_, reply)| reply.send(ctx.epoch().run)).is_some() {
-                continue;
-            }
-            if let Some((Deposit(amount), reply)) = received.read() {
-                self.balance += amount;
-                reply.send(if amount > 0 { Ok(self.balance) } else { Err("nothing to deposit".into()) });
-            } else if let Some((Place, reply)) = received.read() {
-                reply.send((ctx.node().into(), ctx.epoch().to_string()));
-            } else if let Some((odd, reply)) = received.read::<Odd>() {
-                match odd {
-                    Odd::Panic => panic!("as it was told"),
-                    Odd::Forget => drop(reply),
-                    Odd::Refuse => reply.refuse("it is odd"),
-                    Odd::Pass(id) => reply.send(ctx.child(id).call(Place).await?.0.into()),
-                    Odd::Long(length) => reply.send(vec![7; length]),
-                }
-            }
-        }
-        ctx.hand_over(&self.balance)?;
-        Ok(())
-    }
-
-    async fn init(&mut self, ctx: &ChildContext) -> Result<(), BoxError> {
-        self.balance = ctx.inherited()?.unwrap_or(self.balance);
-        Ok(())
-    }
-}
-
-async fn accounts(nodes: usize, security: Security) -> Cluster {
-    let mut cluster = Cluster::of(0).await;
-    for number in 0..nodes {
-        let mut config = cluster.config_of(number);
-        config.security = security.clone();
-        cluster.members.push(Member::start(config, |scope| scope.kind::<Account>()).await);
-        cluster.know_each_other().await;
-    }
-    cluster
-}
-
-fn account(id: &str) -> ChildSpec {
-    ChildSpec::new(id, &Account { balance: 0 }).unwrap()
-}
+use crate::support::accounts::*;
+use crate::support::cluster::SCOPE;
+use crate::support::{Cluster, DEADLINE, Member, config, require, soon, until};
 
 /// Goal: every node reaches every child, wherever it runs, sealed or not, and hears what the child says. Method: some accounts on three
-/// nodes, each called from each; small requests, large ones, odd ones and unknown ones.
+/// nodes, each called from each and by a client; small requests, large ones, odd ones and unknown ones.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_node_reaches_every_child() {
-    let sealed = Security::Keyring { keys: vec![Key::new([7; 32])], file: None, env: None };
-    for security in [Security::default(), sealed] {
+    for security in [Security::default(), keyring(7)] {
         let cluster = accounts(3, security).await;
         for n in 0..6 {
             cluster[0].start_running(account(&format!("a{n}"))).await;
@@ -137,8 +27,10 @@ async fn every_node_reaches_every_child() {
                 assert_eq!(child.call(Deposit(0)).await, Ok(Err("nothing to deposit".into())));
                 places.push(child.call(Place).await.unwrap().0);
             }
-            calls_end_as_they_should(supervisor).await;
+            calls_end_as_they_should(|id| supervisor.child(id)).await;
         }
+        let client = Client::connect(cluster.config.clone(), SCOPE).await.unwrap();
+        calls_end_as_they_should(|id| client.child(id)).await;
         assert_eq!(places[..6], places[6..12]);
         places.sort();
         places.dedup();
@@ -146,23 +38,19 @@ async fn every_node_reaches_every_child() {
     }
 }
 
-async fn calls_end_as_they_should(supervisor: &Supervisor) {
-    let child = supervisor.child("a0");
+async fn calls_end_as_they_should(handle: impl Fn(&str) -> ChildRef) {
+    let child = handle("a0");
     assert_eq!(child.call(Odd::Long(3_000_000)).await.map(|reply| reply.len()), Ok(3_000_000));
     assert_eq!(child.call(Odd::Forget).await, Err(InDoubt::Dropped.into()));
     assert_eq!(child.call(Odd::Refuse).await, Err(Undelivered::Refused("it is odd".into()).into()));
-    let elsewhere = supervisor.child("a1").call(Place).await.map(|(node, _)| node.into_bytes());
+    let elsewhere = handle("a1").call(Place).await.map(|(node, _)| node.into());
     assert_eq!(child.call(Odd::Pass("a1".into())).await, elsewhere);
     let is_even = |run: u32| run.is_multiple_of(2);
-    assert_eq!(
-        supervisor.child("odd").call(Picky).await.map(is_even),
-        Ok(true),
-        "the next run gets what one has not read"
-    );
+    assert_eq!(handle("odd").call(Picky).await.map(is_even), Ok(true), "the next run gets what one has not read");
     assert_eq!(child.call(Unheard).await, Err(Undelivered::UnknownRequest.into()));
     assert_eq!(child.send(Deposit(0)).await, Ok(()));
-    assert_eq!(supervisor.child("nobody").call(Place).await, Err(Undelivered::NotFound.into()));
-    assert!(matches!(supervisor.child("").call(Place).await, Err(CallError::Undelivered(Undelivered::Spec(_)))));
+    assert_eq!(handle("nobody").call(Place).await, Err(Undelivered::NotFound.into()));
+    assert!(matches!(handle("").call(Place).await, Err(CallError::Undelivered(Undelivered::Spec(_)))));
 }
 
 /// Goal: a handle stays good when its child crashes or moves, and the money stays. Method: an account panics over a request; then its node
@@ -260,4 +148,67 @@ async fn deposit_until(member: Member, enough: u64) {
         }
         lowest = balances.into_iter().min().unwrap_or_default();
     }
+}
+
+/// Goal: one request reaches just the children that are meant, only so many at once, and each has a result of its own. Method: children
+/// hand their requests to the test, which replies to one after the other and drops the last.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn many_children_are_asked_a_few_at_a_time() {
+    let (taken, mut requests) = mpsc::unbounded_channel();
+    let clerk = move |ctx: ChildContext, _| {
+        let (taken, mut inbox) = (taken.clone(), ctx.inbox());
+        async move {
+            while let Some(mut received) = inbox.next().await {
+                taken.send((ctx.id().to_string(), received.read::<Picky>().ok_or("another request")?.1)).ok();
+            }
+            Ok(())
+        }
+    };
+    let member = Member::start(config(), |scope| scope.kind::<Account>().kind_fn("clerk", clerk)).await;
+    member.start_running(account("a/account")).await;
+    for id in ["a/0", "a/1", "a/2", "a/3", "a/4", "b/0"] {
+        member.start_running(ChildSpec::raw(id, "clerk", "").unwrap()).await;
+    }
+    assert_eq!(member.supervisor.call_each(Picky).await.unwrap().left(), 7);
+    let each = member.supervisor.call_each(Picky).of_kind("clerk").with_prefix("a/");
+    let mut replies = each.at_once(2).within(DEADLINE).await.unwrap();
+    let mut open = std::collections::BTreeMap::new();
+    for number in 0..5 {
+        let reply = async {
+            while open.len() < 2.min(5 - number as usize) {
+                open.extend(requests.recv().await);
+            }
+            assert!(requests.is_empty(), "more than two are asked");
+            open.pop_first().filter(|_| number < 4).into_iter().for_each(|(_, reply)| reply.send(number));
+        };
+        let (replied, ()) = soon("a reply", async { tokio::join!(replies.next(), reply) }).await;
+        let expected = if number < 4 { Ok(number) } else { Err(InDoubt::Dropped.into()) };
+        assert_eq!(replied, Some((format!("a/{number}").try_into().unwrap(), expected)));
+    }
+    assert_eq!(replies.next().await, None);
+}
+
+/// Goal: limits that are chosen hold and are named. Method: a request, a reply and a state above small ones; limits that can't be.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_keeps_to_the_limits_of_its_builder() {
+    let node = Node::builder(config()).call_bytes_max(100).state_bytes_max(3).start().await.unwrap();
+    let heavy = |ctx: ChildContext, _| async move { Ok(ctx.hand_over("four")?) };
+    let supervisor = node.scope(SCOPE).kind::<Account>().kind_fn("heavy", heavy).join().await.unwrap();
+    supervisor.start_child(account("a")).await.unwrap();
+    let large = supervisor.child("a").call_raw("large", vec![0; 101], DEADLINE).await;
+    assert_eq!(large, Err(Undelivered::TooLarge { bytes: 101, max: 100 }.into()));
+    assert!(matches!(supervisor.child("a").call(Odd::Long(101)).await, Err(CallError::InDoubt(InDoubt::Unsent(_)))));
+    supervisor
+        .start_child(ChildSpec::raw("h", "heavy", "").unwrap().restart(haulout::Restart::Temporary))
+        .await
+        .unwrap();
+    let outcome = soon("it ends", supervisor.child("h").ended()).await.unwrap().unwrap();
+    assert!(outcome.error().is_some_and(|error| error.contains("at most 3 ")), "{outcome:?}");
+
+    let wrong = Node::builder(config()).call_bytes_max(0).state_bytes_max(2 << 20).state_timeout(Duration::MAX);
+    let error = wrong.start().await.unwrap_err().to_string();
+    assert!(
+        ["call_bytes_max is 0", "state_bytes_max is", "state_timeout is"].iter().all(|name| error.contains(name)),
+        "{error}"
+    );
 }

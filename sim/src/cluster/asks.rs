@@ -70,6 +70,7 @@ pub(super) enum Due {
     Work(Target),
     Reply(Target, usize),
     Abort(ConnId),
+    Watch(usize),
 }
 
 /// A process's part in all calls.
@@ -132,11 +133,14 @@ impl Cluster {
         self.children_reply = true;
     }
 
-    /// A user asks a child something, through a node, and waits for so long at most.
+    /// A user asks a child something, through a node, and waits for so long at most. The first one to do so also watches it.
     pub fn ask(&mut self, node: NodeIdx, scope: ScopeId, id: &ChildId, within: Duration) {
         let Some(process) = &self.slots[node.0].process else { return };
         let (instance, boot, number) = (process.instance, process.boot, self.asks.len());
         let (to, until) = ((scope, id.clone()), self.now + within);
+        if !self.watches.iter().any(|watch| watch.instance == instance && watch.of == to) {
+            self.watch_child(node, scope, id);
+        }
         self.asks.push(Ask { node, instance, to, asked: self.now, until, heard: 0, taken: Vec::new(), ended: None });
         self.queue.push(until - within / 10, Happening::Call(node, boot, Due::Withdraw(number)));
         self.queue.push(until, Happening::Call(node, boot, Due::GiveUp(number)));
@@ -185,11 +189,12 @@ impl Cluster {
             CallOutput::Outrun { to, epoch } => {
                 self.tell_node(at, |node, local| node.outrun(local, to.scope(), to.id(), epoch));
             }
+            CallOutput::Failed { .. } => unreachable!("no client dials a simulated node"),
             CallOutput::Close(conn) => self.end_calls_on(at, boot, conn),
         }
     }
 
-    fn tell_node(&mut self, at: NodeIdx, tell: impl FnOnce(&mut Node, Time)) {
+    pub(super) fn tell_node(&mut self, at: NodeIdx, tell: impl FnOnce(&mut Node, Time)) {
         if let Some(process) = self.slots[at.0].process.as_mut() {
             let local = process.local(self.now);
             tell(&mut process.node, local);
@@ -218,7 +223,7 @@ impl Cluster {
     /// What a node says of streams for calls.
     pub(super) fn follow_calls(&mut self, at: NodeIdx, boot: u32, output: Output) {
         match output {
-            Output::Calls { conn, peer, seals } => {
+            Output::Calls { conn, peer, seals, .. } => {
                 self.with_calls(at, |desk, local, _| {
                     desk.lines.insert(conn, (seals, Incoming::default()));
                     match conn.is_accepted() {
@@ -311,6 +316,7 @@ impl Cluster {
                     self.with_calls(at, |desk, local, _| desk.calls.sought_in_vain(local, &to));
                 }
             }
+            Due::Watch(number) => self.watch_on(number),
             Due::Work(to) => self.work(at, boot, to),
             Due::Reply(to, entry) => {
                 self.with_calls(at, |desk, local, _| {

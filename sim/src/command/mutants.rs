@@ -39,6 +39,14 @@ const HARMLESS: &[(Rule, &str)] = &[
         Rule::LastRunLeaves,
         "only nodes of the first release run a child without taking its state, and beside them none is judged",
     ),
+    (
+        Rule::EndsAreAsked,
+        "a watcher is told that a child is gone and not how it has ended, as when its last node is lost",
+    ),
+    (
+        Rule::NewLifeEndsOutcome,
+        "a watcher is told the outcome of an earlier life, with its epoch, as by a member that was cut off",
+    ),
     (Rule::StopOnlyWhenAsked, "a child that moves stops before its successor may start: it runs nowhere for longer"),
     (
         Rule::ClaimsAreHints,

@@ -26,3 +26,4 @@ mod stages;
 mod state;
 mod succession;
 mod support;
+mod watches;

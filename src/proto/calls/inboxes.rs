@@ -13,7 +13,7 @@ use crate::proto::group::BucketMap;
 use crate::proto::{ConnId, Rule, Rules, Time};
 
 /// For so many children requests of one node go back at the same time. One that has heard of none of them never says so.
-const RETURNING_MAX: usize = 1 << 20;
+pub(super) const RETURNING_MAX: usize = 1 << 20;
 
 /// What a run takes from its inbox.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -170,7 +170,7 @@ impl<W> Inboxes<W> {
                 }
                 lines.answer(conn, Answer::Ended { call, how: Ended::TimeUp });
             }
-            Question::Anew => {}
+            Question::Anew | Question::GiveUp { .. } | Question::Ping => {}
             Question::Again { to } => {
                 if let Some(returning) = self.returning.get_mut(&conn) {
                     returning.remove(&to);

@@ -3,7 +3,7 @@
 //! A request leaves when it is known where its child runs, and is kept until it is answered. Nobody sends a request again that may
 //! have reached a run: only one that came back is known not to have.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound::{Excluded, Unbounded};
 use std::time::Duration;
 
@@ -83,6 +83,10 @@ impl Default for Lane {
 }
 
 impl Lane {
+    fn is_unused(&self) -> bool {
+        self.handles == 0 && self.calls == 0
+    }
+
     /// Takes note of a run that replies. Says whether it may: none that is older than one before it does.
     fn hears(&mut self, run: &RunMark) -> bool {
         let Some(seen) = self.seen.replace(*run).filter(|seen| seen != run) else { return true };
@@ -116,7 +120,8 @@ impl Lane {
 
 #[derive(Debug)]
 struct Call<C> {
-    caller: C,
+    /// `None` if it is made for a client.
+    caller: Option<C>,
     to: Target,
     request: Request,
     until: Time,
@@ -153,6 +158,9 @@ impl Host {
     }
 }
 
+/// How a call has ended that was made for a client.
+pub(super) type Relayed = Result<(RunMark, Bytes), CallError>;
+
 /// Every call of this node.
 #[derive(Debug)]
 pub(super) struct Lanes<C> {
@@ -163,13 +171,24 @@ pub(super) struct Lanes<C> {
     /// Streams on which nothing more leaves, with the nodes to which they lead, and the calls that are not answered there.
     parting: BTreeMap<ConnId, (InstanceId, usize)>,
     made: CallNo,
+    /// Calls for clients that have ended.
+    pub(super) relayed: VecDeque<(CallNo, Relayed)>,
     rules: Rules,
 }
 
 impl<C> Lanes<C> {
     pub(super) fn new(me: InstanceId, rules: Rules) -> Self {
         let (lanes, calls) = (BucketMap::default(), BTreeMap::new());
-        Lanes { me, lanes, calls, hosts: BTreeMap::new(), parting: BTreeMap::new(), made: 0, rules }
+        Lanes {
+            me,
+            lanes,
+            calls,
+            hosts: BTreeMap::new(),
+            parting: BTreeMap::new(),
+            made: 0,
+            relayed: VecDeque::new(),
+            rules,
+        }
     }
 
     /// How many calls wait for an answer.
@@ -186,11 +205,7 @@ impl<C> Lanes<C> {
         if let Some(lane) = self.lanes.get_mut(to) {
             lane.handles -= 1;
         }
-        self.forget_unused(to);
-    }
-
-    fn forget_unused(&mut self, to: &Target) {
-        if self.lanes.get(to).is_some_and(|lane| lane.handles == 0 && lane.calls == 0) {
+        if self.lanes.get(to).is_some_and(Lane::is_unused) {
             self.lanes.remove(to);
         }
     }
@@ -199,7 +214,7 @@ impl<C> Lanes<C> {
         &mut self,
         now: Time,
         (to, request, until): (&Target, Request, Time),
-        caller: C,
+        caller: Option<C>,
         lines: &mut Lines<W>,
         out: &mut Outputs<C, W>,
     ) -> CallNo {
@@ -226,6 +241,14 @@ impl<C> Lanes<C> {
         }
         self.advance(now, to, lines, out);
         no
+    }
+
+    /// A client that is about to call a child has had a reply from this run, maybe through another node.
+    pub(super) fn note_seen(&mut self, to: &Target, run: RunMark) {
+        let lane = self.lanes.get_or_insert_with(to, Lane::default);
+        if lane.seen.is_none_or(|seen| seen.is_of_life_of(&run)) {
+            lane.hears(&run);
+        }
     }
 
     /// Where requests to a node can leave now, if they can.
@@ -278,9 +301,13 @@ impl<C> Lanes<C> {
         if let Some(known) = self.hosts.get(&host) {
             return known.conn;
         }
-        self.hosts.insert(host, Host::default());
+        self.dialling(host);
         out.push_back(CallOutput::Dial(host));
         None
+    }
+
+    pub(super) fn dialling(&mut self, host: InstanceId) {
+        self.hosts.entry(host).or_default();
     }
 
     /// It was found out where a child runs, or that it does not.
@@ -486,11 +513,9 @@ impl<C> Lanes<C> {
                 self.end(call, if is_in_order { Ok(body) } else { Err(InDoubt::Superseded.into()) }, out);
             }
             Answer::Returned { call, why } => self.came_back(conn, call, why, lines, out),
-            Answer::Ended { call, how } => {
-                if self.lane_of(conn, call).is_some() {
-                    self.end(call, Err(how.into()), out);
-                }
-            }
+            Answer::Ended { call, how } => self.failed(conn, call, how.into(), out),
+            Answer::Failed { call, error } => self.failed(conn, call, error, out),
+            Answer::Pong => {}
             Answer::Bye => self.part(now, conn, lines, out),
             Answer::Go { to } => {
                 let Some(lane) = self.lanes.get_mut(&to) else { return };
@@ -506,6 +531,12 @@ impl<C> Lanes<C> {
         }
         if let Some(to) = caught_up {
             self.advance(now, &to, lines, out);
+        }
+    }
+
+    fn failed<W>(&mut self, conn: ConnId, call: CallNo, error: CallError, out: &mut Outputs<C, W>) {
+        if self.lane_of(conn, call).is_some() {
+            self.end(call, Err(error), out);
         }
     }
 
@@ -577,17 +608,25 @@ impl<C> Lanes<C> {
     /// Nobody waits for a call any more.
     pub(super) fn give_up<W>(&mut self, no: CallNo, lines: &mut Lines<W>, out: &mut Outputs<C, W>) {
         self.withdraw(no, lines, out);
+        if let Some(Call { to, sent: Some(conn), .. }) = self.calls.get(&no) {
+            lines.ask(*conn, Question::GiveUp { call: no, to: to.clone() });
+        }
         self.end(no, Err(InDoubt::TimeUp.into()), out);
     }
 
     fn end<W>(&mut self, no: CallNo, result: Result<Bytes, CallError>, out: &mut Outputs<C, W>) {
         let Some(Call { caller, to, sent, .. }) = self.calls.remove(&no) else { return };
-        if let Some(lane) = self.lanes.get_mut(&to) {
-            lane.waiting.remove(&no);
-            lane.calls -= 1;
+        let Some(lane) = self.lanes.get_mut(&to) else { return };
+        lane.waiting.remove(&no);
+        lane.calls -= 1;
+        match caller {
+            Some(caller) => out.push_back(CallOutput::Ended { caller, result }),
+            // A reply that counts is always that of the latest run.
+            None => self.relayed.push_back((no, result.map(|body| (lane.seen.unwrap_or(RunMark::NONE), body)))),
         }
-        self.forget_unused(&to);
-        out.push_back(CallOutput::Ended { caller, result });
+        if lane.is_unused() {
+            self.lanes.remove(&to);
+        }
         self.note_answered(sent, out);
     }
 }

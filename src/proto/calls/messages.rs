@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::child::{ChildId, NAME_BYTES_MAX};
 use crate::error::{CallError, InDoubt, Undelivered};
 use crate::proto::group::{ChildKey, Key};
-use crate::proto::{Dot, Epoch, ScopeId};
+use crate::proto::{Dot, Epoch, InstanceId, ScopeId};
 
 /// A child as callers name it. Ordered by the hash of its id first.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -54,6 +54,10 @@ pub struct RunMark {
 }
 
 impl RunMark {
+    /// Stands in replies that come from no run of a child.
+    pub const NONE: RunMark =
+        RunMark { life: Dot { writer: InstanceId::LOWEST, n: 0 }, epoch: Epoch { birth: 0, run: 0 } };
+
     /// Whether both are of one life. A node that writes the record of a child in another form gives it another dot.
     pub fn is_of_life_of(&self, other: &RunMark) -> bool {
         self.life == other.life || self.epoch.birth == other.epoch.birth && self.epoch.birth != 0
@@ -123,6 +127,28 @@ pub enum Question {
     },
     /// Every other stream of this node is over: what is still on its way there is not to be carried out.
     Anew,
+    /// The call has ended, whether or not a run has its request. That matters only to a node that has passed it on.
+    GiveUp {
+        /// Which one.
+        call: CallNo,
+        /// To whom it was.
+        to: Target,
+    },
+    /// A client has heard nothing for a while. It has no other way to tell whether its node lives.
+    Ping,
+}
+
+impl Question {
+    /// The child that it is about, if any.
+    pub fn target(&self) -> Option<&Target> {
+        match self {
+            Question::Ask { to, .. }
+            | Question::Withdraw { to, .. }
+            | Question::Again { to }
+            | Question::GiveUp { to, .. } => Some(to),
+            Question::Anew | Question::Ping => None,
+        }
+    }
 }
 
 /// From the node of a child.
@@ -158,14 +184,31 @@ pub enum Answer {
     },
     /// Nothing more is to be asked on this stream: its node leaves, or has dropped its key.
     Bye,
+    /// A request of a client that was passed on has brought no reply.
+    Failed {
+        /// Which one.
+        call: CallNo,
+        /// Why.
+        error: CallError,
+    },
+    /// To a `Ping`.
+    Pong,
 }
 
 impl Answer {
+    /// What a node that leaves says to a client, so that it sends a request to another node.
+    pub fn ask_elsewhere(call: CallNo) -> [Answer; 2] {
+        [Answer::Bye, Answer::Returned { call, why: Returned::Behindhand }]
+    }
+
     /// The request that it answers, if any.
     pub(super) fn call(&self) -> Option<CallNo> {
         match self {
-            Answer::Replied { call, .. } | Answer::Returned { call, .. } | Answer::Ended { call, .. } => Some(*call),
-            Answer::Go { .. } | Answer::Bye => None,
+            Answer::Replied { call, .. }
+            | Answer::Returned { call, .. }
+            | Answer::Ended { call, .. }
+            | Answer::Failed { call, .. } => Some(*call),
+            Answer::Go { .. } | Answer::Bye | Answer::Pong => None,
         }
     }
 }

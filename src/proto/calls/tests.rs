@@ -72,6 +72,7 @@ impl Pair {
                     assert!(self.ended.insert(caller, result).is_none(), "{caller} ended twice");
                 }
                 CallOutput::Outrun { epoch, .. } => self.outrun.push(epoch),
+                CallOutput::Failed { .. } => panic!("nobody is a client"),
                 CallOutput::Wake(_) => {}
                 CallOutput::Close(conn) => panic!("{conn:?} breaks"),
             }

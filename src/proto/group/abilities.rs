@@ -70,6 +70,11 @@ impl Abilities {
         self.has(Ability::FollowedLists)
     }
 
+    /// Whether it takes calls to its children and tells how they have ended, which has no label either.
+    pub const fn takes_calls(self) -> bool {
+        self.has(Ability::FollowedLists)
+    }
+
     /// All but this one.
     #[must_use]
     pub const fn without(self, ability: Ability) -> Abilities {

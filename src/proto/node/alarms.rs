@@ -1,61 +1,46 @@
 //! What is due when a timer fires.
 
+use std::collections::BTreeMap;
+
 use super::{Node, PRUNE_INTERVAL};
+use crate::proto::ScopeId;
 use crate::proto::Wakeup;
 use crate::proto::context::Alarm;
+use crate::proto::scope::Scope;
 
 impl Node {
     pub(super) fn ring(&mut self, alarm: Alarm) {
         let cx = &mut self.cx;
         match alarm {
             Alarm::Ask(scope, key, round) => {
-                self.scopes.get_mut(&scope).into_iter().for_each(|scope| scope.next_attempt(cx, &key, round));
+                in_scope(&mut self.scopes, scope, |scope| scope.next_attempt(cx, &key, round))
             }
-            Alarm::AskTick(scope) => {
-                self.scopes.get_mut(&scope).into_iter().for_each(|scope| scope.ask_in_tick(cx));
-            }
+            Alarm::AskTick(scope) => in_scope(&mut self.scopes, scope, |scope| scope.ask_in_tick(cx)),
             Alarm::Questions => cx.questions.begin_turn(),
             // What is to be done is done after every input.
             Alarm::Slots => {}
-            Alarm::Tell(scope) => {
-                self.scopes.get_mut(&scope).into_iter().for_each(|scope| scope.tell_starting(cx));
-            }
-            Alarm::Progress(scope) => {
-                self.scopes.get_mut(&scope).into_iter().for_each(|scope| scope.tell_progress(cx));
-            }
+            Alarm::Tell(scope) => in_scope(&mut self.scopes, scope, |scope| scope.tell_starting(cx)),
+            Alarm::Progress(scope) => in_scope(&mut self.scopes, scope, |scope| scope.tell_progress(cx)),
             Alarm::Direct(scope, key, token) => {
-                self.scopes.get_mut(&scope).into_iter().for_each(|scope| scope.repeat_direct(cx, &key, token));
+                in_scope(&mut self.scopes, scope, |scope| scope.repeat_direct(cx, &key, token))
             }
             Alarm::Backoff(scope, key, run) => {
-                self.scopes.get_mut(&scope).into_iter().for_each(|scope| scope.end_backoff(cx, &key, run));
+                in_scope(&mut self.scopes, scope, |scope| scope.end_backoff(cx, &key, run))
             }
-            Alarm::Settle(scope) => {
-                self.scopes.get_mut(&scope).into_iter().for_each(|scope| scope.look_whether_settled(cx));
-            }
-            Alarm::Place(scope) => {
-                self.scopes.get_mut(&scope).into_iter().for_each(|scope| scope.look_at_place(cx));
-            }
-            Alarm::Absence(scope) => {
-                self.scopes.get_mut(&scope).into_iter().for_each(|scope| scope.look_at_kept(cx));
-            }
-            Alarm::Lists(scope) => {
-                self.scopes.get_mut(&scope).into_iter().for_each(|scope| scope.look_at_lists(cx));
-            }
-            Alarm::Exchange(scope) => {
-                self.scopes.get_mut(&scope).into_iter().for_each(|scope| scope.look_after_exchanges(cx));
-            }
-            Alarm::Find(scope, token) => {
-                self.scopes.get_mut(&scope).into_iter().for_each(|scope| scope.repeat_find(cx, token));
+            Alarm::Settle(scope) => in_scope(&mut self.scopes, scope, |scope| scope.look_whether_settled(cx)),
+            Alarm::Place(scope) => in_scope(&mut self.scopes, scope, |scope| scope.look_at_place(cx)),
+            Alarm::Absence(scope) => in_scope(&mut self.scopes, scope, |scope| scope.look_at_kept(cx)),
+            Alarm::Lists(scope) => in_scope(&mut self.scopes, scope, |scope| scope.look_at_lists(cx)),
+            Alarm::Exchange(scope) => in_scope(&mut self.scopes, scope, |scope| scope.look_after_exchanges(cx)),
+            Alarm::Find(scope, token) => in_scope(&mut self.scopes, scope, |scope| scope.repeat_find(cx, token)),
+            Alarm::Inquiry(scope, key, token) => {
+                in_scope(&mut self.scopes, scope, |scope| scope.repeat_inquiry(cx, &key, token))
             }
             Alarm::Removals(scope, token) => {
-                self.scopes.get_mut(&scope).into_iter().for_each(|scope| scope.repeat_removals(cx, token));
+                in_scope(&mut self.scopes, scope, |scope| scope.repeat_removals(cx, token))
             }
-            Alarm::Sets(scope) => {
-                self.scopes.get_mut(&scope).into_iter().for_each(|scope| scope.go_on_applying(cx));
-            }
-            Alarm::Names(scope) => {
-                self.scopes.get_mut(&scope).into_iter().for_each(|scope| scope.shorten_all(cx));
-            }
+            Alarm::Sets(scope) => in_scope(&mut self.scopes, scope, |scope| scope.go_on_applying(cx)),
+            Alarm::Names(scope) => in_scope(&mut self.scopes, scope, |scope| scope.shorten_all(cx)),
             Alarm::Watch => self.choose_watchers(),
             Alarm::Look(number) => self.look_on(number),
             Alarm::Heartbeat => self.send_heartbeat(),
@@ -72,5 +57,11 @@ impl Node {
                 cx.set_timer(PRUNE_INTERVAL, Wakeup::Sync, Alarm::Prune);
             }
         }
+    }
+}
+
+fn in_scope(scopes: &mut BTreeMap<ScopeId, Scope>, scope: ScopeId, act: impl FnOnce(&mut Scope)) {
+    if let Some(scope) = scopes.get_mut(&scope) {
+        act(scope);
     }
 }

@@ -15,7 +15,7 @@ use crate::proto::links::{self, Expect};
 use crate::proto::packet::{Binding, Packet, Refused, StreamNonce};
 use crate::proto::placement;
 use crate::proto::wire::{Hello, Message, Purpose, Refusal, Welcome, encode_sender};
-use crate::proto::{ConnId, Identity, InstanceId, Output, Rule};
+use crate::proto::{ConnId, Identity, InstanceId, Output, Rule, ScopeId};
 
 /// Whom a first frame is from, and what it says.
 struct First {
@@ -47,6 +47,8 @@ impl Refusal {
                 "it places children by another function: the two versions can't be mixed, deploy one of them".into()
             }
             Refusal::Full => "it has no room for more streams of this kind".into(),
+            Refusal::Scope => "it has not joined this scope: check the name of the scope".into(),
+            Refusal::NotReady => "it is just starting or leaving: try again".into(),
             Refusal::Name(name, holder) => format!(
                 "the name {name:?} belongs to the live member at {holder}: give this node another one, or wait until \
                  that one is down"
@@ -110,7 +112,7 @@ impl Node {
                 self.refuse_frame(conn, from, Refused::Forged);
             }
             Ok(packet) => match expected {
-                Expect::Proof { purpose: Purpose::Calls } => self.take_caller(conn, from, &packet),
+                Expect::Proof { purpose } if purpose.carries_calls() => self.take_caller(conn, from, &packet, purpose),
                 Expect::Proof { purpose } => self.take_proof(conn, from, &packet, purpose),
                 Expect::Farewell => self.take_farewell(conn, &packet),
                 _ => self.take_messages(from, &packet, true),
@@ -174,7 +176,7 @@ impl Node {
             _ => None,
         };
         if let Some(refusal) = self.refusal_of(from, sender, &hello) {
-            let is_news = hello.purpose != Purpose::Watch;
+            let is_news = !matches!(hello.purpose, Purpose::Watch | Purpose::Client(_));
             if is_news && self.cx.notices.note(self.cx.now, Notice::Stranger(from.ip())).is_some() {
                 line!(
                     [from, name = hello.name.clone(), refusal],
@@ -209,7 +211,7 @@ impl Node {
         let is_over = hello.purpose == Purpose::Examine;
         if is_over {
             self.cx.stats.examinations += 1;
-        } else if self.cx.codec.is_keyed() || hello.purpose == Purpose::Calls {
+        } else if self.cx.codec.is_keyed() || hello.purpose.carries_calls() {
             self.cx.links.awaits_proof(conn, hello.purpose, hello.nonce, nonce);
         } else {
             self.greeted(conn, from, sender.instance, hello.purpose);
@@ -238,12 +240,25 @@ impl Node {
                 self.refuse(from, Refused::OtherCluster);
             }
             Some(refusal)
+        } else if let Purpose::Client(scope) = hello.purpose {
+            self.refusal_of_client(scope)
         } else if hello.purpose == Purpose::Watch {
             if self.cx.codec.is_keyed() { None } else { self.refusal_to_watch(sender) }
         } else {
             let taken = self.holder_of(&hello.name, sender);
             taken.filter(|_| wants_in(hello.purpose)).map(|holder| Refusal::Name(hello.name.clone(), holder))
         }
+    }
+
+    fn refusal_of_client(&mut self, scope: ScopeId) -> Option<Refusal> {
+        let refusal = match self.scopes.get(&scope) {
+            None => Refusal::Scope,
+            Some(scope) if !scope.is_settled() || self.cx.draining => Refusal::NotReady,
+            Some(_) if !self.cx.links.has_room_for_caller(Purpose::Client(scope)) => Refusal::Full,
+            Some(_) => return None,
+        };
+        self.cx.stats.streams_refused += 1;
+        Some(refusal)
     }
 
     fn refusal_to_watch(&mut self, sender: Identity) -> Option<Refusal> {
@@ -270,26 +285,28 @@ impl Node {
     }
 
     /// Whoever dialled to call children here lives.
-    fn take_caller(&mut self, conn: ConnId, from: SocketAddr, packet: &Packet<'_>) {
+    fn take_caller(&mut self, conn: ConnId, from: SocketAddr, packet: &Packet<'_>, purpose: Purpose) {
         let Some(sender) = packet.from else { return self.refuse_frame(conn, from, Refused::Malformed) };
-        if let Some(stamp) = packet.stamp {
+        // Nothing is kept of clients: they come and go, and send no datagrams.
+        if let Some(stamp) = packet.stamp.filter(|_| purpose == Purpose::Calls) {
             self.admit_sender(stamp);
         }
-        if !self.cx.links.has_room_for_caller() {
+        if !self.cx.links.has_room_for_caller(purpose) {
             self.cx.stats.streams_refused += 1;
             return self.close(conn);
         }
-        self.cx.links.greeted_for(conn, sender.instance, Purpose::Calls, &mut self.cx.stats);
-        self.begin_calls(conn, sender.instance, packet.key);
+        self.cx.links.greeted_for(conn, sender.instance, purpose, &mut self.cx.stats);
+        self.begin_calls(conn, sender.instance, purpose, packet.key);
     }
 
     /// From here on a stream is no concern of the protocol. It is sealed by what follows from this key of the ring.
-    fn begin_calls(&mut self, conn: ConnId, peer: InstanceId, ring: usize) {
+    fn begin_calls(&mut self, conn: ConnId, peer: InstanceId, purpose: Purpose, ring: usize) {
         let cx = &mut self.cx;
         let keys = cx.links.nonces(conn).and_then(|nonces| cx.codec.call_keys(ring, nonces));
         cx.links.note_key(conn, keys.as_ref().map(|(mark, _)| *mark));
         let seals = Seals::new(keys.map(|(_, keys)| keys), !conn.is_accepted());
-        cx.outputs.push_back(Output::Calls { conn, peer, seals });
+        let client_of = if let Purpose::Client(scope) = purpose { Some(scope) } else { None };
+        cx.outputs.push_back(Output::Calls { conn, peer, seals, client_of });
     }
 
     /// An accepted stream is open. Whoever has opened too many of them loses the oldest.
@@ -348,7 +365,7 @@ impl Node {
             Ok(First { message: Message::Refuse(refusal), beside, .. }) => {
                 let reason = refusal.explain(&self.cx.config.cluster);
                 match purpose {
-                    Purpose::Watch | Purpose::Calls => {}
+                    Purpose::Watch | Purpose::Calls | Purpose::Client(_) => {}
                     Purpose::Examine => self.visit_refused(conn, from, settled(beside), &reason),
                     Purpose::Join | Purpose::Messages => self.join_refused(from, &reason),
                 }
@@ -372,7 +389,7 @@ impl Node {
             cx.links.prove(conn, welcome.nonce, proof, &mut cx.codec, &mut cx.outputs);
         }
         if purpose == Purpose::Calls {
-            return self.begin_calls(conn, sender.instance, 0);
+            return self.begin_calls(conn, sender.instance, purpose, 0);
         }
         if sender.addr == cx.me().addr {
             self.close(conn);

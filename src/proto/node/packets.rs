@@ -208,7 +208,8 @@ impl Node {
                 return self.defer_answer(sender, members.set, id, answer.clone());
             }
         }
-        let wants_reply = matches!(message, ScopeMessage::Find(..) | ScopeMessage::StatusRequest);
+        let wants_reply =
+            matches!(message, ScopeMessage::Find(..) | ScopeMessage::Inquiry(..) | ScopeMessage::StatusRequest);
         if wants_reply && self.cx.outbox.backlog_bytes(sender.instance) > REPLIES_BYTES_MAX {
             self.cx.stats.refused_limit += 1;
             return;

@@ -83,6 +83,7 @@ impl Scope {
                     None => self.search(cx, request, key, Purpose::Seek(not)),
                 }
             }
+            Command::Watch { id, known, .. } => self.watch(cx, request, ChildKey::new(id), known),
             Command::JoinScope(_) | Command::SetKeyring { .. } | Command::Leave { .. } => {
                 debug_assert!(false, "commands of the node do not reach a scope");
             }
@@ -112,6 +113,7 @@ impl Scope {
             }
         }
         self.forget_direct(&key, request);
+        self.forget_watcher(&key, request);
     }
 
     /// Calls that wait for this node to settle fail: its cluster does not let it in.
@@ -137,6 +139,7 @@ impl Scope {
         let all: Vec<_> = queued.chain(finds).chain(waits).chain(applied).collect();
         self.tell_what_ended(cx);
         self.waiters = Default::default();
+        self.watches.clear();
         self.directs = Default::default();
         for request in all {
             cx.reply(request, Reply::Unavailable(Unavailable::NodeGone));

@@ -1,7 +1,7 @@
 //! What a run leaves to the next one of its child, and how that gets to where it starts.
 //!
 //! Whoever holds it is asked before every start, like everybody. The permission waits until the asker has what was left, or for
-//! [`GIVEN_WITHIN`]. A start that fails leaves it as it was.
+//! the `state_timeout` of this node. A start that fails leaves it as it was.
 //!
 //! May not: look into it. It is the child's own.
 
@@ -18,9 +18,7 @@ use crate::proto::group::ChildKey;
 use crate::proto::wire::{ScopeMessage, Verdict};
 use crate::proto::{Epoch, Identity, InstanceId, Rule, STATE_BYTES_MAX, Time};
 
-/// How long a start waits for what was left. A child that stands still for longer costs more than one that begins anew.
-const GIVEN_WITHIN: Duration = Duration::from_secs(2);
-/// It is sent again after this time, and after a second more for each MiB: a message may be lost, or a stream break.
+/// What was left is sent again after this time, and after a second more for each MiB: a message may be lost, or a stream break.
 const AGAIN: Duration = Duration::from_millis(200);
 /// So much of it one node holds in one scope. More is lost, as if its node were.
 const HELD_BYTES_MAX: usize = 256 << 20;
@@ -153,7 +151,7 @@ impl Scope {
         if offer.has_arrived {
             return false;
         }
-        if cx.now.since(offer.since) >= GIVEN_WITHIN {
+        if cx.now.since(offer.since) >= cx.state_timeout {
             cx.stats.states_lost += 1;
             offer.has_arrived = true;
             return false;

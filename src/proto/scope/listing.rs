@@ -150,7 +150,7 @@ impl Scope {
 
     /// Where a child runs in the life that is held. A run of an earlier one may have another spec, and is about to
     /// stop; whoever adopts it says so in a new claim.
-    fn locate_life(&self, key: &ChildKey, life: Dot) -> Option<Location> {
+    pub(super) fn locate_life(&self, key: &ChildKey, life: Dot) -> Option<Location> {
         let claims = self.claims(key).filter(|(_, claim)| claim.life == life);
         claims.filter_map(|(instance, claim)| self.location(instance, claim)).next()
     }

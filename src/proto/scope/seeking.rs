@@ -6,7 +6,7 @@ use crate::error::Undelivered;
 use crate::info::NotRunning;
 use crate::proto::calls::RunMark;
 use crate::proto::context::Context;
-use crate::proto::group::{Ability, ChildKey, Claim, ClaimState};
+use crate::proto::group::{ChildKey, Claim, ClaimState};
 use crate::proto::{Dot, Epoch, InstanceId, Reply, RequestId};
 use crate::reason::StopReason;
 
@@ -22,7 +22,7 @@ impl Scope {
         let found = runs.filter(|(_, claim)| Some(claim.epoch) != not).max_by_key(|(_, claim)| claim.epoch);
         if let Some((instance, _)) = found {
             let member = self.members.get(&instance)?;
-            let takes_calls = instance == self.me || member.abilities.has(Ability::FollowedLists);
+            let takes_calls = instance == self.me || member.abilities.takes_calls();
             return Some(match takes_calls {
                 true => Ok(instance),
                 false => Err(Undelivered::NodeTooOld { node: member.record.name.clone() }),

@@ -361,9 +361,10 @@ impl Scope {
     /// The child is done: nothing may ever start it again.
     fn complete(&mut self, cx: &mut Context, key: &ChildKey, outcome: Outcome) {
         let Some(run) = self.children.run(key) else { return };
-        let spec = run.spec.clone();
+        let (spec, epoch) = (run.spec.clone(), run.epoch);
         let is_same = self.children.record(key).is_some_and(|record| record.value.spec.is_same(&spec));
         if is_same {
+            self.outcomes.note(key, epoch, outcome.clone());
             let event = Event::ChildCompleted { id: key.id().clone(), outcome };
             self.remove_desired(cx, key, Some(Due::Event(Box::new(event))));
         }

@@ -206,6 +206,12 @@ pub enum Rule {
     NodesAreAwaited,
     /// A newcomer is told which nodes are gone.
     AbsencesAreTold,
+    /// Whoever watches a child hears of what other members claim of it.
+    ClaimsWakeWatchers,
+    /// Before a watcher is told that a child is gone, the members are asked what has become of it.
+    EndsAreAsked,
+    /// The outcome of a child is forgotten when it is started anew.
+    NewLifeEndsOutcome,
 }
 }
 

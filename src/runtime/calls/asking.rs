@@ -11,56 +11,73 @@ use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 use super::exchange::Exchange;
+use super::gateway::Gateway;
 use super::request::{self, Request};
 use crate::child::ChildId;
 use crate::error::{CallError, InDoubt, SpecError, Unavailable, Undelivered};
 use crate::proto::ScopeId;
-use crate::proto::calls::{self, BODY_BYTES_MAX, CallNo, RequestName, Target};
+use crate::proto::calls::{self, CallNo, RequestName, Target};
 use crate::runtime::supervisor::BoxCall;
 
 /// How long a call waits for its reply if nothing is said.
-const WITHIN: Duration = Duration::from_secs(5);
+pub(in crate::runtime) const WITHIN: Duration = Duration::from_secs(5);
 
 /// So much before the time of a call is up, at most a tenth of it, the node of the child is asked whether it has taken the request: so
 /// that the error can say it.
 const WITHDRAWN_BEFORE: Duration = Duration::from_millis(100);
 
-/// A child by its id, wherever it runs; from [`Supervisor::child`](crate::Supervisor::child). Cheap to clone.
+/// A child by its id, wherever it runs; from [`Supervisor::child`](crate::Supervisor::child) or
+/// [`Client::child`](crate::Client::child). Cheap to clone.
 ///
 /// It stays good when the child moves, restarts or crashes, and also if it is started only later. It does not keep its node from
 /// leaving. Calls of one handle and its clones reach the child in the order in which they were first polled, as long as it stays where
 /// it is.
 #[derive(Clone)]
 pub struct ChildRef {
-    held: Result<Arc<Held>, SpecError>,
+    pub(super) held: Result<Arc<Held>, SpecError>,
 }
 
-/// What is known of a child is kept for as long as there are handles of it.
-struct Held {
-    exchange: Arc<Exchange>,
-    to: Target,
+/// How the children of a scope are reached.
+#[derive(Clone, Debug)]
+pub(in crate::runtime) struct Access {
+    pub(in crate::runtime) exchange: Arc<Exchange>,
+    pub(in crate::runtime) scope: ScopeId,
+    /// For a client.
+    pub(in crate::runtime) gateway: Option<Arc<Gateway>>,
 }
 
-impl Drop for Held {
-    fn drop(&mut self) {
-        self.exchange.with(|calls, _| calls.release(&self.to));
+impl Access {
+    pub(in crate::runtime) fn of_node(exchange: &Arc<Exchange>, scope: ScopeId) -> Self {
+        Access { exchange: exchange.clone(), scope, gateway: None }
     }
-}
 
-impl ChildRef {
-    pub(in crate::runtime) fn new<I>(exchange: &Arc<Exchange>, scope: ScopeId, id: I) -> Self
+    pub(in crate::runtime) fn child<I>(self, id: I) -> ChildRef
     where
         I: TryInto<ChildId>,
         SpecError: From<I::Error>,
     {
-        let to = id.try_into().map(|id| Target::new(scope, id)).map_err(SpecError::from);
-        let hold = |to: Target| {
-            exchange.with(|calls, _| calls.hold(&to));
-            Arc::new(Held { exchange: exchange.clone(), to })
+        let hold = |id| {
+            let to = Target::new(self.scope, id);
+            self.exchange.with(|calls, _| calls.hold(&to));
+            Arc::new(Held { access: self, to })
         };
-        ChildRef { held: to.map(hold) }
+        ChildRef { held: id.try_into().map(hold).map_err(SpecError::from) }
     }
+}
 
+/// What is known of a child is kept for as long as there are handles of it.
+pub(super) struct Held {
+    pub(super) access: Access,
+    pub(super) to: Target,
+}
+
+impl Drop for Held {
+    fn drop(&mut self) {
+        self.access.exchange.with(|calls, _| calls.release(&self.to));
+    }
+}
+
+impl ChildRef {
     /// The id of the child; `None` if what was given can't be one, which every call says.
     pub fn id(&self) -> Option<&ChildId> {
         self.held.as_ref().ok().map(|held| held.to.id())
@@ -88,7 +105,11 @@ impl ChildRef {
     /// # }
     /// ```
     pub fn call<R: Request>(&self, request: R) -> CallChild<R> {
-        CallChild { call: self.ask::<R>(&request, true), reply: PhantomData }
+        self.call_written(request::write(&request))
+    }
+
+    pub(super) fn call_written<R: Request>(&self, body: Result<Bytes, String>) -> CallChild<R> {
+        CallChild { call: self.ask(R::NAME, body, true), reply: PhantomData }
     }
 
     /// Tells the child something and waits until it has taken it, but for no reply.
@@ -96,7 +117,7 @@ impl ChildRef {
     /// # Errors
     /// As for [`call`](Self::call).
     pub fn send<R: Request>(&self, request: R) -> SendToChild {
-        SendToChild { call: self.ask::<R>(&request, false) }
+        SendToChild { call: self.ask(R::NAME, request::write(&request), false) }
     }
 
     /// Asks a child something in bytes of your own, for children that read them by [`Received::into_raw`](crate::Received::into_raw).
@@ -104,12 +125,11 @@ impl ChildRef {
     /// # Errors
     /// As for [`call`](Self::call), and [`Undelivered::Name`] if the name can't be one.
     pub async fn call_raw(&self, name: &str, body: impl Into<Bytes>, within: Duration) -> Result<Bytes, CallError> {
-        let call = Asked { held: self.held.clone(), request: ask(name, Ok(body.into()), true), within };
-        call.run().await
+        Asked { within, ..self.ask(name, Ok(body.into()), true) }.run().await
     }
 
-    fn ask<R: Request>(&self, request: &R, wants_reply: bool) -> Asked {
-        let request = ask(R::NAME, request::write(request), wants_reply);
+    fn ask(&self, name: &str, body: Result<Bytes, String>, wants_reply: bool) -> Asked {
+        let request = ask(name, body, wants_reply);
         Asked { held: self.held.clone(), request, within: WITHIN }
     }
 }
@@ -124,10 +144,7 @@ impl fmt::Debug for ChildRef {
 fn ask(name: &str, body: Result<Bytes, String>, wants_reply: bool) -> Result<calls::Request, Undelivered> {
     let body = body.map_err(|why| Undelivered::Unwritable(why.into()))?;
     let name = RequestName::new(name).ok_or(Undelivered::Name { bytes: name.len() })?;
-    match body.len() {
-        bytes if bytes > BODY_BYTES_MAX => Err(Undelivered::TooLarge { bytes, max: BODY_BYTES_MAX }),
-        _ => Ok(calls::Request { name, body, wants_reply }),
-    }
+    Ok(calls::Request { name, body, wants_reply })
 }
 
 struct Asked {
@@ -139,11 +156,14 @@ struct Asked {
 impl Asked {
     async fn run(self) -> Result<Bytes, CallError> {
         let (held, request) = (self.held?, self.request?);
-        let exchange = &held.exchange;
+        let exchange = &held.access.exchange;
+        if request.body.len() > exchange.body_bytes_max {
+            return Err(Undelivered::TooLarge { bytes: request.body.len(), max: exchange.body_bytes_max }.into());
+        }
         let (caller, mut reply) = oneshot::channel();
-        let until = exchange.clock.now() + self.within;
         let is_over = exchange.is_over();
-        let call = exchange.with(|calls, now| calls.call((now, until), &held.to, request, caller, &is_over));
+        let call =
+            exchange.with(|calls, now| calls.call((now, now + self.within), &held.to, request, caller, &is_over));
         let mut on_its_way = OnItsWay { exchange, call, has_ended: false };
         let last = WITHDRAWN_BEFORE.min(self.within / 10);
         let mut ended = timeout(self.within - last, &mut reply).await;
@@ -164,15 +184,11 @@ impl Asked {
 }
 
 impl Held {
-    /// Says why a child was not reached, if it does not run.
+    /// Says why a child was not reached, if that is known.
     fn explain(&self, error: CallError) -> CallError {
-        if error != CallError::Undelivered(Undelivered::NotReached) {
-            return error;
-        }
-        let why = self.exchange.peek(|node| node.why_not_running(self.to.scope(), self.to.id()));
-        match why {
-            Some(Ok(Some(why))) => Undelivered::NotRunning(why).into(),
-            _ => error,
+        match self.access.gateway.as_ref().and_then(|gateway| gateway.outage()) {
+            Some(why) if error == Undelivered::NotReached.into() => Undelivered::NoNode(why).into(),
+            _ => self.access.exchange.explain(&self.to, error),
         }
     }
 }

@@ -14,10 +14,11 @@ use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::task::AbortHandle;
 
 use crate::error::{CallError, Unavailable, Undelivered};
-use crate::proto::calls::{CallOutput, Calls, RunMark, Target};
+use crate::info::ChildStatus;
+use crate::proto::calls::{Answer, BODY_BYTES_MAX, CallOutput, Calls, RunMark, Target};
 use crate::proto::{Command, ConnId, Epoch, InstanceId, Node, Reply, RequestId, Rules, Time};
 use crate::runtime::clock::Clock;
-use crate::runtime::node::Call;
+use crate::runtime::node::{Call, answer_or_cancel, unexpected};
 use crate::runtime::state::View;
 
 /// Where the result of a call goes.
@@ -42,10 +43,14 @@ pub(in crate::runtime) struct Exchange {
     view: View,
     /// To the protocol loop, which lives on only for handles.
     orders: mpsc::WeakUnboundedSender<Call>,
-    streams: Mutex<BTreeMap<ConnId, AbortHandle>>,
+    streams: Mutex<BTreeMap<ConnId, Option<AbortHandle>>>,
     requests: AtomicU64,
     /// Rings when the last stream has ended.
     at_rest: Notify,
+    /// The largest request that is made here, and the largest reply.
+    pub(super) body_bytes_max: usize,
+    /// Where every request goes, if this is the part of a client.
+    gateway: Option<InstanceId>,
 }
 
 impl fmt::Debug for Exchange {
@@ -55,23 +60,35 @@ impl fmt::Debug for Exchange {
 }
 
 impl Exchange {
+    /// What a client calls its node, whichever that is.
+    pub(in crate::runtime) const GATEWAY: InstanceId = InstanceId::new(2);
+
     pub(in crate::runtime) fn new(
         (me, rules): (InstanceId, Rules),
         clock: Clock,
         user: Handle,
         view: View,
         orders: mpsc::WeakUnboundedSender<Call>,
-    ) -> Arc<Self> {
+        body_bytes_max: usize,
+    ) -> Self {
         let (calls, streams) = (Mutex::new(Calls::new(me, rules)), Mutex::default());
-        let requests = AtomicU64::new(FIRST_REQUEST);
-        Arc::new(Exchange { calls, clock, user, view, orders, streams, requests, at_rest: Notify::new() })
+        let (requests, at_rest) = (AtomicU64::new(FIRST_REQUEST), Notify::new());
+        Exchange { calls, clock, user, view, orders, streams, requests, at_rest, body_bytes_max, gateway: None }
     }
 
-    /// That of a node that is gone.
+    /// That of a client, whose orders go to whoever dials for it.
+    pub(in crate::runtime) fn of_client(user: Handle, orders: mpsc::WeakUnboundedSender<Call>) -> Arc<Self> {
+        let (me, gateway) = ((InstanceId::new(1), Rules::default()), Some(Self::GATEWAY));
+        Arc::new(Exchange {
+            gateway,
+            ..Exchange::new(me, Clock::start(), user, View::of_nobody(), orders, BODY_BYTES_MAX)
+        })
+    }
+
+    /// One that reaches nobody.
     #[cfg(test)]
     pub(in crate::runtime) fn of_nobody(user: Handle) -> Arc<Self> {
-        let orders = mpsc::unbounded_channel().0.downgrade();
-        Exchange::new((InstanceId::LOWEST, Rules::default()), Clock::start(), user, View::of_nobody(), orders)
+        Exchange::of_client(user, mpsc::unbounded_channel().0.downgrade())
     }
 
     /// Has the state machine of the calls do something, and then does what it wants.
@@ -81,10 +98,12 @@ impl Exchange {
         let done = {
             let mut calls = self.calls();
             let done = act(&mut calls, now);
-            outputs.extend(std::iter::from_fn(|| calls.poll_output()));
+            while let Some(output) = calls.poll_output() {
+                outputs.push(output);
+            }
             done
         };
-        outputs.into_iter().for_each(|output| self.perform(output));
+        outputs.drain(..).for_each(|output| self.perform(output));
         done
     }
 
@@ -105,6 +124,10 @@ impl Exchange {
                 }
             }
             CallOutput::Outrun { to, epoch } => drop(self.order(Call::Outrun(to, epoch))),
+            CallOutput::Failed { from: (conn, call), to, error } => {
+                let error = self.explain(&to, error);
+                self.with(|calls, now| calls.answer(now, conn, Answer::Failed { call, error }));
+            }
             CallOutput::Close(conn) => self.abort(conn),
         }
     }
@@ -138,7 +161,7 @@ impl Exchange {
     }
 
     fn look(&self, to: &Target, not: Option<Epoch>) -> Option<Result<InstanceId, Undelivered>> {
-        self.view.peek(|node| node.host_of(to.scope(), to.id(), not)).flatten()
+        self.gateway.map(Ok).or_else(|| self.view.peek(|node| node.host_of(to.scope(), to.id(), not)).flatten())
     }
 
     fn found(self: &Arc<Self>, to: &Target, found: Result<InstanceId, Undelivered>) {
@@ -147,15 +170,31 @@ impl Exchange {
 
     /// Has the protocol loop say it when it is known; `None` if that takes too long.
     async fn ask_where(&self, to: &Target, not: Option<Epoch>) -> Option<Result<InstanceId, Undelivered>> {
-        let request = RequestId(self.requests.fetch_add(1, Ordering::Relaxed));
         let command = Command::Seek { scope: to.scope(), id: to.id().clone(), not };
-        let (reply, answer) = oneshot::channel();
-        self.order(Call::Command { request, command, timeout: Some(SEEK_MAX), reply });
-        match answer.await {
+        match self.command(command, Some(SEEK_MAX)).await {
             Ok(Reply::Found(found)) => Some(found),
-            Ok(Reply::Unavailable(why)) => Some(Err(why.into())),
             Ok(_) => None,
-            Err(_) => Some(Err(Unavailable::NodeGone.into())),
+            Err(why) => Some(Err(why.into())),
+        }
+    }
+
+    /// Gives the protocol loop a command, without keeping the node from leaving.
+    pub(in crate::runtime) async fn command(
+        &self,
+        command: Command,
+        timeout: Option<Duration>,
+    ) -> Result<Reply, Unavailable> {
+        let request = RequestId(self.requests.fetch_add(1, Ordering::Relaxed));
+        let (reply, answer) = oneshot::channel();
+        self.order(Call::Command { request, command, timeout, reply });
+        answer_or_cancel(answer, || _ = self.order(Call::Cancel(request))).await
+    }
+
+    /// Waits until a child stands otherwise than is known.
+    pub(super) async fn watch(&self, to: &Target, known: Option<ChildStatus>) -> Result<ChildStatus, Unavailable> {
+        match self.command(Command::Watch { scope: to.scope(), id: to.id().clone(), known }, None).await? {
+            Reply::Status(status) => Ok(*status),
+            other => Err(unexpected(other)),
         }
     }
 
@@ -164,9 +203,15 @@ impl Exchange {
         |to, run| self.view.peek(|node| node.is_over(to.scope(), to.id(), run)).unwrap_or(false)
     }
 
-    /// Reads the state machine of the node at once, if its loop is not at work.
-    pub(super) fn peek<T>(&self, read: impl FnOnce(&Node) -> T) -> Option<T> {
-        self.view.peek(read)
+    /// Says why a child was not reached, if it does not run.
+    pub(super) fn explain(&self, to: &Target, error: CallError) -> CallError {
+        if error != CallError::Undelivered(Undelivered::NotReached) {
+            return error;
+        }
+        match self.view.peek(|node| node.why_not_running(to.scope(), to.id())) {
+            Some(Ok(Some(why))) => Undelivered::NotRunning(why).into(),
+            _ => error,
+        }
     }
 
     /// Reads the state machine of the node, by way of its loop if that is at work. `None` if it is gone.
@@ -182,9 +227,12 @@ impl Exchange {
         answer.await.ok()
     }
 
-    /// Keeps the task of a stream, to end it when the protocol says so.
-    pub(super) fn keep(&self, conn: ConnId, task: AbortHandle) {
-        self.streams().insert(conn, task);
+    /// Spawns the task of a stream, and keeps it to end it when the protocol says so.
+    pub(super) fn keep(&self, conn: ConnId, serve: impl Future<Output = ()> + Send + 'static) {
+        self.streams().insert(conn, None);
+        let task = self.user.spawn(serve).abort_handle();
+        // If it has ended already, its place is gone.
+        self.streams().entry(conn).and_modify(|kept| *kept = Some(task));
     }
 
     /// The task of a stream has ended.
@@ -202,7 +250,7 @@ impl Exchange {
     }
 
     fn abort(&self, conn: ConnId) {
-        let task = self.streams().get(&conn).cloned();
+        let task = self.streams().get(&conn).cloned().flatten();
         task.into_iter().for_each(|task| task.abort());
     }
 
@@ -227,19 +275,15 @@ impl Exchange {
             }
         };
         if tokio::time::timeout(FAREWELL, wait).await.is_err() {
-            self.streams().values().for_each(AbortHandle::abort);
+            self.streams().values().flatten().for_each(AbortHandle::abort);
         }
     }
 
-    fn streams(&self) -> MutexGuard<'_, BTreeMap<ConnId, AbortHandle>> {
+    fn streams(&self) -> MutexGuard<'_, BTreeMap<ConnId, Option<AbortHandle>>> {
         self.streams.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(in crate::runtime) fn unreachable(self: &Arc<Self>, host: InstanceId) {
         self.with(|calls, now| calls.unreachable(now, host));
-    }
-
-    pub(in crate::runtime) fn user(&self) -> &Handle {
-        &self.user
     }
 }

@@ -11,7 +11,7 @@ use bytes::Bytes;
 
 use super::exchange::Exchange;
 use super::request::{self, Request};
-use crate::proto::calls::{BODY_BYTES_MAX, Back, Ended, RunMark, Taken, Target};
+use crate::proto::calls::{Back, Ended, RunMark, Taken, Target};
 use crate::runtime::context::ChildContext;
 
 /// What is asked of a child, in the order in which it came; from [`ChildContext::inbox`].
@@ -178,9 +178,10 @@ struct Answering {
 impl Answering {
     fn send(&mut self, body: Result<Bytes, String>) {
         let Some(back) = self.back.take() else { return };
+        let max = self.exchange.body_bytes_max;
         let how = match body {
-            Ok(body) if body.len() > BODY_BYTES_MAX => {
-                Err(Ended::Unsent(format!("it has {} bytes, and {BODY_BYTES_MAX} are the most", body.len())))
+            Ok(body) if body.len() > max => {
+                Err(Ended::Unsent(format!("it has {} bytes, and {max} are the most", body.len())))
             }
             Ok(body) => Ok(body),
             Err(why) => Err(Ended::Unsent(why)),

@@ -5,6 +5,7 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::Poll;
+use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
 use serde::de::DeserializeOwned;
@@ -12,15 +13,23 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use super::Exchange;
+use super::reception::Reception;
 use crate::lines::line;
 use crate::proto::calls::{Answer, Hearing, Incoming, Malformed, Question, Seals, Sending};
-use crate::proto::{ConnId, InstanceId};
+use crate::proto::{ConnId, InstanceId, ScopeId};
 use crate::runtime::frames::{self, Decoder};
+
+/// A client asks its node for a sign of life when it has heard nothing for so long.
+const PING_AFTER: Duration = Duration::from_millis(500);
+/// After so many in vain it gives the node up: a little later than members would, and within the usual time of a call.
+const PINGS_MAX: u32 = 5;
 
 /// A stream on which both ends have shaken hands, on its way from the protocol loop to here.
 pub(in crate::runtime) struct Handover {
     pub(in crate::runtime) peer: InstanceId,
     pub(in crate::runtime) seals: Seals,
+    /// The scope, if either end is a client.
+    pub(in crate::runtime) client_of: Option<ScopeId>,
     /// What came before the loop had given it away.
     pub(in crate::runtime) early: Vec<Bytes>,
 }
@@ -35,12 +44,11 @@ impl Handover {
         exchange: &Arc<Exchange>,
     ) {
         let held = Held { exchange: exchange.clone(), conn };
-        let task = exchange.user().spawn(async move {
+        exchange.keep(conn, async move {
             if let Err(error) = serve(self, stream, rest, &held).await {
                 line!([conn, error = error.to_string()], debug!(?conn, %error, "a stream for calls has ended"));
             }
         });
-        exchange.keep(conn, task.abort_handle());
     }
 }
 
@@ -57,17 +65,23 @@ impl Drop for Held {
 }
 
 async fn serve(handover: Handover, stream: std::net::TcpStream, rest: BytesMut, held: &Held) -> io::Result<()> {
-    let mut stream = TcpStream::from_std(stream)?;
     let Held { exchange, conn } = held;
-    let Handover { peer, seals: Seals { sending, hearing }, early } = handover;
+    exchange.with(|calls, now| match (conn.is_accepted(), handover.client_of) {
+        (true, Some(_)) => calls.accepted_client(*conn, handover.peer),
+        (true, None) => calls.accepted(*conn, handover.peer),
+        (false, _) => calls.opened(now, handover.peer, *conn),
+    });
+    let mut stream = TcpStream::from_std(stream)?;
+    let Handover { seals: Seals { sending, hearing }, client_of, early, .. } = handover;
     let (reader, writer) = stream.split();
-    let is_crowded = &AtomicBool::new(false);
+    let (is_crowded, has_heard) = (&AtomicBool::new(false), &AtomicBool::new(true));
     let (decoder, incoming) = (Decoder::going_on(rest), Incoming::default());
-    let reader = Reader { reader, decoder, hearing, incoming, early, is_crowded };
+    let reader = Reader { reader, decoder, hearing, incoming, early, is_crowded, has_heard };
     if conn.is_accepted() {
-        exchange.with(|calls, _| calls.accepted(*conn, peer));
+        let mut reception = client_of.map(|scope| Reception::new(exchange.clone(), *conn, scope));
         let is_over = exchange.is_over();
         let hear = |question: &mut Vec<Question>| {
+            reception.iter_mut().for_each(|reception| reception.take_errands(question));
             exchange.with(|calls, now| {
                 question.drain(..).for_each(|question| calls.handle_question(now, *conn, question, &is_over));
             });
@@ -77,13 +91,27 @@ async fn serve(handover: Handover, stream: std::net::TcpStream, rest: BytesMut, 
             ended = write(writer, sending, exchange, *conn, is_crowded) => ended,
         }
     } else {
-        exchange.with(|calls, now| calls.opened(now, peer, *conn));
         let hear = |answers: &mut Vec<Answer>| {
             exchange.with(|calls, now| answers.drain(..).for_each(|answer| calls.handle_answer(now, *conn, answer)));
         };
         tokio::select! {
             ended = reader.run(hear) => ended,
             ended = write(writer, sending, exchange, *conn, is_crowded) => ended,
+            () = silence(exchange, *conn, has_heard), if client_of.is_some() => Err(io::ErrorKind::TimedOut.into()),
+        }
+    }
+}
+
+/// Ends when the node of a client has fallen silent. Pings are counted and not time, so that a client that stood still blames nobody.
+async fn silence(exchange: &Arc<Exchange>, conn: ConnId, has_heard: &AtomicBool) {
+    let mut pings = 0;
+    while pings <= PINGS_MAX {
+        tokio::time::sleep(PING_AFTER).await;
+        if has_heard.swap(false, Ordering::Relaxed) {
+            pings = 0;
+        } else {
+            pings += 1;
+            exchange.with(|calls, now| calls.ping(now, conn));
         }
     }
 }
@@ -96,11 +124,13 @@ struct Reader<'a, R> {
     early: Vec<Bytes>,
     /// Whether several messages came at once.
     is_crowded: &'a AtomicBool,
+    /// Set whenever bytes come.
+    has_heard: &'a AtomicBool,
 }
 
 impl<R: AsyncRead + Unpin> Reader<'_, R> {
     /// Gives what comes to `hear`, all that was read at once together.
-    async fn run<M: DeserializeOwned>(mut self, hear: impl Fn(&mut Vec<M>)) -> io::Result<()> {
+    async fn run<M: DeserializeOwned>(mut self, mut hear: impl FnMut(&mut Vec<M>)) -> io::Result<()> {
         let (mut opened, mut heard) = (Vec::new(), Vec::new());
         for frame in std::mem::take(&mut self.early) {
             self.take(&frame, &mut opened, &mut heard)?;
@@ -116,6 +146,7 @@ impl<R: AsyncRead + Unpin> Reader<'_, R> {
             if self.reader.read_buf(self.decoder.buffer()).await? == 0 {
                 return Ok(());
             }
+            self.has_heard.store(true, Ordering::Relaxed);
         }
     }
 

@@ -8,12 +8,12 @@ use tokio::time::timeout;
 
 use super::reception::Request;
 use super::station::{QUESTION_BYTES_MIN, Station};
-use super::talk::Talk;
 use super::{Check, Finding, Outcome};
 use crate::proto::hint::Hint;
 use crate::proto::packet::{Binding, DATAGRAM_BYTES_MAX, Refused, Turn};
 use crate::proto::placement;
 use crate::proto::wire::{Hello, Message, Purpose, TableState, Welcome};
+use crate::runtime::talk::Talk;
 
 /// How long an answer to the handshake may take.
 const HANDSHAKE_MAX: Duration = Duration::from_secs(5);

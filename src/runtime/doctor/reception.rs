@@ -15,10 +15,10 @@ use tokio::time::timeout;
 use super::Finding;
 use super::examination::examine;
 use super::station::Station;
-use super::talk::Talk;
 use crate::proto::hint::Hint;
 use crate::proto::packet::{Binding, Turn};
 use crate::proto::wire::{Message, Purpose, Welcome};
+use crate::runtime::talk::Talk;
 
 /// Streams that are answered at once; more than one cluster's operators need.
 const VISITS_MAX: usize = 64;

@@ -91,7 +91,7 @@ impl Bench {
 
     fn on(user: Handle) -> Self {
         let (sender, reports) = mpsc::unbounded_channel();
-        let home = (Clock::start(), Exchange::of_nobody(user.clone()));
+        let home = (Clock::start(), Exchange::of_nobody(user.clone()), crate::proto::STATE_BYTES_MAX);
         Bench { tasks: Tasks::new(home, NodeSpan::new("node".into()), user, sender, START_TIMEOUT), reports }
     }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 use haulout::{Config, Profile};
 use tokio::time::{sleep, timeout};
 
+pub(crate) mod accounts;
 pub(crate) mod cluster;
 pub(crate) mod journal;
 #[path = "../ports.rs"]

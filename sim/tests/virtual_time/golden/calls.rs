@@ -2,9 +2,9 @@
 
 use std::fmt::Debug;
 
-use haulout::ChildId;
 use haulout::proto::calls::{Answer, Ended, Question, Request, RequestName, Returned, RunMark, Target};
 use haulout::proto::{Dot, Epoch};
+use haulout::{ChildId, InDoubt, NotRunning, Undelivered, Unplaced};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -33,11 +33,14 @@ fn questions() -> Vec<(&'static str, Question)> {
         ("Question::Withdraw", Question::Withdraw { call: 7, to: to() }),
         ("Question::Again", Question::Again { to: to() }),
         ("Question::Anew", Question::Anew),
+        ("Question::GiveUp", Question::GiveUp { call: 7, to: to() }),
+        ("Question::Ping", Question::Ping),
     ]
 }
 
 fn answers() -> Vec<(&'static str, Answer)> {
     let returned = |why| Answer::Returned { call: 7, why };
+    let failed = |error| Answer::Failed { call: 7, error };
     let ended = |how| Answer::Ended { call: 7, how };
     vec![
         ("Answer::Replied", Answer::Replied { call: 7, run: run(), body: vec![4, 5].into() }),
@@ -57,6 +60,11 @@ fn answers() -> Vec<(&'static str, Answer)> {
         ("Ended::Dropped", ended(Ended::Dropped)),
         ("Ended::Crashed", ended(Ended::Crashed)),
         ("Ended::Unsent", ended(Ended::Unsent("why".into()))),
+        ("Answer::Pong", Answer::Pong),
+        // The last variants that travel: their numbers change if another one is put before them.
+        ("Answer::Failed", failed(Undelivered::NoNode("why".into()).into())),
+        ("Answer::Failed", failed(Undelivered::NotRunning(NotRunning::Unplaced(Unplaced::NotReady)).into())),
+        ("Answer::Failed", failed(InDoubt::Unsent("why".into()).into())),
     ]
 }
 

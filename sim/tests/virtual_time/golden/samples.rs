@@ -9,11 +9,11 @@ use haulout::proto::group::replica::{Record, Span};
 use haulout::proto::group::trie::Sums;
 use haulout::proto::group::{ChildKey, Claim, ClaimState, Desired, MemberRecord, Owned, OwnedKey, Ranges};
 use haulout::proto::wire::{
-    Answer, Ask, Exchange, Fate, Hello, Members, Message, Opening, Purpose, Refusal, ScopeMessage, Snap, Status, Step,
-    TableEntry, TableState, Turn, Verdict, Welcome,
+    Answer, Ask, Exchange, Fate, Hello, Members, Message, Opening, Purpose, Refusal, Report, ScopeMessage, Snap,
+    Status, Step, TableEntry, TableState, Turn, Verdict, Welcome,
 };
 use haulout::proto::{Dot, Epoch, Identity, InstanceId, ScopeId};
-use haulout::{ChildId, ChildSpec, Kind, Restart, Shutdown};
+use haulout::{ChildId, ChildSpec, Kind, Outcome, Restart, Shutdown};
 
 /// A message and what it is the sample of.
 pub(crate) type Sample = (&'static str, Message);
@@ -155,6 +155,7 @@ fn of_members() -> Vec<Sample> {
         ("Purpose::Watch", hello(Purpose::Watch)),
         ("Purpose::Examine", hello(Purpose::Examine)),
         ("Purpose::Calls", hello(Purpose::Calls)),
+        ("Purpose::Client", hello(Purpose::Client(scope()))),
         (
             "Message::Welcome",
             Message::Welcome(Welcome { name: "seal-2".into(), nonce: [8; 16], table: table(TableState::Alive) }),
@@ -167,6 +168,8 @@ fn of_members() -> Vec<Sample> {
             Message::Refuse(Refusal::Name("seal-1".into(), "[fd00::5]:7946".parse().expect("an address"))),
         ),
         ("Refusal::Full", Message::Refuse(Refusal::Full)),
+        ("Refusal::Scope", Message::Refuse(Refusal::Scope)),
+        ("Refusal::NotReady", Message::Refuse(Refusal::NotReady)),
         ("Message::Suspected", Message::Suspected(identity(1), 5)),
         ("Message::YouAreDown", Message::YouAreDown(identity(1), 70_000)),
         ("Message::TableRequest", Message::TableRequest),
@@ -223,12 +226,15 @@ fn of_scopes() -> Vec<(&'static str, ScopeMessage)> {
         ("ScopeMessage::StateHeld", ScopeMessage::StateHeld(key(), Epoch { birth: 3, run: 2 })),
         ("ScopeMessage::Succeed", ScopeMessage::Succeed),
         ("ScopeMessage::Absent", ScopeMessage::Absent { record: member_record(), ago: Duration::from_millis(1_500) }),
+        ("ScopeMessage::Inquiry", ScopeMessage::Inquiry(9, key())),
+        ("ScopeMessage::Report", ScopeMessage::Report(9, key(), Report::Unknown)),
     ]
 }
 
 fn of_values() -> Vec<(&'static str, ScopeMessage)> {
     let put = |restart, shutdown| ScopeMessage::Put(key(), desired(restart, shutdown));
     let stop = Shutdown::default();
+    let completed = |outcome| ScopeMessage::Report(9, key(), Report::Completed(Epoch { birth: 2, run: 3 }, outcome));
     let claimed = |state| ScopeMessage::PutOwned(OwnedKey::claim(&key(), identity(2).instance), claim(state));
     vec![
         ("Verdict::Free", answer(Verdict::Free, Fate::Fine)),
@@ -239,6 +245,12 @@ fn of_values() -> Vec<(&'static str, ScopeMessage)> {
         ("Status::Absent", ScopeMessage::Status(Status::Absent)),
         ("Status::Unsettled", ScopeMessage::Status(Status::Unsettled)),
         ("Status::Settled", ScopeMessage::Status(Status::Settled)),
+        ("Report::Live", ScopeMessage::Report(9, key(), Report::Live(Dot { writer: identity(2).instance, n: 300 }))),
+        ("Report::Completed", completed(Outcome::Success)),
+        ("Outcome::Error", completed(Outcome::Error("why".into()))),
+        ("Outcome::Panic", completed(Outcome::Panic("why".into()))),
+        ("Outcome::Stopped", completed(Outcome::Stopped)),
+        ("Outcome::Aborted", completed(Outcome::Aborted)),
         ("Restart::Permanent", put(Restart::Permanent, stop)),
         ("Restart::Transient", put(Restart::Transient, stop)),
         ("Restart::Temporary", put(Restart::Temporary, stop)),

@@ -1,9 +1,9 @@
-//! One stream between two that examine, frame by frame.
+//! A stream without a protocol loop, frame by frame.
 
 use std::io;
 use std::net::SocketAddr;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
@@ -18,12 +18,24 @@ pub(super) struct Talk {
 
 impl Talk {
     pub(super) async fn dial(to: SocketAddr) -> io::Result<Self> {
-        Ok(Talk { stream: streams::dial(to).await?, decoder: Decoder::of_peer() })
+        let stream = streams::dial(to).await?;
+        streams::prepare(&stream);
+        Ok(Talk { stream, decoder: Decoder::of_peer() })
     }
 
     /// Of somebody who may be anybody.
+    #[cfg(feature = "doctor")]
     pub(super) fn accepted(stream: TcpStream) -> Self {
         Talk { stream, decoder: Decoder::of_stranger() }
+    }
+
+    pub(super) fn local_addr(&self) -> io::Result<SocketAddr> {
+        self.stream.local_addr()
+    }
+
+    /// The stream, and what was read of it behind the last frame.
+    pub(super) fn into_parts(self) -> io::Result<(std::net::TcpStream, BytesMut)> {
+        Ok((self.stream.into_std()?, self.decoder.into_rest()))
     }
 
     pub(super) async fn send(&mut self, frame: &[u8]) -> io::Result<()> {

@@ -1,0 +1,154 @@
+//! A node runs the errands of one client, each on a task of its own that ends with the stream.
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use tokio::task::{AbortHandle, JoinSet};
+
+use super::errands::{self, Change, Changed, List, Listed, Watch};
+use super::exchange::Exchange;
+use super::request::{self, Request};
+use crate::child::{ChildId, ChildSpec, Spec};
+use crate::error::{StartError, TerminateError, Unavailable, UpdateError};
+use crate::info::Which;
+use crate::proto::calls::{self, Answer, CallNo, Ended, Question, RunMark, Target};
+use crate::proto::{Command, ConnId, Node, Page, Reply, ScopeId};
+use crate::runtime::node::unexpected;
+use crate::runtime::supervisor::PEEKED_MAX;
+
+/// Errands that one client may have under way. Most are watches, which take about a kilobyte each.
+const ERRANDS_MAX: usize = 16_384;
+
+/// See the module.
+pub(super) struct Reception {
+    exchange: Arc<Exchange>,
+    conn: ConnId,
+    scope: ScopeId,
+    tasks: JoinSet<CallNo>,
+    under_way: BTreeMap<CallNo, AbortHandle>,
+}
+
+/// Why an errand has no reply.
+enum Failure {
+    /// This node leaves, and another one is to be asked.
+    Unavailable,
+    Ended(Ended),
+}
+
+impl From<Unavailable> for Failure {
+    fn from(_: Unavailable) -> Self {
+        Failure::Unavailable
+    }
+}
+
+fn refused(why: impl Display) -> Failure {
+    Failure::Ended(Ended::Refused(why.to_string()))
+}
+
+impl Reception {
+    pub(super) fn new(exchange: Arc<Exchange>, conn: ConnId, scope: ScopeId) -> Self {
+        Reception { exchange, conn, scope, tasks: JoinSet::new(), under_way: BTreeMap::new() }
+    }
+
+    /// Takes the errands out of what the client has asked.
+    pub(super) fn take_errands(&mut self, questions: &mut Vec<Question>) {
+        while let Some(ended) = self.tasks.try_join_next() {
+            ended.into_iter().for_each(|call| drop(self.under_way.remove(&call)));
+        }
+        let scope = errands::scope();
+        for question in questions.extract_if(.., |question| question.target().is_some_and(|to| to.scope() == scope)) {
+            match question {
+                Question::Ask { call, request, .. } => self.begin(call, request),
+                Question::GiveUp { call, .. } => self.under_way.remove(&call).iter().for_each(AbortHandle::abort),
+                // An errand begins at once, so it is too late to withdraw it.
+                _ => {}
+            }
+        }
+    }
+
+    fn begin(&mut self, call: CallNo, errand: calls::Request) {
+        let (exchange, conn, scope) = (self.exchange.clone(), self.conn, self.scope);
+        if self.under_way.len() >= ERRANDS_MAX {
+            let why =
+                format!("a client may have {ERRANDS_MAX} watches, changes and listings under way: make fewer at once");
+            return tell(&exchange, conn, call, Err(refused(why)));
+        }
+        let task = self.tasks.spawn(async move {
+            tell(&exchange, conn, call, run(&exchange, scope, errand).await);
+            call
+        });
+        self.under_way.insert(call, task).iter().for_each(AbortHandle::abort);
+    }
+}
+
+fn tell(exchange: &Arc<Exchange>, conn: ConnId, call: CallNo, result: Result<Bytes, Failure>) {
+    exchange.with(|calls, now| {
+        let mut say = |answer| calls.answer(now, conn, answer);
+        match result {
+            Ok(body) => say(Answer::Replied { call, run: RunMark::NONE, body }),
+            Err(Failure::Ended(how)) => say(Answer::Ended { call, how }),
+            Err(Failure::Unavailable) => Answer::ask_elsewhere(call).into_iter().for_each(say),
+        }
+    });
+}
+
+async fn run(exchange: &Exchange, scope: ScopeId, errand: calls::Request) -> Result<Bytes, Failure> {
+    let name = errand.name.clone();
+    let written = match std::str::from_utf8(name.as_bytes()) {
+        Ok(Change::NAME) => request::write(&change(exchange, scope, read(errand)?).await?),
+        Ok(List::NAME) => request::write(&list(exchange, scope, read(errand)?).await?),
+        Ok(Watch::NAME) => {
+            let Watch { id, known } = read(errand)?;
+            request::write(&exchange.watch(&Target::new(scope, id), known).await?)
+        }
+        _ => return Err(refused("it does not know what is asked: deploy a later haulout there")),
+    };
+    written.map_err(refused)
+}
+
+fn read<R: Request>(errand: calls::Request) -> Result<R, Failure> {
+    /// The largest spec fits with room to spare.
+    const ERRAND_BYTES_MAX: usize = 2 * crate::ARGS_BYTES_MAX;
+    if errand.body.len() > ERRAND_BYTES_MAX {
+        return Err(refused(format_args!("what a client asks of a node has {ERRAND_BYTES_MAX} bytes at most")));
+    }
+    request::read(&errand.body).map_err(|why| Failure::Ended(Ended::Unreadable(why)))
+}
+
+/// Checks a spec as one that is made here.
+fn checked(id: ChildId, spec: Spec) -> Result<ChildSpec, Failure> {
+    let checked = ChildSpec::from_parts(&id, spec).map_err(refused)?;
+    Ok(ChildSpec::of_desired(id, checked.spec()))
+}
+
+async fn change(exchange: &Exchange, scope: ScopeId, change: Change) -> Result<Changed, Failure> {
+    let command = match change {
+        // A client outlives its node, and so should what it was told.
+        Change::Start(id, spec) => Command::Start { scope, spec: checked(id, spec)?, replicated: 1 },
+        Change::Update(id, spec) => Command::Update { scope, spec: checked(id, spec)?, replicated: 0 },
+        Change::Terminate(id) => Command::Terminate { scope, id, replicated: 0 },
+    };
+    match exchange.command(command, None).await? {
+        Reply::Started(Ok(is_new)) | Reply::Updated(Ok(is_new)) => Ok(Changed::Done { is_new }),
+        Reply::Terminated(Ok(())) => Ok(Changed::Done { is_new: true }),
+        Reply::Started(Err(StartError::AlreadyStarted { existing })) => Ok(Changed::AlreadyStarted(existing)),
+        Reply::Updated(Err(UpdateError::NotFound)) | Reply::Terminated(Err(TerminateError::NotFound)) => {
+            Ok(Changed::NotFound)
+        }
+        Reply::Started(Err(StartError::Unavailable(why))) => Err(why.into()),
+        Reply::Started(Err(error)) => Err(refused(error)),
+        Reply::Updated(Err(error)) => Err(refused(error)),
+        Reply::Terminated(Err(error)) => Err(refused(error)),
+        other => Err(unexpected(other).into()),
+    }
+}
+
+async fn list(exchange: &Exchange, scope: ScopeId, List { end }: List) -> Result<Listed, Failure> {
+    let page = move |node: &Node| {
+        let Page { children, next } = node.page(scope, Which::Global, end, PEEKED_MAX)?;
+        Some(Listed { by: node.identity().instance, children, next })
+    };
+    exchange.read(page).await.flatten().ok_or(Failure::Unavailable)
+}

@@ -1,0 +1,149 @@
+//! What a client has in the place of a protocol loop: a task that finds a node whenever calls wait for one.
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::runtime::Handle;
+use tokio::sync::{mpsc, watch};
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+use twox_hash::XxHash3_64;
+
+use super::handshake::{Caller, Opened};
+use crate::config::{Config, ConfigError, Security};
+use crate::error::{ConnectError, SetKeyringError, StartNodeError};
+use crate::key::{KEYS_MAX, Key};
+use crate::proto::{Command, ConnId, InstanceId, Reply, ScopeId};
+use crate::runtime::calls::{Exchange, Gateway, Handover};
+use crate::runtime::node::Call;
+use crate::runtime::{keys, launch, seeds};
+
+/// How long a node may take to let a client in.
+const HANDSHAKE_MAX: Duration = Duration::from_secs(3);
+/// When it has taken so long, the next one is tried beside it.
+const HEAD_START: Duration = Duration::from_millis(200);
+/// The pause after all were tried in vain.
+const PAUSE: Duration = Duration::from_millis(250);
+
+struct Dialler {
+    caller: Caller,
+    seeds: Vec<String>,
+    exchange: Arc<Exchange>,
+    outage: watch::Sender<Option<Arc<str>>>,
+    dialled: u64,
+}
+
+/// Opens the first stream of a client, and sees to the next ones.
+pub(super) async fn connect(config: Config, scope: ScopeId) -> Result<Arc<Gateway>, ConnectError> {
+    let Config { cluster, seeds, security, .. } = usable(config)?;
+    let user = Handle::try_current().map_err(|_| StartNodeError::NoRuntime)?;
+    let instance = InstanceId::new(u64::from_be_bytes(launch::random()?));
+    let ((orders, ordered), (outage, told)) = (mpsc::unbounded_channel(), watch::channel(None));
+    let exchange = Exchange::of_client(user.clone(), orders.downgrade());
+    let caller = Caller { cluster, scope, security, instance };
+    let mut dialler = Dialler { caller, seeds, exchange: exchange.clone(), outage, dialled: 0 };
+    exchange.with(|calls, _| calls.dialling(Exchange::GATEWAY));
+    dialler.dial().await.map_err(ConnectError::NoNode)?;
+    user.spawn(dialler.run(ordered));
+    Ok(Gateway::new(exchange, told, orders))
+}
+
+/// What a client needs of a configuration, checked and with its keys.
+fn usable(Config { cluster, seeds, security, .. }: Config) -> Result<Config, StartNodeError> {
+    let mut config = Config { cluster, seeds, security, ..Config::default() };
+    config.check()?;
+    if config.seeds.is_empty() {
+        let reason = "seeds is empty: give a client host:port of at least one node";
+        return Err(ConfigError { reasons: vec![reason.into()] }.into());
+    }
+    keys::load(&mut config.security)?;
+    Ok(config)
+}
+
+/// One step of the search for a node.
+enum Step {
+    Resolved(Vec<SocketAddr>),
+    Opened(Box<Opened>),
+}
+
+impl Dialler {
+    async fn run(mut self, mut orders: mpsc::UnboundedReceiver<Call>) {
+        while let Some(order) = orders.recv().await {
+            match order {
+                Call::Dial(host) => {
+                    let outage = self.dial().await.err();
+                    self.outage.send_if_modified(|known| std::mem::replace(known, outage.clone()) != outage);
+                    if outage.is_some() {
+                        sleep(PAUSE).await;
+                        self.exchange.unreachable(host);
+                    }
+                }
+                Call::Command { command: Command::SetKeyring { keys }, reply, .. } => {
+                    // Fails only if nobody waits any more.
+                    let _ = reply.send(Reply::KeyringSet(self.set_keyring(keys)));
+                }
+                _ => {}
+            }
+        }
+        self.exchange.finish().await;
+    }
+
+    fn set_keyring(&mut self, ring: Vec<Key>) -> Result<(), SetKeyringError> {
+        let Security::Keyring { keys, .. } = &mut self.caller.security else { return Err(SetKeyringError::Plaintext) };
+        if !(1..=KEYS_MAX).contains(&ring.len()) {
+            return Err(SetKeyringError::KeyCount { count: ring.len() });
+        }
+        *keys = ring;
+        Ok(())
+    }
+
+    async fn dial(&mut self) -> Result<(), Arc<str>> {
+        self.dialled += 1;
+        let Opened { stream, rest, seals } = self.search().await?;
+        let handover =
+            Handover { peer: Exchange::GATEWAY, seals, client_of: Some(self.caller.scope), early: Vec::new() };
+        handover.complete(ConnId(self.dialled), stream, rest, &self.exchange);
+        Ok(())
+    }
+
+    /// Tries the seeds and their addresses until one lets the client in; if none does, says what is wrong with each.
+    async fn search(&self) -> Result<Opened, Arc<str>> {
+        let (mut seeds, mut addrs) = (self.shuffled(self.seeds.clone()), Vec::new());
+        let (mut steps, mut troubles) = (JoinSet::new(), BTreeSet::new());
+        loop {
+            if let Some(addr) = addrs.pop() {
+                steps.spawn(open(self.caller.clone(), addr));
+            } else if let Some(seed) = seeds.pop() {
+                steps.spawn(resolve(seed));
+            }
+            let Ok(step) = timeout(HEAD_START, steps.join_next()).await else { continue };
+            let Some(Ok(step)) = step else { return Err(Vec::from_iter(troubles).join("; ").into()) };
+            match step {
+                Ok(Step::Resolved(found)) => addrs.extend(self.shuffled(found)),
+                Ok(Step::Opened(opened)) => return Ok(*opened),
+                Err(trouble) => drop(troubles.insert(trouble)),
+            }
+        }
+    }
+
+    /// In another order for each client and search, so that clients spread over the nodes.
+    fn shuffled<T: ToString>(&self, mut all: Vec<T>) -> Vec<T> {
+        let seed = self.caller.instance.get() ^ self.dialled;
+        all.sort_by_cached_key(|one| XxHash3_64::oneshot_with_seed(seed, one.to_string().as_bytes()));
+        all
+    }
+}
+
+async fn resolve(seed: String) -> Result<Step, String> {
+    seeds::resolve(&seed).await.map(Step::Resolved).map_err(|why| format!("{seed}: {why}"))
+}
+
+async fn open(caller: Caller, addr: SocketAddr) -> Result<Step, String> {
+    match timeout(HANDSHAKE_MAX, caller.open(addr)).await {
+        Ok(Ok(opened)) => Ok(Step::Opened(Box::new(opened))),
+        Ok(Err(why)) => Err(format!("{addr}: {why}")),
+        Err(_) => Err(format!("{addr}: it has not answered within {HANDSHAKE_MAX:?}")),
+    }
+}

@@ -1,0 +1,84 @@
+//! A client's side of the handshake: the three frames with which a member opens a stream for calls.
+
+use std::net::{SocketAddr, TcpStream};
+
+use bytes::BytesMut;
+
+use crate::config::Security;
+use crate::proto::calls::Seals;
+use crate::proto::hint::Hint;
+use crate::proto::packet::{Binding, Codec, Sender, StreamNonce, Turn};
+use crate::proto::wire::{Hello, Message, Purpose, encode, encode_sender};
+use crate::proto::{Identity, InstanceId, ScopeId, placement};
+use crate::runtime::BoxError;
+use crate::runtime::launch::random;
+use crate::runtime::talk::Talk;
+
+const BEYOND_LOOPBACK: &str = "it is not on loopback, and security is plaintext: give this client the keys of the cluster, or \
+                               set allow_beyond_loopback";
+const HUNG_UP: &str =
+    "it has closed the stream without an answer: it is leaving or full, or of haulout 0.1.0, which takes no clients";
+const UNREADABLE: &str = "its answer can't be read: give this client all keys of the cluster, and check the port";
+
+/// Who a client is.
+#[derive(Clone)]
+pub(super) struct Caller {
+    pub(super) cluster: String,
+    pub(super) scope: ScopeId,
+    pub(super) security: Security,
+    pub(super) instance: InstanceId,
+}
+
+/// A stream on which a node has let the client in.
+pub(super) struct Opened {
+    pub(super) stream: TcpStream,
+    pub(super) rest: BytesMut,
+    pub(super) seals: Seals,
+}
+
+impl Caller {
+    pub(super) async fn open(&self, addr: SocketAddr) -> Result<Opened, BoxError> {
+        if self.security == (Security::Plaintext { allow_beyond_loopback: false })
+            && !addr.ip().to_canonical().is_loopback()
+        {
+            return Err(BEYOND_LOOPBACK.into());
+        }
+        // Each codec counts its nonces from the start, so each has a salt of its own.
+        let sender = Sender { instance: self.instance, salt: random()? };
+        let mut codec = Codec::keyed(&self.cluster, self.security.keys().unwrap_or_default(), sender);
+        let mut talk = Talk::dial(addr).await?;
+        let me = Identity { addr: talk.local_addr()?, bump: 0, instance: self.instance };
+        let (cluster, purpose, dialler) = (self.cluster.clone(), Purpose::Client(self.scope), random()?);
+        let hello =
+            Hello { cluster, placement: placement::fingerprint(), name: "client".into(), purpose, nonce: dialler };
+        talk.send(&frame(&mut codec, me, Some(&Message::Hello(hello)), Binding::Hello)).await?;
+        let acceptor = self.read_welcome(&codec, &talk.next().await?.ok_or(HUNG_UP)?, dialler)?;
+        talk.send(&frame(&mut codec, me, None, Binding::Dialled(Turn { dialler, acceptor, number: 0 }))).await?;
+        let seals = Seals::new(codec.call_keys(0, (dialler, acceptor)).map(|(_, keys)| keys), true);
+        let (stream, rest) = talk.into_parts()?;
+        Ok(Opened { stream, rest, seals })
+    }
+
+    /// What the node has drawn for this stream, or why it refuses.
+    fn read_welcome(&self, codec: &Codec, frame: &[u8], nonce: StreamNonce) -> Result<StreamNonce, String> {
+        if let Some(hint) = Hint::from_frame(frame) {
+            return Err(hint.explain());
+        }
+        let mut opened = Vec::new();
+        let packet = codec.open_foreign(frame, Binding::Welcome(nonce), &mut opened).map_err(|_| UNREADABLE)?;
+        match postcard::from_bytes(packet.messages) {
+            Ok(Message::Welcome(welcome)) => Ok(welcome.nonce),
+            Ok(Message::Refuse(refusal)) => Err(refusal.explain(&self.cluster)),
+            _ => Err(UNREADABLE.into()),
+        }
+    }
+}
+
+fn frame(codec: &mut Codec, me: Identity, message: Option<&Message>, binding: Binding) -> Vec<u8> {
+    let mut frame = Vec::new();
+    codec.begin(&mut frame, &[]);
+    encode_sender(&mut frame, me);
+    message.into_iter().for_each(|message| encode(&mut frame, message));
+    codec.seal(&mut frame, 0, binding);
+    frame
+}

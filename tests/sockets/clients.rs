@@ -1,0 +1,161 @@
+//! Clients, which use a cluster from outside. How their calls end is in `calls.rs`, what they watch in `watches.rs`.
+
+use std::time::Duration;
+
+use haulout::{
+    CallError, ChildSpec, Client, ClientError, Config, Key, Limits, NotRunning, Security, Started, Undelivered,
+    WatchError,
+};
+use tokio::sync::oneshot;
+
+use crate::processes::Processes;
+use crate::support::accounts::*;
+use crate::support::cluster::SCOPE;
+use crate::support::{Act, Cluster, DEADLINE, Member, config, free_addr, require, soon, until};
+use crate::watches::next_run;
+
+async fn connect(config: &Config) -> Client {
+    Client::connect(config.clone(), SCOPE).await.expect("it is let in")
+}
+
+async fn refusal(config: Config, scope: &str) -> String {
+    Client::connect(config, scope).await.expect_err("it is refused").to_string()
+}
+
+/// Goal: a client does what a supervisor does, and is no member. Method: each of its calls, and more children than one part of a listing.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_client_starts_updates_lists_and_terminates() {
+    let cluster = accounts(2, keyring(1)).await;
+    let client = connect(&cluster.config).await;
+    assert_eq!(client.start_child(account("a")).await, Ok(Started::New));
+    assert_eq!(client.start_child(account("a")).await, Ok(Started::Existing));
+    assert_eq!(cluster[1].supervisor.start_child(account("a")).await, Ok(Started::Existing));
+    let rich = ChildSpec::new("a", &Account { balance: 100 }).unwrap();
+    let existing = Box::new(account("a").spec().clone());
+    assert_eq!(client.start_child(rich.clone()).await, Err(ClientError::AlreadyStarted { existing }));
+    assert_eq!(client.update_child(rich.clone()).await, Ok(()));
+    assert_eq!(client.child("a").call(Deposit(1)).await, Ok(Ok(101)));
+    assert_eq!(client.terminate_child("a").await, Ok(()));
+    assert_eq!(client.terminate_child("a").await, Err(ClientError::NotFound));
+    assert_eq!(client.update_child(rich).await, Err(ClientError::NotFound));
+
+    client.start_child(ChildSpec::raw("nowhere", "unknown", "").unwrap().in_group("g").unwrap()).await.unwrap();
+    let ended = client.child("nowhere").call(Place).await;
+    assert!(
+        matches!(ended, Err(CallError::Undelivered(Undelivered::NotRunning(NotRunning::Unplaced(_))))),
+        "{ended:?}"
+    );
+    let misfit = client.start_child(account("misfit").in_group("g").unwrap()).await;
+    assert!(matches!(&misfit, Err(ClientError::Refused(why)) if why.contains("group g")), "{misfit:?}");
+
+    cluster[0].supervisor.apply("set", 1, (0..600).map(|number| account(&format!("set/{number}")))).await.unwrap();
+    until("the client lists what a node does", async || {
+        let listed = client.which_children().await.unwrap();
+        require(cluster[0].list().await.values().eq(&listed), || format!("it lists {}", listed.len()))
+    })
+    .await;
+    let (mut replies, mut sum) = (client.call_each(Deposit(1)).with_prefix("set/").within(DEADLINE).await.unwrap(), 0);
+    while let Some((_, balance)) = replies.next().await {
+        sum += balance.unwrap().unwrap();
+    }
+    assert_eq!(sum, 600);
+    cluster.know_each_other().await;
+}
+
+/// Goal: a client that is not let in is told why. Method: each mistake in turn.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_client_is_told_why_it_is_refused() {
+    let cluster = accounts(1, keyring(1)).await;
+    let good = || Config { seeds: vec![cluster[0].node.addr().to_string()], ..cluster.config.clone() };
+    for (config, scope, expected) in [
+        (good(), "another", "check the name of the scope"),
+        (Config { cluster: "another".into(), ..good() }, SCOPE, "cluster"),
+        (Config { security: keyring(2), ..good() }, SCOPE, "key"),
+        (Config { security: Security::default(), ..good() }, SCOPE, "it has a keyring"),
+        (Config { seeds: vec![free_addr().to_string()], ..good() }, SCOPE, "refused"),
+        (Config { seeds: Vec::new(), ..good() }, SCOPE, "seeds is empty"),
+    ] {
+        let refusal = refusal(config, scope).await;
+        assert!(refusal.contains(expected), "{refusal}");
+    }
+}
+
+/// Goal: clients shut no member out, and one that is dropped makes room. Method: as many as a node takes, then a second node, which calls.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn clients_have_places_of_their_own() {
+    let mut cluster = Cluster::empty();
+    cluster.config.limits = Limits { streams_max: 8, ..Limits::default() };
+    let first = Member::start(cluster.config_of(0), |scope| scope.kind::<Account>()).await;
+    first.start_running(account("a")).await;
+    let config = Config { seeds: vec![first.node.addr().to_string()], ..config() };
+    let mut handles = Vec::new();
+    for balance in 1..=4 {
+        let child = connect(&config).await.child("a");
+        assert_eq!(child.call(Deposit(1)).await, Ok(Ok(balance)));
+        handles.push(child);
+    }
+    assert!(refusal(config.clone(), SCOPE).await.contains("no room"));
+    let second = cluster.start(1).await;
+    second.lists("a", |_| true).await;
+    assert_eq!(second.supervisor.child("a").call(Deposit(1)).await, Ok(Ok(5)));
+    handles.pop();
+    until("there is room", async || Client::connect(config.clone(), SCOPE).await.map_err(|error| error.to_string()))
+        .await;
+}
+
+/// Goal: a client notices neither a new key nor a deployment, and says so when all nodes are gone. Method: it deposits all the time,
+/// while the key is rotated and then each node is replaced.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_client_goes_on_while_keys_and_nodes_are_replaced() {
+    let mut cluster = accounts(2, keyring(1)).await;
+    let client = connect(&cluster.config).await;
+    client.start_child(account("a")).await.unwrap();
+    let (child, (stop, mut stopped)) = (client.child("a"), oneshot::channel());
+    let caller = tokio::spawn(async move {
+        for balance in (1..).take_while(|_| stopped.try_recv().is_err()) {
+            assert_eq!(child.call(Deposit(1)).within(DEADLINE).await, Ok(Ok(balance)));
+        }
+    });
+    for ring in [&[1, 2][..], &[2, 1], &[2]] {
+        let ring: Vec<_> = ring.iter().map(|key| Key::new([*key; 32])).collect();
+        for member in &cluster.members {
+            member.node.set_keyring(ring.clone()).await.unwrap();
+        }
+        client.set_keyring(ring).await.unwrap();
+    }
+    cluster.config.security = keyring(2);
+    for number in 0..2 {
+        cluster.members.remove(0).node.leave().await.unwrap();
+        assert_eq!(client.start_child(account(&format!("b{number}"))).await, Ok(Started::New));
+        let config = cluster.config_of(number);
+        cluster.members.push(Member::start(config, |scope| scope.kind::<Account>()).await);
+        cluster.know_each_other().await;
+    }
+    stop.send(()).ok();
+    caller.await.expect("each deposit is made once");
+
+    cluster.end().await;
+    let watched = soon("the watch ends", client.child("a").ended()).await;
+    assert!(matches!(watched, Err(WatchError::Client(ClientError::NoNode(_)))), "{watched:?}");
+    let called = client.child("a").call(Place).within(Duration::from_millis(100)).await;
+    assert!(matches!(called, Err(CallError::Undelivered(Undelivered::NoNode(_)))), "{called:?}");
+}
+
+/// Goal: a watch of a client outlasts a node that falls silent. Method: its only node is stopped after a second one has joined.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_client_leaves_a_node_that_stands_still() {
+    let mut processes = Processes::of(2, config()).await;
+    processes.take("p1").leave().await;
+    let client =
+        connect(&Config { seeds: processes.addrs.iter().map(ToString::to_string).collect(), ..config() }).await;
+    client.start_child(processes.journal.spec("a", Act::Live).staying().unwrap()).await.unwrap();
+    let mut watch = client.child("a").watch();
+    assert_eq!(&*next_run(&mut watch).await.node, "p0");
+    processes.start(1).await;
+    processes.know_each_other().await;
+    let first = processes.take("p0");
+    first.pause();
+    assert_eq!(&*next_run(&mut watch).await.node, "p1");
+    first.kill(&processes.journal).await;
+    processes.take("p1").leave().await;
+}
