@@ -164,10 +164,12 @@ struct Appending<'a> {
 impl Flavor for Appending<'_> {
     type Output = ();
 
+    #[inline]
     fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
         self.try_extend(&[byte])
     }
 
+    #[inline]
     fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
         if self.frame.len() + bytes.len() > self.end_max {
             return Err(postcard::Error::SerializeBufferFull);

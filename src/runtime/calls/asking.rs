@@ -165,6 +165,7 @@ impl Asked {
         let call =
             exchange.with(|calls, now| calls.call((now, now + self.within), &held.to, request, caller, &is_over));
         let mut on_its_way = OnItsWay { exchange, call, has_ended: false };
+        exchange.keep_early_timer();
         let last = WITHDRAWN_BEFORE.min(self.within / 10);
         let mut ended = timeout(self.within - last, &mut reply).await;
         if ended.is_err() {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::Waker;
 use std::time::Duration;
@@ -34,6 +34,9 @@ const SEEK_MAX: Duration = Duration::from_secs(10);
 /// For so long calls may still be answered on a stream that is closed.
 const FAREWELL: Duration = Duration::from_secs(1);
 
+/// Sooner than the time of most calls is up, and rare enough to cost nothing.
+const EARLY_TIMER: Duration = Duration::from_millis(100);
+
 /// See the module. One lock holds all of it: it is taken for less than a microsecond at a time, and none of the user's code runs
 /// meanwhile.
 pub(in crate::runtime) struct Exchange {
@@ -47,6 +50,7 @@ pub(in crate::runtime) struct Exchange {
     requests: AtomicU64,
     /// Rings when the last stream has ended.
     at_rest: Notify,
+    has_early_timer: AtomicBool,
     /// The largest request that is made here, and the largest reply.
     pub(super) body_bytes_max: usize,
     /// Where every request goes, if this is the part of a client.
@@ -73,7 +77,19 @@ impl Exchange {
     ) -> Self {
         let (calls, streams) = (Mutex::new(Calls::new(me, rules)), Mutex::default());
         let (requests, at_rest) = (AtomicU64::new(FIRST_REQUEST), Notify::new());
-        Exchange { calls, clock, user, view, orders, streams, requests, at_rest, body_bytes_max, gateway: None }
+        Exchange {
+            calls,
+            clock,
+            user,
+            view,
+            orders,
+            streams,
+            requests,
+            at_rest,
+            has_early_timer: AtomicBool::new(false),
+            body_bytes_max,
+            gateway: None,
+        }
     }
 
     /// That of a client, whose orders go to whoever dials for it.
@@ -105,6 +121,18 @@ impl Exchange {
         };
         outputs.drain(..).for_each(|output| self.perform(output));
         done
+    }
+
+    /// Makes the timers of calls cheap. For a timer that is due before all others tokio wakes a worker, by a system call, and where
+    /// calls follow each other each one is such a timer. So an earlier one is kept while calls are made.
+    pub(super) fn keep_early_timer(self: &Arc<Self>) {
+        if !self.has_early_timer.load(Ordering::Relaxed) && !self.has_early_timer.swap(true, Ordering::Relaxed) {
+            let exchange = self.clone();
+            self.user.spawn(async move {
+                tokio::time::sleep(EARLY_TIMER).await;
+                exchange.has_early_timer.store(false, Ordering::Relaxed);
+            });
+        }
     }
 
     fn calls(&self) -> MutexGuard<'_, Calls<Caller, Waker>> {

@@ -33,7 +33,11 @@ pub trait Request: Serialize + DeserializeOwned + Send + 'static {
 
 /// A value as it travels: with the names of its fields.
 pub(super) fn write<T: Serialize + ?Sized>(value: &T) -> Result<Bytes, String> {
-    rmp_serde::to_vec_named(value).map(Bytes::from).map_err(text)
+    /// Most fit, so that their memory need not grow step by step.
+    const FIRST_BYTES: usize = 128;
+    let mut bytes = Vec::with_capacity(FIRST_BYTES);
+    rmp_serde::encode::write_named(&mut bytes, value).map_err(text)?;
+    Ok(bytes.into())
 }
 
 /// The value that was written, maybe by another version of the service.
