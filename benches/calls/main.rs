@@ -30,6 +30,7 @@ mod random;
 mod table;
 
 use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -72,6 +73,9 @@ struct Options {
     /// Only these parts.
     #[arg(long, value_enum, value_delimiter = ',')]
     only: Vec<Part>,
+    /// The benchmark `cluster` of the released revision, to compare starts with: `tests/released/run.sh bench` builds and names it.
+    #[arg(long)]
+    released: Option<PathBuf>,
     /// Given by `cargo bench`; without it (as in `cargo test --benches`) nothing is measured.
     #[arg(long, hide = true)]
     bench: bool,
@@ -87,6 +91,8 @@ enum Part {
     Inside,
     /// Many children.
     Spread,
+    /// Starts, 30 ms apart.
+    Start,
 }
 
 fn main() -> ExitCode {
@@ -116,6 +122,7 @@ async fn measure(options: &Options) -> Result<(), BoxError> {
                 Part::Many => bench.many(200_000 / fewer, &mut rows).await,
                 Part::Inside => bench.inside(50_000 / fewer, &mut rows).await,
                 Part::Spread => bench.spread(20_000 / fewer, &mut rows).await,
+                Part::Start => starts(options.released.as_deref(), 150 / fewer, &mut rows).await,
             };
             if let Err(error) = measured {
                 // What was measured before is not lost.
@@ -127,6 +134,35 @@ async fn measure(options: &Options) -> Result<(), BoxError> {
     print!("{}", Table(&rows));
     bench.plain.stop().await?;
     bench.keyed.stop().await
+}
+
+/// One start at a time, in turns with a cluster of the released revision if there is one.
+async fn starts(released: Option<&Path>, count: usize, rows: &mut Vec<Row>) -> Result<(), BoxError> {
+    eprintln!("{count} starts one after another, {PASSES} times ...");
+    let mut clusters = vec![(Cluster::of(3).await?, Vec::new())];
+    if let Some(program) = released {
+        clusters.push((Cluster::of_program(program, 3, 0, None).await?, Vec::new()));
+    }
+    for pass in 0..PASSES {
+        for (cluster, medians) in &mut clusters {
+            let latencies = cluster.start_singly(&pass.to_string(), count, Duration::from_millis(30)).await?;
+            medians.push(quantile(&latencies, 500));
+        }
+    }
+    let medians: Vec<_> = clusters.iter().map(|(_, medians)| quantile(medians, 500)).collect();
+    let (figure, ours) = ("one start until it runs on another node, 30 ms apart, median", medians[0]);
+    rows.push(match medians.get(1) {
+        Some(&theirs) => {
+            let ratio = ours.div_duration_f64(theirs);
+            let row = Row::new(figure, format!("{}, {ratio:.2} times the released revision", show(ours)));
+            row.bar("<= 0.6 times", ratio <= 0.6).limit(format!("released: {}", show(theirs)))
+        }
+        None => Row::time(figure, ours, None).limit("its bar needs --released".to_owned()),
+    });
+    for (cluster, _) in clusters {
+        cluster.stop().await?;
+    }
+    Ok(())
 }
 
 /// Which process of a cluster runs all children, and which calls them.

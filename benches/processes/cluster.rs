@@ -1,11 +1,13 @@
 //! The processes of a cluster, and what is asked of all of them.
 
+use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use haulout::{BoxError, Key};
+use tokio::process::Command;
 use tokio::time::sleep;
 
 use crate::clock;
@@ -39,6 +41,16 @@ impl Cluster {
 
     /// The same, in plaintext or with a key.
     pub(crate) async fn start(runners: usize, bystanders: usize, key: Option<&Key>) -> Result<Cluster, BoxError> {
+        Cluster::of_program(&std::env::current_exe()?, runners, bystanders, key).await
+    }
+
+    /// The same with the nodes of any build of a benchmark.
+    pub(crate) async fn of_program(
+        program: &Path,
+        runners: usize,
+        bystanders: usize,
+        key: Option<&Key>,
+    ) -> Result<Cluster, BoxError> {
         static CLUSTERS: AtomicU32 = AtomicU32::new(0);
         let number = CLUSTERS.fetch_add(1, Ordering::Relaxed);
         let dir = std::env::temp_dir().join(format!("haulout-bench-{}-{number}", std::process::id()));
@@ -51,7 +63,9 @@ impl Cluster {
             args.extend(addrs.iter().flat_map(|seed| ["--seed".into(), seed.to_string().into()]));
             args.extend((number >= runners).then(|| "--bystander".into()));
             args.extend(key.into_iter().flat_map(|key| ["--key".into(), key.to_base64().into()]));
-            processes.push(Process::spawn(&name, args, &dir.join(format!("{name}.log")))?);
+            let mut command = Command::new(program);
+            command.args(args);
+            processes.push(Process::run(&name, command, &dir.join(format!("{name}.log")))?);
         }
         let pids: Vec<_> = processes.iter().map(|process| process.pid().to_string()).collect();
         eprintln!("  processes {}; their logs, if anything fails: {}", pids.join(", "), dir.display());
@@ -108,6 +122,33 @@ impl Cluster {
         match accepted(first.call(request, AT_LAST).await?, first.name())? {
             Answer::Called { at } => Ok(at),
             other => Err(unexpected(&other)),
+        }
+    }
+
+    /// Starts children one after another on the first node; from each call to the child's first line, for those that came
+    /// to run on another node.
+    pub(crate) async fn start_singly(
+        &mut self,
+        prefix: &str,
+        samples: usize,
+        apart: Duration,
+    ) -> Result<Vec<Duration>, BoxError> {
+        let mut called = BTreeMap::new();
+        for number in 0..samples {
+            let id = format!("{prefix}-{number}");
+            called.insert(id.clone(), self.ask_first(&Request::StartOne { id }).await?);
+            // So that each finds the cluster idle.
+            sleep(apart).await;
+        }
+        let mut latencies = Vec::new();
+        for answer in self.ask_all(&Request::FirstLines).await?.into_iter().skip(1) {
+            let Answer::FirstLines { named, .. } = answer else { return Err(unexpected(&answer)) };
+            let latency = |(id, at): (String, u64)| Some(Duration::from_nanos(at.saturating_sub(*called.get(&id)?)));
+            latencies.extend(named.into_iter().filter_map(latency));
+        }
+        match latencies.is_empty() {
+            true => Err("no child came to run on another node".into()),
+            false => Ok(latencies),
         }
     }
 

@@ -4,6 +4,7 @@
 #   run.sh program   a program written for it compiles and holds here, and compiles there
 #   run.sh types     cargo-semver-checks finds no change that could break another program, where it is installed
 #   run.sh cluster   nodes of both revisions form one cluster
+#   run.sh bench     by itself only: builds its benchmark `cluster`, and prints the path of the program
 # Needs cargo, bash, coreutils, and git with the history.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
@@ -21,6 +22,7 @@ main() {
     program) program ;;
     types) types ;;
     cluster) cluster ;;
+    bench) bench ;;
     all)
       program
       types
@@ -62,6 +64,14 @@ cluster() {
     cargo run "${as_released[@]}" --manifest-path tests/released/Cargo.toml --bin mixed-cluster -- \
       target/released/service-released target/released/service-todays target/released/service-next
   fi
+}
+
+bench() {
+  has_history >&2
+  lay_out
+  # In a folder of its own: no build of this revision may take its place.
+  cargo bench --no-run --bench cluster --manifest-path "$there/Cargo.toml" --target-dir target/released/bench \
+    --message-format json-render-diagnostics | sed -n 's/.*"executable":"\([^"]*\)".*/\1/p' | tail -n 1
 }
 
 build_service() {
