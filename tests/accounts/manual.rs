@@ -4,12 +4,12 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use haulout::{
-    BoxError, CallError, Child, ChildContext, ChildSpec, Config, InDoubt, Node, Profile, Request, Restart, Supervisor,
-    Undelivered,
+    BoxError, CallError, Child, ChildContext, ChildRef, ChildSpec, Config, InDoubt, Node, Profile, Request, Restart,
+    Supervisor, Undelivered,
 };
 use serde::{Deserialize, Serialize};
-use tokio::task::JoinSet;
-use tokio::time::{sleep, timeout};
+use tokio::sync::Notify;
+use tokio::time::timeout;
 
 use crate::waiting::{DEADLINE, soon};
 
@@ -20,8 +20,8 @@ enum Order {
     Note(u64),
     /// Which it has.
     Read,
-    /// To do nothing else for so long.
-    Work(Duration),
+    /// To do nothing else until its bell rings.
+    Work,
     /// To ask another child for its numbers, and how long to wait.
     Forward(String, Duration),
     /// To reply and end.
@@ -40,6 +40,8 @@ struct Clerk {
     /// By which it calls others.
     #[serde(skip)]
     supervisor: Arc<OnceLock<Supervisor>>,
+    #[serde(skip)]
+    bell: Arc<Notify>,
 }
 
 impl Child for Clerk {
@@ -50,9 +52,13 @@ impl Child for Clerk {
         while let Some(mut received) = inbox.next().await {
             let Some((order, reply)) = received.read() else { continue };
             match order {
-                Order::Note(number) => numbers.push(number),
+                Order::Note(number) => {
+                    numbers.push(number);
+                    reply.send(Ok(Vec::new()));
+                    continue;
+                }
                 Order::Read => {}
-                Order::Work(time) => sleep(time).await,
+                Order::Work => self.bell.notified().await,
                 Order::Forward(to, within) => {
                     let other = self.supervisor.get().expect("the scope was joined").child(to);
                     let said = other.call(Order::Read).within(within).await.map_err(|error| error.to_string());
@@ -79,11 +85,17 @@ impl Child for Clerk {
 
 /// One node with these children.
 async fn office(clerks: &[&str]) -> Supervisor {
+    office_with(clerks, Arc::default()).await
+}
+
+async fn office_with(clerks: &[&str], bell: Arc<Notify>) -> Supervisor {
     let config = Config { bind: crate::ports::free_addr(), profile: Profile::Local, ..Config::default() };
     let node = Node::builder(config).start().await.expect("a node starts");
     let own = Arc::new(OnceLock::new());
     let given = own.clone();
-    let scope = node.scope("office").kind_with(move |clerk: &mut Clerk| clerk.supervisor = given.clone());
+    let scope = node
+        .scope("office")
+        .kind_with(move |clerk: &mut Clerk| *clerk = Clerk { supervisor: given.clone(), bell: bell.clone() });
     let supervisor = scope.join().await.expect("the scope is joined");
     own.set(supervisor.clone()).expect("it is set once");
     for &clerk in clerks {
@@ -93,22 +105,34 @@ async fn office(clerks: &[&str]) -> Supervisor {
     supervisor
 }
 
-/// Goal: calls of one handle are done in their order, also those that find the inbox full. Method: three times as many as fit there.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn calls_keep_their_order() {
-    let clerk = office(&["a"]).await.child("a");
-    let busy = clerk.clone();
-    let busy = tokio::spawn(async move { busy.call(Order::Work(Duration::from_millis(100))).await });
+/// A node with one child, which takes nothing until the bell rings.
+async fn busy_clerk() -> (Supervisor, ChildRef, Arc<Notify>) {
+    let bell = Arc::new(Notify::new());
+    let supervisor = office_with(&["a"], bell.clone()).await;
+    let clerk = supervisor.child("a");
+    clerk.send(Order::Work).await.expect("it is taken");
+    (supervisor, clerk, bell)
+}
+
+/// Makes so many calls to a busy child, in order, and awaits none.
+async fn queue_up(clerk: &ChildRef, count: u64) -> Vec<impl Future<Output = Result<(), CallError>>> {
     let mut calls: Vec<_> =
-        (0..3_000).map(|number| clerk.call(Order::Note(number)).within(DEADLINE).into_future()).collect();
-    // Polled in this order, and none awaited before the last has left.
+        (0..count).map(|number| clerk.send(Order::Note(number)).within(DEADLINE).into_future()).collect();
     for call in &mut calls {
         assert!(std::future::poll_fn(|cx| std::task::Poll::Ready(call.as_mut().poll(cx).is_pending())).await);
     }
+    calls
+}
+
+/// Goal: calls of one handle are done in their order, also those that find the inbox full. Method: three times as many as fit there.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn calls_keep_their_order() {
+    let (_node, clerk, bell) = busy_clerk().await;
+    let calls = queue_up(&clerk, 3_000).await;
+    bell.notify_one();
     for call in calls {
-        soon("a call", call).await.expect("it is done").expect("it can be");
+        soon("a call", call).await.expect("it is done");
     }
-    busy.await.expect("no panic").expect("it is done").expect("it can be");
     let noted = clerk.call(Order::Read).await.expect("it replies").expect("it has them");
     assert!(noted.into_iter().eq(0..3_000));
 }
@@ -116,15 +140,13 @@ async fn calls_keep_their_order() {
 /// Goal: what was given up before the child had it is never done. Method: calls to a busy child, ended by their time and by being dropped.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_was_given_up_in_time_is_not_done() {
-    let clerk = office(&["a"]).await.child("a");
-    let busy = clerk.clone();
-    let busy = tokio::spawn(async move { busy.call(Order::Work(Duration::from_millis(500))).await });
-    while clerk.call(Order::Note(1)).within(Duration::from_millis(20)).await != Err(Undelivered::NotTaken.into()) {}
+    let (_node, clerk, bell) = busy_clerk().await;
+    assert_eq!(clerk.call(Order::Note(1)).within(Duration::from_millis(20)).await, Err(Undelivered::NotTaken.into()));
     timeout(Duration::from_millis(20), clerk.call(Order::Note(2)).into_future()).await.expect_err("it is busy");
     assert_eq!(clerk.call(Order::Note(3)).within(Duration::ZERO).await, Err(Undelivered::NotTaken.into()));
-    busy.await.expect("no panic").expect("it is done").expect("it can be");
+    bell.notify_one();
     let noted = clerk.call(Order::Read).within(Duration::MAX).await.expect("it replies").expect("it has them");
-    assert!(!noted.contains(&2) && !noted.contains(&3), "{noted:?}");
+    assert!(noted.is_empty(), "{noted:?}");
 }
 
 /// Goal: a child can call another one, and a call to itself ends. Method: both, by a supervisor that children share.
@@ -134,7 +156,7 @@ async fn children_call_each_other() {
     let (a, b) = (supervisor.child("a"), supervisor.child("b"));
     b.call(Order::Note(7)).await.expect("it replies").expect("it can");
     let time = Duration::from_millis(200);
-    assert_eq!(a.call(Order::Forward("b".into(), time)).await, Ok(Ok(vec![7])));
+    assert_eq!(a.call(Order::Forward("b".into(), DEADLINE)).await, Ok(Ok(vec![7])));
     let own = a.call(Order::Forward("a".into(), time)).await.expect("it replies");
     assert_eq!(own, Err(CallError::from(Undelivered::NotTaken).to_string()));
 }
@@ -161,13 +183,10 @@ async fn limits_are_told() {
     assert_eq!(send(16 << 20).await, Err(Undelivered::UnknownRequest.into()));
     assert_eq!(send((16 << 20) + 1).await, Err(Undelivered::TooLarge { bytes: (16 << 20) + 1, max: 16 << 20 }.into()));
 
-    let mut calls = JoinSet::new();
-    calls.spawn(clerk.call(Order::Work(Duration::from_secs(1))).into_future());
-    for number in 0..2_000 {
-        calls.spawn(clerk.call(Order::Note(number)).within(Duration::from_millis(300)).into_future());
-    }
-    let ended = calls.join_all().await;
-    let count = |what: Undelivered| ended.iter().filter(|ended| **ended == Err(what.clone().into())).count();
-    let (full, not_taken) = (count(Undelivered::InboxFull), count(Undelivered::NotTaken));
-    assert!(full > 0 && not_taken > 0, "{full} found it full, and {not_taken} were not taken");
+    clerk.send(Order::Work).await.expect("it is taken");
+    let another = || clerk.call(Order::Read).within(Duration::from_millis(20));
+    let _all_but_one = queue_up(&clerk, 1_023).await;
+    assert_eq!(another().await, Err(Undelivered::NotTaken.into()));
+    let _last = queue_up(&clerk, 1).await;
+    assert_eq!(another().await, Err(Undelivered::InboxFull.into()));
 }

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use haulout::proto::placement::{Candidate, hash_key, owner};
+
 use crate::support::cluster::{ids, nanos};
 use crate::support::{Act, Cluster, soon};
 
@@ -37,14 +39,17 @@ async fn children_move_to_a_node_that_joins_and_only_to_it_without_overlap() {
     let before = cluster.quiet(&ids).await;
     cluster.grow(1).await;
     // The moves take as long as they take; it is quiet when the newcomer has got what rendezvous gives it.
-    let after = crate::support::until("the newcomer runs something", async || {
+    // It tries a few children first, and the cluster may look quiet before it takes the rest.
+    let nodes = ["n0", "n1", "n2", "n3"].map(|name| (Candidate::new(name, 100), name));
+    let owner_of = |id: &str| owner(hash_key(id.as_bytes()), nodes.iter().map(|(node, name)| (node, *name)));
+    let after = crate::support::until("the newcomer runs its share", async || {
         let after = cluster.quiet(&ids).await;
-        crate::support::require(after.values().any(|node| node == "n3"), || format!("{after:?}"))?;
+        crate::support::require(after.iter().all(|(id, node)| owner_of(id) == Some(node)), || format!("{after:?}"))?;
         Ok(after)
     })
     .await;
     let moved = moved(&before, &after);
-    assert!(moved.iter().all(|id| after[id] == "n3"), "{before:?} became {after:?}");
+    assert!(!moved.is_empty() && moved.iter().all(|id| after[id] == "n3"), "{before:?} became {after:?}");
     assert_clean_moves(&cluster, &ids, &moved);
     cluster.end().await;
 }

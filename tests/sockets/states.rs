@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
-use haulout::{BoxError, ChildContext, ChildSpec};
+use haulout::{BoxError, ChildContext, ChildSpec, Node};
 
-use crate::support::cluster::ids;
+use crate::support::cluster::{SCOPE, ids};
 use crate::support::{Cluster, Member, Worker, require, soon, until};
 
 /// The nodes on which each child has run, as its last run was told by those before.
@@ -56,4 +57,18 @@ async fn state_goes_along_with_a_child_that_moves() {
     })
     .await;
     cluster.end().await;
+}
+
+/// Goal: the time for a state is the user's choice. Method: a node that gives it none leaves.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_child_moves_without_its_state_if_that_has_no_time() {
+    let (ways, mut cluster) = (Ways::default(), Cluster::empty());
+    let node = Node::builder(cluster.config_of(0)).state_timeout(Duration::ZERO).start().await.unwrap();
+    let supervisor = node.scope(SCOPE).kind_fn("wanderer", |ctx, _| wander(ctx, Ways::default())).join().await.unwrap();
+    cluster.members.push(Member { node, supervisor });
+    cluster[0].start_running(ChildSpec::raw("w", "wanderer", "").unwrap()).await;
+    add(&mut cluster, 1, &ways).await;
+    soon("it leaves", cluster.take("n0").node.leave()).await.unwrap();
+    let way = until("it has moved", async || ways.lock().unwrap().remove("w").ok_or_else(String::new)).await;
+    assert_eq!(way, ["n1"]);
 }
