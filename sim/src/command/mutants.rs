@@ -47,6 +47,12 @@ const HARMLESS: &[(Rule, &str)] = &[
         Rule::NewLifeEndsOutcome,
         "a watcher is told the outcome of an earlier life, with its epoch, as by a member that was cut off",
     ),
+    (
+        Rule::LatenessDelaysExcuses,
+        "a child runs twice for a moment on nodes that are slower than confirm_timeout, which is a fault",
+    ),
+    (Rule::BusyAreAskedOnce, "a bulk of starts on a scarce processor takes longer"),
+    (Rule::LateAnswersTeach, "the same"),
     (Rule::StopOnlyWhenAsked, "a child that moves stops before its successor may start: it runs nowhere for longer"),
     (
         Rule::ClaimsAreHints,

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use haulout::proto::wire::Message;
 use haulout::proto::{ChildSet, Command, Rule, Rules};
-use haulout_sim::Options;
+use haulout_sim::{Options, Range, Treatment};
 
 use crate::support::*;
 
@@ -57,4 +58,37 @@ fn a_bulk_starts_though_members_are_busy() {
 #[test]
 fn a_bulk_starts_though_answers_come_too_late() {
     needs(Rule::LateAnswersTeach, |rules| starts_a_bulk(rules, 10.0, secs(80)));
+}
+
+/// Goal: a node that is behind with its input does not start a child against those whose answers it has not read. Method: the owner has
+/// been late for a while, and is later than `confirm_timeout` when a child is to start.
+#[test]
+fn who_is_late_itself_takes_nobody_for_silent() {
+    needs(Rule::LatenessDelaysExcuses, |rules| {
+        let names = ["a", "b", "c"];
+        let (mut cluster, id) = (cluster(rules, &names), ids_owned(&names, "a", 1).remove(0));
+        cluster.slow(A, Some(Range::millis(200, 200)));
+        cluster.run_for(secs(5));
+        let start = cluster.start(A, spec(&id, ""));
+        // As if they lay unread in its socket.
+        let late = id.clone();
+        cluster.on_packet(move |packet| {
+            let is_relayed = messages(packet).iter().any(|message| matches!(message, Message::Relayed(..)));
+            if is_relayed || says(packet, |message| answers(message, &late)) {
+                Treatment::Hold
+            } else {
+                Treatment::Pass
+            }
+        });
+        accepted(&mut cluster, start);
+        cluster.run_for(secs(2));
+        cluster.no_hook();
+        cluster.slow(A, None);
+        runs_once(&mut cluster, &id, "")?;
+        if cluster.stats(A).starts_without_answer == 0 {
+            Ok(())
+        } else {
+            Err(format!("{id} started without permission"))
+        }
+    });
 }

@@ -447,6 +447,9 @@ impl Scope {
     /// Members that answer nothing at all for `confirm_timeout` do not hold up a child that they do not claim.
     fn are_excused(&self, cx: &Context, key: &ChildKey, silent: &[InstanceId]) -> bool {
         let Some(timeout) = cx.config.confirm_timeout else { return false };
+        // Where everything is late, answers may lie unread for longer than that, here or there.
+        let timeout =
+            if cx.rules.lacks(Rule::LatenessDelaysExcuses) { timeout } else { cx.membership.stretched(timeout) };
         silent.iter().all(|instance| {
             let since = cx.peers.get(instance).and_then(|peer| peer.unanswered_since);
             since.is_some_and(|since| cx.now.since(since) >= timeout)

@@ -212,6 +212,8 @@ pub enum Rule {
     EndsAreAsked,
     /// The outcome of a child is forgotten when it is started anew.
     NewLifeEndsOutcome,
+    /// Where everything is late, a start waits longer for members that have not answered.
+    LatenessDelaysExcuses,
 }
 }
 
