@@ -40,8 +40,8 @@ async fn every_node_reaches_every_child() {
 
 async fn calls_end_as_they_should(handle: impl Fn(&str) -> ChildRef) {
     let child = handle("a0");
-    // How long an unoptimised build takes to seal megabytes is not what is tested.
-    assert_eq!(child.call(Odd::Long(3_000_000)).within(DEADLINE).await.map(|reply| reply.len()), Ok(3_000_000));
+    // Ten frames. An unoptimised build seals a few megabytes a second, and far less on a busy machine.
+    assert_eq!(child.call(Odd::Long(300_000)).within(DEADLINE).await.map(|reply| reply.len()), Ok(300_000));
     assert_eq!(child.call(Odd::Forget).await, Err(InDoubt::Dropped.into()));
     assert_eq!(child.call(Odd::Refuse).await, Err(Undelivered::Refused("it is odd".into()).into()));
     let elsewhere = handle("a1").call(Place).await.map(|(node, _)| node.into());
