@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use haulout::proto::wire::Message;
 use haulout::proto::{ChildSet, Command, Rule, Rules};
-use haulout_sim::{Options, Range, Treatment};
+use haulout_sim::{Cluster, Options, Range, Treatment};
 
 use crate::support::*;
 
@@ -26,18 +26,23 @@ fn who_shares_a_busy_processor_is_not_given_up() {
     });
 }
 
+const CHILDREN: usize = 1_000;
+
+fn apply_a_bulk(cluster: &mut Cluster) {
+    let specs = (0..CHILDREN).map(|number| spec(&format!("set/{number}"), ""));
+    let (scope, set) = (cluster.scope(), ChildSet::new("set", 1, specs).expect("a set"));
+    let _ = cluster.send(A, Command::Apply { scope, set });
+}
+
 /// Five nodes share a processor that gives them so much of what they need at rest, and are to start a thousand children.
 fn starts_a_bulk(rules: Rules, part: f64, within: Duration) -> Promise {
-    const CHILDREN: usize = 1_000;
     for seed in 0..4 {
         let mut cluster =
             cluster_with(Options { sabotage: rules, ..Options::seeded(seed) }, &["a", "b", "c", "d", "e"]);
         cluster.run_for(secs(60));
         let nodes: Vec<_> = cluster.nodes().collect();
         cluster.share_processor(&nodes, part);
-        let specs = (0..CHILDREN).map(|number| spec(&format!("set/{number}"), ""));
-        let (scope, set) = (cluster.scope(), ChildSet::new("set", 1, specs).expect("a set"));
-        let _ = cluster.send(A, Command::Apply { scope, set });
+        apply_a_bulk(&mut cluster);
         cluster.run_for(within);
         let running = cluster.journal().runs().iter().filter(|run| run.is_alive()).count();
         if running < CHILDREN {
@@ -90,5 +95,29 @@ fn who_is_late_itself_takes_nobody_for_silent() {
         } else {
             Err(format!("{id} started without permission"))
         }
+    });
+}
+
+/// Goal: a node that is to take many children is not kept from it by its own questions. Method: five nodes with a thousand children
+/// share a scarce processor, and one of them stands still until it is given up.
+#[test]
+fn a_busy_node_gets_its_children_back() {
+    needs(Rule::LatenessThinsAsks, |rules| {
+        let mut cluster = cluster_with(Options { sabotage: rules, ..Options::seeded(0) }, &["a", "b", "c", "d"]);
+        apply_a_bulk(&mut cluster);
+        cluster.run_for(secs(30));
+        let last = cluster.add_node("e");
+        cluster.run_for(secs(20));
+        let running = |cluster: &Cluster| {
+            cluster.journal().runs().iter().filter(|run| run.is_alive() && run.node == last).count()
+        };
+        let (share, nodes) = (running(&cluster), cluster.nodes().collect::<Vec<_>>());
+        cluster.share_processor(&nodes, 4.0);
+        cluster.pause(last);
+        cluster.run_for(secs(25));
+        cluster.resume(last);
+        cluster.run_for(secs(48));
+        let back = running(&cluster);
+        if back == share { Ok(()) } else { Err(format!("it has {back} of {share}")) }
     });
 }

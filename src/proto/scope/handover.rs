@@ -39,6 +39,10 @@ const ASKED_AT_ONCE_MAX: u32 = 4;
 const ASKED_PER_TICK_MAX: u32 = 32;
 /// Far below what a move or a failover takes, and a bulk start gains more than it loses.
 const ASK_TICK: Duration = Duration::from_millis(2);
+/// The time that is left for each question, for each step of strain. With a handful of rounds that changes nothing.
+const STRAINED_PACE: Duration = Duration::from_micros(200);
+/// On average a round waits no longer, so that all have asked again within seconds when the shortage is over.
+const STRAINED_PAUSE_MAX: Duration = Duration::from_secs(4);
 
 /// How many rounds have begun to ask in the present tick.
 #[derive(Debug, Default)]
@@ -266,11 +270,23 @@ impl Scope {
         if is_slow_to_stop {
             self.give_slot_back(cx, key);
         }
-        let retry = cx.ask_retry(attempt);
+        let retry = cx.ask_retry(attempt).max(self.pause_under_strain(cx));
         let Some(round) = self.children.any_round_mut(key) else { return };
         if !cx.rules.lacks(Rule::RetryAsks) && !std::mem::replace(&mut round.is_alarmed, true) {
             cx.set_timer(retry, Wakeup::Ask, Alarm::Ask(self.id, key.clone(), number));
         }
+    }
+
+    /// How long a round waits at least before it asks again. Where everything is late and many rounds ask, their questions would pile
+    /// up until no permission arrives in time. Each draws its pause, so that they come apart.
+    fn pause_under_strain(&self, cx: &mut Context) -> Duration {
+        let strain = cx.membership.stretch() - 1;
+        if strain == 0 || cx.rules.lacks(Rule::LatenessThinsAsks) {
+            return Duration::ZERO;
+        }
+        let questions = self.children.unstable_len().min(ASKING_MAX) * cx.membership.active().len();
+        let pause = (STRAINED_PACE * strain).saturating_mul(u32::try_from(questions).unwrap_or(u32::MAX));
+        pause.min(STRAINED_PAUSE_MAX).mul_f64(0.5 + cx.fraction())
     }
 
     /// Members without a Free that is valid and stays so for a while; those that claim the child only when all others have

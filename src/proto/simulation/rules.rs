@@ -214,6 +214,8 @@ pub enum Rule {
     NewLifeEndsOutcome,
     /// Where everything is late, a start waits longer for members that have not answered.
     LatenessDelaysExcuses,
+    /// Where everything is late, rounds ask the less often the more of them there are.
+    LatenessThinsAsks,
 }
 }
 
