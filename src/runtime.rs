@@ -2,6 +2,7 @@
 
 mod apply;
 mod arguments;
+mod bursts;
 mod calls;
 mod choices;
 mod client;

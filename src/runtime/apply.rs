@@ -19,7 +19,7 @@ impl Supervisor {
     /// ended since.
     ///
     /// Await it: it resolves when the list is accepted, and every member that takes part knows of what was updated and terminated. If the
-    /// future is dropped before that, it is carried out all the same. For large sets it is much cheaper than a call for each child.
+    /// future is dropped before that, it is carried out all the same. For large sets it takes less time than a call for each child.
     ///
     /// [`ScopeBuilder::children`](crate::ScopeBuilder::children) is for children that are part of the program: they follow the versions of it that
     /// run, without a revision.

@@ -11,12 +11,13 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::mpsc;
+use tokio::task::AbortHandle;
 use tracing::{Span, error_span};
 
 use super::calls::{Access, ChildRef, Exchange, Inbox, Seat};
 use super::clock::Clock;
 use super::hand_over;
-use super::orders::{Notice, Order, Orders};
+use super::orders::{Notice, Order, Orders, Unwoken};
 use super::polls::Polls;
 use super::writing::NodeSpan;
 use crate::child::ChildId;
@@ -335,8 +336,12 @@ impl ChildContext {
         self.inner.orders.get()
     }
 
-    pub(super) fn give(&self, order: Order, notice: Notice) {
-        self.inner.orders.give(order, notice);
+    pub(super) fn give(&self, order: Order, notice: Notice) -> Unwoken {
+        self.inner.orders.give(order, notice)
+    }
+
+    pub(super) fn spawned(&self, task: AbortHandle) {
+        self.inner.orders.spawned(task);
     }
 
     pub(super) fn start_timeout(&self) -> Duration {

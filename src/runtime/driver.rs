@@ -255,6 +255,7 @@ impl Driver {
             #[cfg(feature = "metrics")]
             self.publish(now);
         }
+        self.tasks.bursts.finish();
         // Nothing more is answered. Clients have to hear that while their streams stand, so that they ask elsewhere.
         drop((self.inputs.calls, self.pending));
         let written = tokio::time::timeout(news::PATIENCE, self.outlets.writing.done());
@@ -269,8 +270,8 @@ impl Driver {
     fn next_deadline(&self) -> Option<Time> {
         let protocol = self.node.read().poll_timeout().map(|(deadline, _why)| deadline);
         let wait = self.waits.first().map(|(deadline, _)| *deadline);
-        let news = self.news.poll_timeout();
-        [protocol, wait, news, self.tasks.poll_timeout(), self.exit.leave_at].into_iter().flatten().min()
+        let (news, bursts) = (self.news.poll_timeout(), self.tasks.bursts.poll_timeout());
+        [protocol, wait, news, bursts, self.tasks.poll_timeout(), self.exit.leave_at].into_iter().flatten().min()
     }
 
     async fn wait(&mut self, due: Option<Time>) -> Woken {
@@ -329,12 +330,7 @@ impl Driver {
             self.counted.refused_limit += 1;
             self.node.write().handle_stream(now, conn, StreamEvent::Closed);
         }
-        let mut taken = self.take_datagrams();
-        for _ in 0..BATCH_MAX {
-            let Ok((run, event)) = self.inputs.reports.try_recv() else { break };
-            self.on_report(now, run, event);
-            taken += 1;
-        }
+        let mut taken = self.take_datagrams() + self.take_reports(now);
         // A call may list every child and a frame may hold a thousand messages, so these are bounded by time: probes
         // must not wait for them.
         for _ in 0..BATCH_MAX {
@@ -356,7 +352,16 @@ impl Driver {
             self.on_inbound(now, inbound);
             taken += 1;
         }
-        taken
+        // Children that have come up meanwhile need not be told as starting.
+        taken + self.take_reports(self.clock.now())
+    }
+
+    fn take_reports(&mut self, now: Time) -> usize {
+        for taken in 0..BATCH_MAX {
+            let Ok((run, event)) = self.inputs.reports.try_recv() else { return taken };
+            self.on_report(now, run, event);
+        }
+        BATCH_MAX
     }
 
     async fn catch_up(&mut self, now: Time) {
@@ -553,7 +558,7 @@ impl Driver {
                 self.perform(now, output);
             }
             if idle {
-                return;
+                return self.tasks.bursts.end_turn(now);
             }
         }
     }
@@ -661,7 +666,7 @@ impl Driver {
             }
         }
         // Fails only if the caller has gone, whose cancellation is then on its way.
-        let _ = pending.reply.send(reply);
+        self.tasks.bursts.add(|_| drop(pending.reply.send(reply)));
     }
 
     /// Leaves because nobody holds the node any more.

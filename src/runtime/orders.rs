@@ -9,6 +9,7 @@ use std::task::{Context, Poll, Waker};
 
 use bytes::Bytes;
 use smallvec::SmallVec;
+use tokio::task::AbortHandle;
 
 use super::calls::Seat;
 use crate::proto::Time;
@@ -63,6 +64,22 @@ enum Seats {
 struct Inside {
     waiting: Waiting,
     ending: Option<Box<Ending>>,
+    /// From when the run is spawned until it is aborted.
+    task: Option<AbortHandle>,
+}
+
+/// Those who have to hear of an order that was given. They are woken without the lock: a waker runs code of whoever waits.
+#[must_use = "nobody is woken, and nothing is aborted"]
+pub(super) struct Unwoken {
+    waiting: Waiting,
+    to_abort: Option<AbortHandle>,
+}
+
+impl Unwoken {
+    pub(super) fn wake(self) {
+        self.waiting.into_iter().flatten().for_each(Waker::wake);
+        self.to_abort.inspect(AbortHandle::abort);
+    }
 }
 
 /// The order that a run is under.
@@ -87,7 +104,7 @@ impl Orders {
     }
 
     /// Gives an order to end. It only ever gets stricter; of several reasons the first one stays.
-    pub(super) fn give(&self, order: Order, notice: Notice) {
+    pub(super) fn give(&self, order: Order, notice: Notice) -> Unwoken {
         let mut inside = self.inside();
         match &mut inside.ending.get_or_insert_default().notice {
             Some(known) => known.abort_at = notice.abort_at,
@@ -95,10 +112,21 @@ impl Orders {
         }
         // Whoever sees the order finds the notice.
         self.order.fetch_max(order as u8, Ordering::AcqRel);
-        let waiting = std::mem::take(&mut inside.waiting);
-        // Woken without the lock: a waker runs code of whoever waits.
-        drop(inside);
-        waiting.into_iter().flatten().for_each(Waker::wake);
+        Unwoken {
+            waiting: std::mem::take(&mut inside.waiting),
+            to_abort: inside.task.take_if(|_| order >= Order::Abort),
+        }
+    }
+
+    /// The run has become this task. The order to abort it may have come before.
+    pub(super) fn spawned(&self, task: AbortHandle) {
+        let mut inside = self.inside();
+        if self.get() < Order::Abort {
+            inside.task = Some(task);
+        } else {
+            drop(inside);
+            task.abort();
+        }
     }
 
     /// Wakes everybody who waits, to look again at something else than the order.
@@ -248,10 +276,10 @@ mod tests {
         let [mut first, second, mut third] = waiting;
         assert!(poll(&mut first, &counters[0]).is_pending());
         drop(second);
-        orders.give(Order::Stop, notice(1));
+        orders.give(Order::Stop, notice(1)).wake();
         assert_eq!(counters.each_ref().map(|counter| counter.0.load(Ordering::SeqCst)), [1, 0, 1]);
         assert!(poll(&mut first, &counters[0]).is_ready());
-        orders.give(Order::Abort, notice(2));
+        orders.give(Order::Abort, notice(2)).wake();
         assert!(poll(&mut third, &counters[2]).is_ready());
         assert!(poll(&mut orders.stopping(), &counters[1]).is_ready());
         assert_eq!(counters.each_ref().map(|counter| counter.0.load(Ordering::SeqCst)), [1, 0, 1]);
@@ -278,7 +306,7 @@ mod tests {
         let orders = Orders::new();
         assert_eq!(orders.notice(), None);
         for (secs, given) in (1..).zip([Order::Abort, Order::Stop, Order::Stop]) {
-            orders.give(given, notice(secs));
+            orders.give(given, notice(secs)).wake();
             assert_eq!(orders.get(), Order::Abort);
             assert_eq!(orders.notice(), Some(Notice { reason: notice(1).reason, ..notice(secs) }));
         }

@@ -14,9 +14,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
-use tokio::task::AbortHandle;
 use tracing::{Span, warn};
 
+use super::bursts::Bursts;
 use super::calls::Exchange;
 use super::clock::Clock;
 use super::context::{ChildContext, Desk, Home, Permission};
@@ -49,12 +49,13 @@ pub(super) struct Tasks {
     runs: Runs<Run>,
     deadlines: BTreeSet<(Time, RunId)>,
     threads: Threads,
+    /// Whoever starts and stops runs ends its turns.
+    pub(super) bursts: Bursts,
 }
 
 #[derive(Debug)]
 struct Run {
     ctx: ChildContext,
-    task: AbortHandle,
     phase: Phase,
     deadline: Option<Time>,
 }
@@ -77,7 +78,8 @@ impl Tasks {
         let threads = Threads::default();
         let desk =
             Arc::new(Desk { clock, node, reports, start_timeout, polls: threads.polls(), exchange, state_bytes_max });
-        Tasks { user, desk, homes: Vec::new(), runs: Runs::default(), deadlines: BTreeSet::new(), threads }
+        let bursts = Bursts::new(user.clone());
+        Tasks { user, desk, homes: Vec::new(), runs: Runs::default(), deadlines: BTreeSet::new(), threads, bursts }
     }
 
     /// Runs a child of the scope of this name.
@@ -103,10 +105,16 @@ impl Tasks {
 
     fn begin(&mut self, now: Time, start: StartChild, runner: &Runner, home: Arc<Home>) {
         let ctx = ChildContext::new(&start, home);
-        let task = (runner.run)(&self.user, Report::new(ctx.clone()), start.spec);
+        let (report, spawn) = (Report::new(ctx.clone()), runner.run.clone());
+        self.bursts.add(move |user| {
+            let ctx = report.ctx.clone();
+            if ctx.order() < Order::Abort {
+                ctx.spawned(spawn(user, report, start.spec));
+            }
+        });
         let deadline = now + self.desk.start_timeout;
         self.deadlines.insert((deadline, start.run));
-        self.runs.insert(start.run, Run { ctx, task, phase: Phase::Starting, deadline: Some(deadline) });
+        self.runs.insert(start.run, Run { ctx, phase: Phase::Starting, deadline: Some(deadline) });
     }
 
     /// What a run shares with others of its scope that were started for the same reason. Nearly all of them are.
@@ -153,13 +161,12 @@ impl Tasks {
 
     /// Stops a run by a shutdown policy; a later call with another policy overrides. A run that ended is no error.
     pub(super) fn stop(&mut self, now: Time, run: RunId, shutdown: Shutdown, reason: StopReason) {
-        let Some(Run { ctx, task, phase, deadline }) = self.runs.get_mut(run) else { return };
+        let Some(Run { ctx, phase, deadline }) = self.runs.get_mut(run) else { return };
         let starting = *phase == Phase::Starting;
         *phase = Phase::Stopping;
         let new_deadline = match shutdown {
             Shutdown::Brutal => {
-                ctx.give(Order::Abort, Notice { reason, abort_at: Some(now) });
-                task.abort();
+                ctx.give(Order::Abort, Notice { reason, abort_at: Some(now) }).wake();
                 None
             }
             Shutdown::Timeout(_) | Shutdown::Infinity => {
@@ -168,7 +175,8 @@ impl Tasks {
                     // However patient the policy, an `init` has its own bound.
                     _ => deadline.filter(|_| starting),
                 };
-                ctx.give(Order::Stop, Notice { reason, abort_at });
+                let unwoken = ctx.give(Order::Stop, Notice { reason, abort_at });
+                self.bursts.add(|_| unwoken.wake());
                 abort_at
             }
         };
@@ -235,8 +243,7 @@ impl Tasks {
             let order = if overdue.phase == Phase::Stopping { Order::Abort } else { Order::GiveUp };
             line!([id = overdue.ctx.id().clone(), order], debug!(child = %id, ?order, "a run is overdue and aborted"));
             // Whoever was told to stop keeps that reason.
-            overdue.ctx.give(order, Notice { reason: StopReason::StartTimeout, abort_at: Some(deadline) });
-            overdue.task.abort();
+            overdue.ctx.give(order, Notice { reason: StopReason::StartTimeout, abort_at: Some(deadline) }).wake();
         }
     }
 }
@@ -245,8 +252,7 @@ impl Drop for Tasks {
     fn drop(&mut self) {
         for run in self.runs.values() {
             let notice = Notice { reason: StopReason::Leaving { to: None }, abort_at: Some(Time::ZERO) };
-            run.ctx.give(Order::Abort, notice);
-            run.task.abort();
+            run.ctx.give(Order::Abort, notice).wake();
         }
     }
 }
