@@ -8,18 +8,21 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use haulout::proto::{
-    Birth, ChildEvent, Command, ConnId, InstanceId, Node, Output, Reply, RequestId, Rules, ScopeId, ScopeSetup,
-    StreamEvent, Time,
+    Birth, ChildEvent, ChildSet, Command, ConnId, InstanceId, Node, Output, Reply, RequestId, Rules, ScopeId,
+    ScopeSetup, StreamEvent, Time,
 };
 use haulout::{ChildSpec, Config, Kind, Profile};
 
 /// How many children start, in turn.
 const CHILDREN: [usize; 3] = [1_000, 10_000, 100_000];
 
+/// A number as an argument is taken instead of [`CHILDREN`], which are too many for a profiler that counts instructions.
 fn main() {
     timing::print_head();
-    for children in CHILDREN {
+    let given = std::env::args().find_map(|argument| argument.parse().ok());
+    for children in given.map_or(CHILDREN.to_vec(), |children| vec![children]) {
         timing::time(&format!("start {children}"), 3, Trio::settled, |trio| start_many(trio, children));
+        timing::time(&format!("apply {children}"), 3, Trio::settled, |trio| apply(trio, children));
     }
 }
 
@@ -159,6 +162,7 @@ impl Trio {
 }
 
 /// From the first call on one node until all children run and the states of all three are equal.
+#[inline(never)]
 fn start_many(mut trio: Trio, children: usize) -> Trio {
     let scope = ScopeId::of("bench");
     for n in 0..children {
@@ -168,6 +172,20 @@ fn start_many(mut trio: Trio, children: usize) -> Trio {
             trio.drain(0);
         }
     }
+    until_all_run(trio, children)
+}
+
+/// The same with one call.
+#[inline(never)]
+fn apply(mut trio: Trio, children: usize) -> Trio {
+    let specs = (0..children).map(|n| ChildSpec::raw(format!("child/{n}"), "kind", Vec::new()).expect("a short id"));
+    let set = ChildSet::new("child", 1, specs).expect("each id is there once");
+    trio.nodes[0].command(trio.now, RequestId(0), Command::Apply { scope: ScopeId::of("bench"), set });
+    until_all_run(trio, children)
+}
+
+fn until_all_run(mut trio: Trio, children: usize) -> Trio {
+    let scope = ScopeId::of("bench");
     trio.drain(0);
     let is_done = |trio: &Trio| {
         let root = trio.nodes[0].root(scope);

@@ -10,29 +10,29 @@ LIMITS='
 place              20000   530   0
 join               20000    80   0
 merge              10000  1390  10
-merge-known        10000   620   0
+merge-known        10000   320   0
 encode             20000  1010   0
-decode             20000  2520 300
-datagram            2000 15400   0
-datagram-keyed      2000 35000   0
+decode             20000  2200 300
+datagram            2000 12100   0
+datagram-keyed      2000 31900   0
 seal-100            2000  9900   0
 seal-1400           1000 22000   0
 open-100            2000  9900   0
 open-1400           1000 22000   0
-refuse-long         5000  1280   0
-refuse-noise        5000  1160   0
-refuse-cluster      5000  1180   0
-refuse-key          5000  1200   0
-refuse-repeated     5000  1300   0
-refuse-rate         5000  1440   0
-refuse-forged-100   2000 10300   0
-refuse-forged-1400  1000 16800   0
+refuse-long         5000   470   0
+refuse-noise        5000   350   0
+refuse-cluster      5000   370   0
+refuse-key          5000   390   0
+refuse-repeated     5000   490   0
+refuse-rate         5000   620   0
+refuse-forged-100   2000  9400   0
+refuse-forged-1400  1000 15900   0
 '
 
 main() {
   command -v valgrind >/dev/null || { echo "valgrind is not installed (apt-get install valgrind)"; exit 2; }
   local binary case steps limit allocations_max worst=0
-  binary=$(cargo bench --no-default-features --bench instructions --no-run 2>&1 | sed -nE 's/.*\((.*)\)$/\1/p' | tail -n 1)
+  binary=$(cargo bench --bench instructions --no-run 2>&1 | sed -nE 's/.*\((.*)\)$/\1/p' | tail -n 1)
   printf '%-18s %22s %22s\n' step 'instructions (limit)' 'allocations (limit)'
   while read -r case steps limit allocations_max; do
     local i1 i2 a1 a2

@@ -39,7 +39,8 @@ impl ChildSet {
         let mark = ChildId::new(bytes).ok().filter(|_| is_name);
         let mark = mark.ok_or_else(|| ApplyError::SetName { name: name.into() })?;
         let mut children: Vec<ChildSpec> = children.into_iter().collect();
-        children.sort_unstable_by(|one, other| one.id.cmp(&other.id));
+        // Specs are large: each is moved once.
+        children.sort_by_cached_key(|child| (child.id.prefix(), child.id.clone()));
         if let Some(twice) = children.windows(2).find(|pair| pair[0].id == pair[1].id) {
             return Err(ApplyError::DuplicateChild { id: twice[0].id.clone() });
         }
@@ -49,7 +50,8 @@ impl ChildSet {
         if let Some((id, reason)) = misfit(&children) {
             return Err(ApplyError::Group { id: id.clone(), reason });
         }
-        let digest = children.iter().map(digest).fold(0, u64::wrapping_add);
+        let mut scratch = Vec::new();
+        let digest = children.iter().map(|child| digest(child, &mut scratch)).fold(0, u64::wrapping_add);
         Ok(ChildSet { mark, revision: Revision { number: revision, digest }, children })
     }
 
@@ -86,14 +88,15 @@ fn is_under(mark: &ChildId, id: &ChildId) -> bool {
 }
 
 /// A hash over a child, with the form of its arguments that is the same in each process.
-fn digest(child: &ChildSpec) -> u64 {
+fn digest(child: &ChildSpec, scratch: &mut Vec<u8>) -> u64 {
     let spec = &child.spec;
     let policies = (&spec.kind, spec.restart, spec.shutdown, spec.max_restarts, spec.max_restart_window);
     let forms = child.forms();
     let args = forms.named.or(forms.plain).unwrap_or_default();
-    let encoded = postcard::to_stdvec(&(&child.id, policies, &spec.node_selector, args));
+    scratch.clear();
+    let encoded = postcard::to_io(&(&child.id, policies, &spec.node_selector, args), &mut *scratch);
     debug_assert!(encoded.is_ok(), "a spec can't fail to be encoded");
-    XxHash3_64::oneshot(&encoded.unwrap_or_default())
+    XxHash3_64::oneshot(scratch)
 }
 
 /// What `Supervisor::apply` did, as numbers of children.

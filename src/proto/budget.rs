@@ -50,6 +50,11 @@ impl Budget {
         self.taken < self.max
     }
 
+    /// Whether anybody waits for a slot.
+    pub(crate) fn is_awaited(&self) -> bool {
+        self.queued > 0
+    }
+
     /// Whether somebody may take a slot now: one is free, and nobody has waited for it longer.
     pub(crate) fn may_take(&self) -> bool {
         self.has_room() && (self.queued == 0 || self.is_granting)

@@ -22,7 +22,7 @@ use super::simulation::Sites;
 use super::throttle::Throttle;
 use super::timer::Timers;
 use super::wire::{Exchange, Message, ScopeMessage, encode_sender};
-use super::{ConnId, Identity, InstanceId, Output, Reply, RequestId, Rules, RunId, ScopeId, Stats, Time, Wakeup};
+use super::{ConnId, Dot, Identity, InstanceId, Output, Reply, RequestId, Rules, RunId, ScopeId, Stats, Time, Wakeup};
 use crate::config::Config;
 use crate::error::Unavailable;
 use crate::info::{Blocked, Event, Standing};
@@ -53,7 +53,11 @@ pub(crate) enum Alarm {
     /// A start that takes long gives its slot in the budget up.
     Slots,
     /// Tell of children that are still starting.
-    Tell(ScopeId),
+    Starts(ScopeId),
+    /// The same for stops.
+    Stops(ScopeId),
+    /// A parcel of starts, by the last life in it.
+    Parcel(ScopeId, Dot),
     /// Tell how far the starts are that are under way.
     Progress(ScopeId),
     /// Repeat a direct message.
@@ -268,7 +272,7 @@ impl Context {
     /// Tells members something that all of them answer. Each gets it whole or not at all.
     pub(crate) fn ask_all(&mut self, to: impl Iterator<Item = Identity>, scope: ScopeId, messages: &[ScopeMessage]) {
         if self.is_small() {
-            self.outbox.push_together(to, scope, messages);
+            self.outbox.push_together(to, scope, messages.iter().cloned());
         } else {
             self.questions.push_together(to, scope, messages);
         }
@@ -295,14 +299,20 @@ impl Context {
         TURN * self.questions.turns(self.membership.active().len())
     }
 
-    /// Tells every member, where they are few; says whether it did.
-    pub(crate) fn send_to_all(&mut self, scope: ScopeId, message: ScopeMessage) -> bool {
-        if !self.is_small() {
-            return false;
+    /// Tells every member, where they are few.
+    pub(crate) fn send_to_all(&mut self, scope: ScopeId, message: ScopeMessage) {
+        if self.is_small() {
+            self.outbox.push_to_all(self.membership.active().values().copied(), scope, message);
         }
-        let members = self.membership.active();
-        self.outbox.push_to_all(members.values().copied(), scope, message);
-        true
+    }
+
+    /// Tells everybody: directly in a small cluster, by gossip in a large one.
+    pub(crate) fn publish(&mut self, scope: ScopeId, message: ScopeMessage) {
+        if self.is_small() {
+            self.send_to_all(scope, message);
+        } else {
+            self.spread(scope, message);
+        }
     }
 
     /// Sends a step of an exchange, which always takes a stream.

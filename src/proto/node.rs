@@ -252,11 +252,12 @@ impl Node {
 
     /// A datagram arrived.
     pub fn handle_datagram(&mut self, now: Time, from: SocketAddr, bytes: &[u8]) {
-        self.advance(now);
+        let has_paused = self.advance(now);
         self.cx.stats.datagrams_received += 1;
         self.cx.stats.datagram_bytes_received += bytes.len() as u64;
-        self.take_datagram(from, bytes);
-        self.after_input();
+        if self.take_datagram(from, bytes) || has_paused {
+            self.after_input();
+        }
     }
 
     /// Something happened to a stream.
@@ -484,17 +485,22 @@ impl Node {
     }
 
     /// Time passes. A call that comes later than the deadline asked for, by half the life of a permission, means that
-    /// this process stood still, and then nothing that was permitted before counts.
-    fn advance(&mut self, now: Time) {
-        let due = self.poll_timeout().map_or(now, |(at, _)| at);
-        let lateness = now.since(due.max(self.cx.now));
+    /// this process stood still, and then nothing that was permitted before counts. Says whether it did.
+    fn advance(&mut self, now: Time) -> bool {
+        let (mut lateness, pause_min) = (now.since(self.cx.now), self.cx.config.profile.ask_ttl() / 2);
+        // Most inputs follow the last one too closely for that.
+        if lateness >= pause_min {
+            lateness = lateness.min(now.since(self.poll_timeout().map_or(now, |(due, _)| due)));
+        }
         self.cx.now = self.cx.now.max(now);
         self.cx.sites.release_outputs();
-        if lateness >= self.cx.config.profile.ask_ttl() / 2 && !self.has_left {
+        let has_paused = lateness >= pause_min && !self.has_left;
+        if has_paused {
             self.cx.stats.pauses += 1;
             line!([lateness], warn!(?lateness, "this process stood still; check the load of its host"));
             self.begin_anew(lateness);
         }
+        has_paused
     }
 
     fn join_scope(&mut self, setup: ScopeSetup) -> Result<ScopeId, JoinScopeError> {
@@ -583,7 +589,9 @@ impl Node {
             scope.reconcile_dirty(&mut self.cx);
         }
         self.release_held();
-        self.scopes.values_mut().for_each(|scope| scope.take_answers(&mut self.cx));
+        if self.cx.parts.is_any_answered() {
+            self.scopes.values_mut().for_each(|scope| scope.take_answers(&mut self.cx));
+        }
         self.follow_standing();
     }
 
@@ -595,7 +603,7 @@ impl Node {
             self.slots_due = Some(due);
             self.cx.set_timer(due.since(self.cx.now), Wakeup::Ask, Alarm::Slots);
         }
-        while self.cx.budget.has_room() {
+        while self.cx.budget.is_awaited() && self.cx.budget.has_room() {
             let holds = |scope: &ScopeId| self.scopes.get(scope).is_some_and(|scope| !scope.held.is_empty());
             let turn = (Bound::Excluded(self.released), Bound::Unbounded);
             let later = self.scopes.range(turn).map(|(id, _)| *id).find(holds);

@@ -124,7 +124,7 @@ impl Outbox {
 
     /// Queues one message about a scope for several members, encoded once.
     pub(crate) fn push_to_all(&mut self, to: impl Iterator<Item = Identity>, scope: ScopeId, message: ScopeMessage) {
-        self.push_together(to, scope, &[message]);
+        self.push_together(to, scope, [message]);
     }
 
     /// Queues messages about a scope for several members, encoded once. They arrive together or not at all.
@@ -132,12 +132,17 @@ impl Outbox {
         &mut self,
         to: impl Iterator<Item = Identity>,
         scope: ScopeId,
-        messages: &[ScopeMessage],
+        messages: impl IntoIterator<Item = ScopeMessage>,
     ) {
-        let Some(topic) = messages.first().map(ScopeMessage::topic) else { return };
+        let mut messages = messages.into_iter().peekable();
+        let Some(topic) = messages.peek().map(ScopeMessage::topic) else { return };
         let mut scratch = std::mem::take(&mut self.scratch);
         scratch.clear();
-        messages.iter().for_each(|message| encode(&mut scratch, &Message::Scoped(message.clone())));
+        let mut count = 0;
+        for message in messages {
+            encode(&mut scratch, &Message::Scoped(message));
+            count += 1;
+        }
         for member in to {
             let batch = self.batch(member);
             batch.bytes.extend_from_slice(&scratch);
@@ -147,7 +152,7 @@ impl Outbox {
                 wants_lead: false,
                 wants_members: false,
                 topic,
-                messages: messages.len(),
+                messages: count,
                 end,
             });
         }

@@ -44,11 +44,12 @@ impl Parts {
         self.answered.push((part, reply));
     }
 
+    pub(crate) fn is_any_answered(&self) -> bool {
+        !self.answered.is_empty()
+    }
+
     /// Takes out the answers to the parts of some calls.
     pub(crate) fn take(&mut self, is_one: impl Fn(u32) -> bool) -> Vec<(u32, Reply)> {
-        if self.answered.is_empty() {
-            return Vec::new();
-        }
         let taken = self.answered.extract_if(.., |(part, _)| is_one(part.whole()));
         taken.map(|(part, reply)| (part.whole(), reply)).collect()
     }

@@ -61,7 +61,7 @@ impl Questions {
         scope: ScopeId,
         messages: &[ScopeMessage],
     ) {
-        self.queued.push_together(to, scope, messages);
+        self.queued.push_together(to, scope, messages.iter().cloned());
     }
 
     /// Queues a question that a member is to pass on.

@@ -72,6 +72,12 @@ impl<T> Runs<T> {
     }
 
     fn find(&self, run: RunId) -> Result<usize, usize> {
+        // Those of a bulk follow each other without a gap, up to the last.
+        let later = self.rows.last().and_then(|(last, _)| usize::try_from(last.0.checked_sub(run.0)?).ok());
+        let guess = later.and_then(|later| (self.rows.len() - 1).checked_sub(later));
+        if let Some(row) = guess.filter(|row| self.rows[*row].0 == run) {
+            return Ok(row);
+        }
         self.rows.binary_search_by_key(&run, |(run, _)| *run)
     }
 }

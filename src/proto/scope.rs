@@ -37,6 +37,7 @@ mod members;
 mod merging;
 mod names;
 mod outcomes;
+mod parcels;
 mod placing;
 mod progress;
 mod reading;
@@ -48,10 +49,12 @@ mod sets;
 mod settling;
 mod stages;
 mod staying;
+mod strain;
 mod succession;
 mod supervision;
 mod telling;
 mod unheard;
+mod untold;
 mod watching;
 
 use absence::Absences;
@@ -70,6 +73,7 @@ use lists::Lists;
 pub(crate) use members::member_info;
 use names::Shortening;
 use outcomes::Outcomes;
+use parcels::Parcels;
 use placing::Candidates;
 use progress::Progress;
 use reading::Readings;
@@ -80,7 +84,12 @@ use settling::Settling;
 use succession::Succession;
 use telling::Direct;
 use unheard::Unheard;
+use untold::Untold;
 use watching::Watches;
+
+/// So many children that have changed at once are looked at in the order in which they came. They lie in memory in that order, and
+/// what is said of them then extends one range of serial numbers.
+const BULK_MIN: usize = 32;
 
 /// What is known of an active member of the scope.
 #[derive(Debug)]
@@ -146,8 +155,7 @@ pub(crate) struct Scope {
     readings: Readings,
     early: EarlyRuns,
     inheritances: Inheritances,
-    /// First claims of this node of which nobody was told yet.
-    untold: Vec<(ChildKey, Dot)>,
+    untold: Untold,
     /// The claims that say that their member declined.
     declined: BTreeSet<OwnedKey>,
     declines: Declines,
@@ -162,6 +170,7 @@ pub(crate) struct Scope {
     queued: BTreeMap<RequestId, Command>,
     directs: BucketMap<ChildKey, Direct>,
     direct_tokens: u32,
+    parcels: Parcels,
     removals: Removals,
     rivals: Rivals,
     unheard: Unheard,
@@ -245,7 +254,7 @@ impl Scope {
             readings: Readings::default(),
             early: EarlyRuns::default(),
             inheritances: Inheritances::default(),
-            untold: Vec::new(),
+            untold: Untold::default(),
             declined: BTreeSet::new(),
             declines: Declines::default(),
             left_alone: BTreeSet::new(),
@@ -257,6 +266,7 @@ impl Scope {
             queued: BTreeMap::new(),
             directs: BucketMap::default(),
             direct_tokens: 0,
+            parcels: Parcels::default(),
             removals: Removals::default(),
             rivals: Rivals::default(),
             unheard: Unheard::default(),
@@ -292,7 +302,7 @@ impl Scope {
 
     /// How many searches and direct messages are on their way.
     pub(crate) fn calls_pending(&self) -> usize {
-        self.finds.len() + self.directs.len() + self.removals.len()
+        self.finds.len() + self.directs.len() + self.parcels.len() + self.removals.len()
     }
 
     pub(crate) fn status(&self) -> Status {
@@ -332,9 +342,7 @@ impl Scope {
     /// Tells the others of a record of one's own.
     pub(crate) fn publish_owned(&self, cx: &mut Context, key: OwnedKey, record: Record<Owned>) {
         let message = ScopeMessage::PutOwned(key, record);
-        if !cx.send_to_all(self.id, message.clone()) {
-            cx.spread(self.id, message);
-        }
+        cx.publish(self.id, message);
     }
 
     /// Tells a member what this node says of itself.
@@ -426,7 +434,12 @@ impl Scope {
                 }
                 self.note_met(cx, from.instance, key, dot);
             }
-            ScopeMessage::Ack(key, dot) => self.handle_ack(cx, from.instance, &key, dot),
+            ScopeMessage::Ack(key, dot) => {
+                if self.parcels.acknowledge(from.instance, dot) {
+                    self.apply_soon(cx);
+                }
+                self.handle_ack(cx, from.instance, &key, dot);
+            }
             ScopeMessage::PutOwned(key, record) => self.take_owned(cx, key, record),
             ScopeMessage::DelOwned(key, dot) => self.take_owned_delete(cx, &key, dot),
             ScopeMessage::Ask(ask) => self.handle_ask(cx, from, ask),
@@ -483,6 +496,9 @@ impl Scope {
         self.follow_others(cx);
         loop {
             self.place_groups();
+            if self.dirty.len() >= BULK_MIN {
+                self.dirty.reverse();
+            }
             while let Some(key) = self.dirty.pop() {
                 self.reconcile(cx, &key);
                 self.tell_waiters(cx, &key);

@@ -345,7 +345,7 @@ pub struct Ask {
     pub birth: u64,
     /// What that life replaced.
     pub over: Option<Dot>,
-    /// The spec, if it is small.
+    /// The spec, if it is small and the receiver has not written it.
     pub spec: Option<Arc<Spec>>,
     /// The asker's round.
     pub round: u32,
@@ -537,16 +537,39 @@ pub fn member_of(record: &Record<Owned>) -> Option<&Arc<MemberRecord>> {
     }
 }
 
+/// Lets postcard write behind what there is. Most of what it writes is a number of one byte, for which its own way calls `memcpy`.
+struct Behind<'a>(&'a mut Vec<u8>);
+
+impl postcard::ser_flavors::Flavor for Behind<'_> {
+    type Output = ();
+
+    #[inline]
+    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
+        self.0.push(byte);
+        Ok(())
+    }
+
+    #[inline]
+    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
+        match bytes {
+            [byte] => self.0.push(*byte),
+            bytes => self.0.extend_from_slice(bytes),
+        }
+        Ok(())
+    }
+
+    fn finalize(self) -> postcard::Result<()> {
+        Ok(())
+    }
+}
+
 /// Serializes a message after what is in `bytes`.
 pub(crate) fn encode(bytes: &mut Vec<u8>, message: &Message) {
     let start = bytes.len();
-    match postcard::to_extend(message, std::mem::take(bytes)) {
-        Ok(extended) => *bytes = extended,
-        // Serializing plain data into memory can't fail; if it does, nothing half-written must leave.
-        Err(error) => {
-            debug_assert!(false, "message can't be encoded at {start}: {error}");
-            bytes.clear();
-        }
+    // Serializing plain data into memory can't fail; if it does, nothing half-written must leave.
+    if let Err(error) = postcard::serialize_with_flavor(message, Behind(bytes)) {
+        debug_assert!(false, "message can't be encoded at {start}: {error}");
+        bytes.clear();
     }
 }
 

@@ -54,6 +54,7 @@ const HARMLESS: &[(Rule, &str)] = &[
     (Rule::BusyAreAskedOnce, "a bulk of starts on a scarce processor takes longer"),
     (Rule::LateAnswersTeach, "the same"),
     (Rule::LatenessThinsAsks, "the same for a bulk of moves"),
+    (Rule::ParcelsAreRepeated, "children of a set that were lost on their way start after the next exchange"),
     (Rule::StopOnlyWhenAsked, "a child that moves stops before its successor may start: it runs nowhere for longer"),
     (
         Rule::ClaimsAreHints,

@@ -59,10 +59,10 @@ fn a_bulk_starts_though_members_are_busy() {
     needs(Rule::BusyAreAskedOnce, |rules| starts_a_bulk(rules, 20.0, secs(25)));
 }
 
-/// Goal: a bulk starts though most permissions expire before they arrive. Method: as above, with half as much processor time.
+/// Goal: a bulk starts though most permissions expire before they arrive. Method: as above, with a quarter of the processor time.
 #[test]
 fn a_bulk_starts_though_answers_come_too_late() {
-    needs(Rule::LateAnswersTeach, |rules| starts_a_bulk(rules, 10.0, secs(80)));
+    needs(Rule::LateAnswersTeach, |rules| starts_a_bulk(rules, 5.0, secs(80)));
 }
 
 /// Goal: a node that is behind with its input does not start a child against those whose answers it has not read. Method: the owner has
@@ -102,22 +102,23 @@ fn who_is_late_itself_takes_nobody_for_silent() {
 /// share a scarce processor, and one of them stands still until it is given up.
 #[test]
 fn a_busy_node_gets_its_children_back() {
-    needs(Rule::LatenessThinsAsks, |rules| {
-        let mut cluster = cluster_with(Options { sabotage: rules, ..Options::seeded(0) }, &["a", "b", "c", "d"]);
-        apply_a_bulk(&mut cluster);
-        cluster.run_for(secs(30));
-        let last = cluster.add_node("e");
-        cluster.run_for(secs(20));
-        let running = |cluster: &Cluster| {
-            cluster.journal().runs().iter().filter(|run| run.is_alive() && run.node == last).count()
-        };
-        let (share, nodes) = (running(&cluster), cluster.nodes().collect::<Vec<_>>());
-        cluster.share_processor(&nodes, 4.0);
-        cluster.pause(last);
-        cluster.run_for(secs(25));
-        cluster.resume(last);
-        cluster.run_for(secs(48));
-        let back = running(&cluster);
-        if back == share { Ok(()) } else { Err(format!("it has {back} of {share}")) }
-    });
+    needs(Rule::LatenessThinsAsks, |rules| (0..4).try_for_each(|seed| gets_its_children_back(rules, seed)));
+}
+
+fn gets_its_children_back(rules: Rules, seed: u64) -> Promise {
+    let mut cluster = cluster_with(Options { sabotage: rules, ..Options::seeded(seed) }, &["a", "b", "c", "d"]);
+    apply_a_bulk(&mut cluster);
+    cluster.run_for(secs(30));
+    let last = cluster.add_node("e");
+    cluster.run_for(secs(20));
+    let running =
+        |cluster: &Cluster| cluster.journal().runs().iter().filter(|run| run.is_alive() && run.node == last).count();
+    let (share, nodes) = (running(&cluster), cluster.nodes().collect::<Vec<_>>());
+    cluster.share_processor(&nodes, 3.0);
+    cluster.pause(last);
+    cluster.run_for(secs(25));
+    cluster.resume(last);
+    cluster.run_for(secs(130));
+    let back = running(&cluster);
+    if back == share { Ok(()) } else { Err(format!("seed {seed}: it has {back} of {share}")) }
 }

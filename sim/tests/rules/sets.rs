@@ -49,3 +49,21 @@ fn a_revision_counts_also_where_its_record_loses() {
     let refused = cluster.reply(lower);
     assert!(matches!(refused, Some(Reply::Applied(Err(ApplyError::Outdated { revision: 5 })))), "{refused:?}");
 }
+
+/// Goal: the children of a set start at once, though what should have brought them to their owner is lost. Method: every packet is
+/// dropped that has a start which asks for no acknowledgement.
+#[test]
+fn starts_that_are_lost_together_are_told_again() {
+    needs(Rule::ParcelsAreRepeated, |rules| {
+        let mut cluster = cluster(rules, &["a", "b", "c"]);
+        cluster.run_for(secs(5));
+        cluster.drop_if(|packet| {
+            says(packet, |message| matches!(message, ScopeMessage::Put(key, _) if *key.id() != child("set/")))
+        });
+        let ids: Vec<_> = (0..12).map(|number| format!("set/{number}")).collect();
+        let call = apply(&mut cluster, A, 1, &ids.iter().map(String::as_str).collect::<Vec<_>>());
+        assert!(matches!(cluster.wait(call), Reply::Applied(Ok(_))));
+        cluster.run_for(millis(100));
+        ids.iter().find(|id| runs(&cluster, id).len() != 1).map_or(Ok(()), |id| Err(format!("{id} does not run")))
+    });
+}

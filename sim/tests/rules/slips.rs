@@ -230,7 +230,8 @@ fn what_was_replaced_is_not_gone() {
     });
 }
 
-/// Goal: an old copy of a start undoes no removal. Method: every packet that brought the child to b comes again.
+/// Goal: an old copy of a start undoes no removal. Method: every packet that brought the child to b comes again. The
+/// answer of a, which would tell of the removal once more, is lost.
 #[test]
 fn what_was_removed_stays_removed() {
     needs(Rule::RemovedStaysRemoved, |rules| {
@@ -241,8 +242,14 @@ fn what_was_removed_stays_removed() {
         let terminate = cluster.terminate(A, &id);
         accepted(&mut cluster, terminate);
         cluster.run_for(SOON);
+        let asked = id.clone();
+        cluster.drop_if(move |packet| says(packet, |message| answers(message, &asked)));
         for sent in old.iter().filter(|sent| sent.to == B) {
             cluster.inject(A, B, &sent.bytes);
+        }
+        cluster.run_for(millis(10));
+        if lists(&mut cluster, B, &id) {
+            return Err(format!("b lists {id} again"));
         }
         cluster.run_for(SOON);
         let runs = runs(&cluster, &id);

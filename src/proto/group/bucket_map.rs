@@ -3,7 +3,7 @@
 //! Because keys are ordered by a hash first, its leading bits name a bucket, and buckets in order hold keys in order.
 //! A look-up reads one bucket and one entry. Keys that somebody made collide only lengthen one bucket, which is
 //! searched by halves. Most look-ups, moreover, are for the key that was looked up last: one message about a child
-//! leads to some twenty of them.
+//! leads to some twenty of them. In a bulk the others are for the entry behind it.
 
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 
@@ -126,13 +126,10 @@ impl<K: Key, V> BucketMap<K, V> {
     /// Removes an entry.
     pub fn remove(&mut self, key: &K) -> Option<V> {
         let entry = self.find(key)?;
-        let (bucket, place) = self.place_of(entry);
+        // The last one takes its place. Both are found before anything is written, so that their reads overlap.
+        let ((bucket, place), last) = (self.place_of(entry), self.place_of(self.entries.len() - 1));
+        self.buckets[last.0][last.1].entry = entry as u32;
         self.buckets[bucket].remove(place);
-        let last = self.entries.len() - 1;
-        if entry != last {
-            let (bucket, place) = self.place_of(last);
-            self.buckets[bucket][place].entry = entry as u32;
-        }
         let (_, value) = self.entries.swap_remove(entry);
         self.shrink();
         Some(value)
@@ -192,6 +189,7 @@ impl<K: Key, V> BucketMap<K, V> {
         (key, value)
     }
 
+    #[inline]
     fn find(&self, key: &K) -> Option<usize> {
         if self.entries.is_empty() {
             return None;
@@ -199,6 +197,15 @@ impl<K: Key, V> BucketMap<K, V> {
         let found = self.found.load(Relaxed) as usize;
         if self.entries.get(found).is_some_and(|(last, _)| last == key) {
             return Some(found);
+        }
+        self.find_other(key, found + 1)
+    }
+
+    #[inline(never)]
+    fn find_other(&self, key: &K, next: usize) -> Option<usize> {
+        if self.entries.get(next).is_some_and(|(other, _)| other == key) {
+            self.found.store(next as u32, Relaxed);
+            return Some(next);
         }
         let (bucket, fragment) = split(key.position(), self.bits);
         let place = self.lower_bound(bucket, fragment, key);
@@ -221,7 +228,9 @@ impl<K: Key, V> BucketMap<K, V> {
     fn place_of(&self, entry: usize) -> (usize, usize) {
         let key = &self.entries[entry].0;
         let (bucket, fragment) = split(key.position(), self.bits);
-        (bucket, self.lower_bound(bucket, fragment, key))
+        // Where keys were not made to collide, no key has to be compared.
+        let near = self.buckets[bucket].iter().take(2 * IN_PLACE).position(|place| place.entry as usize == entry);
+        (bucket, near.unwrap_or_else(|| self.lower_bound(bucket, fragment, key)))
     }
 
     /// Adds an entry that is not there.

@@ -34,6 +34,11 @@ impl Ranges {
 
     /// Adds `n`; says whether it was new.
     pub fn insert(&mut self, n: u64) -> bool {
+        // A writer's next number, which needs no search.
+        if let Some(range) = self.highest().filter(|(_, last)| last.checked_add(1) == Some(n)) {
+            self.extend(range, n);
+            return true;
+        }
         self.insert_range(n, n)
     }
 
@@ -77,17 +82,22 @@ impl Ranges {
 
     /// The last range that begins at `n` or before.
     fn before(&self, n: u64) -> Option<(u64, u64)> {
-        if self.rest.is_empty() {
+        if self.rest.first_key_value().is_none_or(|(first, _)| *first > n) {
             return self.head.filter(|(first, _)| *first <= n);
         }
-        let rest = self.rest.range(..=n).next_back().map(|(&first, &last)| (first, last));
-        rest.or(self.head.filter(|(first, _)| *first <= n))
+        let highest = self.highest().filter(|(first, _)| *first <= n);
+        highest.or_else(|| self.rest.range(..=n).next_back().map(|(&first, &last)| (first, last)))
+    }
+
+    fn highest(&self) -> Option<(u64, u64)> {
+        self.rest.last_key_value().map(|(&first, &last)| (first, last)).or(self.head)
     }
 
     /// The first range that begins after `n`.
     fn after(&self, n: u64) -> Option<(u64, u64)> {
-        let head = self.head.filter(|(first, _)| *first > n);
-        head.or_else(|| self.rest.range(n.checked_add(1)?..).next().map(|(&first, &last)| (first, last)))
+        let second = self.rest.first_key_value().map(|(&first, &last)| (first, last));
+        let low = self.head.into_iter().chain(second).find(|(first, _)| *first > n);
+        low.or_else(|| self.rest.range(n.checked_add(1)?..).next().map(|(&first, &last)| (first, last)))
     }
 
     fn take(&mut self, first: u64) {
@@ -132,7 +142,7 @@ impl Ranges {
 
     /// The greatest number in them.
     pub fn last(&self) -> Option<u64> {
-        self.rest.last_key_value().map(|(_, &last)| last).or(self.head.map(|head| head.1))
+        self.highest().map(|(_, last)| last)
     }
 
     /// A hash over all of them under the name of their writer, 0 if there are none.

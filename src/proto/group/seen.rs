@@ -210,6 +210,11 @@ impl Seen {
         }
     }
 
+    /// How often anything has changed.
+    pub(crate) fn changes(&self) -> u64 {
+        self.changes
+    }
+
     fn change(&mut self, writer: InstanceId, change: impl FnOnce(&mut Ranges)) {
         self.changes += 1;
         Arc::make_mut(&mut self.root).change(0, writer, self.changes, change);

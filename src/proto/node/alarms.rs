@@ -19,7 +19,9 @@ impl Node {
             Alarm::Questions => cx.questions.begin_turn(),
             // What is to be done is done after every input.
             Alarm::Slots => {}
-            Alarm::Tell(scope) => in_scope(&mut self.scopes, scope, |scope| scope.tell_starting(cx)),
+            Alarm::Starts(scope) => in_scope(&mut self.scopes, scope, |scope| scope.tell_starts(cx)),
+            Alarm::Stops(scope) => in_scope(&mut self.scopes, scope, |scope| scope.tell_stops(cx)),
+            Alarm::Parcel(scope, last) => in_scope(&mut self.scopes, scope, |scope| scope.repeat_parcel(cx, last)),
             Alarm::Progress(scope) => in_scope(&mut self.scopes, scope, |scope| scope.tell_progress(cx)),
             Alarm::Direct(scope, key, token) => {
                 in_scope(&mut self.scopes, scope, |scope| scope.repeat_direct(cx, &key, token))

@@ -32,9 +32,12 @@ impl Node {
     /// A datagram from the network. Nothing in it is believed before its head, nothing about scopes before its sender is
     /// an active member, and nothing at all, where packets are sealed, before its sender is known to live. What can be
     /// refused before it is deciphered is.
-    pub(super) fn take_datagram(&mut self, from: SocketAddr, bytes: &[u8]) {
+    /// Says whether it could be opened. One that can't is counted, and changes nothing else.
+    pub(super) fn take_datagram(&mut self, from: SocketAddr, bytes: &[u8]) -> bool {
         let mut opened = std::mem::take(&mut self.opened);
-        match self.sift(from, bytes).and_then(|()| self.cx.codec.open(bytes, Binding::Datagram, &mut opened)) {
+        let packet = self.sift(from, bytes).and_then(|()| self.cx.codec.open(bytes, Binding::Datagram, &mut opened));
+        let is_opened = packet.is_ok();
+        match packet {
             Ok(packet) if !self.may_send_from(from, &packet) => self.refuse(from, Refused::Source),
             Ok(packet) if self.believes(from, &packet) => {
                 self.cx.membership.heard(self.cx.now);
@@ -52,6 +55,7 @@ impl Node {
             Err(refused) => self.refuse(from, refused),
         }
         self.opened = opened;
+        is_opened
     }
 
     pub(super) fn refuse(&mut self, from: SocketAddr, refused: Refused) {
@@ -292,7 +296,10 @@ impl Node {
     /// Puts everything that is to be said into packets.
     pub(super) fn flush(&mut self) {
         self.cx.membership.forget_old(self.cx.now);
-        self.scopes.values_mut().for_each(|scope| scope.send_removals(&mut self.cx));
+        for scope in self.scopes.values_mut() {
+            scope.send_removals(&mut self.cx);
+            scope.begin_patience(&mut self.cx);
+        }
         let (mut swim, mut packet) = std::mem::take(&mut self.scratch);
         while let Some(to) = self.cx.membership.poll_packet(&mut swim) {
             self.cx.stats.swim_packets_sent += 1;

@@ -141,6 +141,7 @@ impl Scope {
         self.waiters = Default::default();
         self.watches.clear();
         self.directs = Default::default();
+        self.parcels = Default::default();
         for request in all {
             cx.reply(request, Reply::Unavailable(Unavailable::NodeGone));
         }
@@ -155,19 +156,25 @@ impl Scope {
                 self.send_desired(cx, &key, (request, replicated, Reply::Started(Ok(false))));
                 return;
             }
-            Some(held) => StartError::AlreadyStarted { existing: Box::new(held.value.spec.shown()) },
-            None if cx.draining => StartError::Unavailable(Unavailable::Leaving),
-            None if self.children.desired() >= cx.config.limits.children_max => {
-                cx.stats.refused_limit += 1;
-                StartError::TooManyChildren { max: cx.config.limits.children_max }
-            }
-            None => {
-                self.write_desired(cx, &key, spec);
-                self.send_desired(cx, &key, (request, replicated, Reply::Started(Ok(true))));
-                return;
-            }
+            Some(held) => Some(StartError::AlreadyStarted { existing: Box::new(held.value.spec.shown()) }),
+            None => self.refusal_of_new(cx),
         };
-        cx.reply(request, Reply::Started(Err(refusal)));
+        if let Some(refusal) = refusal {
+            return cx.reply(request, Reply::Started(Err(refusal)));
+        }
+        self.write_desired(cx, &key, spec);
+        self.send_desired(cx, &key, (request, replicated, Reply::Started(Ok(true))));
+    }
+
+    /// Why no further child can be started here.
+    pub(super) fn refusal_of_new(&self, cx: &mut Context) -> Option<StartError> {
+        if cx.draining {
+            return Some(StartError::Unavailable(Unavailable::Leaving));
+        }
+        let max = cx.config.limits.children_max;
+        let is_full = self.children.desired() >= max;
+        cx.stats.refused_limit += u64::from(is_full);
+        is_full.then_some(StartError::TooManyChildren { max })
     }
 
     pub(super) fn update_child(&mut self, cx: &mut Context, request: RequestId, spec: ChildSpec, replicated: usize) {

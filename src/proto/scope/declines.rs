@@ -459,9 +459,7 @@ impl Scope {
         if epoch.run == 0 {
             // Others learn of a new child when its owner asks them, and nobody has.
             let put = ScopeMessage::Put(key.clone(), record);
-            if !cx.send_to_all(self.id, put.clone()) {
-                cx.spread(self.id, put);
-            }
+            cx.publish(self.id, put);
         }
         let state = ClaimState::Declined;
         let claim = Claim { state, life, epoch, since_ms: cx.wall_ms(), restarts: 0, last_error: error };

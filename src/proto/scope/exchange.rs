@@ -28,6 +28,9 @@ const PULL_INTERVAL: Duration = Duration::from_secs(1);
 /// The same while news keep coming: two nodes that hear of them one after the other nearly always differ, and what is
 /// on its way to both need not be compared. It is no longer than this, as something else may be missing.
 const NEWS_PULL_INTERVAL: Duration = Duration::from_secs(5);
+/// So many changes between two roots that are told are a bulk. Where all are told directly it takes streams, which lose nothing, and
+/// roots have to differ for [`NEWS_PULL_INTERVAL`] before they are looked at.
+const BULK_CHANGES: u64 = 1_024;
 /// As long as a node has no more rumours than these to pass on, which takes it some three seconds.
 const NEWS_MAX: usize = 256;
 /// The same after gossip had no room for something, as in a bulk or a failover it then has none anywhere, and only comparisons
@@ -94,6 +97,8 @@ pub(super) struct Exchanges {
     last_pull: Option<Time>,
     /// This node's root when it was last compared, and when it was found to have changed.
     compared: (u64, Time),
+    /// How many claims had changed by then, and until when a bulk is taken to go on.
+    bulk: (u64, Time),
     /// Members to compare states with since the others had declared this node down.
     resync: BTreeSet<InstanceId>,
     /// Since when.
@@ -239,6 +244,10 @@ impl Scope {
         let mine = self.root();
         if self.exchanges.compared.0 != mine {
             self.exchanges.compared = (mine, now);
+            let changes = self.owned.seen().changes();
+            if changes - std::mem::replace(&mut self.exchanges.bulk.0, changes) >= BULK_CHANGES {
+                self.exchanges.bulk.1 = now + DIFFER_MIN;
+            }
         }
         let was_full = cx.gossip_full.is_some_and(|full| now.since(full) < LACKING_MAX);
         let is_lacking = was_full && !cx.is_small() && self.exchanges.pull.is_none();
@@ -262,7 +271,9 @@ impl Scope {
         }
         let since = *self.exchanges.differing.entry(from.instance).or_insert(now);
         let is_first = is_new && since == now && (has_rested || cx.is_small());
-        if is_last || is_first || (has_rested && (is_lacking || now.since(since) >= DIFFER_MIN)) {
+        let is_bulk = now < self.exchanges.bulk.1 && cx.is_small() && !is_new;
+        let patience = if is_bulk { NEWS_PULL_INTERVAL } else { DIFFER_MIN };
+        if is_last || is_first || (has_rested && (is_lacking || now.since(since) >= patience)) {
             self.pull_soon(cx, from.instance);
         }
     }

@@ -11,6 +11,7 @@ use smallvec::SmallVec;
 
 use super::Scope;
 use super::children::{Asker, Local, Phase, Round, Slot};
+use super::strain::asking_max;
 use crate::info::{Event, SilentMember};
 use crate::proto::context::{Alarm, Context, RTT_GUESS};
 use crate::proto::few::Few;
@@ -24,9 +25,6 @@ use crate::reason::StopReason;
 pub(crate) const RELAY_FROM_ATTEMPT: u32 = 3;
 /// Through how many.
 const RELAYS: usize = 2;
-/// Rounds that ask for the first time at once. More would only queue up at those who are asked, until their answers
-/// come later than the next attempt and everything is asked twice.
-const ASKING_MAX: usize = 2_048;
 /// More claimers of one child are left to the next attempt: nearly every answer finds that there is none.
 const CLAIMERS_MAX: usize = 8;
 /// A round that has asked more often waits for something else than a busy member, and counts no more.
@@ -39,10 +37,6 @@ const ASKED_AT_ONCE_MAX: u32 = 4;
 const ASKED_PER_TICK_MAX: u32 = 32;
 /// Far below what a move or a failover takes, and a bulk start gains more than it loses.
 const ASK_TICK: Duration = Duration::from_millis(2);
-/// The time that is left for each question, for each step of strain. With a handful of rounds that changes nothing.
-const STRAINED_PACE: Duration = Duration::from_micros(200);
-/// On average a round waits no longer, so that all have asked again within seconds when the shortage is over.
-const STRAINED_PAUSE_MAX: Duration = Duration::from_secs(4);
 
 /// How many rounds have begun to ask in the present tick.
 #[derive(Debug, Default)]
@@ -77,7 +71,7 @@ impl Scope {
         let mut is_queued = false;
         if let Some(void) = self.children.round_mut(key) {
             cx.stats.rounds_voided += 1;
-            is_queued = !void.is_counted && void.attempt == 0;
+            is_queued = void.is_queued();
             round.is_repeated = void.is_repeated || void.attempt > 0;
             round.is_counted = void.is_counted;
             round.gap = std::mem::take(&mut void.gap);
@@ -95,7 +89,9 @@ impl Scope {
             self.start_run(cx, key);
         } else if may_ask {
             // Whoever has a slot must not wait behind those that wait for one.
-            self.ask_again(cx, key, number);
+            if !self.sets_back(cx, key) {
+                self.ask_again(cx, key, number);
+            }
         } else if !is_queued {
             self.to_ask.push_back(key.clone());
         }
@@ -103,7 +99,7 @@ impl Scope {
 
     /// Lets as many rounds ask as may at once.
     pub(crate) fn ask_more(&mut self, cx: &mut Context) {
-        if !self.ask_pace.is_waiting {
+        if !self.ask_pace.is_waiting && !self.to_ask.is_empty() {
             self.begin_to_ask(cx, ASKED_AT_ONCE_MAX);
         }
     }
@@ -118,12 +114,13 @@ impl Scope {
         if cx.now.since(self.ask_pace.since) >= ask_tick(cx) {
             self.ask_pace = AskPace { since: cx.now, ..AskPace::default() };
         }
-        while self.asking < ASKING_MAX.min(cx.budget.rounds_max())
+        let asking_max = asking_max(cx);
+        while self.asking < asking_max.min(cx.budget.rounds_max())
             && let Some(key) = self.to_ask.pop_front()
         {
             give_back_room(&mut self.to_ask);
             let Some(round) = self.children.round_mut(&key) else { continue };
-            if round.is_counted || round.attempt > 0 {
+            if !round.is_queued() {
                 continue;
             }
             // Where members are few, what is too much for two datagrams takes a stream to each.
@@ -133,12 +130,29 @@ impl Scope {
                 cx.set_timer(ask_tick(cx), Wakeup::Ask, Alarm::AskTick(self.id));
                 return;
             }
-            round.is_counted = true;
+            (round.is_counted, round.is_set_back) = (true, false);
             let number = round.number;
             self.asking += 1;
             self.ask_pace.asked += 1;
             self.ask_again(cx, &key, number);
         }
+    }
+
+    /// If more rounds ask than may by now, this one waits until others are over, before those that have not begun. Says whether it does.
+    fn sets_back(&mut self, cx: &mut Context, key: &ChildKey) -> bool {
+        let is_crowded = self.asking > asking_max(cx);
+        let Some(round) = self.children.round_mut(key).filter(|round| is_crowded && round.is_counted) else {
+            return false;
+        };
+        round.is_set_back = true;
+        // It holds no slot meanwhile: the others may be waiting for that one.
+        if matches!(round.slot, Slot::Taken { .. }) {
+            round.slot = Slot::Unneeded;
+            cx.budget.give_back();
+        }
+        self.stop_counting(key);
+        self.to_ask.push_front(key.clone());
+        true
     }
 
     /// A round is over, or waits for something else than an answer that is on its way.
@@ -234,7 +248,7 @@ impl Scope {
     pub(crate) fn next_attempt(&mut self, cx: &mut Context, key: &ChildKey, number: u32) {
         let Some(round) = self.children.any_round_mut(key).filter(|round| round.number == number) else { return };
         round.is_alarmed = false;
-        if round.slot != Slot::Awaited {
+        if round.slot != Slot::Awaited && !self.sets_back(cx, key) {
             self.ask_again(cx, key, number);
         }
     }
@@ -275,18 +289,6 @@ impl Scope {
         if !cx.rules.lacks(Rule::RetryAsks) && !std::mem::replace(&mut round.is_alarmed, true) {
             cx.set_timer(retry, Wakeup::Ask, Alarm::Ask(self.id, key.clone(), number));
         }
-    }
-
-    /// How long a round waits at least before it asks again. Where everything is late and many rounds ask, their questions would pile
-    /// up until no permission arrives in time. Each draws its pause, so that they come apart.
-    fn pause_under_strain(&self, cx: &mut Context) -> Duration {
-        let strain = cx.membership.stretch() - 1;
-        if strain == 0 || cx.rules.lacks(Rule::LatenessThinsAsks) {
-            return Duration::ZERO;
-        }
-        let questions = self.children.unstable_len().min(ASKING_MAX) * cx.membership.active().len();
-        let pause = (STRAINED_PACE * strain).saturating_mul(u32::try_from(questions).unwrap_or(u32::MAX));
-        pause.min(STRAINED_PAUSE_MAX).mul_f64(0.5 + cx.fraction())
     }
 
     /// Members without a Free that is valid and stays so for a while; those that claim the child only when all others have
@@ -351,16 +353,20 @@ impl Scope {
         round.begin_attempt(now);
         let permitted = if round.attempt >= RELAY_FROM_ATTEMPT { round.permitted(now) } else { SmallVec::new() };
         let (round, attempt) = (round.number, round.attempt);
-        let ask = ScopeMessage::Ask(Ask { key: key.clone(), life, birth, over, spec, round, attempt, run });
+        let ask = |target: Identity| {
+            // Whoever wrote a life can learn nothing from its spec.
+            let spec = spec.as_ref().filter(|_| target.instance != life.writer).cloned();
+            ScopeMessage::Ask(Ask { key: key.clone(), life, birth, over, spec, round, attempt, run })
+        };
         for &target in targets {
             cx.stats.asks_sent += 1;
             let unanswered_since = *cx.peer(target.instance).unanswered_since.get_or_insert(now);
-            cx.ask(target, self.id, ask.clone());
+            cx.ask(target, self.id, ask(target));
             // Whoever answers anything is reached, and has much to do.
             let is_busy = now.since(unanswered_since) < cx.ask_retry(1) && !cx.rules.lacks(Rule::BusyAreAskedOnce);
             let is_silent = !is_busy && permitted.binary_search(&target.instance).is_err();
             if (attempt >= RELAY_FROM_ATTEMPT && is_silent) || (attempt == 1 && cx.sites.fires(Site::RelayAtOnce)) {
-                cx.stats.asks_relayed += self.relay(cx, target, std::slice::from_ref(&ask));
+                cx.stats.asks_relayed += self.relay(cx, target, &[ask(target)]);
             }
         }
     }
@@ -594,7 +600,7 @@ impl Scope {
         }
         match messages {
             [message] => cx.send_scoped(to, self.id, message.clone()),
-            messages => cx.outbox.push_together(std::iter::once(to), self.id, messages),
+            messages => cx.outbox.push_together(std::iter::once(to), self.id, messages.iter().cloned()),
         }
     }
 
@@ -676,7 +682,7 @@ impl Scope {
     fn ask_claimers_last(&mut self, cx: &mut Context, key: &ChildKey) {
         let Some(round) = self.children.any_round_mut(key) else { return };
         let lacking = cx.membership.active().len().saturating_sub(round.frees_len());
-        if lacking == 0 || lacking > CLAIMERS_MAX || round.are_claimers_asked {
+        if lacking == 0 || lacking > CLAIMERS_MAX || round.are_claimers_asked || round.is_set_back {
             return;
         }
         let claimers = self.claimers(cx, key);

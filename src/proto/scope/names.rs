@@ -113,9 +113,7 @@ impl Scope {
         let record = self.desired.write_again(&mut self.children, key.clone(), value).clone();
         self.desired_changed(cx, key.clone(), Some(held));
         let put = ScopeMessage::Put(key.clone(), record);
-        if !cx.send_to_all(self.id, put.clone()) {
-            cx.spread(self.id, put);
-        }
+        cx.publish(self.id, put);
     }
 }
 

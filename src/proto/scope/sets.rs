@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::Scope;
-use crate::child::{Applied, ChildSet, Revision};
+use crate::child::{Applied, ChildSet, ChildSpec, Revision};
 use crate::error::{ApplyError, StartError, Unavailable};
 use crate::proto::context::{Alarm, Context};
 use crate::proto::group::{ChildKey, Desired, Record};
@@ -22,6 +22,10 @@ const LOOKED_AT_MAX: usize = 4_096;
 const CHANGED_MAX: usize = 256;
 /// While so many changes are not answered, no more are made.
 const UNANSWERED_MAX: usize = 4_096;
+/// While so many starts are on their way to their owners, the next turn waits: what only queues up there leaves the caches.
+const UNDELIVERED_MAX: usize = 512;
+/// It waits no longer, so that owners that are far away or silent hold up little.
+const DELIVERY_WAIT: Duration = Duration::from_millis(10);
 /// How long a start may take to get around, which nobody has waited for.
 const TELLING: Duration = Duration::from_secs(5);
 
@@ -62,7 +66,10 @@ pub(super) struct Sets {
     applying: BTreeMap<u32, Applying>,
     /// Revisions that have lost against lower ones, which were applied beyond a split.
     beaten: Vec<(ChildKey, Revision)>,
-    is_alarm_set: bool,
+    /// When the next turn is due, or the last one was.
+    next_turn: Time,
+    /// Until when starts wait for those before them to arrive.
+    paused_until: Time,
 }
 
 impl Applying {
@@ -86,8 +93,7 @@ impl Applying {
 
     fn note(&mut self, reply: Reply) {
         match reply {
-            Reply::Started(Ok(true)) => self.applied.started += 1,
-            Reply::Started(Ok(false)) | Reply::Updated(Ok(false)) => self.applied.unchanged += 1,
+            Reply::Updated(Ok(false)) => self.applied.unchanged += 1,
             // A user has terminated it at this moment.
             Reply::Updated(_) => self.applied.updated += 1,
             Reply::Terminated(_) => self.applied.terminated += 1,
@@ -143,15 +149,16 @@ impl Scope {
     }
 
     /// Turns are taken one after the other, with whatever else there is to do in between.
-    fn apply_soon(&mut self, cx: &mut Context) {
-        if !std::mem::replace(&mut self.sets.is_alarm_set, true) {
-            cx.set_timer(Duration::ZERO, Wakeup::Call, Alarm::Sets(self.id));
+    pub(super) fn apply_soon(&mut self, cx: &mut Context) {
+        // A timer for this very moment would fire before any other input is taken.
+        const SOON: Duration = Duration::from_nanos(1);
+        if std::mem::replace(&mut self.sets.next_turn, cx.now + SOON) <= cx.now {
+            cx.set_timer(SOON, Wakeup::Call, Alarm::Sets(self.id));
         }
     }
 
     /// The next turn of each set that is applied.
     pub(crate) fn go_on_applying(&mut self, cx: &mut Context) {
-        self.sets.is_alarm_set = false;
         for (mark, revision) in std::mem::take(&mut self.sets.beaten) {
             self.keep_revision(cx, &mark, revision);
         }
@@ -164,6 +171,7 @@ impl Scope {
             }
             match applying.step {
                 Step::Over(until) if until <= cx.now => continue,
+                Step::Start(_) if self.is_paused(cx) => {}
                 Step::End(_) | Step::Start(_) if applying.unanswered < UNANSWERED_MAX => self.apply_soon(cx),
                 _ => {}
             }
@@ -189,6 +197,7 @@ impl Scope {
             Step::Claim if applying.unanswered == 0 => self.claim(cx, call, applying),
             Step::Claim => {}
             Step::End(end) => self.end_unlisted(cx, call, applying, end),
+            Step::Start(_) if self.is_paused(cx) => {}
             Step::Start(next) => self.start_set(cx, call, applying, next),
             Step::Wait if std::mem::take(&mut applying.is_overtaken) => self.make_written_known(cx, call, applying),
             Step::Wait | Step::Over(_) => {}
@@ -241,33 +250,62 @@ impl Scope {
         applying.step = next.map_or(Step::Start(0), |end| Step::End(Some(end)));
     }
 
-    fn start_set(&mut self, cx: &mut Context, call: u32, applying: &mut Applying, next: usize) {
-        let mut changed = 0;
-        let listed = applying.set.children().iter().enumerate().skip(next).take(LOOKED_AT_MAX);
-        applying.step = Step::Wait;
-        for (place, spec) in listed {
-            if changed == CHANGED_MAX {
-                applying.step = Step::Start(place);
-                return;
+    fn is_paused(&self, cx: &Context) -> bool {
+        self.parcels.len() >= UNDELIVERED_MAX && cx.now < self.sets.paused_until
+    }
+
+    fn start_set(&mut self, cx: &mut Context, call: u32, applying: &mut Applying, mut next: usize) {
+        let (mut new, mut updated) = (Vec::new(), 0);
+        for spec in applying.set.children().iter().skip(next).take(LOOKED_AT_MAX) {
+            if new.len() + updated == CHANGED_MAX {
+                break;
             }
+            next += 1;
             let key = ChildKey::new(spec.id().clone());
-            let held = self.children.live(&key).map(|held| spec.asks_for(&held.value.spec));
-            if held == Some(true) {
-                self.add_names(cx, &key, spec);
-                applying.applied.unchanged += 1;
-                continue;
-            }
-            changed += 1;
-            applying.unanswered += 1;
-            let part = cx.parts.next(call);
-            match held {
-                None => self.start_child(cx, part, spec.clone(), 0),
-                Some(_) => self.update_child(cx, part, spec.clone(), 0),
+            match self.children.live(&key).map(|held| spec.asks_for(&held.value.spec)) {
+                None => new.push((key, spec)),
+                Some(true) => {
+                    self.add_names(cx, &key, spec);
+                    applying.applied.unchanged += 1;
+                }
+                Some(false) => {
+                    updated += 1;
+                    let part = cx.parts.next(call);
+                    self.update_child(cx, part, spec.clone(), 0);
+                }
             }
         }
-        if next + LOOKED_AT_MAX < applying.set.children().len() {
-            applying.step = Step::Start(next + LOOKED_AT_MAX);
+        applying.unanswered += updated;
+        applying.step = if next < applying.set.children().len() { Step::Start(next) } else { Step::Wait };
+        let (started, refusal) = self.start_together(cx, new);
+        applying.applied.started += started;
+        refusal.into_iter().for_each(|refusal| applying.note(Reply::Started(Err(refusal))));
+        if self.parcels.len() >= UNDELIVERED_MAX {
+            self.sets.paused_until = cx.now + DELIVERY_WAIT;
+            cx.set_timer(DELIVERY_WAIT, Wakeup::Call, Alarm::Sets(self.id));
         }
+    }
+
+    /// Starts children that are not live; how many, and why no more. Those of one owner are written in a row: they then share a
+    /// parcel, and one range of what others have seen.
+    fn start_together(
+        &mut self,
+        cx: &mut Context,
+        mut new: Vec<(ChildKey, &ChildSpec)>,
+    ) -> (usize, Option<StartError>) {
+        new.sort_by_cached_key(|(key, spec)| self.find_owner(key, spec.spec(), self.desired.next_dot()));
+        let (mut written, mut refusal) = (Vec::with_capacity(new.len()), None);
+        for (key, spec) in new {
+            refusal = self.refusal_of_new(cx);
+            if refusal.is_some() {
+                break;
+            }
+            self.write_desired(cx, &key, spec.clone());
+            written.push(key);
+        }
+        let started = written.len();
+        self.send_parcels(cx, written);
+        (started, refusal)
     }
 
     /// Another revision waits until all members know what this one has written.

@@ -29,10 +29,6 @@ const AUDIT_PER_SYNC: usize = 80;
 /// Placement costs one score per child and member; beyond 10 members the audit looks at fewer children instead.
 const AUDIT_SCORES_PER_SYNC: usize = 800;
 
-/// How long others are not told that a child starts here for the first time: far longer than an `init` that does nothing
-/// takes, and far shorter than anything that depends on claims, which are hints.
-const START_PATIENCE: Duration = Duration::from_millis(2);
-
 /// What matters of another node's claim on a child that runs here.
 struct Rival {
     is_running: bool,
@@ -465,47 +461,25 @@ impl Scope {
             last_error: run.last_error().map(|error| Arc::new(error.to_string())),
         };
         let predecessor = run.predecessor.and_then(|instance| cx.membership.identity_of(instance));
+        let may_wait = self.may_tell_later(cx, key, state);
         let owned = OwnedKey::claim(key, self.me);
         let record = self.owned.write(&mut self.children, owned.clone(), Owned::Claim(claim)).clone();
         if let Some(predecessor) = predecessor.filter(|_| !cx.is_small()) {
             // Where not everybody is told directly, whoever waits to be succeeded is.
             cx.send_scoped(predecessor, self.id, ScopeMessage::PutOwned(owned.clone(), record.clone()));
         }
-        if state == ClaimState::Starting && record.over.is_none() && cx.is_small() {
-            self.tell_later(cx, key, record.dot);
+        if may_wait {
+            self.tell_later(cx, key, state, record.dot);
         } else {
             self.publish_owned(cx, owned, record);
         }
         self.mark_awaited(key);
     }
 
-    /// A first claim is told only if it lasts: most children are up before anybody would have read that they start, and
-    /// the claim that follows names this one. Not one that itself replaced another: whoever hears of that one late would
-    /// not learn that it is over. In large clusters the gossip does the same.
-    fn tell_later(&mut self, cx: &mut Context, key: &ChildKey, dot: Dot) {
-        if self.untold.is_empty() {
-            cx.set_timer(START_PATIENCE, Wakeup::Ask, Alarm::Tell(self.id));
-        }
-        self.untold.push((key.clone(), dot));
-    }
-
-    /// Tells which children have been starting since a moment.
-    pub(crate) fn tell_starting(&mut self, cx: &mut Context) {
-        for (key, dot) in std::mem::take(&mut self.untold) {
-            let record = self.children.claim(&key, self.me).filter(|record| record.dot == dot).cloned();
-            if let Some(record) = record {
-                self.publish_owned(cx, OwnedKey::claim(&key, self.me), record);
-            }
-        }
-    }
-
     pub(super) fn release_claim(&mut self, cx: &mut Context, key: &ChildKey) {
         let owned = OwnedKey::claim(key, self.me);
         let Some(removed) = self.owned.remove(&mut self.children, &owned) else { return };
-        let message = ScopeMessage::DelOwned(owned, removed.dot);
-        if !cx.send_to_all(self.id, message.clone()) {
-            cx.spread(self.id, message);
-        }
+        self.tell_release(cx, key, removed.dot);
         self.mark(key);
     }
 

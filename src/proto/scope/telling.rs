@@ -93,6 +93,11 @@ impl Scope {
         self.send_direct(cx, key, told, wait);
     }
 
+    /// Tells the present record of a child to those who must act on it. No call waits for that.
+    pub(super) fn tell_acting(&mut self, cx: &mut Context, key: &ChildKey) {
+        self.send_direct(cx, key, self.acting_on(key), None);
+    }
+
     /// Answers a call when every settled member has the present record of a child.
     pub(super) fn answer_when_known(&mut self, cx: &mut Context, key: &ChildKey, waits: (RequestId, usize, Reply)) {
         let (request, count, reply) = waits;
@@ -143,12 +148,12 @@ impl Scope {
         let spec = &record.value.spec;
         let is_alone = self.owner(key).is_some() && spec.group().is_none();
         let is_told_by_asks = is_alone && spec.payload_bytes() <= INLINE_SPEC_BYTES_MAX;
-        let put = ScopeMessage::Put(key.clone(), record.clone());
+        let put = || ScopeMessage::Put(key.clone(), record.clone());
         if !is_told_by_asks {
-            cx.send_to_all(self.id, put.clone());
+            cx.send_to_all(self.id, put());
         }
         if !is_told_by_asks || !cx.is_small() {
-            cx.spread(self.id, put);
+            cx.spread(self.id, put());
         }
     }
 

@@ -214,8 +214,10 @@ pub enum Rule {
     NewLifeEndsOutcome,
     /// Where everything is late, a start waits longer for members that have not answered.
     LatenessDelaysExcuses,
-    /// Where everything is late, rounds ask the less often the more of them there are.
+    /// Where everything is late, fewer rounds ask at once, and the less often the more of them there are.
     LatenessThinsAsks,
+    /// The starts of a parcel that is not acknowledged are told one by one.
+    ParcelsAreRepeated,
 }
 }
 

@@ -43,6 +43,8 @@ pub(crate) struct Round {
     pub(crate) life: Dot,
     /// Whether it counts among those that ask at once.
     pub(crate) is_counted: bool,
+    /// Whether it did, and has to wait for its turn again.
+    pub(crate) is_set_back: bool,
     /// Whether it takes the place of one that had asked and was void.
     pub(crate) is_repeated: bool,
     /// How often it has asked.
@@ -70,6 +72,7 @@ impl Round {
             number,
             life,
             is_counted: false,
+            is_set_back: false,
             is_repeated: false,
             attempt: 0,
             sent: SmallVec::new(),
@@ -81,6 +84,11 @@ impl Round {
             slot: Slot::Unneeded,
             are_claimers_asked: false,
         }
+    }
+
+    /// Whether it waits for its turn to ask.
+    pub(crate) fn is_queued(&self) -> bool {
+        !self.is_counted && (self.attempt == 0 || self.is_set_back)
     }
 
     /// Asks once more, at this time.

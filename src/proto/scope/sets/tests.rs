@@ -130,3 +130,62 @@ fn other_work_comes_in_between() {
     nodes.run_for(A_WHILE);
     assert_eq!(nodes.running.len(), 2_000);
 }
+
+fn many(count: usize) -> Vec<ChildSpec> {
+    (0..count).map(|n| spec(&format!("set/{n}"))).collect()
+}
+
+/// Goal: a large set keeps no other input waiting. Method: what a lone node has started after one call of its timer.
+#[test]
+fn other_input_comes_between_turns() {
+    let mut nodes = Nodes::settled(1);
+    let set = ChildSet::new("set", 1, many(1_000)).unwrap();
+    nodes.begin(0, Command::Apply { scope: ScopeId::of(SCOPE), set });
+    nodes.run_until(|nodes| !nodes.running.is_empty());
+    assert_eq!(nodes.running.len(), super::CHANGED_MAX);
+}
+
+/// Goal: an owner that falls silent holds up the answer little, and its children start elsewhere. Method: it is cut off after the
+/// first turn.
+#[test]
+fn a_silent_owner_loses_nothing_of_a_set() {
+    let mut nodes = Nodes::settled(2);
+    let set = ChildSet::new("set", 1, many(2_000)).unwrap();
+    let call = nodes.begin(0, Command::Apply { scope: ScopeId::of(SCOPE), set });
+    nodes.run_until(|nodes| !nodes.running.is_empty());
+    nodes.cut_off.insert(1);
+    nodes.run_for(Duration::from_millis(100));
+    assert!(matches!(nodes.reply(call), Some(Reply::Applied(result)) if *result == applied(2_000, 0, 0, 0)));
+    nodes.run_for(A_WHILE);
+    assert_eq!(nodes.running.keys().filter(|(node, _)| *node == 0).count(), 2_000);
+}
+
+/// Goal: in a bulk another member hears once of each record, claim, removal and release, and both agree without a comparison.
+/// Method: messages about records between two nodes; half of the children need no telling, as the Ask brings them.
+#[test]
+fn a_bulk_tells_nothing_in_vain() {
+    let mut nodes = Nodes::settled(2);
+    let sent = |nodes: &Nodes| nodes.nodes.iter().map(|node| node.stats().record_messages_sent).sum::<u64>();
+    for (revision, count, sent_max) in [(1, 1_000, 1_600), (2, 0, 2_050)] {
+        nodes.run_for(A_WHILE);
+        let before = sent(&nodes);
+        apply(&mut nodes, 0, revision, many(count)).unwrap();
+        nodes.run_for(Duration::from_millis(20));
+        assert_eq!(nodes.running.len(), count);
+        assert!(sent(&nodes) - before <= sent_max, "{} for revision {revision}", sent(&nodes) - before);
+        assert_eq!(nodes.nodes[0].root(ScopeId::of(SCOPE)), nodes.nodes[1].root(ScopeId::of(SCOPE)));
+    }
+}
+
+/// Goal: a release that was kept back takes nothing from the next run. Method: a bulk is ended and at once started again.
+#[test]
+fn late_releases_leave_later_claims_alone() {
+    let mut nodes = Nodes::settled(2);
+    apply(&mut nodes, 0, 1, many(100)).unwrap();
+    nodes.run_for(A_WHILE);
+    apply(&mut nodes, 0, 2, vec![]).unwrap();
+    apply(&mut nodes, 1, 3, many(100)).unwrap();
+    nodes.run_for(Duration::from_millis(20));
+    assert_eq!(nodes.running.len(), 100);
+    assert_eq!(nodes.nodes[0].root(ScopeId::of(SCOPE)), nodes.nodes[1].root(ScopeId::of(SCOPE)));
+}
