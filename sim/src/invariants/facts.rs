@@ -261,6 +261,25 @@ impl<'a> Facts<'a> {
         lives.map(|life| life.node)
     }
 
+    /// Whether two instances were in two clusters that had not met by then, of which the second was begun while the founder of the first
+    /// was unwell.
+    pub(super) fn were_founded_apart(&self, [one, other]: [InstanceId; 2], at: Time) -> bool {
+        let (Some(a), Some(b)) = (self.founder(one), self.founder(other)) else { return false };
+        let (first, second) = if a.from <= b.from { (a, b) } else { (b, a) };
+        let was_unwell = second.entered.is_some_and(|entered| self.touched.whole(first.node, second.from, entered));
+        let have_met = [(one, other), (a.instance, b.instance)].into_iter().any(|(by, of)| self.had_met(by, of, at));
+        a.instance != b.instance && was_unwell && !have_met
+    }
+
+    /// Where the chain of older members ends that each saw first.
+    fn founder(&self, instance: InstanceId) -> Option<&Life> {
+        let life = self.life(instance)?;
+        let seen = self.views.iter().filter(|((observer, member), _)| *observer == instance && *member != instance);
+        let first = seen.filter_map(|((_, member), seen)| Some((seen.first()?.0, *member))).min();
+        let older = first.filter(|(_, member)| self.life(*member).is_some_and(|member| member.from < life.from));
+        older.map_or(Some(life), |(_, member)| self.founder(member))
+    }
+
     /// Whether an instance began a cluster of its own because no other seed lived then, or none that was well.
     pub(super) fn found_no_seed(&self, instance: InstanceId) -> bool {
         let (Some(cluster), Some(life)) = (self.cluster, self.life(instance)) else { return false };

@@ -110,6 +110,7 @@ fn excuse(facts: &Facts<'_>, chains: &[Option<usize>], overlap: &Overlap) -> Opt
             Cause::Strangers => {
                 facts.excused(nodes, later, overlap.from)
                     || ones.iter().chain(&others).any(|run| facts.found_no_seed(run.instance))
+                    || facts.were_founded_apart([ones[0].instance, others[0].instance], later)
             }
             Cause::DeclaredDown | Cause::Unconfirmed => facts.kept_apart(nodes, later, overlap.from),
         };

@@ -266,13 +266,15 @@ impl<'a> Excuses<'a> {
         Excuses { facts, knowledge: Knowledge::new(facts), calls: by_child(facts.history) }
     }
 
-    /// Whether a fault kept the two nodes apart, the two are runs of different lives, all memory was lost, or one of them found no seed.
+    /// Whether a fault kept the two nodes apart, the two are runs of different lives, all memory was lost, or one of them, or the
+    /// founder of its cluster, found no seed.
     pub(super) fn explain(&self, earlier: &Run, later: &Run) -> bool {
         let entries = self.calls.get(&later.id).map_or(&[][..], Vec::as_slice);
         self.facts.excused([earlier.node, later.node], earlier.began, later.began)
             || self.knowledge.may_be_two_lives(entries, earlier, later)
             || nobody_remembered_between(self.facts, earlier.began, later.began)
             || [earlier, later].iter().any(|run| self.facts.found_no_seed(run.instance))
+            || self.facts.were_founded_apart([earlier.instance, later.instance], later.began)
     }
 }
 
