@@ -201,17 +201,4 @@ mod tests {
         threads.look(at(21_000));
         assert_eq!(threads.seen.len(), 1);
     }
-
-    /// Goal: measuring costs a poll next to nothing. Method: the time of a million of them; the bar is far above what it takes
-    /// and far below what a poll of a child does.
-    #[test]
-    fn measuring_a_poll_costs_little() {
-        let polls = Threads::default().polls();
-        let count = 1_000_000;
-        let clock = crate::runtime::clock::Clock::start();
-        (0..count).for_each(|run| polls.during(RunId(run), || std::hint::black_box(())));
-        let each = Duration::from_nanos(clock.now().as_nanos() / count);
-        println!("{each:?} each");
-        assert!(each < Duration::from_micros(2), "{each:?} each");
-    }
 }

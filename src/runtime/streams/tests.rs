@@ -194,10 +194,11 @@ async fn a_reader_that_nobody_empties_slows_its_peer_and_loses_nothing() {
     bench.streams.trust(conn.unwrap());
     // Far more than the sockets' buffers hold beside a full inbox.
     let frames = INBOX_MAX + 96;
+    let length = |number| if number < INBOX_MAX { 1 + number } else { 1 << 20 };
     let sending = tokio::spawn(async move {
-        let mut frame = Vec::new();
-        frames::encode(&vec![1; 1 << 20], &mut frame);
-        for _ in 0..frames {
+        for number in 0..frames {
+            let mut frame = Vec::new();
+            frames::encode(&vec![1; length(number)], &mut frame);
             peer.write_all(&frame).await.unwrap();
         }
         peer
@@ -209,8 +210,8 @@ async fn a_reader_that_nobody_empties_slows_its_peer_and_loses_nothing() {
     };
     timeout(SOON, full).await.expect("a full inbox in time");
     assert!(!sending.is_finished());
-    for _ in 0..frames {
-        assert!(matches!(bench.inbound().await, Inbound::Frame(_, bytes) if bytes.len() == 1 << 20));
+    for number in 0..frames {
+        assert!(matches!(bench.inbound().await, Inbound::Frame(_, bytes) if bytes.len() == length(number)));
     }
     sending.await.unwrap();
 }
