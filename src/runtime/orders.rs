@@ -9,7 +9,6 @@ use std::task::{Context, Poll, Waker};
 
 use bytes::Bytes;
 use smallvec::SmallVec;
-use tokio::task::AbortHandle;
 
 use super::calls::Seat;
 use crate::proto::Time;
@@ -64,21 +63,15 @@ enum Seats {
 struct Inside {
     waiting: Waiting,
     ending: Option<Box<Ending>>,
-    /// From when the run is spawned until it is aborted.
-    task: Option<AbortHandle>,
 }
 
 /// Those who have to hear of an order that was given. They are woken without the lock: a waker runs code of whoever waits.
-#[must_use = "nobody is woken, and nothing is aborted"]
-pub(super) struct Unwoken {
-    waiting: Waiting,
-    to_abort: Option<AbortHandle>,
-}
+#[must_use = "nobody is woken"]
+pub(super) struct Unwoken(Waiting);
 
 impl Unwoken {
     pub(super) fn wake(self) {
-        self.waiting.into_iter().flatten().for_each(Waker::wake);
-        self.to_abort.inspect(AbortHandle::abort);
+        self.0.into_iter().flatten().for_each(Waker::wake);
     }
 }
 
@@ -112,21 +105,7 @@ impl Orders {
         }
         // Whoever sees the order finds the notice.
         self.order.fetch_max(order as u8, Ordering::AcqRel);
-        Unwoken {
-            waiting: std::mem::take(&mut inside.waiting),
-            to_abort: inside.task.take_if(|_| order >= Order::Abort),
-        }
-    }
-
-    /// The run has become this task. The order to abort it may have come before.
-    pub(super) fn spawned(&self, task: AbortHandle) {
-        let mut inside = self.inside();
-        if self.get() < Order::Abort {
-            inside.task = Some(task);
-        } else {
-            drop(inside);
-            task.abort();
-        }
+        Unwoken(std::mem::take(&mut inside.waiting))
     }
 
     /// Wakes everybody who waits, to look again at something else than the order.
