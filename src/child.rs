@@ -6,6 +6,7 @@ pub(crate) mod forms;
 mod group;
 mod node_wait;
 mod options;
+mod order;
 mod set;
 mod stage;
 
@@ -27,6 +28,7 @@ pub(crate) use forms::{TRAILER_BYTES, trailer};
 pub use group::GROUP_CHILDREN_MAX;
 pub(crate) use group::misfit;
 pub use node_wait::NODE_WAIT_MAX;
+pub(crate) use order::sort_by_id;
 pub use set::{Applied, ChildSet, Revision};
 
 /// The longest child id and the longest kind, in bytes.
@@ -62,8 +64,22 @@ const SHORT_BYTES_MAX: usize = 22;
 /// The bytes of an id. The short ones are always `Short`, padded with zeros.
 #[derive(Clone, PartialEq, Eq, Hash)]
 enum IdBytes {
-    Short { len: u8, bytes: [u8; SHORT_BYTES_MAX] },
+    Short(Short),
     Long(Arc<[u8]>),
+}
+
+/// Copied whole, which is faster than part by part behind a tag.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+#[repr(C, align(8))]
+struct Short {
+    /// The last one is the length.
+    bytes: [u8; SHORT_BYTES_MAX + 1],
+    /// Always `false`: the values that it can't have tell long ids apart.
+    niche: bool,
+}
+
+impl Short {
+    const EMPTY: Short = Short { bytes: [0; SHORT_BYTES_MAX + 1], niche: false };
 }
 
 impl ChildId {
@@ -79,34 +95,33 @@ impl ChildId {
         if bytes.len() > SHORT_BYTES_MAX {
             return Ok(ChildId(IdBytes::Long(Arc::from(bytes))));
         }
-        let mut id = ChildId::lowest();
-        if let IdBytes::Short { len, bytes: short } = &mut id.0 {
-            *len = bytes.len() as u8;
-            short[..bytes.len()].copy_from_slice(bytes);
-        }
-        Ok(id)
+        let mut short = Short::EMPTY;
+        short.bytes[..bytes.len()].copy_from_slice(bytes);
+        short.bytes[SHORT_BYTES_MAX] = bytes.len() as u8;
+        Ok(ChildId(IdBytes::Short(short)))
     }
 
     /// The bytes of the id.
     pub fn as_bytes(&self) -> &[u8] {
         match &self.0 {
-            IdBytes::Short { len, bytes } => &bytes[..usize::from(*len)],
+            IdBytes::Short(Short { bytes, .. }) => &bytes[..usize::from(bytes[SHORT_BYTES_MAX])],
             IdBytes::Long(bytes) => bytes,
         }
     }
 
-    /// A number that orders ids by their first 16 bytes.
-    pub(crate) fn prefix(&self) -> u128 {
-        let mut first = [0; 16];
-        let bytes = self.as_bytes();
-        let shared = bytes.len().min(first.len());
-        first[..shared].copy_from_slice(&bytes[..shared]);
-        u128::from_be_bytes(first)
+    /// Whether both are short and equal, or share their bytes.
+    #[inline]
+    pub(crate) fn is_plainly(&self, other: &ChildId) -> bool {
+        match (&self.0, &other.0) {
+            (IdBytes::Short(short), IdBytes::Short(other)) => short.bytes == other.bytes,
+            (IdBytes::Long(bytes), IdBytes::Long(other)) => Arc::ptr_eq(bytes, other),
+            _ => false,
+        }
     }
 
     /// Smaller than every id; only a bound for searches.
     pub(crate) fn lowest() -> Self {
-        ChildId(IdBytes::Short { len: 0, bytes: [0; SHORT_BYTES_MAX] })
+        ChildId(IdBytes::Short(Short::EMPTY))
     }
 }
 

@@ -38,20 +38,10 @@ pub struct ChildInfo {
 }
 
 impl ChildInfo {
-    /// Puts a listing in the order of its ids; of two with one id the later one stays. Their beginnings lie side by side
-    /// and nearly always decide; the ids themselves are all over the memory.
-    pub(crate) fn sorted(listing: Vec<ChildInfo>) -> Vec<ChildInfo> {
-        let mut order: Vec<(u128, usize)> =
-            listing.iter().enumerate().map(|(place, child)| (child.id.prefix(), place)).collect();
-        order.sort_unstable_by(|(one, at), (other, other_at)| {
-            one.cmp(other).then_with(|| listing[*at].id.cmp(&listing[*other_at].id)).then_with(|| other_at.cmp(at))
-        });
-        order.dedup_by(|(one, earlier), (other, later)| one == other && listing[*earlier].id == listing[*later].id);
-        // Each is moved once, not changed for another one again and again.
-        let mut listing: Vec<Option<ChildInfo>> = listing.into_iter().map(Some).collect();
-        let mut sorted = Vec::with_capacity(order.len());
-        sorted.extend(order.into_iter().filter_map(|(_, place)| listing[place].take()));
-        sorted
+    /// Puts a listing in the order of its ids; of two with one id the later one stays.
+    pub(crate) fn sorted(mut listing: Vec<ChildInfo>) -> Vec<ChildInfo> {
+        crate::child::sort_by_id(&mut listing, |child| &child.id);
+        listing
     }
 }
 

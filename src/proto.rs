@@ -31,6 +31,7 @@ pub mod placement;
 mod questions;
 mod runs;
 mod scope;
+mod sequel;
 mod simulation;
 mod sources;
 pub mod spreading;

@@ -43,6 +43,9 @@ async fn bulk(count: usize) -> Result<Bulk, BoxError> {
     let (first_lines, last) = cluster.first_lines().await?;
     let running = Duration::from_nanos(last.saturating_sub(called));
     let terminated = cluster.terminate_many("bulk", count).await?;
+    cluster.stop().await?;
+    // In new processes, as the single starts.
+    let mut cluster = Cluster::of(3).await?;
     let applied = (cluster.apply(1, count).await?, cluster.apply(2, 0).await?);
     cluster.stop().await?;
     Ok(Bulk { count, first_lines, running, listed, terminated, applied })

@@ -107,12 +107,21 @@ impl ChildSpec {
         }
     }
 
+    /// The same as [`desired`](Self::desired) of a clone, without the copies that this would throw away.
+    pub(crate) fn to_desired(&self, with_names: bool) -> Spec {
+        if !with_names || self.names.is_empty() {
+            return self.spec.clone();
+        }
+        let (kind, node_selector) = (self.spec.kind.clone(), self.spec.node_selector.clone());
+        Spec { kind, args: [&self.spec.args, &*self.names].concat().into(), node_selector, ..self.spec }
+    }
+
     /// What is replicated of it: with the names of fields, if everybody can read them.
     pub(crate) fn desired(self, with_names: bool) -> Spec {
         if !with_names || self.names.is_empty() {
             return self.spec;
         }
-        Spec { args: [&self.spec.args, &*self.names].concat().into(), ..self.spec }
+        self.to_desired(true)
     }
 }
 

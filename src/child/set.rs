@@ -4,6 +4,7 @@ use std::fmt;
 
 use twox_hash::XxHash3_64;
 
+use super::order::order_by_id;
 use super::{ChildId, ChildSpec, NAME_BYTES_MAX, misfit};
 use crate::error::ApplyError;
 
@@ -19,12 +20,14 @@ pub struct Revision {
     pub digest: u64,
 }
 
-/// The children of a set, checked and ordered by id.
+/// The children of a set, checked.
 #[derive(Clone, Debug)]
 pub struct ChildSet {
     mark: ChildId,
     revision: Revision,
     children: Vec<ChildSpec>,
+    /// Their places in the order of their ids.
+    order: Vec<u32>,
 }
 
 impl ChildSet {
@@ -38,11 +41,10 @@ impl ChildSet {
         let is_name = !name.is_empty() && !name.as_bytes().contains(&END_OF_NAME) && bytes.len() < NAME_BYTES_MAX;
         let mark = ChildId::new(bytes).ok().filter(|_| is_name);
         let mark = mark.ok_or_else(|| ApplyError::SetName { name: name.into() })?;
-        let mut children: Vec<ChildSpec> = children.into_iter().collect();
-        // Specs are large: each is moved once.
-        children.sort_by_cached_key(|child| (child.id.prefix(), child.id.clone()));
-        if let Some(twice) = children.windows(2).find(|pair| pair[0].id == pair[1].id) {
-            return Err(ApplyError::DuplicateChild { id: twice[0].id.clone() });
+        let children: Vec<ChildSpec> = children.into_iter().collect();
+        let (order, repeated) = order_by_id(&children, ChildSpec::id);
+        if let Some(twice) = repeated.first() {
+            return Err(ApplyError::DuplicateChild { id: children[*twice as usize].id.clone() });
         }
         if let Some(other) = children.iter().find(|child| !is_under(&mark, &child.id)) {
             return Err(ApplyError::OutsideOfSet { id: other.id.clone(), set: name.into() });
@@ -52,7 +54,7 @@ impl ChildSet {
         }
         let mut scratch = Vec::new();
         let digest = children.iter().map(|child| digest(child, &mut scratch)).fold(0, u64::wrapping_add);
-        Ok(ChildSet { mark, revision: Revision { number: revision, digest }, children })
+        Ok(ChildSet { mark, revision: Revision { number: revision, digest }, children, order })
     }
 
     /// The id under which the revision of the set is kept. No child of it can have this one.
@@ -65,14 +67,15 @@ impl ChildSet {
         self.revision
     }
 
-    /// The children, ordered by id.
+    /// The children, as they were given.
     pub fn children(&self) -> &[ChildSpec] {
         &self.children
     }
 
     /// Whether a child runs under the name of the set, and is not listed.
     pub fn lacks(&self, id: &ChildId) -> bool {
-        is_under(&self.mark, id) && self.children.binary_search_by(|child| child.id.cmp(id)).is_err()
+        is_under(&self.mark, id)
+            && self.order.binary_search_by(|place| self.children[*place as usize].id.cmp(id)).is_err()
     }
 }
 

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use chacha20::ChaCha8Rng;
 use rand_core::Rng;
+use smallvec::SmallVec;
 
 use super::budget::Budget;
 use super::entry::Entry;
@@ -22,7 +23,9 @@ use super::simulation::Sites;
 use super::throttle::Throttle;
 use super::timer::Timers;
 use super::wire::{Exchange, Message, ScopeMessage, encode_sender};
-use super::{ConnId, Dot, Identity, InstanceId, Output, Reply, RequestId, Rules, RunId, ScopeId, Stats, Time, Wakeup};
+use super::{
+    ConnId, Dot, Identity, InstanceId, Output, Reply, RequestId, Rule, Rules, RunId, ScopeId, Stats, Time, Wakeup,
+};
 use crate::config::Config;
 use crate::error::Unavailable;
 use crate::info::{Blocked, Event, Standing};
@@ -44,8 +47,8 @@ pub(crate) const SWEEP_INTERVAL: Duration = Duration::from_secs(5);
 /// What a timer is for. Whoever is woken looks whether there is still something to do.
 #[derive(Clone, Debug)]
 pub(crate) enum Alarm {
-    /// Ask again in this round.
-    Ask(ScopeId, ChildKey, u32),
+    /// Ask again in these rounds.
+    Ask(ScopeId, SmallVec<[(ChildKey, u32); 1]>),
     /// Begin the rounds that have gathered.
     AskTick(ScopeId),
     /// Ask the next members.
@@ -237,6 +240,14 @@ impl Context {
         self.timers.set(self.now + after.max(LATER), reason, alarm);
     }
 
+    /// Has a round ask again after a time. Those of a bulk share a timer.
+    pub(crate) fn set_ask_timer(&mut self, after: Duration, scope: ScopeId, round: (ChildKey, u32)) {
+        match self.timers.last_mut(self.now + after, Wakeup::Ask) {
+            Some(Alarm::Ask(of, rounds)) if *of == scope => rounds.push(round),
+            _ => self.set_timer(after, Wakeup::Ask, Alarm::Ask(scope, [round].into())),
+        }
+    }
+
     pub(crate) fn event(&mut self, scope: ScopeId, event: Event) {
         self.outputs.push_back(Output::Event { scope, event });
     }
@@ -367,6 +378,11 @@ impl Context {
     pub(crate) fn ask_retry(&self, attempt: u32) -> Duration {
         let first = (self.rtt * 4).max(ASK_RETRY_MIN) + self.asking_time();
         first.saturating_mul(1 << attempt.saturating_sub(1).min(8)).min(ASK_RETRY_MAX.max(self.rtt * 3 / 2))
+    }
+
+    /// Whether this node writes and reads sequels. All do but those that stand for the first release in a simulation.
+    pub(crate) fn knows_sequels(&self) -> bool {
+        !self.rules.lacks(Rule::ListsAreFollowed)
     }
 
     /// A fraction in [0, 1) for jitter.

@@ -52,6 +52,7 @@ mod pauses;
 mod reaching;
 mod reasons;
 mod senders;
+mod sequels;
 mod sizes;
 mod tables;
 mod transmits;
@@ -687,6 +688,7 @@ impl Node {
         self.cx.gossip.forget_heard();
         for instance in gone.iter() {
             self.cx.peers.remove(instance);
+            self.cx.outbox.readers.remove(instance);
             self.senders.forget(*instance);
             self.cx.links.close_gone(*instance, &mut self.cx.outputs);
         }

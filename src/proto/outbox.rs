@@ -3,19 +3,17 @@
 //!
 //! Fresh records also ride on SWIM's datagrams, in the room that foca leaves; see [`Gossip`].
 
+mod batch;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound;
 
 use twox_hash::XxHash3_64;
 
+pub(crate) use self::batch::{Batch, Item};
 use super::packet::{HEAD_BYTES, OPEN_BYTES_MAX};
-use super::traffic::Topic;
 use super::wire::{Message, ScopeMessage, encode};
 use super::{Dot, Identity, InstanceId, ScopeId};
-
-/// Bytes of a batch above which it takes the stream: two datagrams per pair of members and flush, so that a burst
-/// never overflows the receiver's socket buffer.
-const DATAGRAM_BATCH_BYTES_MAX: usize = 2 * MESSAGES_BYTES_MAX;
 
 /// What fits into a datagram beside the head, the sender (at most 34 bytes), a scope and its lead.
 pub(crate) const MESSAGES_BYTES_MAX: usize = OPEN_BYTES_MAX - HEAD_BYTES - 64;
@@ -33,98 +31,56 @@ const RUMOUR_BYTES_MAX: usize = MESSAGES_BYTES_MAX / 2;
 /// remembered is read and found to be known.
 const HEARD_MAX: usize = 4_096;
 
-/// Messages for one member.
-#[derive(Debug)]
-pub(crate) struct Batch {
-    pub(crate) to: Identity,
-    bytes: Vec<u8>,
-    items: Vec<Item>,
-}
-
-/// One message of a batch.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Item {
-    pub(crate) scope: Option<ScopeId>,
-    /// Whether the sender's and the receiver's member records should lead it.
-    pub(crate) wants_lead: bool,
-    /// Whether the sender's members should lead it.
-    pub(crate) wants_members: bool,
-    pub(crate) topic: Topic,
-    /// How many messages it is: they arrive together or not at all.
-    pub(crate) messages: usize,
-    end: usize,
-}
-
-impl Batch {
-    /// Whether the batch should take a stream.
-    pub(crate) fn is_bulk(&self) -> bool {
-        let mut start = 0;
-        let mut fits = true;
-        for item in &self.items {
-            fits &= item.end - start <= MESSAGES_BYTES_MAX;
-            start = item.end;
-        }
-        !fits || self.bytes.len() > DATAGRAM_BATCH_BYTES_MAX
-    }
-
-    /// How many bytes all messages have.
-    pub(crate) fn len(&self) -> usize {
-        self.bytes.len()
-    }
-
-    /// The messages with their bytes.
-    pub(crate) fn items(&self) -> impl Iterator<Item = (Item, &[u8])> {
-        let mut start = 0;
-        self.items.iter().map(move |item| {
-            let bytes = &self.bytes[start..item.end];
-            start = item.end;
-            (*item, bytes)
-        })
-    }
-}
-
 /// The batches, and buffers of those sent before.
 #[derive(Debug, Default)]
 pub(crate) struct Outbox {
     batches: BTreeMap<InstanceId, Batch>,
     spare: Vec<Batch>,
     scratch: Vec<u8>,
+    /// The members that read sequels.
+    pub(crate) readers: BTreeSet<InstanceId>,
 }
 
 impl Outbox {
     fn batch(&mut self, to: Identity) -> &mut Batch {
-        let spare = &mut self.spare;
-        let batch = self
-            .batches
-            .entry(to.instance)
-            .or_insert_with(|| spare.pop().unwrap_or_else(|| Batch { to, bytes: Vec::new(), items: Vec::new() }));
+        let batch = self.batches.entry(to.instance).or_insert_with(|| {
+            let mut batch = self.spare.pop().unwrap_or_else(|| Batch::new(to));
+            batch.reads_sequels = self.readers.contains(&to.instance);
+            batch
+        });
         batch.to = to;
         batch
     }
 
     /// Queues a message about no scope.
     pub(crate) fn push(&mut self, to: Identity, message: &Message) {
-        let batch = self.batch(to);
-        encode(&mut batch.bytes, message);
-        let end = batch.bytes.len();
-        let (wants_members, topic) = (false, message.topic());
-        batch.items.push(Item { scope: None, wants_lead: false, wants_members, topic, messages: 1, end });
+        self.batch(to).add(Item::new(None, message.topic(), 1), |bytes| encode(bytes, message));
     }
 
     /// Queues a message about a scope.
     pub(crate) fn push_scoped(&mut self, to: Identity, scope: ScopeId, message: ScopeMessage) {
-        let wants_members = matches!(message, ScopeMessage::Answer(_));
-        let wants_lead = wants_members || matches!(message, ScopeMessage::Ask(_));
-        let topic = message.topic();
-        let batch = self.batch(to);
-        encode(&mut batch.bytes, &Message::Scoped(message));
-        let end = batch.bytes.len();
-        batch.items.push(Item { scope: Some(scope), wants_lead, wants_members, topic, messages: 1, end });
+        let message = Message::Scoped(message);
+        self.batch(to).add_scoped(scope, &message, |bytes| encode(bytes, &message));
     }
 
-    /// Queues one message about a scope for several members, encoded once.
+    /// Queues one message about a scope for several members, encoded once at most.
     pub(crate) fn push_to_all(&mut self, to: impl Iterator<Item = Identity>, scope: ScopeId, message: ScopeMessage) {
-        self.push_together(to, scope, [message]);
+        let (message, mut scratch) = (Message::Scoped(message), std::mem::take(&mut self.scratch));
+        scratch.clear();
+        for member in to {
+            self.batch(member).add_scoped(scope, &message, |bytes| {
+                if scratch.is_empty() {
+                    encode(&mut scratch, &message);
+                }
+                bytes.extend_from_slice(&scratch);
+            });
+        }
+        self.scratch = scratch;
+    }
+
+    /// Queues records for one member. They arrive together or not at all.
+    pub(crate) fn push_parcel(&mut self, to: Identity, scope: ScopeId, records: impl Iterator<Item = ScopeMessage>) {
+        self.batch(to).add_parcel(scope, records);
     }
 
     /// Queues messages about a scope for several members, encoded once. They arrive together or not at all.
@@ -144,17 +100,7 @@ impl Outbox {
             count += 1;
         }
         for member in to {
-            let batch = self.batch(member);
-            batch.bytes.extend_from_slice(&scratch);
-            let end = batch.bytes.len();
-            batch.items.push(Item {
-                scope: Some(scope),
-                wants_lead: false,
-                wants_members: false,
-                topic,
-                messages: count,
-                end,
-            });
+            self.batch(member).add(Item::new(Some(scope), topic, count), |bytes| bytes.extend_from_slice(&scratch));
         }
         self.scratch = scratch;
     }
@@ -185,9 +131,7 @@ impl Outbox {
     pub(crate) fn recycle(&mut self, mut batch: Batch) {
         const SPARE_MAX: usize = 32;
         const SPARE_BYTES_MAX: usize = 64 * 1024;
-        if self.spare.len() < SPARE_MAX && batch.bytes.capacity() <= SPARE_BYTES_MAX {
-            batch.bytes.clear();
-            batch.items.clear();
+        if self.spare.len() < SPARE_MAX && batch.clear() <= SPARE_BYTES_MAX {
             self.spare.push(batch);
         }
     }

@@ -24,6 +24,11 @@ impl<T> Timers<T> {
         self.queue.insert((at, reason, self.inserted), what);
     }
 
+    /// The timer that was set last, if that was for this time and reason.
+    pub(crate) fn last_mut(&mut self, at: Time, reason: Wakeup) -> Option<&mut T> {
+        self.queue.get_mut(&(at, reason, self.inserted))
+    }
+
     /// The first deadline and its reason.
     pub(crate) fn next(&self) -> Option<(Time, Wakeup)> {
         self.queue.first_key_value().map(|(&(at, reason, _), _)| (at, reason))

@@ -44,7 +44,7 @@ impl Message {
             | Message::Examine(_)
             | Message::Examined(..) => Topic::Liveness,
             Message::Members(..) | Message::Relay(..) | Message::Relayed(..) | Message::Scope(_) => Topic::Handover,
-            Message::Rumour(_) => Topic::Record,
+            Message::Rumour(_) | Message::Sequel(_) => Topic::Record,
             Message::Roots(_) | Message::LastRoots(_) => Topic::Exchange,
             Message::Scoped(message) => message.topic(),
         }

@@ -18,6 +18,8 @@ use super::group::trie::{ARITY, Sums};
 use super::group::{ChildKey, Desired, MemberRecord, Owned, OwnedKey};
 use super::packet::StreamNonce;
 pub use super::packet::{WIRE_VERSION, WIRE_VERSION_MIN};
+use super::sequel::SEQUEL_TAG;
+pub use super::sequel::Sequel;
 use super::{Dot, Epoch, Identity, InstanceId, ScopeId};
 use crate::child::Spec;
 use crate::info::Outcome;
@@ -95,6 +97,8 @@ pub enum Message {
     CallBack(u64),
     /// Behind the answer to that Hello: whether its sender has the state of a scope.
     Settled(bool),
+    /// The message before this one, for another child. Only to members that read it.
+    Sequel(Sequel),
 }
 
 /// Whom a member knows, itself included.
@@ -565,6 +569,15 @@ impl postcard::ser_flavors::Flavor for Behind<'_> {
 
 /// Serializes a message after what is in `bytes`.
 pub(crate) fn encode(bytes: &mut Vec<u8>, message: &Message) {
+    append(bytes, message);
+}
+
+/// The same for a [`Message::Sequel`], which is not built for that.
+pub(crate) fn encode_sequel(bytes: &mut Vec<u8>, sequel: &Sequel) {
+    append(bytes, &(SEQUEL_TAG, sequel));
+}
+
+fn append(bytes: &mut Vec<u8>, message: &impl Serialize) {
     let start = bytes.len();
     // Serializing plain data into memory can't fail; if it does, nothing half-written must leave.
     if let Err(error) = postcard::serialize_with_flavor(message, Behind(bytes)) {

@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use haulout::proto::Time;
+use haulout::proto::packet::Codec;
+use haulout::proto::wire::Message;
 
 use super::{Cluster, Happening, Input, NodeState};
 use crate::NodeIdx;
@@ -72,12 +74,26 @@ impl Processor {
 }
 
 /// How much of the processor an input takes, as a multiple of what a small one does.
-fn weight(input: &Input) -> u32 {
+fn weight(codec: &Codec, input: &Input) -> u32 {
     let bytes = match input {
-        Input::Datagram { bytes, .. } | Input::Stream(_, Heard::Frame(bytes)) => bytes.len(),
+        Input::Datagram { bytes, .. } | Input::Stream(_, Heard::Frame(bytes)) => bytes.len() + saved(codec, bytes),
         _ => 0,
     };
     1 + u32::try_from(bytes / BYTES_PER_COST).unwrap_or(u32::MAX)
+}
+
+/// How many bytes the sequels in a packet have saved. They save little of the work.
+fn saved(codec: &Codec, packet: &[u8]) -> usize {
+    let (mut opened, mut whole, mut saved) = (Vec::new(), 0usize, 0);
+    let mut rest = codec.peek(packet, &mut opened).map_or(&[][..], |packet| packet.messages);
+    while let Ok((message, after)) = postcard::take_from_bytes(rest) {
+        let bytes = std::mem::replace(&mut rest, after).len() - after.len();
+        match message {
+            Message::Sequel(_) => saved += whole.saturating_sub(bytes),
+            _ => whole = bytes,
+        }
+    }
+    saved
 }
 
 fn second(at: Time) -> u64 {
@@ -126,7 +142,7 @@ impl Cluster {
         let next = self.processor.pop();
         self.processor.cost = self.processor.cost.filter(|cost| next.is_some() || *cost != ENOUGH);
         if let Some(cost) = self.processor.cost {
-            let weight = next.as_ref().map_or(1, |(.., input)| weight(input));
+            let weight = next.as_ref().map_or(1, |(.., input)| weight(&self.observer, input));
             self.queue.push(self.now + cost * weight, Happening::Turn);
         }
         let Some((at, boot, input)) = next else { return };

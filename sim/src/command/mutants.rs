@@ -55,6 +55,7 @@ const HARMLESS: &[(Rule, &str)] = &[
     (Rule::LateAnswersTeach, "the same"),
     (Rule::LatenessThinsAsks, "the same for a bulk of moves"),
     (Rule::ParcelsAreRepeated, "children of a set that were lost on their way start after the next exchange"),
+    (Rule::SequelsOnlyToReaders, "a node of the first release refuses them, which is as if they were lost"),
     (Rule::StopOnlyWhenAsked, "a child that moves stops before its successor may start: it runs nowhere for longer"),
     (
         Rule::ClaimsAreHints,

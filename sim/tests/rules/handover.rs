@@ -537,3 +537,24 @@ fn epochs_rise(cluster: &Cluster, id: &str) -> Promise {
     let epochs: Vec<Epoch> = runs(cluster, id).iter().map(|run: &Run| run.epoch).collect();
     if epochs.is_sorted_by(|earlier, later| earlier < later) { Ok(()) } else { Err(format!("{epochs:?}")) }
 }
+
+/// Goal: that a terminated child stops is left untold only if it is gone at once. Method: one that takes a second; when its node says so.
+#[test]
+fn a_slow_stop_is_told_after_a_moment() {
+    let mut cluster = cluster(Rules::default(), &["a", "b"]);
+    cluster.children().plan(stopping_in(secs(1)));
+    let id = id_owned(&["a", "b"], &[(2, "a")]);
+    run_child(&mut cluster, A, spec(&id, ""));
+    cluster.run_for(secs(5));
+    let _ = cluster.terminate(A, &id);
+    let is_told = std::rc::Rc::new(std::cell::Cell::new(false));
+    let seen = is_told.clone();
+    cluster.drop_if(move |packet| {
+        seen.set(seen.get() || says(packet, |message| claims(message, &id)));
+        false
+    });
+    cluster.run_for(millis(8));
+    assert!(!is_told.get());
+    cluster.run_for(millis(8));
+    assert!(is_told.get());
+}

@@ -118,7 +118,10 @@ fn gets_its_children_back(rules: Rules, seed: u64) -> Promise {
     cluster.pause(last);
     cluster.run_for(secs(25));
     cluster.resume(last);
+    let before = cluster.total_stats().asks_sent;
     cluster.run_for(secs(130));
-    let back = running(&cluster);
-    if back == share { Ok(()) } else { Err(format!("seed {seed}: it has {back} of {share}")) }
+    let (back, asks) = (running(&cluster), cluster.total_stats().asks_sent - before);
+    // Ten times what it takes to ask the four others once.
+    let is_kept = back == share && asks <= 40 * share as u64;
+    if is_kept { Ok(()) } else { Err(format!("seed {seed}: it has {back} of {share} after {asks} questions")) }
 }

@@ -1,7 +1,10 @@
-//! Why a revision of a set waits until nobody applies a lower one.
+//! Why a revision of a set waits until nobody applies a lower one, and how its starts travel.
+
+use std::cell::Cell;
+use std::rc::Rc;
 
 use haulout::ApplyError;
-use haulout::proto::wire::ScopeMessage;
+use haulout::proto::wire::{Message, ScopeMessage};
 use haulout::proto::{ChildSet, Command, Reply, Rule, Rules};
 use haulout_sim::{Cluster, NodeIdx, Request};
 
@@ -65,5 +68,32 @@ fn starts_that_are_lost_together_are_told_again() {
         assert!(matches!(cluster.wait(call), Reply::Applied(Ok(_))));
         cluster.run_for(millis(100));
         ids.iter().find(|id| runs(&cluster, id).len() != 1).map_or(Ok(()), |id| Err(format!("{id} does not run")))
+    });
+}
+
+/// Goal: a node of the first release reads all of a bulk, while the others use sequels among themselves. Method: 300 children, and
+/// what each node has refused.
+#[test]
+fn sequels_go_only_to_those_who_read_them() {
+    needs(Rule::SequelsOnlyToReaders, |rules| {
+        let mut cluster = cluster(rules, &["a", "b"]);
+        cluster.deploy(rules.and(Rule::ListsAreFollowed));
+        cluster.add_node("c");
+        cluster.converge(REST);
+        let sequels = Rc::new(Cell::new(0));
+        let counted = sequels.clone();
+        cluster.drop_if(move |packet| {
+            counted
+                .update(|count| count + messages(packet).iter().filter(|it| matches!(it, Message::Sequel(_))).count());
+            false
+        });
+        let ids: Vec<_> = (0..300).map(|number| format!("set/{number}")).collect();
+        let call = apply(&mut cluster, A, 1, &ids.iter().map(String::as_str).collect::<Vec<_>>());
+        assert!(matches!(cluster.wait(call), Reply::Applied(Ok(_))));
+        cluster.run_for(millis(100));
+        assert!(sequels.get() > 300, "{} sequels", sequels.get());
+        let refused = [A, B, C].map(|node| cluster.stats(node).refused_malformed);
+        let running = ids.iter().filter(|id| runs(&cluster, id).len() == 1).count();
+        if (refused, running) == ([0; 3], 300) { Ok(()) } else { Err(format!("{refused:?} refused, {running} run")) }
     });
 }

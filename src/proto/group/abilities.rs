@@ -75,6 +75,11 @@ impl Abilities {
         self.has(Ability::FollowedLists)
     }
 
+    /// Whether it reads sequels, which have no label either.
+    pub const fn reads_sequels(self) -> bool {
+        self.has(Ability::FollowedLists)
+    }
+
     /// All but this one.
     #[must_use]
     pub const fn without(self, ability: Ability) -> Abilities {

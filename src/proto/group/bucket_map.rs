@@ -15,6 +15,10 @@ pub trait Key: Ord + Clone {
     fn position(&self) -> u64;
     /// A key that is not greater than any other with this position.
     fn first_at(position: u64) -> Self;
+    /// Whether it equals another one, if that is seen at a glance. `false` says nothing.
+    fn is_plainly(&self, other: &Self) -> bool {
+        self == other
+    }
 }
 
 /// Entries per bucket, on average, above which there are more buckets. With five, one bucket in eight holds more than
@@ -30,12 +34,15 @@ const BITS_MAX: u32 = 22;
 /// Where an entry is, in its bucket.
 #[derive(Clone, Copy, Debug)]
 struct Pointer {
-    /// The bits of the hash behind those that name the bucket, so that most comparisons need not read the key.
+    /// The first half of the hash, so that neither most comparisons nor a change of the buckets need to read the key.
     fragment: u32,
     entry: u32,
 }
 
-type Bucket = SmallVec<[Pointer; IN_PLACE]>;
+/// One cache line.
+#[derive(Clone, Debug, Default)]
+#[repr(align(64))]
+struct Bucket(SmallVec<[Pointer; IN_PLACE]>);
 
 /// See the module.
 #[derive(Debug)]
@@ -47,25 +54,33 @@ pub struct BucketMap<K, V> {
     bits: u32,
     /// The entry that was found last.
     found: AtomicU32,
+    /// A fragment that was looked for last and that no entry has, or 0: what is new is missed several times before it is added.
+    missed: AtomicU32,
 }
 
 impl<K, V> Default for BucketMap<K, V> {
     fn default() -> Self {
-        BucketMap { entries: Vec::new(), buckets: vec![Bucket::new()], bits: 0, found: AtomicU32::new(0) }
+        BucketMap {
+            entries: Vec::new(),
+            buckets: vec![Bucket::default()],
+            bits: 0,
+            found: AtomicU32::new(0),
+            missed: AtomicU32::new(0),
+        }
     }
 }
 
 impl<K: Clone, V: Clone> Clone for BucketMap<K, V> {
     fn clone(&self) -> Self {
         let (entries, buckets) = (self.entries.clone(), self.buckets.clone());
-        BucketMap { entries, buckets, bits: self.bits, found: AtomicU32::new(0) }
+        BucketMap { entries, buckets, bits: self.bits, found: AtomicU32::new(0), missed: AtomicU32::new(0) }
     }
 }
 
-/// The bucket of a position, and what is left of it to be ordered by.
+/// The bucket of a position, and its fragment.
 fn split(position: u64, bits: u32) -> (usize, u32) {
     let bucket = if bits == 0 { 0 } else { (position >> (64 - bits)) as usize };
-    (bucket, ((position << bits) >> 32) as u32)
+    (bucket, (position >> 32) as u32)
 }
 
 impl<K: Key, V> BucketMap<K, V> {
@@ -87,6 +102,11 @@ impl<K: Key, V> BucketMap<K, V> {
     /// The value under a key, to be changed.
     pub fn get_mut(&mut self, key: &K) -> Option<&mut V> {
         self.find(key).map(|entry| &mut self.entries[entry].1)
+    }
+
+    /// Brings the bucket of a key into the cache. Done for many keys in a row, they wait for memory together.
+    pub fn warm(&self, key: &K) {
+        std::hint::black_box(self.buckets[split(key.position(), self.bits).0].0.spilled());
     }
 
     /// Whether there is an entry under a key.
@@ -128,8 +148,8 @@ impl<K: Key, V> BucketMap<K, V> {
         let entry = self.find(key)?;
         // The last one takes its place. Both are found before anything is written, so that their reads overlap.
         let ((bucket, place), last) = (self.place_of(entry), self.place_of(self.entries.len() - 1));
-        self.buckets[last.0][last.1].entry = entry as u32;
-        self.buckets[bucket].remove(place);
+        self.buckets[last.0].0[last.1].entry = entry as u32;
+        self.buckets[bucket].0.remove(place);
         let (_, value) = self.entries.swap_remove(entry);
         self.shrink();
         Some(value)
@@ -137,7 +157,7 @@ impl<K: Key, V> BucketMap<K, V> {
 
     /// Every entry, in the order of the keys.
     pub fn iter(&self) -> impl Iterator<Item = (&K, &V)> {
-        self.buckets.iter().flatten().map(|place| self.entry(place))
+        self.buckets.iter().flat_map(|bucket| &bucket.0).map(|place| self.entry(place))
     }
 
     /// Every key, in order.
@@ -175,8 +195,8 @@ impl<K: Key, V> BucketMap<K, V> {
     pub fn from<'a>(&'a self, key: &K) -> impl Iterator<Item = (&'a K, &'a V)> + use<'a, K, V> {
         let (bucket, fragment) = split(key.position(), self.bits);
         let place = self.lower_bound(bucket, fragment, key);
-        let rest = self.buckets[bucket][place..].iter();
-        rest.chain(self.buckets[bucket + 1..].iter().flatten()).map(|place| self.entry(place))
+        let rest = self.buckets[bucket].0[place..].iter();
+        rest.chain(self.buckets[bucket + 1..].iter().flat_map(|bucket| &bucket.0)).map(|place| self.entry(place))
     }
 
     /// The entries of a span of positions, in order.
@@ -191,25 +211,33 @@ impl<K: Key, V> BucketMap<K, V> {
 
     #[inline]
     fn find(&self, key: &K) -> Option<usize> {
-        if self.entries.is_empty() {
-            return None;
-        }
         let found = self.found.load(Relaxed) as usize;
-        if self.entries.get(found).is_some_and(|(last, _)| last == key) {
+        if self.entries.get(found).is_some_and(|(last, _)| last.is_plainly(key)) {
             return Some(found);
         }
-        self.find_other(key, found + 1)
+        if self.entries.is_empty() { None } else { self.find_other(key, found) }
     }
 
     #[inline(never)]
-    fn find_other(&self, key: &K, next: usize) -> Option<usize> {
+    fn find_other(&self, key: &K, found: usize) -> Option<usize> {
+        let (bucket, fragment) = split(key.position(), self.bits);
+        if fragment != 0 && fragment == self.missed.load(Relaxed) {
+            return None;
+        }
+        if self.entries.get(found).is_some_and(|(last, _)| last == key) {
+            return Some(found);
+        }
+        let next = found + 1;
         if self.entries.get(next).is_some_and(|(other, _)| other == key) {
             self.found.store(next as u32, Relaxed);
             return Some(next);
         }
-        let (bucket, fragment) = split(key.position(), self.bits);
-        let place = self.lower_bound(bucket, fragment, key);
-        let entry = self.buckets[bucket].get(place).filter(|place| place.fragment == fragment)?.entry;
+        let places = &self.buckets[bucket].0;
+        if places.len() <= 2 * IN_PLACE && places.iter().all(|place| place.fragment != fragment) {
+            self.missed.store(fragment, Relaxed);
+            return None;
+        }
+        let entry = places.get(self.lower_bound(bucket, fragment, key))?.entry;
         if self.entries[entry as usize].0 != *key {
             return None;
         }
@@ -219,7 +247,7 @@ impl<K: Key, V> BucketMap<K, V> {
 
     /// The first place of a bucket whose key is not less than this one.
     fn lower_bound(&self, bucket: usize, fragment: u32, key: &K) -> usize {
-        self.buckets[bucket].partition_point(|place| {
+        self.buckets[bucket].0.partition_point(|place| {
             place.fragment < fragment || (place.fragment == fragment && self.entries[place.entry as usize].0 < *key)
         })
     }
@@ -229,7 +257,7 @@ impl<K: Key, V> BucketMap<K, V> {
         let key = &self.entries[entry].0;
         let (bucket, fragment) = split(key.position(), self.bits);
         // Where keys were not made to collide, no key has to be compared.
-        let near = self.buckets[bucket].iter().take(2 * IN_PLACE).position(|place| place.entry as usize == entry);
+        let near = self.buckets[bucket].0.iter().take(2 * IN_PLACE).position(|place| place.entry as usize == entry);
         (bucket, near.unwrap_or_else(|| self.lower_bound(bucket, fragment, key)))
     }
 
@@ -241,7 +269,8 @@ impl<K: Key, V> BucketMap<K, V> {
         let (bucket, fragment) = split(key.position(), self.bits);
         let place = self.lower_bound(bucket, fragment, &key);
         let entry = self.entries.len();
-        self.buckets[bucket].insert(place, Pointer { fragment, entry: entry as u32 });
+        self.buckets[bucket].0.insert(place, Pointer { fragment, entry: entry as u32 });
+        self.missed.store(0, Relaxed);
         self.entries.push((key, value));
         self.found.store(entry as u32, Relaxed);
         entry
@@ -258,10 +287,10 @@ impl<K: Key, V> BucketMap<K, V> {
     fn rebuild(&mut self, bits: u32) {
         let old = std::mem::take(&mut self.buckets);
         self.bits = bits;
-        self.buckets = vec![Bucket::new(); 1 << bits];
-        for place in old.iter().flatten() {
-            let (bucket, fragment) = split(self.entries[place.entry as usize].0.position(), bits);
-            self.buckets[bucket].push(Pointer { fragment, entry: place.entry });
+        self.buckets = vec![Bucket::default(); 1 << bits];
+        for place in old.iter().flat_map(|bucket| &bucket.0) {
+            let (bucket, _) = split(u64::from(place.fragment) << 32, bits);
+            self.buckets[bucket].0.push(*place);
         }
     }
 }

@@ -39,6 +39,14 @@ impl Ranges {
             self.extend(range, n);
             return true;
         }
+        // Or a gap closes from below.
+        if let (Some(head), Some((&second, _))) = (self.head, self.rest.first_key_value())
+            && head.1 + 1 == n
+            && n + 1 < second
+        {
+            self.extend(head, n);
+            return true;
+        }
         self.insert_range(n, n)
     }
 
@@ -74,9 +82,7 @@ impl Ranges {
         self.sum = self.sum.wrapping_sub(range_hash((first, end))).wrapping_add(range_hash((first, last)));
         match &mut self.head {
             Some(head) if head.0 == first => head.1 = last,
-            _ => {
-                self.rest.insert(first, last);
-            }
+            _ => self.rest.get_mut(&first).into_iter().for_each(|end| *end = last),
         }
     }
 

@@ -55,6 +55,11 @@ impl Key for ChildKey {
     fn first_at(position: u64) -> Self {
         ChildKey { hash: position, id: ChildId::lowest() }
     }
+
+    #[inline]
+    fn is_plainly(&self, other: &Self) -> bool {
+        self.id.is_plainly(&other.id)
+    }
 }
 
 /// What users asked for.
@@ -85,20 +90,20 @@ impl Value for Desired {
 /// What a member says, about itself or about one of its children.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct OwnedKey {
-    position: u64,
-    child: Option<ChildId>,
+    /// For a member, a position with the lowest id, which no child has.
+    child: ChildKey,
     instance: InstanceId,
 }
 
 impl OwnedKey {
     /// The claim of an instance on a child.
     pub fn claim(child: &ChildKey, instance: InstanceId) -> Self {
-        OwnedKey { position: child.hash, child: Some(child.id.clone()), instance }
+        OwnedKey { child: child.clone(), instance }
     }
 
     /// The record of an instance about itself.
     pub fn member(instance: InstanceId) -> Self {
-        OwnedKey { position: mix(instance.get()), child: None, instance }
+        OwnedKey { child: ChildKey::first_at(mix(instance.get())), instance }
     }
 
     /// The writer.
@@ -107,14 +112,14 @@ impl OwnedKey {
     }
 
     /// The child, if this is a claim.
-    pub fn child(&self) -> Option<ChildKey> {
-        self.child.as_ref().map(|id| ChildKey { hash: self.position, id: id.clone() })
+    pub fn child(&self) -> Option<&ChildKey> {
+        Some(&self.child).filter(|child| !child.id.as_bytes().is_empty())
     }
 }
 
 impl Serialize for OwnedKey {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        (&self.child, self.instance).serialize(serializer)
+        (self.child(), self.instance).serialize(serializer)
     }
 }
 
@@ -130,11 +135,11 @@ impl<'de> Deserialize<'de> for OwnedKey {
 
 impl Key for OwnedKey {
     fn position(&self) -> u64 {
-        self.position
+        self.child.hash
     }
 
     fn first_at(position: u64) -> Self {
-        OwnedKey { position, child: None, instance: InstanceId::LOWEST }
+        OwnedKey { child: ChildKey::first_at(position), instance: InstanceId::LOWEST }
     }
 }
 

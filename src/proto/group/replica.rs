@@ -235,6 +235,11 @@ impl<K: Key, V: Value + Clone> Replica<K, V> {
         self.trie.depth()
     }
 
+    /// See [`SumTrie::warm`].
+    pub fn warm(&self, position: u64) {
+        self.trie.warm(position);
+    }
+
     /// The dot of the next write of this instance.
     pub fn next_dot(&self) -> Dot {
         Dot { writer: self.me, n: self.next }

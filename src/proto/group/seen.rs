@@ -107,7 +107,9 @@ impl Node {
                 self.writers = entries.len();
             }
         }
-        self.reshape(level);
+        if self.writers != writers {
+            self.reshape(level);
+        }
     }
 
     /// Splits a leaf that is too large, and joins nodes that have little below.

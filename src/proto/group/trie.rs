@@ -123,6 +123,11 @@ impl SumTrie {
         self.levels.get(level).map(Vec::as_slice)
     }
 
+    /// Brings the lowest sum over a position into the cache.
+    pub fn warm(&self, position: u64) {
+        std::hint::black_box(self.levels[self.depth()][index_at(self.depth(), position)]);
+    }
+
     /// Counts a record in.
     pub fn add(&mut self, position: u64, hash: u64) {
         for (level, sums) in self.levels.iter_mut().enumerate() {

@@ -12,9 +12,9 @@ impl Node {
     pub(super) fn ring(&mut self, alarm: Alarm) {
         let cx = &mut self.cx;
         match alarm {
-            Alarm::Ask(scope, key, round) => {
-                in_scope(&mut self.scopes, scope, |scope| scope.next_attempt(cx, &key, round))
-            }
+            Alarm::Ask(scope, rounds) => in_scope(&mut self.scopes, scope, |scope| {
+                rounds.iter().for_each(|(key, round)| scope.next_attempt(cx, key, *round))
+            }),
             Alarm::AskTick(scope) => in_scope(&mut self.scopes, scope, |scope| scope.ask_in_tick(cx)),
             Alarm::Questions => cx.questions.begin_turn(),
             // What is to be done is done after every input.

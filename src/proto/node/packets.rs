@@ -10,6 +10,7 @@ use crate::proto::context::{Alarm, Context};
 use crate::proto::membership::RECENT_MAX;
 use crate::proto::outbox::{Batch, Turn};
 use crate::proto::packet::{Binding, DATAGRAM_BYTES_MAX, OPEN_BYTES_MAX, Packet, Refused};
+use crate::proto::sequel::SEQUEL_TAG;
 use crate::proto::traffic::Topic;
 use crate::proto::wire::{
     Ask, FRAME_BYTES_TARGET, Fate, Message, ROOTS_MAX, Roots, ScopeMessage, Status, Verdict, encode, encode_sender,
@@ -124,6 +125,13 @@ impl Node {
                 Ok((Message::Rumour(len), after)) if !is_stream => {
                     rest = self.skip_if_heard(&reader, after, len.into());
                 }
+                Ok((Message::Scoped(message), after @ [SEQUEL_TAG, ..])) => {
+                    self.cx.stats.note_received(message.topic(), rest.len() - after.len());
+                    self.take_scoped(&reader, message.clone(), is_stream);
+                    let after = self.take_sequels(&reader, message, after, is_stream);
+                    self.cx.stats.refused_malformed += u64::from(after.is_none());
+                    rest = after.unwrap_or_default();
+                }
                 Ok((message, after)) => {
                     self.cx.stats.note_received(message.topic(), rest.len() - after.len());
                     rest = after;
@@ -190,13 +198,14 @@ impl Node {
             | Message::Unwatch
             | Message::Rumour(_)
             | Message::CallBack(_)
+            | Message::Sequel(_)
             | Message::Settled(_) => {
                 self.cx.stats.refused_malformed += 1;
             }
         }
     }
 
-    fn take_scoped(&mut self, reader: &Reader, message: ScopeMessage, is_stream: bool) {
+    pub(super) fn take_scoped(&mut self, reader: &Reader, message: ScopeMessage, is_stream: bool) {
         let sender = reader.sender;
         let Some(id) = reader.scope else {
             self.cx.stats.refused_malformed += 1;
@@ -421,9 +430,9 @@ impl Node {
 }
 
 /// What was said so far in a packet that is being read.
-struct Reader {
+pub(super) struct Reader {
     sender: Identity,
-    scope: Option<ScopeId>,
+    pub(super) scope: Option<ScopeId>,
     /// Whom the sender knows.
     members: Option<Acquaintances>,
 }

@@ -1,8 +1,10 @@
 //! What users ask of a scope, and how it is made sure that it reaches who must act on it.
 
+use std::sync::Arc;
+
 use super::removals::Due;
 use super::{Command, Scope};
-use crate::child::{ChildId, ChildSpec};
+use crate::child::{ChildId, ChildSpec, Spec};
 use crate::error::{StartError, TerminateError, Unavailable, Undelivered, UpdateError, WaitError};
 use crate::proto::context::{Alarm, Context};
 use crate::proto::few::Few;
@@ -162,7 +164,7 @@ impl Scope {
         if let Some(refusal) = refusal {
             return cx.reply(request, Reply::Started(Err(refusal)));
         }
-        self.write_desired(cx, &key, spec);
+        self.write_desired(cx, &key, self.desired_spec(spec));
         self.send_desired(cx, &key, (request, replicated, Reply::Started(Ok(true))));
     }
 
@@ -188,19 +190,18 @@ impl Scope {
                 self.answer_when_known(cx, &key, (request, replicated, Reply::Updated(Ok(false))));
             }
             Some(_) => {
-                self.write_desired(cx, &key, spec);
+                self.write_desired(cx, &key, self.desired_spec(spec));
                 self.publish_desired(cx, &key);
                 self.answer_when_known(cx, &key, (request, replicated, Reply::Updated(Ok(true))));
             }
         }
     }
 
-    pub(super) fn write_desired(&mut self, cx: &mut Context, key: &ChildKey, spec: ChildSpec) {
+    pub(super) fn write_desired(&mut self, cx: &mut Context, key: &ChildKey, spec: Arc<Spec>) {
         let displaced = self.children.record(key).cloned();
         if cx.rules.lacks(Rule::BirthIsNoClock) {
             self.desired.count_from(cx.wall_ms());
         }
-        let spec = self.desired_spec(spec);
         self.desired.write(&mut self.children, key.clone(), Desired { spec, run: 0 });
         self.desired_changed(cx, key.clone(), displaced);
         // Who owns it is told first.

@@ -19,6 +19,9 @@ mod round;
 pub(crate) use local::{Asker, EarlierRun, Local, Phase, Run, RunEnd};
 pub(crate) use round::{Round, Slot};
 
+/// So many children that are stable again may stay on the list of the unstable, beside a multiple of those.
+const STABLE_LISTED_MAX: usize = 1_024;
+
 /// One child as this node sees it.
 #[derive(Debug)]
 pub(crate) struct Child {
@@ -183,6 +186,11 @@ impl Children {
         self.entries.get_mut(key)?.child.as_mut()
     }
 
+    /// See [`BucketMap::warm`].
+    pub(crate) fn warm(&self, key: &ChildKey) {
+        self.entries.warm(key);
+    }
+
     /// What this node does with a child.
     pub(crate) fn local(&self, key: &ChildKey) -> &Local {
         self.get(key).map_or(&Local::Idle(None), |child| &child.local)
@@ -342,6 +350,10 @@ impl Children {
         self.counts[doing as usize] += 1;
         if !doing.is_stable() && !std::mem::replace(&mut child.is_listed, true) {
             self.listed.push(key.clone());
+            // A bulk would leave all its children there.
+            if self.listed.len() > STABLE_LISTED_MAX + 4 * self.unstable_len() {
+                self.unstable();
+            }
         }
         Some(changed)
     }
@@ -393,15 +405,13 @@ impl Children {
     pub(crate) fn unstable(&mut self) -> Vec<ChildKey> {
         let mut listed = std::mem::take(&mut self.listed);
         // A child that went and came back may be on the list twice.
-        for key in &listed {
-            if let Some(child) = self.get_mut(key) {
-                child.is_listed = false;
-            }
-        }
         listed.retain(|key| {
-            let child = self.get_mut(key).filter(|child| !child.counted.is_stable());
-            child.is_some_and(|child| !std::mem::replace(&mut child.is_listed, true))
+            self.get_mut(key).is_some_and(|child| {
+                child.is_listed = false;
+                !child.counted.is_stable()
+            })
         });
+        listed.retain(|key| self.get_mut(key).is_some_and(|child| !std::mem::replace(&mut child.is_listed, true)));
         self.listed = listed.clone();
         listed
     }
@@ -452,7 +462,7 @@ impl Children {
     /// What a member says of itself, or of a child.
     pub(crate) fn owned(&self, key: &OwnedKey) -> Option<&Record<Owned>> {
         let Some(child) = key.child() else { return self.members.get(key) };
-        self.claim(&child, key.instance())
+        self.claim(child, key.instance())
     }
 
     /// What a member says that it does with a child.
@@ -548,7 +558,7 @@ impl Shelf<OwnedKey, Owned> for Children {
 
     fn get_mut(&mut self, key: &OwnedKey) -> Option<&mut Record<Owned>> {
         let Some(child) = key.child() else { return self.members.get_mut(key) };
-        self.entries.get_mut(&child)?.claims.of_mut(key.instance())
+        self.entries.get_mut(child)?.claims.of_mut(key.instance())
     }
 
     fn put(&mut self, key: OwnedKey, record: Record<Owned>) -> &Record<Owned> {
@@ -562,7 +572,7 @@ impl Shelf<OwnedKey, Owned> for Children {
             };
         };
         debug_assert_eq!(record.dot.writer, key.instance(), "nobody else writes it");
-        let entry = self.entries.get_or_insert_with(&child, Entry::default);
+        let entry = self.entries.get_or_insert_with(child, Entry::default);
         let (filed, is_new) = entry.claims.put(record);
         self.claims += usize::from(is_new);
         filed
@@ -570,9 +580,9 @@ impl Shelf<OwnedKey, Owned> for Children {
 
     fn remove(&mut self, key: &OwnedKey) -> Option<Record<Owned>> {
         let Some(child) = key.child() else { return self.members.remove(key) };
-        let removed = self.entries.get_mut(&child)?.claims.remove(key.instance())?;
+        let removed = self.entries.get_mut(child)?.claims.remove(key.instance())?;
         self.claims -= 1;
-        self.drop_if_empty(&child);
+        self.drop_if_empty(child);
         Some(removed)
     }
 
@@ -582,7 +592,7 @@ impl Shelf<OwnedKey, Owned> for Children {
         OwnedKey: 'a,
         Owned: 'a,
     {
-        let first = key.child().unwrap_or_else(|| ChildKey::first_at(key.position()));
+        let first = key.child().cloned().unwrap_or_else(|| ChildKey::first_at(key.position()));
         let claims = self.entries.from(&first).flat_map(|(child, entry)| {
             entry.claims().map(move |(instance, record)| (OwnedKey::claim(child, instance), record))
         });
@@ -676,6 +686,19 @@ mod tests {
         assert_eq!(children.unstable(), []);
         assert_eq!((children.unstable_len(), children.listed.len()), (0, 0));
         assert!(children.is_counted_right(None));
+    }
+
+    /// Goal: a bulk leaves no list of all its children behind, and takes none off it that still waits.
+    #[test]
+    fn the_stable_do_not_pile_up() {
+        let mut children = Children::default();
+        for n in 0..3 * STABLE_LISTED_MAX {
+            children.get_or_make(&key(n));
+            children.wait(&key(n), Round::new(1, Dot { writer: InstanceId::new(1), n: 1 }));
+            assert!(n == 0 || children.stop_waiting(&key(n)).is_some());
+        }
+        assert!(children.listed.len() < 2 * STABLE_LISTED_MAX);
+        assert_eq!(children.unstable(), [key(0)]);
     }
 
     /// Goal: children without an owner are counted while they are desired. Method: an owner comes, changes and goes, and the

@@ -68,7 +68,7 @@ impl Scope {
         record: &Record<Owned>,
         displaced: Option<&Record<Owned>>,
     ) {
-        let (Some(child), Some(claim)) = (key.child(), record.value.claim()) else { return };
+        let (Some(child), Some(claim)) = (key.child().cloned(), record.value.claim()) else { return };
         let had_it = match displaced.and_then(|before| before.value.claim()) {
             Some(before) => before.is_live(),
             None => record.over.is_some(),

@@ -673,7 +673,7 @@ impl Scope {
             let is_member_changed = key.child().is_none() && self.children.owned(&key).is_some();
             if key.instance() != self.me && !is_member_changed {
                 self.note_owned_gone(cx, &key, &record);
-            } else if let Some(child) = key.child() {
+            } else if let Some(child) = key.child().cloned() {
                 self.reassert_claim(cx, &child);
             } else if key.instance() == self.me {
                 let Owned::Member(member) = record.value else { continue };

@@ -287,7 +287,7 @@ impl Scope {
         let retry = cx.ask_retry(attempt).max(self.pause_under_strain(cx));
         let Some(round) = self.children.any_round_mut(key) else { return };
         if !cx.rules.lacks(Rule::RetryAsks) && !std::mem::replace(&mut round.is_alarmed, true) {
-            cx.set_timer(retry, Wakeup::Ask, Alarm::Ask(self.id, key.clone(), number));
+            cx.set_ask_timer(retry, self.id, (key.clone(), number));
         }
     }
 
@@ -298,8 +298,12 @@ impl Scope {
         let Some(round) = self.children.any_round_mut(key) else { return Vec::new() };
         let lacking = |identity: &&Identity| round.free_until(identity.instance).is_none_or(|until| until <= now);
         let mut all: Vec<Identity> = cx.membership.active().values().filter(lacking).copied().collect();
+        let is_first = round.frees_len() == 0 && !round.is_repeated;
         if cx.rules.lacks(Rule::AskAll) {
             all.retain(|identity| self.may_own(key, identity.instance));
+        }
+        if is_first && !self.is_claimed_elsewhere(key) {
+            return all;
         }
         let claimers: Few = self.foreign_claims(key).map(|(instance, _)| instance).collect();
         let last: Vec<_> = all.extract_if(.., |identity| claimers.contains(identity.instance)).collect();
@@ -363,9 +367,9 @@ impl Scope {
             let unanswered_since = *cx.peer(target.instance).unanswered_since.get_or_insert(now);
             cx.ask(target, self.id, ask(target));
             // Whoever answers anything is reached, and has much to do.
-            let is_busy = now.since(unanswered_since) < cx.ask_retry(1) && !cx.rules.lacks(Rule::BusyAreAskedOnce);
-            let is_silent = !is_busy && permitted.binary_search(&target.instance).is_err();
-            if (attempt >= RELAY_FROM_ATTEMPT && is_silent) || (attempt == 1 && cx.sites.fires(Site::RelayAtOnce)) {
+            let is_busy = || now.since(unanswered_since) < cx.ask_retry(1) && !cx.rules.lacks(Rule::BusyAreAskedOnce);
+            let is_silent = || !is_busy() && permitted.binary_search(&target.instance).is_err();
+            if (attempt >= RELAY_FROM_ATTEMPT && is_silent()) || (attempt == 1 && cx.sites.fires(Site::RelayAtOnce)) {
                 cx.stats.asks_relayed += self.relay(cx, target, &[ask(target)]);
             }
         }
@@ -584,12 +588,14 @@ impl Scope {
             Verdict::Busy => cx.stats.answers_busy += 1,
         }
         let (round, attempt, asked) = (asker.round, asker.attempt, asker.asked);
-        let key = key.clone();
         let answer = Answer { key: key.clone(), to: to.instance, round, attempt, verdict, asked, fate, run };
         if let Some(other) = other {
-            self.send_back(cx, to, asker.via, &[ScopeMessage::Put(key, other)]);
+            self.send_back(cx, to, asker.via, &[ScopeMessage::Put(key.clone(), other)]);
         }
-        self.send_back(cx, to, asker.via, &[ScopeMessage::Answer(answer)]);
+        match asker.via {
+            None => cx.send_scoped(to, self.id, ScopeMessage::Answer(answer)),
+            via => self.send_back(cx, to, via, &[ScopeMessage::Answer(answer)]),
+        }
     }
 
     /// Replies directly, and through the member through which the message came.
@@ -700,9 +706,9 @@ impl Scope {
         if cx.rules.lacks(Rule::ClaimsAreHints) {
             return;
         }
-        let owned = OwnedKey::claim(key, instance);
         let is_live = |record: &&Record<Owned>| matches!(&record.value, Owned::Claim(claim) if claim.is_live());
-        let Some(dot) = self.children.owned(&owned).filter(is_live).map(|record| record.dot) else { return };
+        let Some(dot) = self.children.claim(key, instance).filter(is_live).map(|record| record.dot) else { return };
+        let owned = OwnedKey::claim(key, instance);
         if let Some(round) = self.children.any_round_mut(key) {
             round.predecessor = Some(instance);
         }

@@ -146,7 +146,7 @@ impl Scope {
         let Some(entry) = self.lists.entries.get(key) else { return };
         let (spec, writer) = (&entry.spec, entry.writer());
         if cx.rules.lacks(Rule::StartupIsOneLife) {
-            return self.write_desired(cx, key, spec.clone());
+            return self.write_desired(cx, key, self.desired_spec(spec.clone()));
         }
         let seen = self.desired.seen().last(writer);
         let is_once = self.is_mixed() || cx.rules.lacks(Rule::ListedAgainIsNew);

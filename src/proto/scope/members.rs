@@ -6,9 +6,9 @@ use super::absence::home;
 use super::{Scope, ScopeMember};
 use crate::info::{Event, MemberInfo};
 use crate::lines::line;
-use crate::proto::InstanceId;
 use crate::proto::context::Context;
 use crate::proto::group::{Abilities, Owned, Record};
+use crate::proto::{InstanceId, Rule};
 
 impl Scope {
     pub(super) fn forget_member(&mut self, cx: &mut Context, instance: InstanceId) {
@@ -71,6 +71,10 @@ impl Scope {
             is_shadowed: false,
             is_reserve: old.map_or(member.place() == Some(""), |old| old.is_reserve),
         };
+        let reads_sequels = entry.abilities.reads_sequels() || cx.rules.lacks(Rule::SequelsOnlyToReaders);
+        if reads_sequels && cx.knows_sequels() {
+            cx.outbox.readers.insert(instance);
+        }
         if is_new && instance != self.me {
             cx.event(self.id, Event::MemberUp(member_info(instance, &entry)));
         }

@@ -8,9 +8,27 @@ use crate::info::Event;
 use crate::lines::line;
 use crate::proto::context::Context;
 use crate::proto::group::{ChildKey, Claim, ClaimState, Desired, Merge, Owned, OwnedKey, Record};
+use crate::proto::wire::{Ask, ScopeMessage};
 use crate::proto::{Dot, Rule};
 
 impl Scope {
+    /// Records of these children are about to be filed. What that needs from all over the memory is fetched for all at once.
+    pub(crate) fn expect_desired<'a>(&self, keys: impl Iterator<Item = &'a ChildKey>) {
+        for key in keys {
+            self.children.warm(key);
+            self.desired.warm(key.hash());
+        }
+    }
+
+    /// The same for messages like this one.
+    pub(crate) fn expect<'a>(&self, like: &ScopeMessage, keys: impl Iterator<Item = &'a ChildKey>) {
+        match like {
+            ScopeMessage::Put(..) | ScopeMessage::Ask(Ask { spec: Some(_), .. }) => self.expect_desired(keys),
+            ScopeMessage::Answer(_) | ScopeMessage::PutOwned(..) => keys.for_each(|key| self.owned.warm(key.hash())),
+            _ => {}
+        }
+    }
+
     /// R3 for a desired child; `false` if it was refused or has to be learnt by the pull that is open.
     pub(crate) fn take_desired(&mut self, cx: &mut Context, key: ChildKey, record: Record<Desired>) -> bool {
         if self.desired.is_forged(record.dot) {
@@ -164,7 +182,7 @@ impl Scope {
             (Owned::Member(_), None) => self.note_member(cx, key.instance(), &record),
             (Owned::Claim(claim), Some(child)) => {
                 self.note_declined(cx, key, &record, displaced.as_ref());
-                self.note_claim(cx, key, &child, claim);
+                self.note_claim(cx, key, child, claim);
             }
             _ => cx.stats.refused_malformed += 1,
         }
@@ -212,13 +230,13 @@ impl Scope {
     pub(crate) fn note_owned_gone(&mut self, cx: &mut Context, key: &OwnedKey, record: &Record<Owned>) {
         match (&record.value, key.child()) {
             (Owned::Claim(claim), Some(child)) => {
-                self.note_run(cx, &child, claim);
+                self.note_run(cx, child, claim);
                 if self.declined.remove(key) {
-                    self.place(&child);
+                    self.place(child);
                 } else {
-                    self.note_released(cx, &child, key.instance(), claim);
+                    self.note_released(cx, child, key.instance(), claim);
                 }
-                self.dirty.push(child);
+                self.dirty.push(child.clone());
             }
             _ if key.instance() != self.me => self.forget_member(cx, key.instance()),
             _ => {}

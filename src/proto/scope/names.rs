@@ -38,7 +38,7 @@ fn has_names(entry: &Entry) -> bool {
 }
 
 impl Scope {
-    fn can_all_read_names(&self) -> bool {
+    pub(super) fn can_all_read_names(&self) -> bool {
         self.abilities.has(Ability::NamedArguments)
     }
 
@@ -102,7 +102,7 @@ impl Scope {
         let Some(held) = self.children.record(key) else { return };
         if spec.forms().named.is_some() && self.can_all_read_names() && Forms::of(&held.value.spec.args).named.is_none()
         {
-            self.write_again(cx, key, spec.clone().desired(true));
+            self.write_again(cx, key, spec.to_desired(true));
         }
     }
 

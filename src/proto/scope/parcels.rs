@@ -80,7 +80,7 @@ impl Scope {
             true => ScopeMessage::PutDirect(key, record),
             false => ScopeMessage::Put(key, record),
         });
-        cx.outbox.push_together(std::iter::once(to), self.id, messages);
+        cx.outbox.push_parcel(to, self.id, messages);
         self.unheard.note_told(cx.now, &[to]);
         self.parcels.starts += lives.len();
         self.parcels.sent.insert(last, Parcel { to: to.instance, lives });

@@ -7,6 +7,7 @@
 //! While a node of the first release is in the scope, no revision is kept, because it would list the record as a child.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::Scope;
@@ -256,12 +257,14 @@ impl Scope {
 
     fn start_set(&mut self, cx: &mut Context, call: u32, applying: &mut Applying, mut next: usize) {
         let (mut new, mut updated) = (Vec::new(), 0);
-        for spec in applying.set.children().iter().skip(next).take(LOOKED_AT_MAX) {
+        let mut keyed = applying.set.children().iter().skip(next).map(|spec| (ChildKey::new(spec.id().clone()), spec));
+        let first: Vec<_> = keyed.by_ref().take(CHANGED_MAX).collect();
+        self.expect_desired(first.iter().map(|(key, _)| key));
+        for (key, spec) in first.into_iter().chain(keyed).take(LOOKED_AT_MAX) {
             if new.len() + updated == CHANGED_MAX {
                 break;
             }
             next += 1;
-            let key = ChildKey::new(spec.id().clone());
             match self.children.live(&key).map(|held| spec.asks_for(&held.value.spec)) {
                 None => new.push((key, spec)),
                 Some(true) => {
@@ -300,7 +303,7 @@ impl Scope {
             if refusal.is_some() {
                 break;
             }
-            self.write_desired(cx, &key, spec.clone());
+            self.write_desired(cx, &key, Arc::new(spec.to_desired(self.can_all_read_names())));
             written.push(key);
         }
         let started = written.len();

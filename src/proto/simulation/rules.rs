@@ -218,6 +218,8 @@ pub enum Rule {
     LatenessThinsAsks,
     /// The starts of a parcel that is not acknowledged are told one by one.
     ParcelsAreRepeated,
+    /// Sequels go only to members that have said that they read them.
+    SequelsOnlyToReaders,
 }
 }
 

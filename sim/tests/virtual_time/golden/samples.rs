@@ -9,8 +9,8 @@ use haulout::proto::group::replica::{Record, Span};
 use haulout::proto::group::trie::Sums;
 use haulout::proto::group::{ChildKey, Claim, ClaimState, Desired, MemberRecord, Owned, OwnedKey, Ranges};
 use haulout::proto::wire::{
-    Answer, Ask, Exchange, Fate, Hello, Members, Message, Opening, Purpose, Refusal, Report, ScopeMessage, Snap,
-    Status, Step, TableEntry, TableState, Turn, Verdict, Welcome,
+    Answer, Ask, Exchange, Fate, Hello, Members, Message, Opening, Purpose, Refusal, Report, ScopeMessage, Sequel,
+    Snap, Status, Step, TableEntry, TableState, Turn, Verdict, Welcome,
 };
 use haulout::proto::{Dot, Epoch, Identity, InstanceId, ScopeId};
 use haulout::{ChildId, ChildSpec, Kind, Outcome, Restart, Shutdown};
@@ -202,6 +202,7 @@ fn of_members() -> Vec<Sample> {
         ("Message::Examined", Message::Examined(300, 1_735_689_600_000)),
         ("Message::CallBack", Message::CallBack(300)),
         ("Message::Settled", Message::Settled(true)),
+        ("Message::Sequel", Message::Sequel(Sequel { key: key(), steps: Some([1, -2, 300]), args: Some("a".into()) })),
     ]
 }
 

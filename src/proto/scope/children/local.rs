@@ -91,8 +91,6 @@ pub(crate) struct Run {
     pub(crate) asker: Option<Box<Asker>>,
     /// Who ran the child before.
     pub(crate) predecessor: Option<InstanceId>,
-    /// The round in which other claimers are asked to stop.
-    challenge: Option<Box<Round>>,
     /// Since when no run of it is known, until this one is up.
     pub(crate) gap: Gap,
     /// Whether it waits for a slot in the budget.
@@ -117,6 +115,8 @@ pub(crate) struct Troubles {
     pub(crate) is_return_told: bool,
     /// Since when another node's run may have been alive beside this one.
     pub(crate) duplicate_since: Option<Time>,
+    /// The round in which other claimers are asked to stop.
+    challenge: Option<Box<Round>>,
 }
 
 impl Run {
@@ -133,7 +133,6 @@ impl Run {
             troubles: None,
             asker: None,
             predecessor: None,
-            challenge: None,
             gap: Gap::default(),
             is_held: false,
         }
@@ -146,22 +145,24 @@ impl Run {
 
     /// Whether others that claim the child are asked to stop it.
     pub(crate) fn is_challenging(&self) -> bool {
-        self.challenge.is_some()
+        self.troubles.as_ref().is_some_and(|troubles| troubles.challenge.is_some())
     }
 
     /// The round in which they are asked.
     pub(super) fn challenge_mut(&mut self) -> Option<&mut Round> {
-        self.challenge.as_deref_mut()
+        self.troubles.as_mut()?.challenge.as_deref_mut()
     }
 
     pub(super) fn set_challenge(&mut self, challenge: Option<Box<Round>>) {
-        self.challenge = challenge;
+        if challenge.is_some() || self.is_challenging() {
+            self.troubles().challenge = challenge;
+        }
     }
 
     /// Passes to another phase. A run that starts has a slot in the budget, and one that stops asks no others to.
     pub(super) fn enter(&mut self, budget: &mut Budget, phase: Phase) {
         if phase == Phase::Stopping {
-            self.challenge = None;
+            self.set_challenge(None);
         }
         let was_starting = std::mem::replace(&mut self.phase, phase) == Phase::Starting;
         match (was_starting, phase == Phase::Starting) {
