@@ -1,9 +1,7 @@
-//! What wakes tasks of the user's runtime, when there is much of it at once: orders to stop, and answers.
+//! What wakes tasks of the user's runtime, when there is much of it at once: starts, orders to stop, and answers.
 //!
 //! Each task that is woken from outside may cost a system call and two changes of thread. So one task is woken, which wakes the others
 //! from within. The loop does not depend on it: what that task has not taken after a moment, the loop does itself.
-//!
-//! Children are not spawned this way: each would take some 70 bytes more of resident memory.
 
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -13,12 +11,12 @@ use tokio::runtime::Handle;
 
 use crate::proto::Time;
 
-/// So much of each turn of the loop is done at once: a single stop and its answer wait for nothing.
+/// So much of each turn of the loop is done at once: a single start and its answer wait for nothing.
 const AT_ONCE_MAX: usize = 2;
 /// Longer than a busy runtime takes to get to a new task.
 const PATIENCE: Duration = Duration::from_millis(10);
 
-type Job = Box<dyn FnOnce() + Send>;
+type Job = Box<dyn FnOnce(&Handle) + Send>;
 
 /// Jobs for whoever takes them first. The lock is never held while one is done.
 #[derive(Default)]
@@ -29,9 +27,9 @@ impl Offered {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn work_off(&self) {
+    fn work_off(&self, user: &Handle) {
         let jobs = std::mem::take(&mut *self.jobs());
-        jobs.into_iter().for_each(|job| job());
+        jobs.into_iter().for_each(|job| job(user));
     }
 }
 
@@ -51,10 +49,10 @@ impl Bursts {
     }
 
     /// Does something now, or soon after [`end_turn`](Self::end_turn).
-    pub(super) fn add(&mut self, job: impl FnOnce() + Send + 'static) {
+    pub(super) fn add(&mut self, job: impl FnOnce(&Handle) + Send + 'static) {
         if self.done_at_once < AT_ONCE_MAX {
             self.done_at_once += 1;
-            job();
+            job(&self.user);
         } else {
             self.gathered.push(Box::new(job));
         }
@@ -64,7 +62,7 @@ impl Bursts {
     pub(super) fn end_turn(&mut self, now: Time) {
         self.done_at_once = 0;
         if self.due.take_if(|due| *due <= now).is_some() {
-            self.offered.work_off();
+            self.offered.work_off(&self.user);
         }
         if self.gathered.is_empty() {
             return;
@@ -75,8 +73,8 @@ impl Bursts {
         drop(offered);
         if is_first {
             self.due = Some(now + PATIENCE);
-            let offered = self.offered.clone();
-            self.user.spawn(async move { offered.work_off() });
+            let (offered, user) = (self.offered.clone(), self.user.clone());
+            self.user.spawn(async move { offered.work_off(&user) });
         }
     }
 
@@ -88,7 +86,7 @@ impl Bursts {
     /// Does all that is left.
     pub(super) fn finish(&mut self) {
         self.offered.jobs().append(&mut self.gathered);
-        self.offered.work_off();
+        self.offered.work_off(&self.user);
     }
 }
 
@@ -120,7 +118,7 @@ mod tests {
         let done = || receiver.try_iter().collect::<Vec<_>>();
         let add_five = |bursts: &mut Bursts, now| {
             for (n, sender) in (0..5).map(|n| (n, sender.clone())) {
-                bursts.add(move || sender.send(n).unwrap());
+                bursts.add(move |_| sender.send(n).unwrap());
             }
             bursts.end_turn(now);
             assert_eq!(done(), [0, 1]);

@@ -11,6 +11,7 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::mpsc;
+use tokio::task::AbortHandle;
 use tracing::{Span, error_span};
 
 use super::calls::{Access, ChildRef, Exchange, Inbox, Seat};
@@ -337,6 +338,10 @@ impl ChildContext {
 
     pub(super) fn give(&self, order: Order, notice: Notice) -> Unwoken {
         self.inner.orders.give(order, notice)
+    }
+
+    pub(super) fn spawned(&self, task: AbortHandle) {
+        self.inner.orders.spawned(task);
     }
 
     pub(super) fn start_timeout(&self) -> Duration {

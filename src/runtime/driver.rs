@@ -666,7 +666,7 @@ impl Driver {
             }
         }
         // Fails only if the caller has gone, whose cancellation is then on its way.
-        self.tasks.bursts.add(|| drop(pending.reply.send(reply)));
+        self.tasks.bursts.add(|_| drop(pending.reply.send(reply)));
     }
 
     /// Leaves because nobody holds the node any more.

@@ -9,6 +9,7 @@ use std::task::{Context, Poll, Waker};
 
 use bytes::Bytes;
 use smallvec::SmallVec;
+use tokio::task::AbortHandle;
 
 use super::calls::Seat;
 use crate::proto::Time;
@@ -63,15 +64,21 @@ enum Seats {
 struct Inside {
     waiting: Waiting,
     ending: Option<Box<Ending>>,
+    /// From when the run is spawned until it is aborted.
+    task: Option<AbortHandle>,
 }
 
 /// Those who have to hear of an order that was given. They are woken without the lock: a waker runs code of whoever waits.
-#[must_use = "nobody is woken"]
-pub(super) struct Unwoken(Waiting);
+#[must_use = "nobody is woken, and nothing is aborted"]
+pub(super) struct Unwoken {
+    waiting: Waiting,
+    to_abort: Option<AbortHandle>,
+}
 
 impl Unwoken {
     pub(super) fn wake(self) {
-        self.0.into_iter().flatten().for_each(Waker::wake);
+        self.waiting.into_iter().flatten().for_each(Waker::wake);
+        self.to_abort.inspect(AbortHandle::abort);
     }
 }
 
@@ -105,7 +112,21 @@ impl Orders {
         }
         // Whoever sees the order finds the notice.
         self.order.fetch_max(order as u8, Ordering::AcqRel);
-        Unwoken(std::mem::take(&mut inside.waiting))
+        Unwoken {
+            waiting: std::mem::take(&mut inside.waiting),
+            to_abort: inside.task.take_if(|_| order >= Order::Abort),
+        }
+    }
+
+    /// The run has become this task. The order to abort it may have come before.
+    pub(super) fn spawned(&self, task: AbortHandle) {
+        let mut inside = self.inside();
+        if self.get() < Order::Abort {
+            inside.task = Some(task);
+        } else {
+            drop(inside);
+            task.abort();
+        }
     }
 
     /// Wakes everybody who waits, to look again at something else than the order.

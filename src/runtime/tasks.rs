@@ -14,7 +14,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
-use tokio::task::AbortHandle;
 use tracing::{Span, warn};
 
 use super::bursts::Bursts;
@@ -50,14 +49,13 @@ pub(super) struct Tasks {
     runs: Runs<Run>,
     deadlines: BTreeSet<(Time, RunId)>,
     threads: Threads,
-    /// Whoever stops runs ends its turns.
+    /// Whoever starts and stops runs ends its turns.
     pub(super) bursts: Bursts,
 }
 
 #[derive(Debug)]
 struct Run {
     ctx: ChildContext,
-    task: AbortHandle,
     phase: Phase,
     deadline: Option<Time>,
 }
@@ -107,10 +105,16 @@ impl Tasks {
 
     fn begin(&mut self, now: Time, start: StartChild, runner: &Runner, home: Arc<Home>) {
         let ctx = ChildContext::new(&start, home);
-        let task = (runner.run)(&self.user, Report::new(ctx.clone()), start.spec);
+        let (report, spawn) = (Report::new(ctx.clone()), runner.run.clone());
+        self.bursts.add(move |user| {
+            let ctx = report.ctx.clone();
+            if ctx.order() < Order::Abort {
+                ctx.spawned(spawn(user, report, start.spec));
+            }
+        });
         let deadline = now + self.desk.start_timeout;
         self.deadlines.insert((deadline, start.run));
-        self.runs.insert(start.run, Run { ctx, task, phase: Phase::Starting, deadline: Some(deadline) });
+        self.runs.insert(start.run, Run { ctx, phase: Phase::Starting, deadline: Some(deadline) });
     }
 
     /// What a run shares with others of its scope that were started for the same reason. Nearly all of them are.
@@ -157,13 +161,12 @@ impl Tasks {
 
     /// Stops a run by a shutdown policy; a later call with another policy overrides. A run that ended is no error.
     pub(super) fn stop(&mut self, now: Time, run: RunId, shutdown: Shutdown, reason: StopReason) {
-        let Some(Run { ctx, task, phase, deadline }) = self.runs.get_mut(run) else { return };
+        let Some(Run { ctx, phase, deadline }) = self.runs.get_mut(run) else { return };
         let starting = *phase == Phase::Starting;
         *phase = Phase::Stopping;
         let new_deadline = match shutdown {
             Shutdown::Brutal => {
                 ctx.give(Order::Abort, Notice { reason, abort_at: Some(now) }).wake();
-                task.abort();
                 None
             }
             Shutdown::Timeout(_) | Shutdown::Infinity => {
@@ -173,7 +176,7 @@ impl Tasks {
                     _ => deadline.filter(|_| starting),
                 };
                 let unwoken = ctx.give(Order::Stop, Notice { reason, abort_at });
-                self.bursts.add(|| unwoken.wake());
+                self.bursts.add(|_| unwoken.wake());
                 abort_at
             }
         };
@@ -241,7 +244,6 @@ impl Tasks {
             line!([id = overdue.ctx.id().clone(), order], debug!(child = %id, ?order, "a run is overdue and aborted"));
             // Whoever was told to stop keeps that reason.
             overdue.ctx.give(order, Notice { reason: StopReason::StartTimeout, abort_at: Some(deadline) }).wake();
-            overdue.task.abort();
         }
     }
 }
@@ -251,7 +253,6 @@ impl Drop for Tasks {
         for run in self.runs.values() {
             let notice = Notice { reason: StopReason::Leaving { to: None }, abort_at: Some(Time::ZERO) };
             run.ctx.give(Order::Abort, notice).wake();
-            run.task.abort();
         }
     }
 }

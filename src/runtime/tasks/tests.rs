@@ -423,3 +423,26 @@ async fn nobody_is_blamed_while_the_process_stood_still() {
         assert_eq!(blamed(62, Duration::ZERO), [Duration::from_secs(2)]);
     });
 }
+
+/// Goal: a run that is ended before it has become a task is reported once, and does not begin. Method: the last two of a burst, one
+/// stopped and one aborted in the same turn.
+#[tokio::test]
+async fn runs_of_a_burst_can_be_ended_before_they_are_spawned() {
+    let mut bench = Bench::new();
+    (1..=4).for_each(|run| bench.start(RunId(run), kinds::closure(|_, _| std::future::pending()), vec![]));
+    bench.tasks.stop(at(0), RunId(3), Shutdown::Infinity, StopReason::Terminated);
+    bench.tasks.stop(at(0), RunId(4), Shutdown::Brutal, StopReason::Terminated);
+    for _ in 1..=4 {
+        match bench.report().await {
+            (RunId(1 | 2), ChildEvent::Started)
+            | (RunId(3), ChildEvent::Exited(Outcome::Stopped))
+            | (RunId(4), ChildEvent::Exited(Outcome::Aborted)) => {}
+            other => panic!("{other:?}"),
+        }
+    }
+    for run in [RunId(1), RunId(2)] {
+        bench.tasks.stop(at(0), run, Shutdown::Brutal, StopReason::Terminated);
+        assert_eq!(bench.exited().await, Outcome::Aborted);
+    }
+    bench.silent().await;
+}
