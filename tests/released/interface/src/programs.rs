@@ -8,16 +8,19 @@ const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../..");
 /// Optimising the library takes longer than all that is run here.
 const UNOPTIMISED: &str = "profile.dev.package.haulout.opt-level=0";
 
-/// A program of the repository.
+/// A program of the repository. Where it can be, it is built as for the tests of the workspace, whose library then serves here too.
 fn program(name: &str) -> Command {
-    let how: &[&str] = match name {
-        "haulout-doctor" => &["--features", "doctor", "--bin", "haulout-doctor"],
-        "haulout-sim" => &["--package", "haulout-sim"],
-        "service_monitor" => &["--example", "service_monitor"],
+    let (how, folder): (&[&str], _) = match name {
+        "haulout-doctor" => (&["--config", UNOPTIMISED, "--features", "doctor", "--bin", name], "debug"),
+        "haulout-sim" => (&["--workspace", "--example", "service_monitor", "--bin", name], "debug"),
+        "service_monitor" => (&["--workspace", "--example", name], "debug/examples"),
         _ => panic!("there is no program {name}"),
     };
-    let mut command = Command::new(env!("CARGO"));
-    command.current_dir(ROOT).args(["run", "--quiet", "--config", UNOPTIMISED]).args(how).arg("--");
+    let mut cargo = Command::new(env!("CARGO"));
+    cargo.current_dir(ROOT).args(["build", "--quiet", "--target-dir", "target"]).args(how);
+    assert!(cargo.status().expect("cargo runs").success(), "{name} is not built");
+    let mut command = Command::new(format!("{ROOT}/target/{folder}/{name}"));
+    command.current_dir(ROOT);
     command
 }
 
