@@ -85,7 +85,6 @@ pub struct Children {
     default: Plan,
     /// Nodes on which no child can start now.
     lacking: BTreeSet<NodeIdx>,
-    has_lacked: bool,
     /// Arguments that do not decode on a node.
     misread: BTreeSet<(NodeIdx, Vec<u8>)>,
     /// The longest that any run so far may go on after an abort.
@@ -103,7 +102,6 @@ impl Children {
             by_kind: BTreeMap::new(),
             default: Plan::default(),
             lacking: BTreeSet::new(),
-            has_lacked: false,
             misread: BTreeSet::new(),
             abort_delay_max: Duration::ZERO,
             hand_over: false,
@@ -152,14 +150,8 @@ impl Children {
         self.planner = Some(Box::new(planner));
     }
 
-    /// Whether any host has lacked what children need.
-    pub(crate) fn has_lacked(&self) -> bool {
-        self.has_lacked
-    }
-
     /// A host lacks what children need, or has it again: no child can start on it meanwhile.
     pub fn lack(&mut self, node: NodeIdx, lacks: bool) {
-        self.has_lacked |= lacks;
         if lacks {
             self.lacking.insert(node)
         } else {

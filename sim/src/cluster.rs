@@ -274,11 +274,6 @@ impl Cluster {
         self.children.abort_delay_max()
     }
 
-    /// Whether any host has lacked what children need.
-    pub(crate) fn has_lacked(&self) -> bool {
-        self.children.has_lacked()
-    }
-
     /// How many millionths the clock of a node is too fast.
     pub fn drift_ppm(&self, node: NodeIdx) -> i32 {
         self.slots[node.0].options.drift_ppm

@@ -27,7 +27,7 @@ use super::throttle::Throttle;
 use super::timer::Timers;
 use super::wire::{Message, Roots};
 use super::{
-    ChildEvent, Command, ConnId, Fanout, FaultSites, Identity, InstanceId, Output, Page, Reply, RequestId, Rules,
+    ChildEvent, Command, ConnId, Fanout, FaultSites, Identity, InstanceId, Output, Page, Reply, RequestId, Rule, Rules,
     RunId, STATE_TIMEOUT, ScopeId, ScopeSetup, Site, Stats, StreamEvent, Time, Transmit, Wakeup,
 };
 use crate::child::{ChildId, NAME_BYTES_MAX, misfit};
@@ -108,6 +108,8 @@ pub struct Node {
     diallers: BTreeMap<ConnId, Dialler>,
     /// Whether a timer is set to go on with the visits to seeds.
     is_visit_set: bool,
+    /// Whether the name service has said nothing since it was asked last.
+    awaits_names: bool,
     /// When the log said last how this node stands to its cluster.
     standing_told: Time,
     /// Whether others were ever there.
@@ -229,6 +231,7 @@ impl Node {
             examinations: Allowance::per_second(examining::PER_SECOND_MAX, now),
             diallers: BTreeMap::new(),
             is_visit_set: false,
+            awaits_names: false,
             standing_told: now,
             has_had_members: false,
             refusals: Throttle::new(REFUSAL_INTERVAL, NOTICES_MAX),
@@ -356,8 +359,13 @@ impl Node {
     /// The next datagram to send.
     pub fn poll_transmit(&mut self, now: Time) -> Option<Transmit<'_>> {
         if self.transmits.is_empty() {
-            self.cx.now = self.cx.now.max(now);
             self.transmits.clear();
+            // A process is stopped anywhere, and a busy one mostly between an input and its outputs.
+            if self.cx.rules.lacks(Rule::PauseInTurnCounts) {
+                self.cx.now = self.cx.now.max(now);
+            } else if self.pass_time(now) {
+                self.after_input();
+            }
             self.flush();
         }
         self.transmits.pop(&mut self.cx.stats)
@@ -485,22 +493,10 @@ impl Node {
             && self.scopes.values().all(|scope| scope.is_settled() && scope.children.unstable_len() == 0)
     }
 
-    /// Time passes. A call that comes later than the deadline asked for, by half the life of a permission, means that
-    /// this process stood still, and then nothing that was permitted before counts. Says whether it did.
+    /// Time passes before an input. Says whether this process stood still.
     fn advance(&mut self, now: Time) -> bool {
-        let (mut lateness, pause_min) = (now.since(self.cx.now), self.cx.config.profile.ask_ttl() / 2);
-        // Most inputs follow the last one too closely for that.
-        if lateness >= pause_min {
-            lateness = lateness.min(now.since(self.poll_timeout().map_or(now, |(due, _)| due)));
-        }
-        self.cx.now = self.cx.now.max(now);
+        let has_paused = self.pass_time(now);
         self.cx.sites.release_outputs();
-        let has_paused = lateness >= pause_min && !self.has_left;
-        if has_paused {
-            self.cx.stats.pauses += 1;
-            line!([lateness], warn!(?lateness, "this process stood still; check the load of its host"));
-            self.begin_anew(lateness);
-        }
         has_paused
     }
 
@@ -677,7 +673,7 @@ impl Node {
             self.tell_unreached(member, blocked);
         }
         if self.cx.membership.poll_wants_seeds() && !self.cx.config.seeds.is_empty() {
-            self.cx.outputs.push_back(Output::ResolveSeeds);
+            self.seek_seeds();
         }
     }
 

@@ -539,7 +539,7 @@ impl Driver {
     /// Does everything that the state machine wants done.
     fn flush(&mut self) {
         loop {
-            // Read anew: what was wanted may have taken long, and the state machine must not take that for a pause.
+            // Read anew: what was wanted may have taken long, and deadlines count from when something is sent.
             let now = self.clock.now();
             let mut idle = true;
             while let Some(transmit) = self.node.write().poll_transmit(now) {

@@ -298,6 +298,7 @@ impl Cluster {
         // What is on its way to a slow process came later than what waited for it.
         let has_later = process.late > 0 || self.processor.owes(node);
         if resume == Resume::TimersFirst {
+            self.drain(node);
             self.wake(node, boot);
         }
         for input in waiting {

@@ -70,7 +70,7 @@ pub enum Resume {
     /// What has arrived, as the real runtime does it. The default.
     #[default]
     PacketsFirst,
-    /// Its overdue timers.
+    /// Its overdue timers, after the rest of the turn in which it was stopped.
     TimersFirst,
 }
 

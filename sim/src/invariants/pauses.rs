@@ -16,11 +16,6 @@ use crate::verdict::Violation;
 const HEARD_WITHIN: Duration = Duration::from_secs(1);
 
 pub(super) fn stale_runs_stop(evidence: &Evidence<'_>) -> Result<(), Violation> {
-    // Whoever lacks something leaves children to others and takes that back. A node that stands still hears neither, and may take its
-    // own run for the only one that there can be.
-    if evidence.view.cluster.has_lacked() {
-        return Ok(());
-    }
     are_stopped(&Facts::of(evidence.view, evidence.bounds))
 }
 

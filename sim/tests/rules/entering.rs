@@ -2,7 +2,7 @@
 
 use haulout::proto::Rule;
 use haulout_sim::journal::Run;
-use haulout_sim::{FIRST_RELEASE, Firewall, NodeOptions, PacketClass};
+use haulout_sim::{FIRST_RELEASE, Firewall, NameService, NodeOptions, PacketClass};
 
 use crate::support::*;
 
@@ -57,6 +57,24 @@ fn whoever_hears_answers_alone_is_not_let_in() {
         let newcomer = cluster.add_node_with("d", options);
         cluster.set_firewall(newcomer, Firewall { translated: true, ..Firewall::default() });
         cluster.run_for(secs(60));
+        no_overlap(&cluster)
+    });
+}
+
+/// Goal: a newcomer that has missed its seeds once tries them again before it begins alone, whatever the name service does.
+/// Method: its first streams are refused, and only its first lookup is answered in time.
+#[test]
+fn seeds_are_visited_again_while_the_name_service_is_silent() {
+    needs(Rule::KnownSeedsAreVisited, |rules| {
+        let mut cluster = cluster(rules, &["a", "b"]);
+        run_child(&mut cluster, A, spec("seal", ""));
+        let options = NodeOptions { children: vec![spec("seal", "")], ..cluster.node_options() };
+        let newcomer = cluster.add_node_with("c", options);
+        [A, B].into_iter().for_each(|seed| cluster.reject(newcomer, seed));
+        cluster.run_for(millis(20));
+        cluster.set_name_service(newcomer, NameService { late: secs(20), ..NameService::default() });
+        cluster.heal();
+        cluster.run_for(secs(30));
         no_overlap(&cluster)
     });
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use haulout::proto::{Fanout, Rule, Rules};
-use haulout_sim::{Cluster, Link, Options, PacketClass, Range, Resume};
+use haulout_sim::{Cluster, Link, Options, PacketClass, Plan, Range, Resume};
 
 use crate::support::*;
 
@@ -211,4 +211,35 @@ fn what_was_taken_over_stops_though_the_word_of_it_takes_long() {
 #[test]
 fn several_members_are_asked_after_a_pause() {
     needs(Rule::PauseAsks, |rules| suspended_and_taken_over(rules, &["a", "b", "c", "d", "e", "f"], secs(3), 1));
+}
+
+/// Goal: nor on where the process was stopped. Method: the same, where the first thing that it does is to send what it had to say.
+#[test]
+fn a_pause_between_an_input_and_its_outputs_is_noticed() {
+    needs(Rule::PauseInTurnCounts, |rules| suspended_and_taken_over(rules, &["a", "b", "c"], Duration::ZERO, 2));
+}
+
+/// Goal: a member that had declined a child may run it by now. Method: a child that could not start on a runs on b, which is
+/// suspended; a takes its decline back.
+#[test]
+fn what_all_others_had_declined_stops_too() {
+    let id = id_owned(&["a", "b"], &[(2, "a")]);
+    needs(Rule::PauseEndsRuns, |rules| {
+        with_seeds(rules, |options| {
+            let mut cluster = cluster_with(options, &["a", "b"]);
+            cluster.children().plan_with(|node, _, _| (node == A).then(|| Plan::failing("no database")));
+            run_child(&mut cluster, A, spec(&id, ""));
+            cluster.cut(A, B);
+            cluster.pause(B);
+            cluster.children().plan_with(|_, _, _| None);
+            cluster.run_for(secs(30));
+            cluster.heal();
+            cluster.resume(B);
+            cluster.expect(SOON, "b hears of it", |cluster| cluster.node(B).is_some_and(|b| b.stats().rejoins > 0));
+            let runs = runs(&cluster, &id);
+            let nodes: Vec<_> =
+                runs.iter().filter(|run| run.is_running() && run.signalled.is_none()).map(|run| run.node).collect();
+            if nodes == [A] { Ok(()) } else { Err(format!("it runs on {nodes:?}")) }
+        })
+    });
 }

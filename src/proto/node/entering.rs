@@ -15,7 +15,7 @@ use crate::proto::context::Alarm;
 use crate::proto::entry::{ASK_AGAIN, Lookup, Said};
 use crate::proto::packet::Stamp;
 use crate::proto::wire::{Message, TableEntry, TableState, encode, encode_sender};
-use crate::proto::{ConnId, Identity, Output, Time, Wakeup};
+use crate::proto::{ConnId, Identity, Output, Rule, Time, Wakeup};
 
 /// How often the log says what keeps this node from running anything.
 const TOLD_EVERY: Duration = Duration::from_secs(60);
@@ -26,6 +26,7 @@ impl Node {
     /// The name service answered about one seed, by its place in the configuration. Each is used as soon as it is known.
     pub fn handle_seed(&mut self, now: Time, seed: usize, lookup: Lookup) {
         self.advance(now);
+        self.awaits_names = false;
         self.cx.entry.note_lookup(seed, lookup);
         self.visit_seeds();
         self.after_input();
@@ -34,6 +35,7 @@ impl Node {
     /// All seeds were looked up, and these are their addresses.
     pub fn handle_seeds(&mut self, now: Time, addrs: &[SocketAddr]) {
         self.advance(now);
+        self.awaits_names = false;
         self.cx.entry.note_all_lookups(addrs);
         self.visit_seeds();
         self.after_input();
@@ -45,6 +47,14 @@ impl Node {
         let standing = cx.entry.standing(cx.now, is_member);
         // Seeds that say the same answer in any order.
         if standing.says_the_same(&cx.standing) { cx.standing.clone() } else { standing }
+    }
+
+    /// Has the seeds looked up, and visits them when the answer comes. While none comes, the addresses of the last one serve.
+    pub(super) fn seek_seeds(&mut self) {
+        self.cx.outputs.push_back(Output::ResolveSeeds);
+        if std::mem::replace(&mut self.awaits_names, true) && !self.cx.rules.lacks(Rule::KnownSeedsAreVisited) {
+            self.visit_seeds();
+        }
     }
 
     /// Visits seeds at which no member is known: a few at a time.

@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use super::Node;
+use crate::lines::line;
 use crate::proto::{Rule, Time};
 
 /// A time in which this process stood still.
@@ -28,8 +29,29 @@ impl Pause {
 }
 
 impl Node {
+    /// Sets the clock. A call that comes later than the deadline asked for, by half the life of a permission, means that this process
+    /// stood still. So does a turn that takes as long, since nobody was heard or answered in it either. Says whether it did.
+    pub(super) fn pass_time(&mut self, now: Time) -> bool {
+        // Most calls come at the time of the last one, or too soon after it.
+        if now <= self.cx.now {
+            return false;
+        }
+        let (mut lateness, pause_min) = (now.since(self.cx.now), self.cx.config.profile.ask_ttl() / 2);
+        if lateness >= pause_min {
+            lateness = lateness.min(now.since(self.poll_timeout().map_or(now, |(due, _)| due)));
+        }
+        self.cx.now = now;
+        let has_paused = lateness >= pause_min && !self.has_left;
+        if has_paused {
+            self.cx.stats.pauses += 1;
+            line!([lateness], warn!(?lateness, "this process stood still; check the load of its host"));
+            self.begin_anew(lateness);
+        }
+        has_paused
+    }
+
     /// This process stood still: what it had found out of others counts no more, and nobody had a chance to be heard.
-    pub(super) fn begin_anew(&mut self, lasted: Duration) {
+    fn begin_anew(&mut self, lasted: Duration) {
         let (now, rules) = (self.cx.now, self.cx.rules);
         self.cx.membership.handle_pause(now);
         if !rules.lacks(Rule::PauseRestartsWait) {

@@ -87,10 +87,14 @@ impl Scope {
     /// Whether a member other than this node could run a child.
     pub(super) fn has_heir_of(&self, key: &ChildKey, spec: &Spec, life: Dot) -> bool {
         let decliners = self.decliners(key, life);
-        let could = |(instance, member): (&InstanceId, &ScopeMember)| {
-            *instance != self.me && member.is_eligible(spec) && !decliners.contains(*instance)
-        };
-        self.members.iter().any(could)
+        self.others_eligible(spec).any(|instance| !decliners.contains(instance))
+    }
+
+    /// The members other than this node that placement considers for a spec, whatever they have declined.
+    pub(super) fn others_eligible(&self, spec: &Spec) -> impl Iterator<Item = InstanceId> {
+        let eligible =
+            self.members.iter().filter(|(instance, member)| **instance != self.me && member.is_eligible(spec));
+        eligible.map(|(instance, _)| *instance)
     }
 
     pub(crate) fn find_owner(&self, key: &ChildKey, spec: &Spec, life: Dot) -> Option<InstanceId> {

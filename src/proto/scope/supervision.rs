@@ -600,10 +600,12 @@ impl Scope {
     }
 
     /// This node was given up at some time since then: stops what another member may run by now. Not a Temporary child, which nobody
-    /// starts a second time and which would be gone, nor one that no other member can run.
+    /// starts a second time and which would be gone, nor one for which no other member is eligible. Whoever had declined a child may
+    /// have taken that back meanwhile.
     pub(crate) fn stop_what_was_taken_over(&mut self, cx: &mut Context, since: Time) {
         let is_stale = |run: &Run| run.phase() != Phase::Stopping && run.spec.restart != Restart::Temporary;
-        let stale = self.unfinished().filter(|(key, run)| is_stale(run) && self.has_heir_of(key, &run.spec, run.life));
+        let stale =
+            self.unfinished().filter(|(_, run)| is_stale(run) && self.others_eligible(&run.spec).next().is_some());
         for key in stale.map(|(key, _)| key.clone()).collect::<Vec<_>>() {
             if let Some(run) = self.children.run_mut(&key) {
                 let since = since.max(run.started);

@@ -220,6 +220,10 @@ pub enum Rule {
     ParcelsAreRepeated,
     /// Sequels go only to members that have said that they read them.
     SequelsOnlyToReaders,
+    /// A pause of the process is noticed also where it begins between an input and its outputs.
+    PauseInTurnCounts,
+    /// While the name service does not answer, seeds are visited at the addresses that it gave last.
+    KnownSeedsAreVisited,
 }
 }
 
