@@ -29,6 +29,7 @@ pub mod packet;
 mod parts;
 pub mod placement;
 mod questions;
+mod round_trip;
 mod runs;
 mod scope;
 mod sequel;

@@ -19,6 +19,7 @@ use super::outbox::{Gossip, Outbox};
 use super::packet::Codec;
 use super::parts::Parts;
 use super::questions::{Questions, TURN};
+use super::round_trip::RoundTrip;
 use super::simulation::Sites;
 use super::throttle::Throttle;
 use super::timer::Timers;
@@ -29,13 +30,6 @@ use super::{
 use crate::config::Config;
 use crate::error::Unavailable;
 use crate::info::{Blocked, Event, Standing};
-
-/// The shortest time after which an Ask is repeated: below it, a busy receiver would only be asked twice.
-const ASK_RETRY_MIN: Duration = Duration::from_millis(10);
-/// What an Ask and its answer are taken to need before one was measured.
-pub(crate) const RTT_GUESS: Duration = Duration::from_millis(2);
-/// The longest: where four of ten datagrams are lost, a dozen attempts fit into the life of a permission.
-pub(crate) const ASK_RETRY_MAX: Duration = Duration::from_millis(100);
 
 /// How long calls wait for a cluster to let this node in: its predecessor under the same name has to be known to be gone, and
 /// firewalls are opened late.
@@ -181,8 +175,7 @@ pub(crate) struct Context {
     pub(crate) notices: Throttle<Notice>,
     pub(crate) peers: BTreeMap<InstanceId, Peer>,
     pub(crate) budget: Budget,
-    /// Smoothed time from an Ask to its answer.
-    pub(crate) rtt: Duration,
+    pub(crate) round_trip: RoundTrip,
     pub(crate) runs: u64,
     pub(crate) parts: Parts,
     /// While messages that came through another member are handled: that member.
@@ -376,8 +369,13 @@ impl Context {
     /// How long to wait for an answer before asking again for the `attempt`th time. Members that are busy with a bulk
     /// answer late; asking them twice would make it later.
     pub(crate) fn ask_retry(&self, attempt: u32) -> Duration {
-        let first = (self.rtt * 4).max(ASK_RETRY_MIN) + self.asking_time();
-        first.saturating_mul(1 << attempt.saturating_sub(1).min(8)).min(ASK_RETRY_MAX.max(self.rtt * 3 / 2))
+        self.round_trip.retry(self.now, attempt, self.asking_time())
+    }
+
+    /// The same for what a user's call waits for. That is little beside Asks, and the overload may be over in the next moment.
+    pub(crate) fn call_retry(&self, attempt: u32) -> Duration {
+        const CALL_RETRY_MAX: Duration = Duration::from_secs(6);
+        self.ask_retry(attempt).min(CALL_RETRY_MAX)
     }
 
     /// Whether this node writes and reads sequels. All do but those that stand for the first release in a simulation.

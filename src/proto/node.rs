@@ -11,7 +11,7 @@ use rand_core::{Rng, SeedableRng};
 
 use super::allowance::Allowance;
 use super::budget::Budget;
-use super::context::{Alarm, Context, RTT_GUESS};
+use super::context::{Alarm, Context};
 use super::entry::Entry;
 use super::group::ChildKey;
 use super::group::records::{LABELS_MAX, RECORD_BYTES_MAX, record_bytes};
@@ -20,6 +20,7 @@ use super::membership::{Change, Membership, Presence};
 use super::outbox::{Gossip, Outbox};
 use super::packet::{Codec, Sender};
 use super::questions::Questions;
+use super::round_trip::RoundTrip;
 use super::scope::Scope;
 use super::simulation::Sites;
 use super::sources::Sources;
@@ -190,7 +191,7 @@ fn context(config: &Config, birth: &Birth, me: Identity, now: Time) -> Result<Co
         notices: Throttle::new(NOTICE_INTERVAL, NOTICES_MAX),
         peers: BTreeMap::new(),
         budget: Budget::new(config.limits.starting_max),
-        rtt: RTT_GUESS,
+        round_trip: RoundTrip::default(),
         runs: 0,
         parts: Default::default(),
         via: None,

@@ -12,7 +12,7 @@ impl Node {
         self.cx.membership.measure(&mut stats);
         let is_shut_out = matches!(self.cx.standing, Standing::Refused { .. } | Standing::Unheard { .. });
         stats.shut_out = u64::from(is_shut_out);
-        stats.ask_rtt_nanos = crate::proto::stats::nanos(self.cx.rtt);
+        stats.ask_rtt_nanos = crate::proto::stats::nanos(self.cx.round_trip.at(self.cx.now));
         let (accepted, queued_bytes) = self.cx.links.totals();
         stats.streams_accepted = accepted as u64;
         stats.stream_backlog_bytes = queued_bytes as u64;

@@ -251,7 +251,7 @@ impl Scope {
         let (tries, question) = (find.tries, ScopeMessage::Find(token, find.key.clone()));
         self.unheard.note_told(cx.now, &asked);
         cx.ask_all(asked.into_iter(), self.id, &[question]);
-        cx.set_timer(cx.ask_retry(tries), Wakeup::Call, Alarm::Find(self.id, token));
+        cx.set_timer(cx.call_retry(tries), Wakeup::Call, Alarm::Find(self.id, token));
     }
 
     pub(super) fn handle_found(

@@ -13,10 +13,11 @@ use super::Scope;
 use super::children::{Asker, Local, Phase, Round, Slot};
 use super::strain::asking_max;
 use crate::info::{Event, SilentMember};
-use crate::proto::context::{Alarm, Context, RTT_GUESS};
+use crate::proto::context::{Alarm, Context};
 use crate::proto::few::Few;
 use crate::proto::group::{ChildKey, Owned, OwnedKey, Record};
 use crate::proto::membership::RECENT_MAX;
+use crate::proto::round_trip::RoundTrip;
 use crate::proto::wire::{Answer, Ask, Fate, INLINE_SPEC_BYTES_MAX, Message, ScopeMessage, Verdict, encode};
 use crate::proto::{Identity, InstanceId, Rule, Site, Time, Wakeup};
 use crate::reason::StopReason;
@@ -660,8 +661,10 @@ impl Scope {
         let until = if expires { sent + cx.config.profile.ask_ttl() } else { Time::from_nanos(u64::MAX) };
         let is_late = until <= cx.now;
         if !is_late || !cx.rules.lacks(Rule::LateAnswersTeach) {
-            let rtt = cx.now.since(sent);
-            cx.rtt = if cx.sites.fires(Site::ForgetRtt) { RTT_GUESS } else { (cx.rtt * 7 + rtt) / 8 };
+            cx.round_trip.note(cx.now, sent);
+            if cx.sites.fires(Site::ForgetRtt) {
+                cx.round_trip = RoundTrip::default();
+            }
         }
         if is_late {
             cx.stats.frees_expired += 1;

@@ -304,7 +304,7 @@ impl Scope {
             }
         }
         cx.ask_all(to.into_iter(), self.id, &messages);
-        let retry = cx.ask_retry(tries).max(if is_bulk { BULK_RETRY } else { Duration::ZERO });
+        let retry = cx.call_retry(tries).max(if is_bulk { BULK_RETRY } else { Duration::ZERO });
         let retry = retry + DIRECT_PACE.saturating_mul(self.removals.on_their_way);
         cx.set_timer(retry, Wakeup::Ask, Alarm::Removals(self.id, token));
     }

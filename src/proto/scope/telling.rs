@@ -220,7 +220,7 @@ impl Scope {
             self.put_through_others(cx, key, &to, tries == RELAY_FROM_ATTEMPT);
         }
         let others = u32::try_from(self.directs.len()).unwrap_or(u32::MAX);
-        let retry = cx.ask_retry(tries) + DIRECT_PACE.saturating_mul(others);
+        let retry = cx.call_retry(tries) + DIRECT_PACE.saturating_mul(others);
         cx.set_timer(retry, Wakeup::Ask, Alarm::Direct(self.id, key.clone(), token));
     }
 

@@ -114,7 +114,7 @@ impl Scope {
         }
         self.unheard.note_told(cx.now, &asked);
         cx.ask_all(asked.into_iter(), self.id, &[ScopeMessage::Inquiry(token, key.clone())]);
-        let retry = cx.ask_retry(inquiry.tries) + DIRECT_PACE.saturating_mul(others);
+        let retry = cx.call_retry(inquiry.tries) + DIRECT_PACE.saturating_mul(others);
         cx.set_timer(retry, Wakeup::Call, Alarm::Inquiry(self.id, key.clone(), token));
     }
 
