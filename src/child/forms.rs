@@ -99,6 +99,11 @@ impl ChildSpec {
         are_same(&self.spec, || self.forms(), desired)
     }
 
+    /// Whether it differs from another in nothing but its id, byte by byte.
+    pub(crate) fn is_like(&self, other: &ChildSpec) -> bool {
+        self.names == other.names && self.spec == other.spec
+    }
+
     /// Its arguments in both forms, if there are two.
     pub(crate) fn forms(&self) -> Forms<'_> {
         match self.names.split_last_chunk::<TRAILER_BYTES>() {

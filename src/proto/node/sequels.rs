@@ -18,6 +18,9 @@ impl Node {
         is_stream: bool,
     ) -> Option<&'a [u8]> {
         let scope = reader.scope.filter(|_| self.cx.knows_sequels() && Sequel::may_follow(&message))?;
+        if let Some(scope) = self.scopes.get_mut(&scope) {
+            scope.share_spec(&mut message);
+        }
         let (topic, mut ahead) = (message.topic(), Vec::with_capacity(READ_AHEAD));
         while let [SEQUEL_TAG, ..] = rest {
             while let [SEQUEL_TAG, bytes @ ..] = rest

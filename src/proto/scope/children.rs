@@ -4,8 +4,6 @@
 use std::collections::{BTreeMap, btree_map};
 use std::sync::Arc;
 
-use twox_hash::XxHash3_64;
-
 use super::claims::Claims;
 use super::gaps::Gap;
 use crate::child::Spec;
@@ -15,9 +13,11 @@ use crate::proto::{Dot, InstanceId, RunId, Time};
 
 mod local;
 mod round;
+mod specs;
 
 pub(crate) use local::{Asker, EarlierRun, Local, Phase, Run, RunEnd};
 pub(crate) use round::{Round, Slot};
+use specs::Specs;
 
 /// So many children that are stable again may stay on the list of the unstable, beside a multiple of those.
 const STABLE_LISTED_MAX: usize = 1_024;
@@ -127,34 +127,6 @@ impl Entry {
     }
 }
 
-/// The specs that were seen last, so that children that differ in nothing but their id share one copy.
-#[derive(Debug, Default)]
-struct Specs(Vec<Option<Arc<Spec>>>);
-
-impl Specs {
-    /// How many are remembered: the kinds of children of a service are few, and those with arguments of their own have
-    /// nothing to share.
-    const MAX: usize = 64;
-    /// The most bytes of arguments of a spec that is worth looking for.
-    const ARGS_BYTES_MAX: usize = 128;
-
-    fn share(&mut self, spec: &mut Arc<Spec>) {
-        if spec.payload_bytes() > Self::ARGS_BYTES_MAX {
-            return;
-        }
-        if self.0.is_empty() {
-            self.0.resize(Self::MAX, None);
-        }
-        let kind = XxHash3_64::oneshot(spec.kind.as_str().as_bytes());
-        let hash = XxHash3_64::oneshot_with_seed(kind, &spec.args);
-        let place = &mut self.0[hash as usize % Self::MAX];
-        match place {
-            Some(seen) if **seen == **spec => *spec = seen.clone(),
-            _ => *place = Some(spec.clone()),
-        }
-    }
-}
-
 /// See the module. Beside the children, what members say of themselves: it is replicated together with their claims.
 #[derive(Debug, Default)]
 pub(crate) struct Children {
@@ -184,6 +156,11 @@ impl Children {
 
     fn get_mut(&mut self, key: &ChildKey) -> Option<&mut Child> {
         self.entries.get_mut(key)?.child.as_mut()
+    }
+
+    /// Makes a spec the copy that equal children share, which saves looking for that for each of many.
+    pub(crate) fn share(&mut self, spec: &mut Arc<Spec>) {
+        self.specs.share(spec);
     }
 
     /// See [`BucketMap::warm`].
@@ -754,19 +731,5 @@ mod tests {
         assert_eq!(children.owned_len(), keys.len());
         keys.iter().for_each(|key| assert!(Shelf::<OwnedKey, Owned>::remove(&mut children, key).is_some()));
         assert_eq!((children.owned_len(), children.iter().count()), (0, 0));
-    }
-
-    /// Goal: equal specs are kept once, different ones never taken for each other. Method: two of each.
-    #[test]
-    fn equal_specs_are_shared() {
-        let mut specs = Specs::default();
-        let spec = |args: &'static str| {
-            let spec = ChildSpec::raw("id", "kind", args).unwrap();
-            Arc::new(spec.spec().clone())
-        };
-        let mut all = ["a", "b", "a", "b"].map(spec);
-        all.iter_mut().for_each(|spec| specs.share(spec));
-        assert!(Arc::ptr_eq(&all[0], &all[2]) && Arc::ptr_eq(&all[1], &all[3]));
-        assert_eq!([&*all[0], &*all[1]], [&*spec("a"), &*spec("b")]);
     }
 }

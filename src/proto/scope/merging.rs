@@ -29,6 +29,15 @@ impl Scope {
         }
     }
 
+    /// Many messages will be made of this one, mostly with its spec.
+    pub(crate) fn share_spec(&mut self, message: &mut ScopeMessage) {
+        match message {
+            ScopeMessage::Put(_, record) => self.children.share(&mut record.value.spec),
+            ScopeMessage::Ask(Ask { spec: Some(spec), .. }) => self.children.share(spec),
+            _ => {}
+        }
+    }
+
     /// R3 for a desired child; `false` if it was refused or has to be learnt by the pull that is open.
     pub(crate) fn take_desired(&mut self, cx: &mut Context, key: ChildKey, record: Record<Desired>) -> bool {
         if self.desired.is_forged(record.dot) {

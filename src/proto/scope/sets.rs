@@ -298,13 +298,17 @@ impl Scope {
     ) -> (usize, Option<StartError>) {
         new.sort_by_cached_key(|(key, spec)| self.find_owner(key, spec.spec(), self.desired.next_dot()));
         let (mut written, mut refusal) = (Vec::with_capacity(new.len()), None);
-        for (key, spec) in new {
-            refusal = self.refusal_of_new(cx);
-            if refusal.is_some() {
-                break;
+        'all: for alike in new.chunk_by(|(_, one), (_, other)| one.is_like(other)) {
+            let mut spec = Arc::new(alike[0].1.to_desired(self.can_all_read_names()));
+            self.children.share(&mut spec);
+            for (key, _) in alike {
+                refusal = self.refusal_of_new(cx);
+                if refusal.is_some() {
+                    break 'all;
+                }
+                self.write_desired(cx, key, spec.clone());
+                written.push(key.clone());
             }
-            self.write_desired(cx, &key, Arc::new(spec.to_desired(self.can_all_read_names())));
-            written.push(key);
         }
         let started = written.len();
         self.send_parcels(cx, written);
