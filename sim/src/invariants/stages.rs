@@ -41,8 +41,9 @@ fn leaving_since(facts: &Facts<'_>, journal: &Journal, run: &Run, at: Time) -> O
     let mut since = None;
     for call in facts.history.calls.iter().filter(|call| call.instance == Some(run.instance) && call.called <= at) {
         let Command::Leave { timeout } = call.command else { continue };
+        // A slow node starts children between the call and the turn in which it takes that. Their stages get a share too.
         let was_there = |other: &&Run| {
-            let is_here = other.instance == run.instance && other.began <= call.called;
+            let is_here = other.instance == run.instance && other.began <= at;
             is_here && other.ended.is_none_or(|ended| ended >= call.called)
         };
         let stages: BTreeSet<i8> = journal.runs().iter().filter(was_there).map(|run| run.spec.leave_stage()).collect();
@@ -83,5 +84,20 @@ mod tests {
         assert!(judge(110, 110) && judge(110, 115), "in order");
         assert!(!judge(110, 109) && !judge(0, 101), "too early");
         assert!(judge(0, 120) && judge(130, 125), "the first one had its time");
+    }
+
+    /// Goal: a stage counts that came after the call. Method: a third one, which leaves the first 13 s instead of 20.
+    #[test]
+    fn a_late_stage_has_its_share_of_the_time() {
+        let judge = |second_told: u64| {
+            let mut hand = Hand::new(2);
+            let staged = |id, stage| spec(id).leave_stage(stage).expect("room for a stage");
+            hand.run_of(&staged("first", -1), 0, (1, 0), (10, 0), Outcome::Stopped).run("second", 0, 10, second_told);
+            hand.run_of(&staged("third", 1), 0, (1, 0), (101, 0), Outcome::Stopped);
+            hand.call(0, 100, Command::Leave { timeout: Duration::from_secs(40) }, None);
+            hand.journal.give_away(1, at(second_told));
+            lower_stages_go_first(&hand.facts(), &hand.journal).is_ok()
+        };
+        assert!(judge(114) && !judge(112));
     }
 }
