@@ -152,6 +152,9 @@ const TOGETHER: &[(Rule, Rule, &str)] = &[
     (Rule::YieldToLaterRun, Rule::Challenge, "the owner asks whoever else runs its child to stop"),
 ];
 
+/// Rules that take several faults in one moment to be missed, each with a seed that has them. It is tried if no other finds the rule.
+const RARE: &[(Rule, u64)] = &[(Rule::KnownSeedsAreVisited, 240_430_584)];
+
 /// Rules that a few seeds find.
 const QUICK: &[Rule] = &[
     Rule::Ask,
@@ -247,14 +250,20 @@ impl Mutants {
         given.without = without.to_vec();
         let mut findings = Findings::default();
         let scenario = |seed| given.scenario(Some(seed)).map_err(|error| error.to_string());
-        crew::run_all(crew::cores(), self.from..self.from + self.seeds, scenario, |seed, ended| {
-            findings.tried += 1;
-            if let Some(invariant) = ended.verdict.broken().filter(|name| !clean.by.contains_key(name)) {
-                *findings.by.entry(invariant).or_default() += 1;
-                findings.seeds.insert(seed);
+        let rare = RARE.iter().filter(|(rule, _)| without == [*rule]).map(|&(_, seed)| seed..seed + 1);
+        for seeds in std::iter::once(self.from..self.from + self.seeds).chain(rare) {
+            crew::run_all(crew::cores(), seeds, scenario, |seed, ended| {
+                findings.tried += 1;
+                if let Some(invariant) = ended.verdict.broken().filter(|name| !clean.by.contains_key(name)) {
+                    *findings.by.entry(invariant).or_default() += 1;
+                    findings.seeds.insert(seed);
+                }
+                without.is_empty() || !self.first || findings.seeds.is_empty()
+            })?;
+            if !findings.seeds.is_empty() {
+                break;
             }
-            without.is_empty() || !self.first || findings.seeds.is_empty()
-        })?;
+        }
         findings.took = began.elapsed();
         Ok(findings)
     }
