@@ -153,7 +153,7 @@ const TOGETHER: &[(Rule, Rule, &str)] = &[
 ];
 
 /// Rules that take several faults in one moment to be missed, each with a seed that has them. It is tried if no other finds the rule.
-const RARE: &[(Rule, u64)] = &[(Rule::KnownSeedsAreVisited, 240_430_584)];
+const RARE: &[(Rule, u64)] = &[(Rule::KnownSeedsAreVisited, 240_430_584), (Rule::WhoSpeaksIsProbed, 520_000_286)];
 
 /// Rules that a few seeds find.
 const QUICK: &[Rule] = &[

@@ -147,6 +147,22 @@ fn whoever_looks_at_a_node_has_not_crashed() {
     });
 }
 
+/// Goal: nobody is taken for crashed who has just been heard. Method: a firewall between two nodes opens after the last probe of
+/// their looks, and they start a child together.
+#[test]
+fn whoever_speaks_during_a_look_is_probed_again() {
+    needs(Rule::WhoSpeaksIsProbed, |rules| {
+        let mut cluster = cluster(rules, &["a", "b"]);
+        cluster.run_for(SOON);
+        reject_all(&mut cluster, A, B);
+        cluster.run_for(millis(420));
+        cluster.heal();
+        run_child(&mut cluster, A, spec("seal", ""));
+        cluster.run_for(SOON);
+        no_crash(&cluster)
+    });
+}
+
 /// Goal: a few that share a broken network do not, one after the other, replace all who could contradict them.
 /// Method: four of ten nodes can't reach the other six for less than silence takes to judge. By chance two witnesses are on
 /// their side for some; that all of the six are held for dead must not come of it.

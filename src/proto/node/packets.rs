@@ -118,6 +118,9 @@ impl Node {
             return;
         }
         self.follow_membership();
+        if !is_stream {
+            self.note_speaker(sender);
+        }
         let mut reader = Reader { sender, scope: None, members: None };
         while !rest.is_empty() {
             match postcard::take_from_bytes::<Message>(rest) {

@@ -224,6 +224,8 @@ pub enum Rule {
     PauseInTurnCounts,
     /// While the name service does not answer, seeds are visited at the addresses that it gave last.
     KnownSeedsAreVisited,
+    /// A member that has spoken since the last probe of a look gets another one before it is taken for crashed.
+    WhoSpeaksIsProbed,
 }
 }
 

@@ -322,6 +322,14 @@ impl Node {
         3 * living > 5 * dead
     }
 
+    /// A datagram of a member has come, which may be looked at: the network may have healed since the last probe.
+    pub(crate) fn note_speaker(&mut self, from: Identity) {
+        let number = self.looks.at(from).filter(|_| !self.cx.rules.lacks(Rule::WhoSpeaksIsProbed));
+        if let Some(look) = number.and_then(|number| self.looks.get(number)) {
+            look.spoke(self.cx.now);
+        }
+    }
+
     pub(crate) fn take_probe(&mut self, from: Identity, number: u64) {
         self.send_alone(from.addr, &Message::Echo(number));
         // It looks at this node too, since the streams between them have ended: so it has lived through that.

@@ -147,6 +147,14 @@ impl Look {
         self.answered = true;
     }
 
+    /// The member has said something else than an answer. That may be the last word of a process that has ended since, so it only
+    /// earns it one more probe, and not for ever.
+    pub(crate) fn spoke(&mut self, now: Time) {
+        if now.since(self.began) < self.patience_max {
+            self.turns = self.turns.min(PROBES - 2);
+        }
+    }
+
     /// Somebody wants to know.
     pub(crate) fn add_asker(&mut self, asker: (Identity, u64)) {
         if self.askers.len() < ASKERS_MAX && !self.askers.contains(&asker) {
