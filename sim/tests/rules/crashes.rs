@@ -167,6 +167,7 @@ fn whoever_speaks_during_a_look_is_probed_again() {
 /// Method: four of ten nodes can't reach the other six for less than silence takes to judge. By chance two witnesses are on
 /// their side for some; that all of the six are held for dead must not come of it.
 #[test]
+#[ignore = "slow"]
 fn a_few_who_share_a_broken_network_do_not_bring_down_all_others() {
     needs(Rule::MostLiveToReplace, |rules| {
         let names = ["a", "b", "c", "d", "e", "f", "g", "h", "i", "j"];

@@ -97,3 +97,10 @@ fn a_state_outlasts_failed_starts() {
     runs_once(&mut cluster, "child", "2").unwrap();
     assert_eq!(inherited(&cluster), [None, Some(0), Some(0), None]);
 }
+
+/// Goal: a state reaches a node that was already given it once, before a start that failed.
+#[test]
+#[ignore = "slow"]
+fn a_state_is_sent_again_after_a_failed_start() {
+    scenario_needs(Rule::StateIsOfferedAgain, "state-after-failed-start");
+}

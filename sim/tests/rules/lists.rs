@@ -65,3 +65,9 @@ fn the_place_of_what_was_ended_is_held() {
         is_gone(&mut cluster, "boot")
     });
 }
+
+/// Goal: a terminated start-up child stays away while members disagree on whether a node of the first release is back.
+#[test]
+fn a_member_that_is_last_to_see_an_old_node_return_starts_nothing() {
+    scenario_needs(Rule::OldMemberMayReturn, "terminate-while-old-node-is-paused");
+}

@@ -1,7 +1,9 @@
 //! The rules by which calls keep their order.
 
+use haulout::Config;
+use haulout::proto::wire::Message;
 use haulout::proto::{Command, Reply, Rule, Rules};
-use haulout_sim::{NodeIdx, Treatment};
+use haulout_sim::{NodeIdx, Options, Treatment};
 
 use crate::support::*;
 
@@ -94,4 +96,29 @@ fn a_terminate_spares_what_follows_it() {
     is_deaf.set(false);
     accepted(&mut cluster, terminate);
     runs_once(&mut cluster, "child", "").unwrap();
+}
+
+/// Goal: a start that follows a removal stays, however its node learnt of the removal. Method: b terminates a child, and what it tells
+/// c of that is lost. c finds out when it compares states, and starts the child again. Then the terminate gets through.
+#[test]
+fn a_terminate_spares_a_start_that_knew_of_it_from_a_pull() {
+    needs(Rule::IndirectRemovalsCount, |rules| {
+        let config = Config { confirm_timeout: None, ..Config::default() };
+        let mut cluster = cluster_with(Options { sabotage: rules, config, ..Options::default() }, &["a", "b", "c"]);
+        run_child(&mut cluster, A, spec("child", ""));
+        cluster.converge(REST);
+        let is_lost = Switch::on();
+        let lost = is_lost.clone();
+        cluster.drop_if(move |packet| {
+            let is_relayed = messages(packet).iter().any(|message| matches!(message, Message::Relay(..)));
+            lost.is_on() && (is_relayed || packet.to == C && says(packet, |message| removes(message, "child")))
+        });
+        let terminate = cluster.terminate(B, "child");
+        cluster.expect(secs(4), "c has heard of it", |cluster| !lists(cluster, C, "child"));
+        let start = cluster.start(C, spec("child", ""));
+        accepted(&mut cluster, start);
+        is_lost.set(false);
+        accepted(&mut cluster, terminate);
+        runs_once(&mut cluster, "child", "")
+    });
 }

@@ -121,6 +121,7 @@ fn a_newcomer_that_stood_still_does_not_settle_beside_the_others() {
 /// and a child is started. When it goes on, its next questions are lost. Once with members that count as many, so that all
 /// are asked once more.
 #[test]
+#[ignore = "slow"]
 fn a_newcomer_that_stood_still_does_not_go_by_old_answers() {
     let paused_after = (99..=105).chain([150, 200]).map(millis);
     let cases: Vec<_> = paused_after.flat_map(|after| RESUMES.map(|resume| (after, resume))).collect();

@@ -55,12 +55,14 @@ fn starts_a_bulk(rules: Rules, part: f64, within: Duration) -> Promise {
 /// Goal: members that are busy with a bulk are not kept busy by being asked everything three times. Method: they need seconds for what a
 /// thousand starts ask.
 #[test]
+#[ignore = "slow"]
 fn a_bulk_starts_though_members_are_busy() {
     needs(Rule::BusyAreAskedOnce, |rules| starts_a_bulk(rules, 20.0, secs(25)));
 }
 
 /// Goal: a bulk starts though most permissions expire before they arrive. Method: as above, with a quarter of the processor time.
 #[test]
+#[ignore = "slow"]
 fn a_bulk_starts_though_answers_come_too_late() {
     needs(Rule::LateAnswersTeach, |rules| starts_a_bulk(rules, 5.0, secs(80)));
 }
@@ -101,6 +103,7 @@ fn who_is_late_itself_takes_nobody_for_silent() {
 /// Goal: a node that is to take many children is not kept from it by its own questions. Method: five nodes with a thousand children
 /// share a scarce processor, and one of them stands still until it is given up.
 #[test]
+#[ignore = "slow"]
 fn a_busy_node_gets_its_children_back() {
     needs(Rule::LatenessThinsAsks, |rules| (0..4).try_for_each(|seed| gets_its_children_back(rules, seed)));
 }

@@ -9,7 +9,7 @@ use haulout::proto::wire::{Message, ScopeMessage};
 use haulout::proto::{Reply, Rule, Rules, placement};
 use haulout::{ChildId, ChildInfo, ChildSpec, Config};
 use haulout_sim::journal::Run;
-use haulout_sim::{Cluster, NodeIdx, Options, Packet, Plan, Range, Request};
+use haulout_sim::{Cluster, NodeIdx, Options, Packet, Plan, Range, Request, Scenario, Verdict};
 
 /// What a script ends with: whether the promise held, and if not, what was seen instead.
 pub(crate) type Promise = Result<(), String>;
@@ -40,6 +40,19 @@ pub(crate) fn needs(rule: Rule, script: impl Fn(Rules) -> Promise) {
         Err(seen) => println!("without {rule:?}: {seen}"),
         Ok(()) => panic!("the promise holds without {rule:?} too: the rule does nothing here"),
     }
+}
+
+/// As [`needs`], for a rule whose smallest counterexample is a file in `regressions/`. The invariants judge the run.
+#[track_caller]
+pub(crate) fn scenario_needs(rule: Rule, name: &str) {
+    let scenario =
+        Scenario::read(format!("{}/regressions/{name}.toml", env!("CARGO_MANIFEST_DIR"))).expect("a scenario");
+    needs(rule, |rules| {
+        let mut scenario = scenario.clone();
+        scenario.cluster.without.extend((rules != Rules::default()).then(|| format!("{rule:?}")));
+        let ran = scenario.run();
+        if ran.verdict == Verdict::Passed { Ok(()) } else { Err(ran.headline()) }
+    });
 }
 
 /// Asserts that each of two rules keeps the promise alone, and that it breaks without both.

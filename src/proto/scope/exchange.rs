@@ -634,6 +634,7 @@ impl Scope {
                 self.desired_changed(cx, key, displaced);
             }
             for (key, record) in dropped {
+                self.note_indirect_removal(cx, &key, record.dot);
                 self.desired_changed(cx, key, Some(record));
             }
         }

@@ -627,7 +627,12 @@ impl Scope {
                 self.reconcile_dirty(cx);
                 return;
             }
-            Fate::Gone(birth) => self.take_delete(cx, key, answer.asked, birth),
+            Fate::Gone(birth) => {
+                if self.children.record(key).is_some_and(|record| record.dot == answer.asked) {
+                    self.note_indirect_removal(cx, key, answer.asked);
+                }
+                self.take_delete(cx, key, answer.asked, birth);
+            }
             Fate::Fine => {
                 let held = self.children.record(key).filter(|record| record.dot == answer.asked);
                 if held.is_some_and(|record| record.value.run < answer.run)

@@ -14,7 +14,7 @@ const KEPT_FOR: Duration = Duration::from_secs(10);
 /// More are not remembered: whoever terminates so many children starts them again later.
 const HEARD_MAX: usize = 16_384;
 
-/// A removal as one member tells of it. `None` where news is passed on, and may come from anybody.
+/// A removal, and the member that made it. `None` if that is not known: it came by gossip, in an answer or in a pull.
 type Told = (Option<InstanceId>, Dot);
 
 /// See the module.
@@ -29,12 +29,20 @@ pub(super) struct Heard {
 impl Heard {
     /// Somebody tells of a removal. Returns the serial number of the first write that may have followed it: what was written
     /// before did not know of it.
+    ///
+    /// A removal of unknown origin is attributed to the first member that reports it as its own. Any further member has made
+    /// another terminate, which may have been called after this node's writes.
     pub(super) fn note(&mut self, now: Time, key: &ChildKey, told: Told, next: u64) -> u64 {
         self.forget_old(now);
-        let known = self.by_child.get(key).and_then(|heard| heard.iter().find(|(other, _)| *other == told));
-        if let Some((_, next)) = known {
+        let heard = self.by_child.get(key).map_or(&[][..], SmallVec::as_slice);
+        if let Some((_, next)) = heard.iter().find(|(other, _)| *other == told) {
             return *next;
         }
+        let mut of_life = heard.iter().filter(|((_, dot), _)| *dot == told.1);
+        let next = match (of_life.next(), of_life.next()) {
+            (Some(((None, _), earlier)), None) => *earlier,
+            _ => next,
+        };
         if self.all.len() >= HEARD_MAX {
             return 0;
         }
@@ -71,9 +79,20 @@ mod tests {
         assert_eq!(heard.note(Time::ZERO, &key, told(1, 1), 5), 5);
         assert_eq!(heard.note(Time::ZERO, &key, told(1, 1), 6), 5);
         assert_eq!(heard.note(Time::ZERO, &key, told(2, 1), 7), 7);
-        (2..HEARD_MAX as u64).for_each(|n| assert_eq!(heard.note(Time::ZERO, &key, told(3, n), n), n));
+        let other = |n| ChildKey::new(ChildId::new(format!("x{n}")).unwrap());
+        (2..HEARD_MAX as u64).for_each(|n| assert_eq!(heard.note(Time::ZERO, &other(n), told(3, n), n), n));
         assert_eq!(heard.note(Time::ZERO, &key, told(4, 1), 8), 0);
         assert_eq!(heard.note(Time::ZERO + KEPT_FOR, &key, told(1, 1), 9), 9);
         assert_eq!(heard.all.len(), 1);
+    }
+
+    #[test]
+    fn a_removal_of_unknown_origin_is_attributed_to_the_first_member_that_reports_it() {
+        let key = ChildKey::new(ChildId::new("x").unwrap());
+        let dot = Dot { writer: InstanceId::new(9), n: 1 };
+        let mut heard = Heard::default();
+        let nexts = [(None, 5), (Some(1), 6), (Some(2), 7), (Some(1), 8)]
+            .map(|(by, next)| heard.note(Time::ZERO, &key, (by.map(InstanceId::new), dot), next));
+        assert_eq!(nexts, [5, 5, 7, 5]);
     }
 }

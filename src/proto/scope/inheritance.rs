@@ -122,6 +122,10 @@ impl Scope {
             return None;
         }
         held.epoch = run;
+        // Copies on other nodes have the earlier epoch, and will be dropped as outdated.
+        if !cx.rules.lacks(Rule::StateIsOfferedAgain) {
+            held.offers.clear();
+        }
         Some(held.state.clone())
     }
 

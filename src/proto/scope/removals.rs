@@ -329,6 +329,13 @@ impl Scope {
         }
     }
 
+    /// A life that was held here is over, says an answer or a pull. The terminate itself may arrive later.
+    pub(super) fn note_indirect_removal(&mut self, cx: &Context, key: &ChildKey, dot: Dot) {
+        if !cx.rules.lacks(Rule::IndirectRemovalsCount) {
+            self.removals.heard.note(cx.now, key, (None, dot), self.desired.next_dot().n);
+        }
+    }
+
     /// The life of a child that a removal has met here. If this node did not know of the removal when it wrote that life, the answer
     /// names it as one that took the place of what was removed.
     fn other_life(&self, met: &Met) -> Option<Record<Desired>> {

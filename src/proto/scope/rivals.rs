@@ -61,7 +61,7 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use crate::child::ChildSpec;
+    use crate::child::{ChildId, ChildSpec};
     use crate::proto::InstanceId;
 
     /// Goal: a beaten life is remembered for a while and no longer, and so are no more than there is room for. Method: two of one
@@ -76,7 +76,8 @@ mod tests {
         (1..3).for_each(|n| rivals.note(Time::ZERO, &key, beaten(n)));
         rivals.forget(&key, beaten(1).dot);
         assert_eq!(rivals.first(&key), Some(&beaten(2)));
-        (3..RIVALS_MAX as u64 + 9).for_each(|n| rivals.note(Time::ZERO, &key, beaten(n)));
+        let other = |n| ChildKey::new(ChildId::new(format!("x{n}")).unwrap());
+        (3..RIVALS_MAX as u64 + 9).for_each(|n| rivals.note(Time::ZERO, &other(n), beaten(n)));
         assert_eq!(rivals.all.len(), RIVALS_MAX);
         rivals.note(Time::ZERO + KEPT_FOR, &key, beaten(1));
         assert_eq!((rivals.first(&key), rivals.all.len()), (Some(&beaten(1)), 1));

@@ -226,6 +226,12 @@ pub enum Rule {
     KnownSeedsAreVisited,
     /// A member that has spoken since the last probe of a look gets another one before it is taken for crashed.
     WhoSpeaksIsProbed,
+    /// A state that a failed start had is sent again, also to a node that has a copy from before that start.
+    StateIsOfferedAgain,
+    /// A start that follows a removal is safe from that terminate, also if the node learnt of it from an answer or a pull.
+    IndirectRemovalsCount,
+    /// After a node of the first release was declared down, a start-up child that disappears is started again only after a minute.
+    OldMemberMayReturn,
 }
 }
 
