@@ -23,7 +23,7 @@ mod twins;
 mod watches;
 
 use std::cell::OnceCell;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -91,6 +91,8 @@ pub struct Cluster {
     by_addr: BTreeMap<SocketAddr, NodeIdx>,
     /// Whether another revision was deployed after the first.
     is_mixed: bool,
+    /// The instances that ran without [`Rule::ListsAreFollowed`](haulout::proto::Rule), by which others know the first release.
+    without_lists: BTreeSet<InstanceId>,
     /// The version of the service that starts now.
     version: String,
     /// When hosts behind a firewall that lets in answers have written to whom last.
@@ -217,6 +219,7 @@ impl Cluster {
             slots: Vec::new(),
             by_addr: BTreeMap::new(),
             is_mixed: false,
+            without_lists: BTreeSet::new(),
             version: "1".into(),
             asked_by_datagram: BTreeMap::new(),
             children: Children::new(options.seed),

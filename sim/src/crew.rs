@@ -8,7 +8,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc;
 use std::thread;
 
-use crate::run::{Settings, run};
+use crate::invariants::CaseCounts;
+use crate::run::{Settings, run_with_cases};
 use crate::scenario::Scenario;
 use crate::tally::Tally;
 use crate::verdict::Verdict;
@@ -74,12 +75,25 @@ pub fn run_all<E: Send>(
     scenario: impl Fn(u64) -> Result<Scenario, E> + Sync,
     mut take: impl FnMut(u64, Ended) -> bool,
 ) -> Result<(), E> {
+    run_all_with_cases(jobs, seeds, scenario, |seed, ended, _| take(seed, ended))
+}
+
+/// As [`run_all`], and also hands over how many cases each invariant judged and excused in that run.
+///
+/// # Errors
+/// The first scenario that can't be made.
+pub fn run_all_with_cases<E: Send>(
+    jobs: usize,
+    seeds: Range<u64>,
+    scenario: impl Fn(u64) -> Result<Scenario, E> + Sync,
+    mut take: impl FnMut(u64, Ended, CaseCounts) -> bool,
+) -> Result<(), E> {
     let mut result = Ok(());
     let mut more = true;
     let work = |seed| scenario(seed).map(|scenario| end(&scenario));
     each(jobs, seeds, work, |seed, ended| {
         match ended {
-            Ok(ended) if more => more = take(seed, ended),
+            Ok((ended, cases)) if more => more = take(seed, ended, cases),
             Ok(_) => {}
             Err(error) => {
                 more = false;
@@ -119,9 +133,9 @@ pub fn for_each_seed(seeds: RangeInclusive<u64>, test: impl Fn(u64) + Sync) {
     }
 }
 
-fn end(scenario: &Scenario) -> Ended {
-    let ran = run(scenario, Settings::default());
-    Ended { headline: ran.headline(), scenario: ran.scenario, verdict: ran.verdict, tally: ran.tally }
+fn end(scenario: &Scenario) -> (Ended, CaseCounts) {
+    let (ran, cases) = run_with_cases(scenario, Settings::default());
+    (Ended { headline: ran.headline(), scenario: ran.scenario, verdict: ran.verdict, tally: ran.tally }, cases)
 }
 
 #[cfg(test)]

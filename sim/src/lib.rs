@@ -88,11 +88,11 @@ pub use cluster::{
     Resume, Traffic, Treatment, Watch,
 };
 pub use crew::for_each_seed;
-pub use invariants::{Evidence, Invariant};
+pub use invariants::{CaseCounts, Cases, Evidence, Invariant};
 pub use network::{Class as PacketClass, Link};
 pub use random::Range;
 pub use recording::Recording;
-pub use run::{Ran, Settings, run};
+pub use run::{Ran, Settings, run, run_with_cases};
 pub use scenario::{Scenario, ScenarioError};
 pub use verdict::{Class, Verdict, Violation};
 

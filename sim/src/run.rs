@@ -14,7 +14,7 @@ use haulout::{ChildId, ChildSpec, Restart};
 use crate::bounds::Bounds;
 use crate::cluster::{Cluster, NameService, NodeState};
 use crate::converge::Listings;
-use crate::invariants::{self, Snapshot, minimum_moves};
+use crate::invariants::{self, CaseCounts, Cases, Snapshot, minimum_moves};
 use crate::journal::Run;
 use crate::network::Link;
 use crate::recording::{Recording, Summary};
@@ -57,6 +57,14 @@ pub struct Ran {
 /// # Panics
 /// If the scenario does not pass its own [`check`](Scenario::check).
 pub fn run(scenario: &Scenario, settings: Settings) -> Ran {
+    run_with_cases(scenario, settings).0
+}
+
+/// As [`run`], and also returns how many cases each invariant judged and excused. [`CaseCounts`] has an example.
+///
+/// # Panics
+/// If the scenario does not pass its own [`check`](Scenario::check).
+pub fn run_with_cases(scenario: &Scenario, settings: Settings) -> (Ran, CaseCounts) {
     let began = Stopwatch::start();
     let mut runner = Runner::new(scenario, settings);
     let ended = catch_unwind(AssertUnwindSafe(|| runner.play()));
@@ -81,7 +89,8 @@ pub fn run(scenario: &Scenario, settings: Settings) -> Ran {
         },
     };
     let tally = Tally::of(&runner.cluster, &runner.bounds, runner.converged_in, began.elapsed());
-    Ran { scenario: scenario.clone(), verdict, violations, tally, healed: runner.healed, cluster: runner.cluster }
+    let Runner { healed, cluster, cases, .. } = runner;
+    (Ran { scenario: scenario.clone(), verdict, violations, tally, healed, cluster }, cases)
 }
 
 impl Ran {
@@ -128,6 +137,7 @@ struct Runner<'a> {
     converged: Option<Listings>,
     converged_in: Option<Duration>,
     healed: Option<Time>,
+    cases: CaseCounts,
 }
 
 impl<'a> Runner<'a> {
@@ -155,6 +165,7 @@ impl<'a> Runner<'a> {
             converged: None,
             converged_in: None,
             healed: None,
+            cases: CaseCounts::default(),
         }
     }
 
@@ -257,6 +268,7 @@ impl<'a> Runner<'a> {
             };
             let _ = self.cluster.run_until(invariants::PLACED_WITHIN, |cluster| !waits(cluster));
         }
+        self.cases.note("converges", Cases::judged(1));
         self.cluster.converge_core(&core, &self.bounds).map_err(|pending| {
             let waited = self.cluster.now().since(from);
             Violation::liveness("converges", self.cluster.now(), format!("after {waited:?}: {pending}"))
@@ -279,6 +291,11 @@ impl<'a> Runner<'a> {
             return Ok(children);
         }
         let before = self.snapshots(&children);
+        for (scope, snapshot) in &before {
+            let (judged, all) = (snapshot.children.len(), children[scope].len());
+            self.cases.note("minimum-moves", Cases::judged(judged));
+            self.cases.note("minimum-moves", Cases::excused(all - judged));
+        }
         if let Some(name) = newcomer {
             let node = steps::add(
                 &mut self.cluster,
@@ -316,9 +333,10 @@ impl<'a> Runner<'a> {
     }
 
     /// Every invariant, and what the scenario expects beside them.
-    fn judge(&self) -> Vec<Violation> {
-        let Runner { cluster, bounds, startup, core, converged, .. } = self;
-        let mut broken = invariants::broken(cluster, bounds, startup, core, converged.as_ref());
+    fn judge(&mut self) -> Vec<Violation> {
+        let Runner { cluster, bounds, startup, core, converged, cases, .. } = self;
+        cases.note("no-panic", Cases::judged(cluster.history().lives.len()));
+        let mut broken = invariants::check_all(cluster, bounds, startup, core, converged.as_ref(), cases);
         broken.extend(self.expectations());
         broken
     }

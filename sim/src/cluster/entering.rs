@@ -1,6 +1,6 @@
 //! Who may be let into the cluster, and since when each node is.
 
-use haulout::proto::{Rule, Rules};
+use haulout::proto::{InstanceId, Rule, Rules};
 use haulout::{Event, Security};
 
 use super::{Cluster, Slot};
@@ -27,6 +27,16 @@ impl Cluster {
     /// Whether nodes of two revisions were deployed.
     pub(crate) fn is_mixed(&self) -> bool {
         self.is_mixed
+    }
+
+    /// Whether an instance was a node of the first release, in a cluster to which another revision was deployed.
+    pub(crate) fn is_first_release(&self, instance: InstanceId) -> bool {
+        self.is_mixed && self.without_lists.contains(&instance)
+    }
+
+    /// Whether a node of the first release is still there.
+    pub(crate) fn has_first_release(&self) -> bool {
+        self.history.lives.iter().any(|life| life.to.is_none() && self.is_first_release(life.instance))
     }
 
     /// Whether a node can never be let in: it is configured for another cluster, or with keys that this one never had, or its

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use haulout::proto::{Birth, InstanceId, Node};
+use haulout::proto::{Birth, InstanceId, Node, Rule};
 use haulout::{ChildSpec, Config, Standing};
 
 use super::options::address;
@@ -226,6 +226,9 @@ impl Cluster {
         let told_before = slot.events.len();
         let life = Life { node, instance, from: self.now, told_before, entered: None, to: None, end: None };
         self.history.lives.push(life);
+        if self.options.sabotage == self.options.sabotage.and(Rule::ListsAreFollowed) {
+            self.without_lists.insert(instance);
+        }
         self.trace.show(self.now, node, "born", &instance);
         self.drain(node);
         if joins {

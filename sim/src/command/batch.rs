@@ -6,14 +6,16 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
+use haulout_sim::crew::Ended;
 use haulout_sim::scenario::span;
 use haulout_sim::tally::Total;
 use haulout_sim::wall::Stopwatch;
-use haulout_sim::{Verdict, crew};
+use haulout_sim::{CaseCounts, Verdict, crew};
 use indicatif::{ProgressBar, ProgressStyle};
 
 use super::Wrong;
 use super::args::{Given, reproduce};
+use super::run::undecided;
 
 /// The arguments of `batch`.
 #[derive(Args)]
@@ -32,7 +34,7 @@ pub(crate) struct Batch {
     /// Stops at the first failure.
     #[arg(long)]
     fail_fast: bool,
-    /// Writes the scenario of every seed that did not pass into this directory.
+    /// Writes the scenario of every seed that did not pass, or left a case undecided, into this directory.
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
     /// Events that happened less often than this are reported as missing from the test.
@@ -48,44 +50,36 @@ impl Batch {
         self.given.scenario(Some(self.from))?;
         let began = Stopwatch::start();
         let bar = self.bar();
-        let mut total = Total::default();
-        let mut broken: BTreeMap<&'static str, (u64, u64)> = BTreeMap::new();
-        let mut unjudged = 0;
-        let mut worst = 0;
+        let mut results = Results::default();
         let seeds = self.from..self.from + if self.budget.is_some() { u64::MAX / 2 } else { self.seeds };
         let jobs = self.jobs.unwrap_or_else(crew::cores);
         // A node that panics is found and counted; hundreds of backtraces would hide it.
         std::panic::set_hook(Box::new(|_| {}));
         let scenario = |seed| self.given.scenario(Some(seed)).map_err(|error| error.to_string());
-        crew::run_all(jobs, seeds, scenario, |seed, ended| {
+        crew::run_all_with_cases(jobs, seeds, scenario, |seed, ended, cases| {
             bar.inc(1);
-            total.add(&ended.tally);
-            worst = worse(worst, ended.verdict.exit_code());
-            let detail = match &ended.verdict {
-                Verdict::Passed => None,
-                Verdict::Failed(violation) => {
-                    let entry = broken.entry(violation.invariant).or_insert((0, seed));
-                    *entry = (entry.0 + 1, entry.1.min(seed));
-                    Some(format!(": {}", violation.detail))
-                }
-                Verdict::Inconclusive(_) => {
-                    unjudged += 1;
-                    Some(String::new())
-                }
-            };
-            if let Some(detail) = detail {
-                bar.suspend(|| {
-                    println!("{} seed={seed}{detail}", ended.headline);
-                    println!("reproduce: {}", reproduce("run", seed, &self.given));
-                });
+            results.add(seed, &ended, &cases);
+            let undecided = undecided(&cases);
+            if ended.verdict != Verdict::Passed || !undecided.is_empty() {
+                bar.suspend(|| self.print_seed(seed, &ended, &undecided));
                 self.keep(seed, &ended.scenario);
             }
             let spent = self.budget.is_some_and(|budget| began.elapsed() >= budget);
-            !(spent || self.fail_fast && worst > 0)
+            !(spent || self.fail_fast && results.exit_code > 0)
         })?;
         bar.finish_and_clear();
-        self.report(&total, &broken, unjudged, began.elapsed());
-        Ok(worst)
+        self.report(&results, began.elapsed());
+        Ok(results.exit_code)
+    }
+
+    fn print_seed(&self, seed: u64, ended: &Ended, undecided: &[String]) {
+        match &ended.verdict {
+            Verdict::Passed => {}
+            Verdict::Failed(violation) => println!("{} seed={seed}: {}", ended.headline, violation.detail),
+            Verdict::Inconclusive(_) => println!("{} seed={seed}", ended.headline),
+        }
+        undecided.iter().for_each(|line| println!("{line} seed={seed}"));
+        println!("reproduce: {}", reproduce("run", seed, &self.given));
     }
 
     fn bar(&self) -> ProgressBar {
@@ -107,7 +101,8 @@ impl Batch {
         }
     }
 
-    fn report(&self, total: &Total, broken: &BTreeMap<&'static str, (u64, u64)>, unjudged: u64, wall: Duration) {
+    fn report(&self, results: &Results, wall: Duration) {
+        let Results { total, cases, broken, inconclusive, .. } = results;
         println!("{total}");
         let missing: Vec<String> = total.coverage.below(self.at_least);
         println!("events that happened:");
@@ -117,14 +112,19 @@ impl Batch {
         if !missing.is_empty() {
             println!("NOT TESTED: fewer than {} of: {}", self.at_least, missing.join(", "));
         }
+        println!("{cases}");
+        let never_judged = cases.never_judged();
+        if !never_judged.is_empty() {
+            println!("NOT JUDGED: no case of: {}", never_judged.join(", "));
+        }
         for (invariant, (seeds, first)) in broken {
             println!("broken: {invariant} in {seeds} seeds, first {first}");
         }
         let failed: u64 = broken.values().map(|(seeds, _)| seeds).sum();
         let last = self.from + total.runs.saturating_sub(1);
-        let verdict = match (failed, unjudged) {
+        let verdict = match (failed, inconclusive) {
             (0, 0) => "PASSED".to_owned(),
-            (0, _) => format!("INCONCLUSIVE {unjudged} of {}", total.runs),
+            (0, _) => format!("INCONCLUSIVE {inconclusive} of {}", total.runs),
             (_, _) => format!("FAILED {failed} of {}", total.runs),
         };
         println!(
@@ -133,6 +133,30 @@ impl Batch {
             span::format(Duration::from_millis(wall.as_millis() as u64)),
             total.simulated.as_secs_f64() / wall.as_secs_f64().max(0.001)
         );
+    }
+}
+
+/// The runs so far, added up.
+#[derive(Default)]
+struct Results {
+    total: Total,
+    cases: CaseCounts,
+    /// For each broken invariant, the number of seeds and the lowest one.
+    broken: BTreeMap<&'static str, (u64, u64)>,
+    inconclusive: u64,
+    exit_code: u8,
+}
+
+impl Results {
+    fn add(&mut self, seed: u64, ended: &Ended, cases: &CaseCounts) {
+        self.total.add(&ended.tally);
+        self.cases.add(cases);
+        self.exit_code = worse(self.exit_code, ended.verdict.exit_code());
+        self.inconclusive += u64::from(matches!(ended.verdict, Verdict::Inconclusive(_)));
+        if let Some(invariant) = ended.verdict.broken() {
+            let entry = self.broken.entry(invariant).or_insert((0, seed));
+            *entry = (entry.0 + 1, entry.1.min(seed));
+        }
     }
 }
 

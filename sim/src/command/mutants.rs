@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use clap::Args;
 use haulout::proto::Rule;
-use haulout_sim::crew;
 use haulout_sim::scenario::span;
 use haulout_sim::wall::Stopwatch;
+use haulout_sim::{Scenario, Verdict, crew};
 
 use super::Wrong;
 use super::args::Given;
@@ -37,7 +37,7 @@ pub(crate) struct Mutants {
 const HARMLESS: &[(Rule, &str)] = &[
     (
         Rule::LastRunLeaves,
-        "only nodes of the first release run a child without taking its state, and beside them none is judged",
+        "it takes a child that moves to a node of the first release and back before the next sync, which few runs have",
     ),
     (
         Rule::EndsAreAsked,
@@ -152,8 +152,14 @@ const TOGETHER: &[(Rule, Rule, &str)] = &[
     (Rule::YieldToLaterRun, Rule::Challenge, "the owner asks whoever else runs its child to stop"),
 ];
 
-/// Rules that take several faults in one moment to be missed, each with a seed that has them. It is tried if no other finds the rule.
-const RARE: &[(Rule, u64)] = &[(Rule::KnownSeedsAreVisited, 240_430_584), (Rule::WhoSpeaksIsProbed, 520_000_286)];
+/// Rules that few random runs depend on, each with a scenario that does. It is tried if no seed finds the rule.
+const RARE: &[(Rule, &str)] = &[
+    (Rule::KnownSeedsAreVisited, include_str!("../../regressions/name-service-falls-silent.toml")),
+    (Rule::WhoSpeaksIsProbed, include_str!("../../regressions/heard-at-the-end-of-a-crash-check.toml")),
+    (Rule::StateIsOfferedAgain, include_str!("../../regressions/state-after-failed-start.toml")),
+    (Rule::IndirectRemovalsCount, include_str!("../../regressions/start-after-indirect-removal.toml")),
+    (Rule::OldMemberMayReturn, include_str!("../../regressions/terminate-while-old-node-is-paused.toml")),
+];
 
 /// Rules that a few seeds find.
 const QUICK: &[Rule] = &[
@@ -250,22 +256,27 @@ impl Mutants {
         given.without = without.to_vec();
         let mut findings = Findings::default();
         let scenario = |seed| given.scenario(Some(seed)).map_err(|error| error.to_string());
-        let rare = RARE.iter().filter(|(rule, _)| without == [*rule]).map(|&(_, seed)| seed..seed + 1);
-        for seeds in std::iter::once(self.from..self.from + self.seeds).chain(rare) {
-            crew::run_all(crew::cores(), seeds, scenario, |seed, ended| {
-                findings.tried += 1;
-                if let Some(invariant) = ended.verdict.broken().filter(|name| !clean.by.contains_key(name)) {
-                    *findings.by.entry(invariant).or_default() += 1;
-                    findings.seeds.insert(seed);
-                }
-                without.is_empty() || !self.first || findings.seeds.is_empty()
-            })?;
-            if !findings.seeds.is_empty() {
-                break;
-            }
+        crew::run_all(crew::cores(), self.from..self.from + self.seeds, scenario, |seed, ended| {
+            findings.add(seed, &ended.verdict, clean);
+            without.is_empty() || !self.first || findings.seeds.is_empty()
+        })?;
+        if let Some((rule, text)) = RARE.iter().find(|(rule, _)| without == [*rule] && findings.seeds.is_empty()) {
+            let mut scenario: Scenario = text.parse()?;
+            scenario.cluster.without.push(format!("{rule:?}"));
+            findings.add(scenario.seed, &scenario.run().verdict, clean);
         }
         findings.took = began.elapsed();
         Ok(findings)
+    }
+}
+
+impl Findings {
+    fn add(&mut self, seed: u64, verdict: &Verdict, clean: &Findings) {
+        self.tried += 1;
+        if let Some(invariant) = verdict.broken().filter(|name| !clean.by.contains_key(name)) {
+            *self.by.entry(invariant).or_default() += 1;
+            self.seeds.insert(seed);
+        }
     }
 }
 

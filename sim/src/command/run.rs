@@ -9,7 +9,7 @@ use haulout_sim::report::{html, text};
 use haulout_sim::scenario::Scenario;
 use haulout_sim::trace::{At, TraceText};
 use haulout_sim::wall::any_seed;
-use haulout_sim::{Ran, Recording, Settings, Verdict, run};
+use haulout_sim::{CaseCounts, Ran, Recording, Settings, Verdict, run, run_with_cases};
 use serde_json::json;
 
 use super::args::{Given, read, reproduce};
@@ -77,22 +77,31 @@ fn head(scenario: &Scenario, given: &Given) {
 /// Runs a scenario and shows it; returns the exit code.
 fn show(scenario: &Scenario, show: &Show, options: Vec<(String, String)>, again: &str) -> Result<u8, Wrong> {
     let trace = if show.trace { TraceText::Print } else { TraceText::Off };
-    let ran = run(scenario, Settings { trace });
+    let (ran, cases) = run_with_cases(scenario, Settings { trace });
     let recording = ran.recording(options, again);
     if let Some(dir) = &show.out {
-        write_directory(dir, &ran, &recording)?;
+        write_directory(dir, &ran, &cases, &recording)?;
     }
     if let Some(file) = &show.html {
         write(file, &html::page(&recording))?;
     }
     if show.json {
-        println!("{}", summary(&ran, again));
+        println!("{}", summary(&ran, &cases, again));
     } else {
         println!("{}", text::timeline(&recording, text::WIDTH));
         println!("{}", text::table(&recording));
+        undecided(&cases).iter().for_each(|line| println!("{line}"));
         print_verdict(&ran, again);
     }
     Ok(ran.verdict.exit_code())
+}
+
+/// A line for each invariant whose check gave up.
+pub(super) fn undecided(cases: &CaseCounts) -> Vec<String> {
+    let undecided = cases.iter().filter(|(_, cases)| cases.undecided > 0);
+    undecided
+        .map(|(name, cases)| format!("UNDECIDED {name}: the check gave up on {} of its cases", cases.undecided))
+        .collect()
 }
 
 /// The last lines: what broke, and how to see it again.
@@ -134,10 +143,10 @@ fn differs(scenario: &Scenario, given: &Given) -> Result<Option<u8>, Wrong> {
 }
 
 /// The directory of a run: what it was, what happened, what came of it.
-fn write_directory(dir: &Path, ran: &Ran, recording: &Recording) -> Result<(), Wrong> {
+fn write_directory(dir: &Path, ran: &Ran, cases: &CaseCounts, recording: &Recording) -> Result<(), Wrong> {
     fs::create_dir_all(dir).map_err(|error| format!("can't make {}: {error}", dir.display()))?;
     write(&dir.join("scenario.toml"), &ran.scenario.to_string())?;
-    write(&dir.join("summary.json"), &summary(ran, &recording.reproduce).to_string())?;
+    write(&dir.join("summary.json"), &summary(ran, cases, &recording.reproduce).to_string())?;
     write(
         &dir.join("timeline.txt"),
         &format!("{}\n{}\n{}\n", text::timeline(recording, text::WIDTH), text::table(recording), ran.headline()),
@@ -153,7 +162,7 @@ fn write(file: &Path, text: &str) -> Result<(), Wrong> {
 }
 
 /// A run in figures, for other programs.
-fn summary(ran: &Ran, again: &str) -> serde_json::Value {
+fn summary(ran: &Ran, cases: &CaseCounts, again: &str) -> serde_json::Value {
     let tally = &ran.tally;
     let seconds = |durations: &[std::time::Duration]| durations.iter().sum::<std::time::Duration>().as_secs_f64();
     let violations = ran.violations.iter().map(|violation| {
@@ -165,6 +174,9 @@ fn summary(ran: &Ran, again: &str) -> serde_json::Value {
             "child": violation.child.as_ref().map(ToString::to_string),
             "detail": violation.detail,
         })
+    });
+    let cases = cases.iter().map(|(name, cases)| {
+        (name.to_owned(), json!({ "judged": cases.judged, "excused": cases.excused, "undecided": cases.undecided }))
     });
     json!({
         "seed": ran.scenario.seed,
@@ -182,6 +194,7 @@ fn summary(ran: &Ran, again: &str) -> serde_json::Value {
         "duplicate_seconds": seconds(&tally.duplicates),
         "orphan_seconds": seconds(&tally.orphans),
         "counters": tally.coverage.0,
+        "cases": cases.collect::<serde_json::Map<_, _>>(),
         "violations": violations.collect::<Vec<_>>(),
         "reproduce": again,
     })

@@ -7,8 +7,8 @@ use haulout::proto::InstanceId;
 use haulout::proto::{ScopeId, Time};
 use haulout::{CallError, ChildId};
 
-use super::Evidence;
 use super::facts::Facts;
+use super::{Cases, Checked, Evidence};
 use crate::cluster::Ask;
 use crate::journal::Run;
 use crate::verdict::Violation;
@@ -42,26 +42,29 @@ fn violation(name: &'static str, at: Time, ask: &Ask, detail: String) -> Violati
     Violation::safety(name, at, detail).on(ask.node).of(&ask.to.1)
 }
 
-pub(super) fn asked_once(evidence: &Evidence<'_>) -> Result<(), Violation> {
+pub(super) fn asked_once(evidence: &Evidence<'_>) -> Checked {
     are_taken_once(&Asked::of(evidence))
 }
 
-fn are_taken_once(asked: &Asked<'_>) -> Result<(), Violation> {
+fn are_taken_once(asked: &Asked<'_>) -> Checked {
     for ask in &asked.asks {
         if let [_, (again, _), ..] = ask.taken[..] {
             return Err(violation("asked-once", again, ask, "was taken twice".into()));
         }
     }
-    Ok(())
+    Ok(Cases::judged(asked.asks.iter().filter(|ask| !ask.taken.is_empty()).count()))
 }
 
-pub(super) fn calls_tell_the_truth(evidence: &Evidence<'_>) -> Result<(), Violation> {
+pub(super) fn calls_tell_the_truth(evidence: &Evidence<'_>) -> Checked {
     are_true(&Asked::of(evidence))
 }
 
-fn are_true(asked: &Asked<'_>) -> Result<(), Violation> {
+fn are_true(asked: &Asked<'_>) -> Checked {
+    let mut cases = Cases::default();
     for ask in &asked.asks {
         let Some((ended, result)) = &ask.ended else { continue };
+        // A call that ended in doubt makes no claim.
+        cases.judges(!matches!(result, Ok(_) | Err(CallError::Undelivered(_))));
         let wrong = match (result, ask.taken.first()) {
             (Err(CallError::Undelivered(why)), Some((at, _))) => {
                 format!("was taken at {at:?}, and is said not to be: {why}")
@@ -71,39 +74,42 @@ fn are_true(asked: &Asked<'_>) -> Result<(), Violation> {
         };
         return Err(violation("calls-tell-the-truth", *ended, ask, wrong));
     }
-    Ok(())
+    Ok(cases)
 }
 
 /// A node whose process stands still or is behind keeps no time.
 const ON_TIME: Duration = Duration::from_millis(1);
 
-pub(super) fn calls_end(evidence: &Evidence<'_>) -> Result<(), Violation> {
+pub(super) fn calls_end(evidence: &Evidence<'_>) -> Checked {
+    let mut cases = Cases::default();
     let facts = Facts::of(evidence.view, evidence.bounds);
     let now = evidence.view.cluster.now();
     for ask in Asked::of(evidence).asks {
         let due = ask.until + ON_TIME;
         let has_ended = ask.ended.as_ref().is_some_and(|(at, _)| *at <= due);
         let lives = facts.life(ask.instance).is_some_and(|life| life.to.is_none_or(|to| to > due));
-        if !has_ended && lives && now > due && !facts.touched(ask.node, ask.asked - evidence.bounds.reach, due) {
+        let is_touched = || facts.touched(ask.node, ask.asked - evidence.bounds.reach, due);
+        if lives && now > due && cases.judges(is_touched()) && !has_ended {
             return Err(violation("calls-end", due, ask, format!("has not ended by then: {:?}", ask.ended)));
         }
     }
-    Ok(())
+    Ok(cases)
 }
 
-pub(super) fn asks_keep_order(evidence: &Evidence<'_>) -> Result<(), Violation> {
+pub(super) fn asks_keep_order(evidence: &Evidence<'_>) -> Checked {
     are_in_order(&Asked::of(evidence))
 }
 
-fn are_in_order(asked: &Asked<'_>) -> Result<(), Violation> {
+fn are_in_order(asked: &Asked<'_>) -> Checked {
+    let mut cases = Cases::default();
     for asks in asked.by_caller().into_values() {
         // The last one that was taken of those before, and when.
         let mut last: Option<(Time, usize, &Ask)> = None;
         for ask in asks {
             let Some(&(taken, by)) = ask.taken.first() else { continue };
             if let Some((before, other, earlier)) = last
+                && cases.judges(!has_stayed(asked.runs, &asked.runs[by], &asked.runs[other], earlier.asked, before))
                 && taken < before
-                && has_stayed(asked.runs, &asked.runs[by], &asked.runs[other], earlier.asked, before)
             {
                 return Err(violation("asks-keep-order", taken, ask, "overtook what was asked before it".into()));
             }
@@ -112,7 +118,7 @@ fn are_in_order(asked: &Asked<'_>) -> Result<(), Violation> {
             }
         }
     }
-    Ok(())
+    Ok(cases)
 }
 
 /// Whether a child ran on one node all the time.
@@ -123,11 +129,12 @@ fn has_stayed(runs: &[Run], one: &Run, other: &Run, from: Time, to: Time) -> boo
     one.instance == other.instance && between.into_iter().all(|run| run.instance == one.instance)
 }
 
-pub(super) fn replies_never_go_back(evidence: &Evidence<'_>) -> Result<(), Violation> {
+pub(super) fn replies_never_go_back(evidence: &Evidence<'_>) -> Checked {
     never_go_back(&Asked::of(evidence))
 }
 
-fn never_go_back(asked: &Asked<'_>) -> Result<(), Violation> {
+fn never_go_back(asked: &Asked<'_>) -> Checked {
+    let mut cases = Cases::default();
     for asks in asked.by_caller().into_values() {
         let replied = |ask: &&Ask| Some((ask.ended.as_ref()?.0, *ask.ended.as_ref()?.1.as_ref().ok()?));
         let mut replies: Vec<_> = asks.iter().filter_map(|ask| replied(ask).map(|(at, run)| (at, run, *ask))).collect();
@@ -135,6 +142,7 @@ fn never_go_back(asked: &Asked<'_>) -> Result<(), Violation> {
         replies.sort_by_key(|(at, ..)| *at);
         for pair in replies.windows(2) {
             let [(_, before, _), (at, now, ask)] = pair else { continue };
+            cases.judged += 1;
             let (before, now) = (&asked.runs[*before], &asked.runs[*now]);
             let is_same_life = before.epoch.birth == now.epoch.birth && before.epoch.birth != 0;
             let is_older = is_same_life && now.epoch.run < before.epoch.run;
@@ -146,7 +154,7 @@ fn never_go_back(asked: &Asked<'_>) -> Result<(), Violation> {
             }
         }
     }
-    Ok(())
+    Ok(cases)
 }
 
 #[cfg(test)]

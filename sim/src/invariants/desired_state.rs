@@ -9,9 +9,9 @@ use haulout::proto::{InstanceId, Reply, Time};
 use haulout::{ChildId, Event, Restart, StartError, TerminateError, UpdateError};
 
 use super::calls::{Entry, What, by_child, has_entry_changed, startup_specs};
-use super::facts::Facts;
+use super::facts::{Facts, Told};
 use super::sets::applied;
-use super::{END, Evidence};
+use super::{Cases, Checked, END, Evidence};
 use crate::NodeIdx;
 use crate::history::{History, Life};
 use crate::journal::{Ending, Run};
@@ -91,11 +91,30 @@ impl<'a> Knowledge<'a> {
         let made = || all.iter().filter(|entry| entry.may_have_made() == Some(&*later.spec));
         let is_between = |entry: &&Entry<'_>| entry.done() >= earlier.began && entry.call.called <= later.began;
         made().filter(is_between).any(|second| {
-            let had_heard =
-                |first: &Entry<'_>| self.reaches(first.instance, first.done(), second.instance, second.call.called);
             let before = made().filter(|first| first.call.request != second.call.request);
-            before.filter(|first| first.call.called <= earlier.began).any(|first| !had_heard(first))
+            before.filter(|first| first.call.called <= earlier.began).any(|first| !self.had_heard(second, first))
         })
+    }
+
+    /// Whether the node of a call must have known of an earlier one when it was made.
+    fn had_heard(&self, call: &Entry<'_>, earlier: &Entry<'_>) -> bool {
+        self.reaches(earlier.instance, earlier.done(), call.instance, call.call.called)
+    }
+
+    /// Whether two calls may each have been made without knowledge of the other.
+    pub(super) fn have_crossed(&self, one: &Entry<'_>, other: &Entry<'_>) -> bool {
+        one.call.request != other.call.request && !self.had_heard(one, other) && !self.had_heard(other, one)
+    }
+
+    /// Whether a start may have lost to another one whose end, by a terminate or by a run that is `done`, its node had not heard of.
+    fn may_have_lost(&self, start: &Entry<'_>, all: &[Entry<'_>], done: &[&Run]) -> bool {
+        let is_unheard = |run: &&Run| {
+            !run.ended.is_some_and(|ended| self.reaches(run.instance, ended, start.instance, start.call.called))
+        };
+        let has_unheard_end = all.iter().any(|end| end.what == What::Terminate && !self.had_heard(start, end))
+            || done.iter().any(is_unheard);
+        has_unheard_end
+            && all.iter().filter(|entry| entry.may_have_made().is_some()).any(|other| self.have_crossed(start, other))
     }
 
     /// Whether whoever made a call must have known of a start: itself, because it ended a life and there was no other
@@ -134,99 +153,101 @@ impl<'a> AtEnd<'a> {
     }
 }
 
-pub(super) fn no_start_lost(evidence: &Evidence<'_>) -> Result<(), Violation> {
+pub(super) fn no_start_lost(evidence: &Evidence<'_>) -> Checked {
     AtEnd::of(evidence)
-        .map_or(Ok(()), |end| acknowledged_starts_stand(&Facts::of(evidence.view, evidence.bounds), &end))
+        .map_or(Ok(Cases::default()), |end| acknowledged_starts_stand(&Facts::of(evidence.view, evidence.bounds), &end))
 }
 
-pub(super) fn no_resurrection(evidence: &Evidence<'_>) -> Result<(), Violation> {
-    AtEnd::of(evidence)
-        .map_or(Ok(()), |end| terminated_children_are_gone(&Facts::of(evidence.view, evidence.bounds), &end))
+pub(super) fn no_resurrection(evidence: &Evidence<'_>) -> Checked {
+    AtEnd::of(evidence).map_or(Ok(Cases::default()), |end| {
+        terminated_children_are_gone(&Facts::of(evidence.view, evidence.bounds), &end)
+    })
 }
 
-pub(super) fn terminated_stays_terminated(evidence: &Evidence<'_>) -> Result<(), Violation> {
+pub(super) fn terminated_stays_terminated(evidence: &Evidence<'_>) -> Checked {
     no_run_of_a_terminated_life(&Facts::of(evidence.view, evidence.bounds))
 }
 
-pub(super) fn whoever_takes_over_asks_anew(evidence: &Evidence<'_>) -> Result<(), Violation> {
+pub(super) fn whoever_takes_over_asks_anew(evidence: &Evidence<'_>) -> Checked {
     takers_ask_anew(&Facts::of(evidence.view, evidence.bounds))
 }
 
-pub(super) fn newcomers_know_what_is_there(evidence: &Evidence<'_>) -> Result<(), Violation> {
+pub(super) fn newcomers_know_what_is_there(evidence: &Evidence<'_>) -> Checked {
     newcomers_know(&Facts::of(evidence.view, evidence.bounds))
 }
 
-pub(super) fn read_your_writes(evidence: &Evidence<'_>) -> Result<(), Violation> {
+pub(super) fn read_your_writes(evidence: &Evidence<'_>) -> Checked {
     answers_follow_from_earlier_ones(&Facts::of(evidence.view, evidence.bounds))
 }
 
-pub(super) fn runs_are_asked_for(evidence: &Evidence<'_>) -> Result<(), Violation> {
+pub(super) fn runs_are_asked_for(evidence: &Evidence<'_>) -> Checked {
     specs_were_asked_for(&evidence.view.history, evidence.view.journal.runs())
 }
 
 /// An acknowledged start stands unless a call crossed it or came later, its knowers crashed, it lost to a concurrent
-/// start (its node says so), or its child is done. Where it lost, beyond a split, to a life that was terminated before
-/// the two sides met, nobody is left who could say so: a start whose node need not have heard of another start nor of a
-/// terminate is not judged.
-fn acknowledged_starts_stand(facts: &Facts<'_>, end: &AtEnd<'_>) -> Result<(), Violation> {
+/// start (its node says so), or its life is done. Where it lost, beyond a split, to a life that ended before
+/// the two sides met, nobody is left who could say so: a start whose node need not have heard of another start nor of an
+/// end is not judged.
+fn acknowledged_starts_stand(facts: &Facts<'_>, end: &AtEnd<'_>) -> Checked {
     let AtEnd { listed, startup, core } = end;
-    let knowledge = Knowledge::new(facts);
+    let (knowledge, mut cases) = (Knowledge::new(facts), Cases::default());
     // A Temporary child that has run is done when it does not run any more, however it ended, and whoever runs it may
     // have been lost with it.
     let is_done = |run: &&Run| run.succeeded() || run.is_done() || run.spec.restart == Restart::Temporary;
-    let done: BTreeSet<&ChildId> = facts.journal.runs().iter().filter(is_done).map(|run| &run.id).collect();
-    let beaten: BTreeSet<&ChildId> = facts
-        .told
-        .iter()
-        .filter_map(|told| if let Event::StartLost { id, .. } = told.event { Some(id) } else { None })
-        .collect();
+    let mut done: BTreeMap<&ChildId, Vec<&Run>> = BTreeMap::new();
+    facts.journal.runs().iter().filter(is_done).for_each(|run| done.entry(&run.id).or_default().push(run));
+    let losses: Vec<&Told<'_>> =
+        facts.told.iter().filter(|told| matches!(told.event, Event::StartLost { .. })).collect();
     let calls = by_child(facts.history);
     if let Some(id) = startup.iter().find(|id| !listed.contains(id) && !calls.contains_key(id)) {
         let detail = format!("{id} is a start-up child and gone, though nobody terminated it");
         return Err(Violation::safety("no-start-lost", facts.now, detail).of(id));
     }
     for (id, entries) in calls {
-        if listed.contains(id) || done.contains(id) || beaten.contains(id) {
-            continue;
-        }
+        let done = done.get(id).map_or(&[][..], Vec::as_slice);
         let ends = || entries.iter().filter(|entry| entry.what == What::Terminate);
-        let is_heard = |other: &Entry<'_>, by: &Entry<'_>| {
-            knowledge.reaches(other.instance, other.done(), by.instance, by.call.called)
-        };
-        let may_have_lost = |start: &Entry<'_>| {
-            let is_beside = |other: &&Entry<'_>| {
-                other.call.request != start.call.request && !is_heard(other, start) && !is_heard(start, other)
-            };
-            ends().any(|end| !is_heard(end, start))
-                && entries.iter().filter(|entry| entry.may_have_made().is_some()).any(|other| is_beside(&other))
-        };
-        let stands = |start: &&Entry<'_>| {
+        let is_last = |start: &&Entry<'_>| {
             start.made()
                 && ends().all(|end| end.done() < start.call.called)
-                && knowledge.survives(start, core)
-                && !may_have_lost(start)
+                && !done.iter().any(|run| completes(run, start, &entries))
         };
-        if let Some(start) = entries.iter().find(stands) {
-            let detail = format!("{id} was started and acknowledged, nobody terminated it, and it is gone");
-            return Err(Violation::safety("no-start-lost", start.done(), detail).on(start.call.node).of(id));
+        for start in entries.iter().filter(is_last) {
+            let is_excused = losses.iter().any(|told| reports_loss(told, id, start))
+                || !knowledge.survives(start, core)
+                || knowledge.may_have_lost(start, &entries, done);
+            if cases.judges(is_excused) && !listed.contains(id) {
+                let detail = format!("{id} was started and acknowledged, nobody terminated it, and it is gone");
+                return Err(Violation::safety("no-start-lost", start.done(), detail).on(start.call.node).of(id));
+            }
         }
     }
-    Ok(())
+    Ok(cases)
+}
+
+/// Whether a run that is done may have been one of the life that a start made, or of a life that was written after it.
+fn completes(run: &Run, start: &Entry<'_>, all: &[Entry<'_>]) -> bool {
+    let mut made = all.iter().filter(|entry| !entry.precedes(start)).filter_map(Entry::may_have_made);
+    run.ended.is_none_or(|ended| ended >= start.call.called) && made.any(|spec| *spec == *run.spec)
+}
+
+/// Whether the node that accepted a start reports that this very start has lost.
+fn reports_loss(told: &Told<'_>, child: &ChildId, start: &Entry<'_>) -> bool {
+    let Event::StartLost { id, lost } = told.event else { return false };
+    id == child && told.by == start.instance && told.at >= start.call.called && start.may_have_made() == Some(&**lost)
 }
 
 /// A child is gone once somebody terminated it who must have known of every start of it and who has been heard. A
 /// start-up child is one life however many nodes bring it along, so for that one nobody has to be asked. One whose entry was changed
 /// since, in whatever list, may be back.
-fn terminated_children_are_gone(facts: &Facts<'_>, end: &AtEnd<'_>) -> Result<(), Violation> {
+fn terminated_children_are_gone(facts: &Facts<'_>, end: &AtEnd<'_>) -> Checked {
     let AtEnd { listed, startup, core } = end;
     let knowledge = Knowledge::new(facts);
     let (calls, ever_listed) = (by_child(facts.history), startup_specs(facts.history));
     let sets = applied(facts.history);
-    for id in listed.iter().copied() {
+    let mut cases = Cases::default();
+    for id in listed.iter().chain(calls.keys()).copied().collect::<BTreeSet<_>>() {
         let entries = calls.get(id).map_or(&[][..], Vec::as_slice);
-        if has_entry_changed(facts.history, id) {
-            continue;
-        }
+        let has_changed = has_entry_changed(facts.history, id);
         let starts = || entries.iter().filter(|entry| entry.may_have_made().is_some());
         let ended_all = |end: &&Entry<'_>| {
             end.removed()
@@ -234,23 +255,31 @@ fn terminated_children_are_gone(facts: &Facts<'_>, end: &AtEnd<'_>) -> Result<()
                 && knowledge.survives(end, core)
         };
         let is_of_set = || sets.values().flatten().any(|(set, _)| set.children().iter().any(|child| child.id() == id));
-        if starts().next().is_none() && !startup.contains(id) && !ever_listed.contains_key(id) && !is_of_set() {
+        let is_started =
+            || starts().next().is_some() || startup.contains(id) || ever_listed.contains_key(id) || is_of_set();
+        if listed.contains(id) && !is_started() {
             let detail = format!("{id} is there, and nobody started it");
             return Err(Violation::safety("no-resurrection", facts.now, detail).of(id));
         }
-        if let Some(end) = entries.iter().find(ended_all) {
+        let end = entries.iter().filter(|_| !has_changed).find(ended_all);
+        // A case is a child that was terminated and not started again.
+        if entries.iter().any(|end| end.removed() && starts().all(|start| start.call.called <= end.done())) {
+            cases.judges(end.is_none());
+        }
+        if let Some(end) = end.filter(|_| listed.contains(id)) {
             let detail = format!("{id} was terminated by a node that knew every start of it, and is back");
             return Err(Violation::safety("no-resurrection", end.done(), detail).on(end.call.node).of(id));
         }
     }
-    Ok(())
+    Ok(cases)
 }
 
 /// A life that its terminator must have known is over: no instance that must know of the terminate begins a run of it.
 ///
 /// A life is told by its birth and its spec. Two starts with equal specs on nodes that did not know of each other may
 /// share both, so lives of which that may be so are left out.
-fn no_run_of_a_terminated_life(facts: &Facts<'_>) -> Result<(), Violation> {
+fn no_run_of_a_terminated_life(facts: &Facts<'_>) -> Checked {
+    let mut cases = Cases::default();
     let knowledge = Knowledge::new(facts);
     let calls = by_child(facts.history);
     let mut runs: BTreeMap<&ChildId, Vec<&Run>> = BTreeMap::new();
@@ -260,7 +289,7 @@ fn no_run_of_a_terminated_life(facts: &Facts<'_>) -> Result<(), Violation> {
         for end in entries.iter().filter(|entry| entry.what == What::Terminate && entry.removed()) {
             let first_after = of_child.partition_point(|run| run.began <= end.done());
             let (before, after) = of_child.split_at(first_after);
-            for run in after {
+            let knew = |run: &Run| {
                 let is_same = |other: &&&Run| other.epoch.birth == run.epoch.birth && other.spec == run.spec;
                 let was_known = |other: &&Run| {
                     let by = end.call.called;
@@ -274,8 +303,14 @@ fn no_run_of_a_terminated_life(facts: &Facts<'_>) -> Result<(), Violation> {
                         && starts().next().is_some()
                         && starts().all(|start| knowledge.covers(end, start, entries))
                 };
-                let knew = before.iter().filter(is_same).any(was_known) || knew_all();
-                if knew && knowledge.told(end, run.instance, run.began) && is_one_life(entries, run, &knowledge) {
+                before.iter().filter(is_same).any(was_known) || knew_all()
+            };
+            // A case is the terminate of a life that has run.
+            if let Some(last) = before.last() {
+                cases.judges(!knew(last) || !is_one_life(entries, last, &knowledge));
+            }
+            for run in after {
+                if knew(run) && knowledge.told(end, run.instance, run.began) && is_one_life(entries, run, &knowledge) {
                     let detail = format!("{id} ran again as {} after that life was terminated", run.epoch);
                     return Err(Violation::safety("terminated-stays-terminated", run.began, detail)
                         .on(run.node)
@@ -284,12 +319,13 @@ fn no_run_of_a_terminated_life(facts: &Facts<'_>) -> Result<(), Violation> {
             }
         }
     }
-    Ok(())
+    Ok(cases)
 }
 
 /// A life that was ended on a node which its runner did not outlive by a word is not taken over: whoever does so has
 /// asked that node anew after the runner was gone, and has heard that it is over.
-fn takers_ask_anew(facts: &Facts<'_>) -> Result<(), Violation> {
+fn takers_ask_anew(facts: &Facts<'_>) -> Checked {
+    let mut cases = Cases::default();
     let knowledge = Knowledge::new(facts);
     let calls = by_child(facts.history);
     for dead in facts.journal.runs().iter().filter(|run| run.ending == Some(Ending::Killed)) {
@@ -303,6 +339,7 @@ fn takers_ask_anew(facts: &Facts<'_>) -> Result<(), Violation> {
                 && starts().all(|start| knowledge.covers(end, start, entries))
         };
         for end in entries.iter().filter(ended_it) {
+            cases.judged += 1;
             let mut runs = facts.journal.of(&dead.id);
             let takes_over = |run: &&Run| {
                 let counts = |at| facts.view(run.instance, end.instance, at) == Some(true);
@@ -323,16 +360,17 @@ fn takers_ask_anew(facts: &Facts<'_>) -> Result<(), Violation> {
             }
         }
     }
-    Ok(())
+    Ok(cases)
 }
 
 /// Whoever joins learns what is there before it accepts anything: it never accepts anew what all others must have known
 /// when it came, unless a fault touched it. Nobody may have joined since the start but itself, or it may have asked
 /// somebody who knew as little; and no other node may be down, or it may have found nobody to ask, for want of a seed.
-fn newcomers_know(facts: &Facts<'_>) -> Result<(), Violation> {
+fn newcomers_know(facts: &Facts<'_>) -> Checked {
+    let mut cases = Cases::default();
     let knowledge = Knowledge::new(facts);
     for (id, entries) in by_child(facts.history) {
-        for (place, second) in entries.iter().enumerate().filter(|(_, entry)| entry.made()) {
+        for (place, second) in entries.iter().enumerate().filter(|(_, entry)| entry.done() != END) {
             let (What::Start(spec), Some(life)) = (second.what, facts.life(second.instance)) else { continue };
             // Its call may have waited until it had settled, while others wrote what ends a life.
             let came_first = |other: usize, entry: &Entry<'_>| {
@@ -359,13 +397,13 @@ fn newcomers_know(facts: &Facts<'_>) -> Result<(), Violation> {
             };
             let may_lack_seed = || facts.history.lives.iter().any(is_down);
             let is_at_rest = !facts.touched(life.node, life.from, to) && !may_lack_seed();
-            if stays && is_at_rest && others().next().is_some() && all_knew() {
+            if stays && others().next().is_some() && cases.judges(!is_at_rest || !all_knew()) && second.made() {
                 let detail = format!("{id} was there when {} joined, and could be started there anew", life.instance);
                 return Err(Violation::safety("newcomers-know", to, detail).on(life.node).of(id));
             }
         }
     }
-    Ok(())
+    Ok(cases)
 }
 
 /// Whether no two starts can have made lives with the spec and the birth of this run.
@@ -382,13 +420,16 @@ fn is_one_life(entries: &[Entry<'_>], run: &Run, knowledge: &Knowledge<'_>) -> b
 /// Two calls about one child on one instance, the second made after the first was answered, with nothing in between:
 /// the second must find what the first has left. It may be judged if no other call on the child crossed the two and the
 /// instance must have known of every earlier one, if the child never ends by itself, and if no start of it was beaten.
-fn answers_follow_from_earlier_ones(facts: &Facts<'_>) -> Result<(), Violation> {
+fn answers_follow_from_earlier_ones(facts: &Facts<'_>) -> Checked {
+    let mut cases = Cases::default();
     let knowledge = Knowledge::new(facts);
     for (id, entries) in by_child(facts.history) {
         for (place, read) in entries.iter().enumerate() {
             let Some(write) = entries[..place].iter().rev().find(|entry| entry.may_have_written()) else { continue };
             let follows = write.instance == read.instance && write.done() <= read.call.called;
-            let Some(wrong) = follows.then(|| contradiction(write, read)).flatten() else { continue };
+            if !follows || read.done() == END {
+                continue;
+            }
             let crosses = |other: &Entry<'_>| {
                 let before = other.precedes(write)
                     && knowledge.reaches(other.instance, other.done(), write.instance, write.call.called);
@@ -400,13 +441,15 @@ fn answers_follow_from_earlier_ones(facts: &Facts<'_>) -> Result<(), Violation> 
             });
             let ends_itself =
                 entries.iter().filter_map(Entry::may_have_made).any(|spec| spec.restart != Restart::Permanent);
-            if !ends_itself && !others.clone().any(crosses) {
+            if cases.judges(ends_itself || others.clone().any(crosses))
+                && let Some(wrong) = contradiction(write, read)
+            {
                 let detail = format!("{wrong} (request {} after {})", read.call.request.0, write.call.request.0);
                 return Err(Violation::safety("read-your-writes", read.done(), detail).on(read.call.node).of(id));
             }
         }
     }
-    Ok(())
+    Ok(cases)
 }
 
 /// What is wrong with an answer right after another one on the same instance.
@@ -433,7 +476,7 @@ fn contradiction(write: &Entry<'_>, read: &Entry<'_>) -> Option<&'static str> {
 }
 
 /// A run's spec is one that somebody asked for before it began.
-fn specs_were_asked_for(history: &History, runs: &[Run]) -> Result<(), Violation> {
+fn specs_were_asked_for(history: &History, runs: &[Run]) -> Checked {
     let (calls, startup) = (by_child(history), startup_specs(history));
     let sets = applied(history);
     let listed = |run: &Run| {
@@ -450,7 +493,7 @@ fn specs_were_asked_for(history: &History, runs: &[Run]) -> Result<(), Violation
             return Err(Violation::safety("runs-are-asked-for", run.began, detail).on(run.node).of(&run.id));
         }
     }
-    Ok(())
+    Ok(Cases::judged(runs.len()))
 }
 
 #[cfg(test)]

@@ -7,8 +7,8 @@ use std::time::Duration;
 use haulout::proto::{Command, Time};
 use haulout::{Event, Standing};
 
-use super::Evidence;
 use super::facts::Facts;
+use super::{Cases, Checked, Evidence};
 use crate::NodeIdx;
 use crate::history::Life;
 use crate::verdict::Violation;
@@ -18,7 +18,7 @@ use crate::view::View;
 /// five, and a late name service costs some more.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(10);
 
-pub(super) fn runs_are_on_those_who_joined(evidence: &Evidence<'_>) -> Result<(), Violation> {
+pub(super) fn runs_are_on_those_who_joined(evidence: &Evidence<'_>) -> Checked {
     let view = evidence.view;
     let facts = LazyCell::new(|| Facts::of(view, evidence.bounds));
     let mut judged = BTreeSet::new();
@@ -34,7 +34,8 @@ pub(super) fn runs_are_on_those_who_joined(evidence: &Evidence<'_>) -> Result<()
             return Err(Violation::safety("runs-where-joined", run.began, detail).on(run.node).of(&run.id));
         }
     }
-    strangers_are_no_members(view)
+    strangers_are_no_members(view)?;
+    Ok(Cases::judged(judged.len()))
 }
 
 /// Why nothing may run on a node then, in words.

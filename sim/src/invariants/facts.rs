@@ -25,6 +25,9 @@ const LOSS_THAT_KILLS: f64 = 0.3;
 /// A member that answers this late, each way, may be taken for silent by who looks at it.
 const SLOW_TO_ANSWER: Duration = Duration::from_millis(100);
 
+/// How long a node may put off a pull while many changes arrive.
+const PULL_DELAY_MAX: Duration = Duration::from_secs(5);
+
 /// Something that a node told its users, with the life in which it did.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Told<'a> {
@@ -68,6 +71,17 @@ impl<'a> Facts<'a> {
     /// Whether nodes may have to give up the identity under which they presented themselves to members of the first release.
     pub(super) fn newcomers_present_themselves(&self) -> bool {
         self.cluster.is_some_and(Cluster::is_mixed)
+    }
+
+    /// Whether an instance was a node of the first release.
+    pub(super) fn is_first_release(&self, instance: InstanceId) -> bool {
+        self.cluster.is_some_and(|cluster| cluster.is_first_release(instance))
+    }
+
+    /// How long a change may take to reach a member while nothing disturbs the two. Its datagram may be lost. Then the member sees
+    /// another root hash within a few probes, and pulls the state, which it may put off for [`PULL_DELAY_MAX`].
+    pub(super) fn gossip_time(&self) -> Duration {
+        PULL_DELAY_MAX + self.bounds.look
     }
 
     /// What a node is called.
@@ -158,6 +172,12 @@ impl<'a> Facts<'a> {
         let seen = self.views.get(&(observer, member)).map_or(&[][..], Vec::as_slice);
         let before = seen[..seen.partition_point(|(when, _)| *when < at)].last();
         before.is_some_and(|(_, up)| !up) || seen.contains(&(at, false))
+    }
+
+    /// Whether an observer counted a member from before `from` until after `to`, without a break.
+    pub(super) fn counts_throughout(&self, observer: InstanceId, member: InstanceId, from: Time, to: Time) -> bool {
+        let seen = self.views.get(&(observer, member)).map_or(&[][..], Vec::as_slice);
+        seen[..seen.partition_point(|(when, _)| *when <= to)].last().is_some_and(|(when, up)| *up && *when < from)
     }
 
     /// Whether an observer had had a member at all before then; what it told in that very moment may have come after.
@@ -280,8 +300,31 @@ impl<'a> Facts<'a> {
         older.map_or(Some(life), |(_, member)| self.founder(member))
     }
 
+    /// Whether an instance began a cluster of its own for want of a seed, and had not met everybody before `at`.
+    pub(super) fn is_still_alone(&self, instance: InstanceId, at: Time) -> bool {
+        self.found_no_seed(instance) && !self.has_met_everybody(instance, at)
+    }
+
+    /// Whether there was a moment before `at` at which an instance had met every other one that belonged to a cluster then.
+    fn has_met_everybody(&self, instance: InstanceId, at: Time) -> bool {
+        let Some(entered) = self.life(instance).and_then(|life| life.entered) else { return false };
+        let met = |other: &Life| {
+            self.views.get(&(instance, other.instance)).and_then(|seen| seen.first()).map(|(when, _)| *when)
+        };
+        // Each other instance is a stranger from when it enters a cluster until the two meet, or it ends.
+        let others = self.lives.values().filter(|other| other.instance != instance);
+        let mut strangers = Spans(
+            others
+                .filter_map(|other| Some((other.entered?, met(other).or(other.to).unwrap_or(END))))
+                .filter(|(from, to)| from < to)
+                .collect(),
+        );
+        strangers.merge();
+        strangers.last_end(entered, entered).is_some_and(|end| end < at)
+    }
+
     /// Whether an instance began a cluster of its own because no other seed lived then, or none that was well.
-    pub(super) fn found_no_seed(&self, instance: InstanceId) -> bool {
+    fn found_no_seed(&self, instance: InstanceId) -> bool {
         let (Some(cluster), Some(life)) = (self.cluster, self.life(instance)) else { return false };
         let Some(entered) = life.entered else { return false };
         let is_well = |node: NodeIdx| !self.touched.whole(node, life.from, entered);
@@ -350,10 +393,15 @@ impl<'a> Facts<'a> {
 
     /// As [`kept_apart`](Self::kept_apart), by a fault of this very time.
     pub(super) fn are_apart(&self, nodes: [NodeIdx; 2], from: Time, to: Time) -> bool {
-        let lies_between = |kind: FaultKind| kind.link().is_some_and(|ends| ends.iter().all(|end| nodes.contains(end)));
         nodes.iter().any(|&node| self.touched.whole(node, from, to))
             || self.touched.bad_weather.meets(from, to)
-            || self.history.faults_between(from, to).any(|fault| lies_between(fault.kind))
+            || self.is_link_faulty(nodes, from, to)
+    }
+
+    /// Whether there was a fault on the link between two nodes in this time.
+    pub(super) fn is_link_faulty(&self, nodes: [NodeIdx; 2], from: Time, to: Time) -> bool {
+        let lies_between = |kind: FaultKind| kind.link().is_some_and(|ends| ends.iter().all(|end| nodes.contains(end)));
+        self.history.faults_between(from, to).any(|fault| lies_between(fault.kind))
     }
 
     /// When the last fault that touched one of these nodes and had begun before `until` was over; `None` while it lasts.
@@ -487,6 +535,27 @@ mod tests {
 
     fn at(seconds: u64) -> Time {
         Time::ZERO + Duration::from_secs(seconds)
+    }
+
+    /// Goal: a node that began without a seed is excused only until it has met the others. Method: the only seed restarts while it is
+    /// cut off from the other node; later the cut heals.
+    #[test]
+    fn a_node_that_found_no_seed_is_alone_until_it_has_met_everybody() {
+        let mut cluster = Cluster::new(crate::Options { seed_nodes: 1, ..crate::Options::seeded(1) });
+        let [seed, other] = ["a", "b"].map(|name| cluster.add_node(name));
+        cluster.converge(Duration::from_secs(30));
+        cluster.cut(seed, other);
+        cluster.crash(seed);
+        cluster.restart(seed);
+        cluster.run_for(Duration::from_secs(40));
+        let apart = cluster.now();
+        cluster.heal();
+        cluster.converge(Duration::from_secs(60));
+        cluster.run_for(Duration::from_secs(1));
+        let view = View::of(&cluster, cluster.scope());
+        let bounds = Bounds::new(&cluster.options().config, 2, cluster.options().link);
+        let (facts, instance) = (Facts::of(&view, &bounds), cluster.instance(seed).expect("it is up"));
+        assert!(facts.is_still_alone(instance, apart) && !facts.is_still_alone(instance, cluster.now()));
     }
 
     #[test]

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use haulout::proto::InstanceId;
 use haulout::{ChildId, Restart};
 
-use super::Evidence;
 use super::facts::Facts;
+use super::{Cases, Checked, Evidence};
 use crate::journal::{Ending, Run};
 use crate::trace::At;
 use crate::verdict::Violation;
@@ -15,13 +15,14 @@ use crate::verdict::Violation;
 /// that it may have to hear of the others first.
 const FAILURES_MAX: usize = 8;
 
-pub(super) fn failing_starts_move_on(evidence: &Evidence<'_>) -> Result<(), Violation> {
+pub(super) fn failing_starts_move_on(evidence: &Evidence<'_>) -> Checked {
     what_fails_moves_on(&Facts::of(evidence.view, evidence.bounds))
 }
 
 /// A child that was never up on a node, and in its life nowhere else failed or was declined, is not tried there again and again while
 /// a member that both know runs another child of its kind, and no fault touches the two.
-fn what_fails_moves_on(facts: &Facts<'_>) -> Result<(), Violation> {
+fn what_fails_moves_on(facts: &Facts<'_>) -> Checked {
+    let mut cases = Cases::default();
     let mut failing: BTreeMap<(&ChildId, u64), (InstanceId, Vec<&Run>)> = BTreeMap::new();
     for run in facts.journal.runs().iter().filter(|run| run.spec.restart != Restart::Temporary) {
         let (instance, failed) = failing.entry((&run.id, run.epoch.birth)).or_insert((run.instance, Vec::new()));
@@ -32,6 +33,10 @@ fn what_fails_moves_on(facts: &Facts<'_>) -> Result<(), Violation> {
             continue;
         }
         failed.extend(run.failed_to_start().then_some(run));
+        // A case is a child whose first start failed. Whether it has to move on is known after the last failure that is allowed.
+        if run.failed_to_start() && failed.len() == 1 {
+            cases.judges(runs_its_kind(facts, failed).is_none());
+        }
         if failed.len() >= FAILURES_MAX
             && let Some(able) = runs_its_kind(facts, failed)
         {
@@ -47,7 +52,7 @@ fn what_fails_moves_on(facts: &Facts<'_>) -> Result<(), Violation> {
             return Err(Violation::safety("failing-moves-on", run.began, detail).on(run.node).of(&run.id));
         }
     }
-    Ok(())
+    Ok(cases)
 }
 
 /// A run of another child with the same needs on a member that could have taken this one.

@@ -6,9 +6,9 @@ use haulout::proto::placement::{Candidate, hash_key};
 use haulout::proto::spreading::spread;
 use haulout::{ChildId, ChildState, GROUP_CHILDREN_MAX, MemberInfo, Spec};
 
-use super::Evidence;
 use super::calls::{Entry, by_child};
 use super::placement::{is_able, is_never_moved};
+use super::{Cases, Checked, Evidence};
 use crate::journal::{Ending, Run};
 use crate::verdict::Violation;
 
@@ -49,15 +49,17 @@ fn groups<'a>(evidence: &Evidence<'a>, members: &[MemberInfo]) -> BTreeMap<&'a s
     groups
 }
 
-pub(super) fn groups_are_even(evidence: &Evidence<'_>) -> Result<(), Violation> {
-    let (view, Some(&node)) = (evidence.view, evidence.core.first()) else { return Ok(()) };
+pub(super) fn groups_are_even(evidence: &Evidence<'_>) -> Checked {
+    let (view, Some(&node)) = (evidence.view, evidence.core.first()) else { return Ok(Cases::default()) };
     let members = view.members(node);
     let names: BTreeSet<&str> = members.iter().map(|member| &*member.name).collect();
     // Of two members with one name only one owns children; and nodes of the first release run none of a group.
-    if names.len() < members.len() || view.cluster.is_mixed() {
-        return Ok(());
-    }
-    for (name, children) in groups(evidence, members) {
+    let is_excused = names.len() < members.len() || view.cluster.has_first_release();
+    let groups = if is_excused { BTreeMap::new() } else { groups(evidence, members) };
+    let running: BTreeSet<&str> = view.journal.alive().filter_map(|run| run.spec.group()).collect();
+    let mut cases = Cases::excused(running.len() - groups.len());
+    for (name, children) in groups {
+        cases.judged += 1;
         let Some(spec) = children.values().next().map(|run| &run.spec) else { continue };
         let able = members.iter().filter(|member| member.settled && !member.draining && is_able(spec, member));
         let mut able: Vec<&MemberInfo> = able.collect();
@@ -89,5 +91,5 @@ pub(super) fn groups_are_even(evidence: &Evidence<'_>) -> Result<(), Violation> 
             }
         }
     }
-    Ok(())
+    Ok(cases)
 }

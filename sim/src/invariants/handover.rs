@@ -3,11 +3,11 @@
 
 use std::collections::BTreeMap;
 
-use haulout::proto::InstanceId;
+use haulout::proto::{InstanceId, Time};
 use haulout::{ChildId, Restart};
 
-use super::Evidence;
 use super::facts::Facts;
+use super::{Cases, Checked, Evidence};
 use crate::bounds::Bounds;
 use crate::cluster::Cluster;
 use crate::journal::{Ending, Overlap, Run};
@@ -32,6 +32,8 @@ enum Cause {
     DeclaredDown,
     Unconfirmed,
     Strangers,
+    /// The later one had never heard of the earlier one, which counted it as a member.
+    Unintroduced,
 }
 
 /// How many overlaps there were in all scopes, by what excuses them.
@@ -41,10 +43,10 @@ pub fn excuses(cluster: &Cluster, bounds: &Bounds) -> Excuses {
         let facts = Facts::of(&view, bounds);
         let chains = chains(facts.journal.runs());
         for overlap in facts.journal.overlaps() {
-            match excuse(&facts, &chains, &overlap) {
+            match excuse_of(&facts, &chains, &overlap) {
                 Some(Cause::DeclaredDown) => excuses.declared_down += 1,
                 Some(Cause::Unconfirmed) => excuses.unconfirmed += 1,
-                Some(Cause::Strangers) => excuses.strangers += 1,
+                Some(Cause::Strangers | Cause::Unintroduced) => excuses.strangers += 1,
                 None => {}
             }
         }
@@ -52,28 +54,37 @@ pub fn excuses(cluster: &Cluster, bounds: &Bounds) -> Excuses {
     excuses
 }
 
-pub(super) fn no_overlap(evidence: &Evidence<'_>) -> Result<(), Violation> {
+pub(super) fn no_overlap(evidence: &Evidence<'_>) -> Checked {
     overlaps_are_excused(&Facts::of(evidence.view, evidence.bounds))
 }
 
-pub(super) fn overlaps_end(evidence: &Evidence<'_>) -> Result<(), Violation> {
+pub(super) fn overlaps_end(evidence: &Evidence<'_>) -> Checked {
     overlaps_are_resolved(&Facts::of(evidence.view, evidence.bounds))
 }
 
-fn overlaps_are_excused(facts: &Facts<'_>) -> Result<(), Violation> {
+fn overlaps_are_excused(facts: &Facts<'_>) -> Checked {
     let chains = chains(facts.journal.runs());
-    let unexcused = facts.journal.overlaps().into_iter().find(|overlap| excuse(facts, &chains, overlap).is_none());
-    unexcused.map_or(Ok(()), |overlap| {
-        let detail = format!("{}; no recorded cause excuses it", describe(&overlap, facts));
-        Err(Violation::safety("no-overlap", overlap.from, detail).on(overlap.later).of(&overlap.id))
-    })
+    if let Some(overlap) = facts.journal.overlaps().iter().find(|overlap| excuse_of(facts, &chains, overlap).is_none())
+    {
+        let detail = format!("{}; no recorded cause excuses it", describe(overlap, facts));
+        return Err(Violation::safety("no-overlap", overlap.from, detail).on(overlap.later).of(&overlap.id));
+    }
+    // A case is a run that follows one on another node: would an overlap of the two have been excused?
+    let (runs, mut cases) = (facts.journal.runs(), Cases::default());
+    let mut last: BTreeMap<&ChildId, usize> = BTreeMap::new();
+    for (place, run) in runs.iter().enumerate() {
+        if let Some(before) = last.insert(&run.id, place).filter(|before| runs[*before].instance != run.instance) {
+            cases.judges(excuse(facts, &chains, (before, place), run.began).is_some());
+        }
+    }
+    Ok(cases)
 }
 
 /// The place of the run before, where a run looks like a restart in place: a child that failed is restarted without
 /// asking anybody, so whatever permitted an earlier run of such a chain may permit all later ones. From outside a chain
 /// can't be told for certain (a node may have yielded while it backed off, and have been permitted anew), so every run
 /// of it counts.
-fn chains(runs: &[Run]) -> Vec<Option<usize>> {
+pub(super) fn chains(runs: &[Run]) -> Vec<Option<usize>> {
     let mut last: BTreeMap<(InstanceId, &ChildId), usize> = BTreeMap::new();
     let before = |(place, run): (usize, _)| {
         let run: &Run = run;
@@ -88,8 +99,13 @@ fn is_restart_in_place(before: &Run, run: &Run) -> bool {
     failed && before.spec == run.spec && before.ended.is_some_and(|ended| ended <= run.began)
 }
 
-/// What excuses an overlap: a cause that is on record and a fault that can have led to it.
-fn excuse(facts: &Facts<'_>, chains: &[Option<usize>], overlap: &Overlap) -> Option<Cause> {
+fn excuse_of(facts: &Facts<'_>, chains: &[Option<usize>], overlap: &Overlap) -> Option<Cause> {
+    excuse(facts, chains, overlap.runs, overlap.from)
+}
+
+/// What excuses an overlap of the runs at these places that begins at `from`: a cause that is on record and a fault that can
+/// have led to it.
+fn excuse(facts: &Facts<'_>, chains: &[Option<usize>], places: (usize, usize), from: Time) -> Option<Cause> {
     /// Of a child that fails all the time the latest runs say enough.
     const LINKS_MAX: usize = 50;
     let runs = facts.journal.runs();
@@ -97,7 +113,7 @@ fn excuse(facts: &Facts<'_>, chains: &[Option<usize>], overlap: &Overlap) -> Opt
         let places = std::iter::successors(Some(place), |&place: &usize| chains[place]);
         places.take(LINKS_MAX).map(|place| &runs[place]).collect()
     };
-    let (ones, others) = (chain(overlap.runs.0), chain(overlap.runs.1));
+    let (ones, others) = (chain(places.0), chain(places.1));
     if ones[0].instance == others[0].instance {
         return None;
     }
@@ -108,11 +124,13 @@ fn excuse(facts: &Facts<'_>, chains: &[Option<usize>], overlap: &Overlap) -> Opt
         let is_excused = match cause {
             // Whoever could have told them of each other may have been out of reach.
             Cause::Strangers => {
-                facts.excused(nodes, later, overlap.from)
-                    || ones.iter().chain(&others).any(|run| facts.found_no_seed(run.instance))
+                facts.excused(nodes, later, from)
+                    || [ones[0], others[0]].iter().any(|run| facts.is_still_alone(run.instance, later))
                     || facts.were_founded_apart([ones[0].instance, others[0].instance], later)
             }
-            Cause::DeclaredDown | Cause::Unconfirmed => facts.kept_apart(nodes, later, overlap.from),
+            Cause::DeclaredDown | Cause::Unconfirmed => facts.kept_apart(nodes, later, from),
+            // Two sides of a partition, of which one has not noticed it yet.
+            Cause::Unintroduced => facts.is_link_faulty(nodes, later, later),
         };
         is_excused.then_some(cause)
     })
@@ -141,26 +159,28 @@ fn cause<'a>(facts: &Facts<'a>, one: &'a Run, other: &'a Run) -> Option<Cause> {
         Some(Cause::DeclaredDown)
     } else if either(&silent) {
         Some(Cause::Unconfirmed)
+    } else if either(&lost_newcomer) || !either(&had_met) {
+        Some(Cause::Strangers)
     } else {
-        (either(&lost_newcomer) || !either(&had_met)).then_some(Cause::Strangers)
+        (!had_met(later, earlier)).then_some(Cause::Unintroduced)
     }
 }
 
 /// A duplicate ends once its nodes can talk: one of them is told to stop within the bound. A Temporary child is never
 /// moved, so its duplicates stay.
-fn overlaps_are_resolved(facts: &Facts<'_>) -> Result<(), Violation> {
+fn overlaps_are_resolved(facts: &Facts<'_>) -> Checked {
+    let mut cases = Cases::default();
     let runs = facts.journal.runs();
     for overlap in facts.journal.overlaps() {
         let pair = [&runs[overlap.runs.0], &runs[overlap.runs.1]];
-        if pair.iter().any(|run| run.spec.restart == Restart::Temporary) {
-            continue;
-        }
+        let is_temporary = pair.iter().any(|run| run.spec.restart == Restart::Temporary);
         let stops = pair.iter().filter_map(|run| run.signalled.into_iter().chain(run.ended).min());
         let stopped = stops.min().unwrap_or(facts.now);
-        let Some(talk) = facts.undisturbed_since([overlap.earlier, overlap.later], overlap.from, stopped) else {
-            continue;
-        };
-        if stopped.since(talk) > facts.bounds.resolving {
+        let talk = facts.undisturbed_since([overlap.earlier, overlap.later], overlap.from, stopped);
+        if cases.judges(is_temporary || talk.is_none())
+            && let Some(talk) = talk
+            && stopped.since(talk) > facts.bounds.resolving
+        {
             let detail = format!(
                 "{}; nothing has disturbed them since {}, and neither was told to stop within {:?}",
                 describe(&overlap, facts),
@@ -171,7 +191,7 @@ fn overlaps_are_resolved(facts: &Facts<'_>) -> Result<(), Violation> {
             return Err(Violation::liveness("overlaps-end", at, detail).on(overlap.later).of(&overlap.id));
         }
     }
-    Ok(())
+    Ok(cases)
 }
 
 fn describe(overlap: &Overlap, facts: &Facts<'_>) -> String {

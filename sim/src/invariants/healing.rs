@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use haulout::MemberInfo;
 use haulout::proto::{Command, InstanceId, Time};
 
-use super::Evidence;
+use super::{Cases, Checked, Evidence};
 use crate::NodeIdx;
 use crate::bounds::Bounds;
 use crate::converge::Pending;
@@ -13,19 +13,19 @@ use crate::history::{Call, History};
 use crate::journal::Journal;
 use crate::verdict::Violation;
 
-pub(super) fn members_agree(evidence: &Evidence<'_>) -> Result<(), Violation> {
+pub(super) fn members_agree(evidence: &Evidence<'_>) -> Checked {
     if_converged("members-agree", evidence, |evidence| {
         evidence.view.cluster.members_agree(evidence.core, evidence.view.scope)
     })
 }
 
-pub(super) fn states_agree(evidence: &Evidence<'_>) -> Result<(), Violation> {
+pub(super) fn states_agree(evidence: &Evidence<'_>) -> Checked {
     if_converged("states-agree", evidence, |evidence| {
         evidence.view.cluster.roots_agree(evidence.core, evidence.view.scope)
     })
 }
 
-pub(super) fn runs_once(evidence: &Evidence<'_>) -> Result<(), Violation> {
+pub(super) fn runs_once(evidence: &Evidence<'_>) -> Checked {
     let listed = evidence.converged.unwrap_or_default();
     let scope = evidence.view.scope;
     if_converged("runs-once", evidence, |evidence| evidence.view.cluster.runs_agree(evidence.core, scope, listed))
@@ -35,14 +35,15 @@ fn if_converged(
     name: &'static str,
     evidence: &Evidence<'_>,
     check: impl Fn(&Evidence<'_>) -> Result<(), Pending>,
-) -> Result<(), Violation> {
+) -> Checked {
     if evidence.converged.is_none() {
-        return Ok(());
+        return Ok(Cases::default());
     }
-    check(evidence).map_err(|pending| Violation::liveness(name, evidence.view.cluster.now(), pending.to_string()))
+    check(evidence).map_err(|pending| Violation::liveness(name, evidence.view.cluster.now(), pending.to_string()))?;
+    Ok(Cases::judged(evidence.core.len()))
 }
 
-pub(super) fn nothing_pending(evidence: &Evidence<'_>) -> Result<(), Violation> {
+pub(super) fn nothing_pending(evidence: &Evidence<'_>) -> Checked {
     let cluster = evidence.view.cluster;
     let busy = |node: &crate::NodeIdx| cluster.node(*node).is_some_and(|node| !node.is_quiet());
     match evidence.core.iter().find(|node| evidence.converged.is_some() && busy(node)) {
@@ -50,31 +51,36 @@ pub(super) fn nothing_pending(evidence: &Evidence<'_>) -> Result<(), Violation> 
             let detail = format!("{} waits for something", cluster.name(node));
             Err(Violation::liveness("nothing-pending", cluster.now(), detail).on(node))
         }
-        None => Ok(()),
+        None => Ok(Cases::judged(evidence.converged.map_or(0, |_| evidence.core.len()))),
     }
 }
 
-pub(super) fn audit_finds_nothing(evidence: &Evidence<'_>) -> Result<(), Violation> {
+pub(super) fn audit_finds_nothing(evidence: &Evidence<'_>) -> Checked {
     let cluster = evidence.view.cluster;
     match cluster.nodes().find(|&node| cluster.stats(node).audit_repairs > 0) {
         Some(node) => {
             let detail = format!("the audit put {} children right", cluster.stats(node).audit_repairs);
             Err(Violation::safety("audit-finds-nothing", cluster.now(), detail).on(node))
         }
-        None => Ok(()),
+        None => Ok(Cases::judged(cluster.total_stats().audited as usize)),
     }
 }
 
-pub(super) fn calls_are_answered(evidence: &Evidence<'_>) -> Result<(), Violation> {
+pub(super) fn calls_are_answered(evidence: &Evidence<'_>) -> Checked {
     if evidence.converged.is_none() {
-        return Ok(());
+        return Ok(Cases::default());
     }
     match unanswered(&evidence.view.history).find(|call| !is_stranded(evidence, call.node)) {
         Some(call) => {
             let detail = format!("{:?} was never answered", call.command);
             Err(Violation::liveness("calls-are-answered", call.called, detail).on(call.node))
         }
-        None => Ok(()),
+        None => {
+            let history = &evidence.view.history;
+            let mut cases = Cases::judged(history.calls.iter().filter(|call| call.answer.is_some()).count());
+            cases += Cases::excused(unanswered(history).count());
+            Ok(cases)
+        }
     }
 }
 
@@ -95,15 +101,15 @@ pub fn unanswered(history: &History) -> impl Iterator<Item = &Call> {
     })
 }
 
-pub(super) fn rests(evidence: &Evidence<'_>) -> Result<(), Violation> {
+pub(super) fn rests(evidence: &Evidence<'_>) -> Checked {
     match evidence.converged {
         Some(_) => nothing_stirs(&evidence.view.journal, evidence.core, evidence.bounds, evidence.view.cluster.now()),
-        None => Ok(()),
+        None => Ok(Cases::default()),
     }
 }
 
 /// Whoever stays cut off goes on finding out who is gone.
-fn nothing_stirs(journal: &Journal, core: &[NodeIdx], bounds: &Bounds, now: Time) -> Result<(), Violation> {
+fn nothing_stirs(journal: &Journal, core: &[NodeIdx], bounds: &Bounds, now: Time) -> Checked {
     let since = now - bounds.rest;
     for run in journal.runs().iter().filter(|run| core.contains(&run.node)) {
         let stirs = [("began", Some(run.began)), ("ended", run.ended)];
@@ -112,7 +118,7 @@ fn nothing_stirs(journal: &Journal, core: &[NodeIdx], bounds: &Bounds, now: Time
             return Err(Violation::liveness("rests", at, detail).on(run.node).of(&run.id));
         }
     }
-    Ok(())
+    Ok(Cases::judged(journal.alive().filter(|run| core.contains(&run.node)).count()))
 }
 
 #[cfg(test)]

@@ -6,8 +6,8 @@ use std::time::Duration;
 use haulout::proto::Command;
 use haulout::{ChildId, Restart, Spec};
 
-use super::Evidence;
 use super::calls::{by_child, startup_specs};
+use super::{Cases, Checked, Evidence};
 use crate::verdict::Violation;
 
 /// Longer than all members have to tell one list before it is followed, with every turn to look at it.
@@ -27,17 +27,19 @@ fn lists<'a>(evidence: &Evidence<'a>) -> Vec<List<'a>> {
     setups.map(|setup| setup.children.iter().map(|child| (child.id(), child.spec())).collect()).collect()
 }
 
-pub(super) fn lists_are_followed(evidence: &Evidence<'_>) -> Result<(), Violation> {
-    let Some(converged) = evidence.converged else { return Ok(()) };
+pub(super) fn lists_are_followed(evidence: &Evidence<'_>) -> Checked {
+    let Some(converged) = evidence.converged else { return Ok(Cases::default()) };
     let (view, now) = (evidence.view, evidence.view.cluster.now());
     let lives = &view.history.lives;
     let last_change = lives.iter().map(|life| life.to.unwrap_or(life.from)).max();
-    if view.cluster.is_mixed() || last_change.is_some_and(|at| now.since(at) < FOLLOWED_WITHIN) {
-        return Ok(());
-    }
     let (lists, calls, ever) = (lists(evidence), by_child(&view.history), startup_specs(&view.history));
+    if view.cluster.has_first_release() || last_change.is_some_and(|at| now.since(at) < FOLLOWED_WITHIN) {
+        return Ok(Cases::excused(ever.len()));
+    }
     let listing: BTreeSet<&ChildId> = converged.iter().map(|child| &child.id).collect();
     let is_users = |id: &ChildId| calls.contains_key(id);
+    let mut cases = Cases::default();
+    ever.keys().for_each(|id| _ = cases.judges(is_users(id)));
     let broken =
         |id: &ChildId, what: &str| Err(Violation::safety("lists-are-followed", now, format!("{id} {what}")).of(id));
     for (id, spec) in lists.iter().flatten() {
@@ -45,7 +47,7 @@ pub(super) fn lists_are_followed(evidence: &Evidence<'_>) -> Result<(), Violatio
             return broken(id, "is listed by a member and does not run");
         }
     }
-    let Some(first) = lists.first().filter(|first| lists.iter().all(|list| list == *first)) else { return Ok(()) };
+    let Some(first) = lists.first().filter(|first| lists.iter().all(|list| list == *first)) else { return Ok(cases) };
     for id in ever.keys().filter(|id| listing.contains(**id) && !is_users(id)) {
         let Some(listed) = first.get(*id) else { return broken(id, "runs, and no member lists it any more") };
         let mut runs = view.journal.alive().filter(|run| evidence.core.contains(&run.node) && run.id == **id);
@@ -53,5 +55,5 @@ pub(super) fn lists_are_followed(evidence: &Evidence<'_>) -> Result<(), Violatio
             return broken(id, "runs with another spec than every member lists");
         }
     }
-    Ok(())
+    Ok(cases)
 }

@@ -6,31 +6,31 @@ use std::time::Duration;
 use haulout::proto::{Command, InstanceId, ScopeSetup, Time};
 use haulout::{Event, MemberInfo};
 
-use super::Evidence;
 use super::facts::{Facts, Told};
+use super::{Cases, Checked, Evidence};
 use crate::NodeIdx;
 use crate::history::FaultKind;
 use crate::verdict::Violation;
 
-pub(super) fn down_is_final(evidence: &Evidence<'_>) -> Result<(), Violation> {
+pub(super) fn down_is_final(evidence: &Evidence<'_>) -> Checked {
     returns_are_renewed(&Facts::of(evidence.view, evidence.bounds))
 }
 
-pub(super) fn renewals_have_a_cause(evidence: &Evidence<'_>) -> Result<(), Violation> {
+pub(super) fn renewals_have_a_cause(evidence: &Evidence<'_>) -> Checked {
     renewals_were_forced(&Facts::of(evidence.view, evidence.bounds))
 }
 
-pub(super) fn no_false_alarm(evidence: &Evidence<'_>) -> Result<(), Violation> {
+pub(super) fn no_false_alarm(evidence: &Evidence<'_>) -> Checked {
     deaths_are_real(&Facts::of(evidence.view, evidence.bounds))
 }
 
-pub(super) fn crashes_are_real(evidence: &Evidence<'_>) -> Result<(), Violation> {
+pub(super) fn crashes_are_real(evidence: &Evidence<'_>) -> Checked {
     // Where so many datagrams are late on every link, what one witness says may be late each time.
     let is_late = evidence.view.cluster.options().link.tail >= TAIL_THAT_SILENCES;
     crashed_processes_have_ended(&Facts::of(evidence.view, evidence.bounds), !is_late)
 }
 
-pub(super) fn no_false_conflict(evidence: &Evidence<'_>) -> Result<(), Violation> {
+pub(super) fn no_false_conflict(evidence: &Evidence<'_>) -> Checked {
     conflicts_are_real(&Facts::of(evidence.view, evidence.bounds))
 }
 
@@ -40,17 +40,19 @@ const TAIL_THAT_SILENCES: f64 = 0.1;
 /// Where all links lose so much all the time, five probes in a row are lost once in some hours of a cluster.
 const LOSS_THAT_BLOCKS: f64 = 0.02;
 
-pub(super) fn blocked_ways_are_told(evidence: &Evidence<'_>) -> Result<(), Violation> {
+pub(super) fn blocked_ways_are_told(evidence: &Evidence<'_>) -> Checked {
     let link = &evidence.view.cluster.options().link;
     // Where streams break again and again, by themselves or by what is wrong in them, they do not arrive either.
+    let facts = Facts::of(evidence.view, evidence.bounds);
     if link.loss >= LOSS_THAT_BLOCKS || link.corrupt + link.truncate + link.reset > 0.0 {
-        return Ok(());
+        return Ok(Cases::excused(facts.views().count()));
     }
-    blocked_ways_are_real(&Facts::of(evidence.view, evidence.bounds))
+    blocked_ways_are_real(&facts)
 }
 
 /// What a member says of itself in one scope is what its users said when it joined that one.
-pub(super) fn members_are_as_they_joined(evidence: &Evidence<'_>) -> Result<(), Violation> {
+pub(super) fn members_are_as_they_joined(evidence: &Evidence<'_>) -> Checked {
+    let mut cases = Cases::default();
     let (view, core) = (evidence.view, if evidence.converged.is_some() { evidence.core } else { &[] });
     let joins = view.history.calls.iter().filter_map(|call| match &call.command {
         Command::JoinScope(setup) => {
@@ -64,6 +66,7 @@ pub(super) fn members_are_as_they_joined(evidence: &Evidence<'_>) -> Result<(), 
     let joins: BTreeMap<InstanceId, ScopeSetup> = joins.collect();
     for (node, member) in core.iter().flat_map(|&node| view.members(node).iter().map(move |member| (node, member))) {
         let Some(setup) = joins.get(&member.instance) else { continue };
+        cases.judged += 1;
         let says = (member.weight, &member.kinds, &member.labels, &member.version);
         let joined = (setup.weight, &setup.kinds, &setup.labels, &setup.version);
         if says != joined {
@@ -71,7 +74,7 @@ pub(super) fn members_are_as_they_joined(evidence: &Evidence<'_>) -> Result<(), 
             return Err(Violation::safety("members-are-as-they-joined", view.cluster.now(), detail).on(node));
         }
     }
-    Ok(())
+    Ok(cases)
 }
 
 /// Members that are down are remembered for a day. Clocks that run fast make it a little less.
@@ -79,13 +82,15 @@ const REMEMBERED: Duration = Duration::from_secs(23 * 3_600);
 
 /// An identity that an observer saw go down does not come back there while it is remembered: whenever the same instance
 /// comes up again, it has taken a new identity since it began, one for each time.
-fn returns_are_renewed(facts: &Facts<'_>) -> Result<(), Violation> {
+fn returns_are_renewed(facts: &Facts<'_>) -> Checked {
+    let mut cases = Cases::default();
     for (observer, member, seen) in facts.views() {
         let first = seen.iter().take(1).filter(|(_, up)| *up);
         let later = seen.windows(2).filter(|pair| pair[1].1 && pair[1].0.since(pair[0].0) < REMEMBERED);
         let ups = first.chain(later.map(|pair| &pair[1]));
         for (returns, (at, _)) in ups.enumerate() {
             let renewed = facts.renewed(member, *at);
+            cases.judged += u64::from(returns > 0);
             if returns > renewed {
                 let detail = format!(
                     "{member} came up here {} times, and had changed its identity {renewed} times",
@@ -96,14 +101,15 @@ fn returns_are_renewed(facts: &Facts<'_>) -> Result<(), Violation> {
             }
         }
     }
-    Ok(())
+    Ok(cases)
 }
 
 /// Each identity that an instance gives up was declared down by somebody who told so, or belonged to an earlier life at
 /// its address: a newcomer has to pass the identity that its predecessor left behind, and the members may know
 /// different ones. So there are at most as many renewals as observers have told of its death (the same death may be
 /// told by all) and earlier lives can have left identities, and one more where a newcomer had to present itself.
-fn renewals_were_forced(facts: &Facts<'_>) -> Result<(), Violation> {
+fn renewals_were_forced(facts: &Facts<'_>) -> Checked {
+    let mut cases = Cases::default();
     let mut deaths: BTreeMap<InstanceId, Vec<Time>> = BTreeMap::new();
     for Told { at, event, .. } in &facts.told {
         if let Event::MemberDown(MemberInfo { instance, .. }) = event {
@@ -122,6 +128,7 @@ fn renewals_were_forced(facts: &Facts<'_>) -> Result<(), Violation> {
             let since = *at - facts.bounds.reach;
             let untold = renewals[..=before].iter().filter(|&&at| facts.is_missed_by_somebody(instance, at)).count();
             let untold = if facts.touched(life.node, since, *at) { untold } else { 0 };
+            cases.judged += 1;
             if before >= told + inherited + untold {
                 let detail = format!(
                     "{instance} changed its identity {} times; {told} deaths of it were told, and {inherited} \
@@ -132,7 +139,7 @@ fn renewals_were_forced(facts: &Facts<'_>) -> Result<(), Violation> {
             }
         }
     }
-    Ok(())
+    Ok(cases)
 }
 
 /// How many identities earlier lives can have left at an address: one each, and one for each change.
@@ -154,7 +161,8 @@ fn left_by_twins(facts: &Facts<'_>, node: NodeIdx, until: Time) -> usize {
 /// Whoever is declared down has ended, has been told to leave, or a fault touched it or somebody who says so. A process
 /// that has just come after another one at its address may first be taken for that one by whoever knew it: it has to pass
 /// the identity that was left behind.
-fn deaths_are_real(facts: &Facts<'_>) -> Result<(), Violation> {
+fn deaths_are_real(facts: &Facts<'_>) -> Checked {
+    let mut cases = Cases::default();
     let mut leaves: BTreeMap<InstanceId, Time> = BTreeMap::new();
     for call in facts.history.calls.iter().filter(|call| matches!(call.command, Command::Leave { .. })) {
         call.instance.map(|instance| leaves.entry(instance).or_insert(call.called));
@@ -166,23 +174,27 @@ fn deaths_are_real(facts: &Facts<'_>) -> Result<(), Violation> {
         let since = *at - facts.bounds.reach;
         let touched = facts.muted(life.node, since, *at) || facts.muted(*node, since, *at);
         let succeeds = life.from >= since && inherited(facts, life.node, life.from) > 0;
-        if !is_over && !touched && !succeeds {
+        if cases.judges(!is_over && (touched || succeeds)) && !is_over {
             let detail =
                 format!("{name} ({instance}) is declared down, and no fault has touched it or whoever says so");
             return Err(Violation::safety("no-false-alarm", *at, detail).on(*node));
         }
     }
-    Ok(())
+    Ok(cases)
 }
 
 /// Whoever is said to have crashed has ended, or two members (or the only other one) could neither open a stream to it nor
 /// hear it, for faults, and nobody who was asked (and is heard) could. That it is stopped, slow or cut off excuses nothing by itself, nor does a firewall.
-fn crashed_processes_have_ended(facts: &Facts<'_>, witnesses_are_heard: bool) -> Result<(), Violation> {
+fn crashed_processes_have_ended(facts: &Facts<'_>, witnesses_are_heard: bool) -> Checked {
+    let mut cases = Cases::default();
     /// How many others are asked.
     const WITNESSES: usize = 3;
     for Told { at, node, by, event } in &facts.told {
         let Event::MemberCrashed(MemberInfo { instance, name, .. }) = event else { continue };
-        let Some(life) = facts.life(*instance).filter(|life| life.to.is_none_or(|to| to > *at)) else { continue };
+        let Some(life) = facts.life(*instance).filter(|life| life.to.is_none_or(|to| to > *at)) else {
+            cases.judged += 1;
+            continue;
+        };
         let since = facts.heard_since(*node, *at - facts.bounds.look, *at);
         let is_lost_to = |observer| facts.is_lost_to(observer, life.node, since, *at);
         let others: Vec<NodeIdx> = facts.living(*at).filter(|other| ![life.node, *node].contains(other)).collect();
@@ -193,16 +205,16 @@ fn crashed_processes_have_ended(facts: &Facts<'_>, witnesses_are_heard: bool) ->
         let is_contradicted = witnesses_are_heard
             && asked.clone().count() <= WITNESSES
             && asked.any(|other| other.to.is_none_or(|to| to > *at) && !facts.touched(other.node, since, *at));
-        if !is_lost_to(*node) || !has_witness || is_contradicted {
+        if cases.judges(is_lost_to(*node) && has_witness && !is_contradicted) {
             let detail = format!("{name} ({instance}) is said to have crashed, and its process lives");
             return Err(Violation::safety("crashes-are-real", *at, detail).on(*node));
         }
     }
-    Ok(())
+    Ok(cases)
 }
 
 /// Whoever says that packets between it and a member do not arrive is right, or was while it found out: a fault lay between them.
-fn blocked_ways_are_real(facts: &Facts<'_>) -> Result<(), Violation> {
+fn blocked_ways_are_real(facts: &Facts<'_>) -> Checked {
     /// So long it may take to find out.
     const FOUND_OUT_IN: Duration = Duration::from_secs(300);
     for Told { at, node, event, .. } in &facts.told {
@@ -215,24 +227,33 @@ fn blocked_ways_are_real(facts: &Facts<'_>) -> Result<(), Violation> {
             return Err(Violation::safety("blocked-ways-are-real", *at, detail).on(*node));
         }
     }
-    Ok(())
+    // A case is a node and a member of which it could have said so.
+    let mut cases = Cases::default();
+    for (observer, member, _) in facts.views() {
+        let mut nodes = [observer, member].into_iter().filter_map(|instance| facts.node_of(instance));
+        cases.judges(nodes.any(|node| facts.touched(node, Time::ZERO, facts.now)));
+    }
+    Ok(cases)
 }
 
 /// A node believes that another process lives at its address only where one does.
-fn conflicts_are_real(facts: &Facts<'_>) -> Result<(), Violation> {
+fn conflicts_are_real(facts: &Facts<'_>) -> Checked {
+    let had_twin = |node: NodeIdx, at: Time| {
+        let mut faults = facts.history.faults.iter().filter(|fault| fault.from <= at);
+        faults.any(|fault| matches!(fault.kind, FaultKind::Twin(one, other) if one == node || other == node))
+    };
+    let mut cases = Cases::default();
+    facts.history.lives.iter().for_each(|life| _ = cases.judges(had_twin(life.node, life.to.unwrap_or(facts.now))));
     let conflicts = facts.told.iter().filter(|told| *told.event == Event::AddressConflict);
     for Told { at, node, by, .. } in conflicts {
         let mut lives = facts.history.lives.iter().filter(|life| life.node == *node && life.instance != *by);
         let has_twin = lives.any(|life| life.from <= *at && life.to.is_none_or(|to| to >= *at));
-        let had_twin = facts.history.faults.iter().any(|fault| {
-            matches!(fault.kind, FaultKind::Twin(one, other) if one == *node || other == *node) && fault.from <= *at
-        });
-        if !has_twin && !had_twin {
+        if !has_twin && !had_twin(*node, *at) {
             let detail = "believes that another process speaks from its address, and there is none";
             return Err(Violation::safety("no-false-conflict", *at, detail).on(*node));
         }
     }
-    Ok(())
+    Ok(cases)
 }
 
 #[cfg(test)]

@@ -10,16 +10,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use haulout::proto::{Command, InstanceId, Reply, Time};
 use haulout::{ChildId, Event, Spec, StartError, TerminateError, UpdateError};
 
-use super::Evidence;
 use super::calls::startup_specs;
 use super::facts::{END, Facts};
+use super::{Cases, Checked, Evidence};
 use crate::NodeIdx;
 use crate::history::Call;
 use crate::verdict::Violation;
 
-/// More calls about one child are not put in order.
+/// More calls about one child are not put in order, and the case counts as undecided.
 const CALLS_MAX: usize = 128;
-/// After so many attempts an order that was not found counts as one that there may be.
+/// After so many attempts the search gives up, and the case counts as undecided.
 const ATTEMPTS_MAX: usize = 100_000;
 
 /// What a call did to a child, as its answer says.
@@ -125,6 +125,9 @@ impl<'a> Unrest<'a> {
     }
 }
 
+/// The search has made [`ATTEMPTS_MAX`] attempts without a result.
+struct GaveUp;
+
 /// The operations on one child, and which must come before which.
 struct Search<'a> {
     ops: Vec<Op<'a>>,
@@ -165,7 +168,7 @@ impl<'a> Search<'a> {
     }
 
     /// Whether the rest can be put in order after `done`.
-    fn goes_on(&mut self, mut done: u128, state: State<'a>) -> bool {
+    fn goes_on(&mut self, mut done: u128, state: State<'a>) -> Result<bool, GaveUp> {
         let is_free = |search: &Self, done: u128, place: usize| {
             done & 1 << place == 0 && search.before[place] & !done == 0 && search.fits(state, place)
         };
@@ -176,13 +179,13 @@ impl<'a> Search<'a> {
             done |= 1 << place;
         }
         if done.count_ones() as usize == self.ops.len() {
-            return self.is_there.is_none_or(|is_there| is_there == state.spec.is_some());
+            return Ok(self.is_there.is_none_or(|is_there| is_there == state.spec.is_some()));
         }
         if self.tried.len() >= ATTEMPTS_MAX {
-            return true;
+            return Err(GaveUp);
         }
         if !self.tried.insert((done, state.by)) {
-            return false;
+            return Ok(false);
         }
         for place in (0..self.ops.len()).filter(|&place| is_free(self, done, place)).collect::<Vec<_>>() {
             let done = done | 1 << place;
@@ -190,16 +193,16 @@ impl<'a> Search<'a> {
                 Did::Started(spec) | Did::Updated(spec) => Some(spec),
                 _ => None,
             };
-            if self.goes_on(done, State { spec, by: Some(place) }) {
-                return true;
+            if self.goes_on(done, State { spec, by: Some(place) })? {
+                return Ok(true);
             }
             // Of two starts that cross either may be the one that stays.
             let crosses = matches!(self.ops[place].did, Did::Started(_)) && state.spec.is_some();
-            if crosses && self.goes_on(done, state) {
-                return true;
+            if crosses && self.goes_on(done, state)? {
+                return Ok(true);
             }
         }
-        false
+        Ok(false)
     }
 }
 
@@ -222,14 +225,15 @@ fn ends<'a>(facts: &Facts<'a>) -> impl Iterator<Item = (&'a ChildId, Op<'a>)> {
     })
 }
 
-pub(super) fn calls_keep_order(evidence: &Evidence<'_>) -> Result<(), Violation> {
+pub(super) fn calls_keep_order(evidence: &Evidence<'_>) -> Checked {
     let facts = Facts::of(evidence.view, evidence.bounds);
     let listed: Option<BTreeSet<&ChildId>> =
         evidence.converged.map(|listed| listed.iter().map(|child| &child.id).collect());
     orders_exist(&facts, listed.as_ref())
 }
 
-fn orders_exist(facts: &Facts<'_>, listed: Option<&BTreeSet<&ChildId>>) -> Result<(), Violation> {
+fn orders_exist(facts: &Facts<'_>, listed: Option<&BTreeSet<&ChildId>>) -> Checked {
+    let mut cases = Cases::default();
     let startup = startup_specs(facts.history);
     let mut children: BTreeMap<&ChildId, Option<Vec<Op<'_>>>> = BTreeMap::new();
     for (id, op) in facts.history.calls.iter().filter_map(Op::of) {
@@ -245,12 +249,25 @@ fn orders_exist(facts: &Facts<'_>, listed: Option<&BTreeSet<&ChildId>>) -> Resul
     }
     let unrest = Unrest::new(facts);
     for (id, ops) in children {
-        let Some(ops) = ops.filter(|ops| ops.len() <= CALLS_MAX && !startup.contains_key(id)) else { continue };
+        let Some(ops) = ops.filter(|_| !startup.contains_key(id)) else {
+            cases.excused += 1;
+            continue;
+        };
+        if ops.len() > CALLS_MAX {
+            cases.undecided += 1;
+            continue;
+        }
         let Some(first) = ops.iter().map(|op| op.called).min() else { continue };
         let is_there = listed.filter(|_| !unrest.was_between(first, facts.now)).map(|listed| listed.contains(id));
         let last = ops.iter().map(|op| (op.answered, op.on.0)).max();
         let mut search = Search::new(ops, &unrest, is_there);
-        if !search.goes_on(0, State::default()) {
+        let Ok(has_order) = search.goes_on(0, State::default()) else {
+            cases.undecided += 1;
+            continue;
+        };
+        // Where unrest frees every call from every other one, and from the last listing, little can be wrong.
+        cases.judges(is_there.is_none() && search.before.iter().all(|before| *before == 0));
+        if !has_order {
             let detail = format!(
                 "the calls about {id} were answered as if they had been made in another order: {}",
                 told(&search.ops, facts)
@@ -259,7 +276,7 @@ fn orders_exist(facts: &Facts<'_>, listed: Option<&BTreeSet<&ChildId>>) -> Resul
             return Err(Violation::safety("calls-keep-order", at, detail).on(node).of(id));
         }
     }
-    Ok(())
+    Ok(cases)
 }
 
 /// The operations in the order of their answers, for whoever looks for the fault.

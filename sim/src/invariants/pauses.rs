@@ -5,8 +5,8 @@ use std::time::Duration;
 use haulout::proto::Time;
 use haulout::{Event, Restart};
 
-use super::Evidence;
 use super::facts::{Facts, Told};
+use super::{Cases, Checked, Evidence};
 use crate::history::{Fault, FaultKind};
 use crate::journal::Run;
 use crate::trace::At;
@@ -15,23 +15,26 @@ use crate::verdict::Violation;
 /// What is heard later may be due to something else than the pause.
 const HEARD_WITHIN: Duration = Duration::from_secs(1);
 
-pub(super) fn stale_runs_stop(evidence: &Evidence<'_>) -> Result<(), Violation> {
+pub(super) fn stale_runs_stop(evidence: &Evidence<'_>) -> Checked {
     are_stopped(&Facts::of(evidence.view, evidence.bounds))
 }
 
-fn are_stopped(facts: &Facts<'_>) -> Result<(), Violation> {
+fn are_stopped(facts: &Facts<'_>) -> Checked {
+    let mut cases = Cases::default();
     let runs = facts.journal.runs();
     let heard: Vec<_> =
         facts.history.faults.iter().filter_map(|fault| Some((fault, heard_after(facts, fault)?))).collect();
     if heard.is_empty() {
-        return Ok(());
+        return Ok(Cases::default());
     }
     for overlap in facts.journal.overlaps() {
         let pair = [&runs[overlap.runs.0], &runs[overlap.runs.1]];
         for [stale, other] in [pair, [pair[1], pair[0]]] {
-            let goes_on = heard.iter().find(|(pause, told)| {
-                told.by == stale.instance
-                    && is_taken_over(facts, stale, other, pause, told.at)
+            let mut overlapped = heard.iter().filter(|(_, told)| told.by == stale.instance && overlap.from < told.at);
+            let goes_on = overlapped.find(|(pause, told)| {
+                overlap.to.is_none_or(|to| to >= told.at)
+                    && cases.judges(!is_taken_over(facts, stale, other, pause, told.at))
+                    && stale.ended.is_none_or(|ended| ended > told.at)
                     && !is_told_by(stale, told.at)
             });
             if let Some((_, told)) = goes_on {
@@ -46,7 +49,7 @@ fn are_stopped(facts: &Facts<'_>) -> Result<(), Violation> {
             }
         }
     }
-    Ok(())
+    Ok(cases)
 }
 
 /// When a node heard first, after a pause that it must have noticed, that it had been given up.
@@ -60,7 +63,6 @@ fn heard_after<'a>(facts: &Facts<'a>, pause: &Fault) -> Option<Told<'a>> {
 
 /// Whether a run from before the pause had a rival at this time, on a member of which its node knew that it may own children.
 fn is_taken_over(facts: &Facts<'_>, stale: &Run, other: &Run, pause: &Fault, at: Time) -> bool {
-    let lived = |run: &Run| run.began < at && run.ended.is_none_or(|ended| ended > at);
     let is_known = facts.view(stale.instance, other.instance, at) == Some(true)
         && facts
             .life(other.instance)
@@ -69,8 +71,7 @@ fn is_taken_over(facts: &Facts<'_>, stale: &Run, other: &Run, pause: &Fault, at:
     let before = pause.from - Duration::from_nanos(1);
     let has_met = || !facts.are_apart([stale.node, other.node], pause.from - HEARD_WITHIN, before);
     stale.began < pause.from
-        && lived(stale)
-        && lived(other)
+        && other.ended.is_none_or(|ended| ended > at)
         && is_known
         && stale.spec == other.spec
         && stale.spec.restart != Restart::Temporary

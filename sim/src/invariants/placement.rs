@@ -8,8 +8,8 @@ use haulout::proto::placement::{Candidate, hash_key, owner};
 use haulout::proto::{InstanceId, Time};
 use haulout::{ChildId, ChildInfo, ChildState, Kind, MemberInfo, Restart, Spec};
 
-use super::Evidence;
 use super::calls::{Entry, by_child, startup_specs};
+use super::{Cases, Checked, Evidence};
 use crate::NodeIdx;
 use crate::journal::{Ending, Run};
 use crate::verdict::Violation;
@@ -18,28 +18,31 @@ use crate::view::View;
 /// How long a newcomer may wait for the place of an older node, with some time for the moves that follow.
 pub(crate) const PLACED_WITHIN: Duration = Duration::from_secs(40);
 
-pub(super) fn children_run_where_they_belong(evidence: &Evidence<'_>) -> Result<(), Violation> {
-    let Some(converged) = evidence.converged else { return Ok(()) };
-    let Some(&node) = evidence.core.first() else { return Ok(()) };
+pub(super) fn children_run_where_they_belong(evidence: &Evidence<'_>) -> Checked {
+    let Some(converged) = evidence.converged else { return Ok(Cases::default()) };
+    let Some(&node) = evidence.core.first() else { return Ok(Cases::default()) };
     let view = evidence.view;
     let members = Members::new(view.members(node));
     // Who loses of two members with one name depends on who settled first, which nobody tells from outside.
     if members.share_names {
-        return Ok(());
+        return Ok(Cases::excused(converged.len()));
     }
     let mut runs = Runs::new(view.journal.runs(), members.all);
-    runs.is_mixed = view.cluster.is_mixed();
+    runs.is_mixed = view.cluster.has_first_release();
     runs.failing = view.journal.failing();
     runs.asked = startup_specs(&view.history);
     for (id, entries) in by_child(&view.history) {
         runs.asked.entry(id).or_default().extend(entries.iter().filter_map(Entry::may_have_made));
     }
+    let mut cases = Cases::default();
     for child in converged {
-        if let Some(wrong) = misplaced(child, &members, &runs) {
+        let place = judge_place(child, &members, &runs);
+        cases.judges(place.is_none());
+        if let Some(Err(wrong)) = place {
             return Err(Violation::safety("placement", view.cluster.now(), wrong).of(&child.id));
         }
     }
-    Ok(())
+    Ok(cases)
 }
 
 /// The members with what placement asks of them.
@@ -85,7 +88,7 @@ pub(super) fn is_able(spec: &Spec, member: &MemberInfo) -> bool {
 /// What the journal and the calls add to a listing: the spec of what runs, which members refused to run it, and what it
 /// was asked for with.
 struct Runs<'a> {
-    /// Whether there may be nodes of the first release, which run no child that has options.
+    /// Whether there are nodes of the first release, which run no child that has options.
     is_mixed: bool,
     asked: BTreeMap<&'a ChildId, Vec<&'a Spec>>,
     /// Where starts of a kind have failed: such a member may leave its children to others, and takes them back only when one
@@ -143,8 +146,8 @@ pub(super) fn is_never_moved(spec: &Spec) -> bool {
     spec.restart == Restart::Temporary || spec.stays()
 }
 
-/// What is wrong with where a child runs, or with its running nowhere.
-fn misplaced(child: &ChildInfo, members: &Members<'_>, runs: &Runs<'_>) -> Option<String> {
+/// What is wrong with where a child runs, or with its running nowhere; `None` if that can't be judged.
+fn judge_place(child: &ChildInfo, members: &Members<'_>, runs: &Runs<'_>) -> Option<Result<(), String>> {
     let all = runs.declined.get(&child.id).map_or(&[][..], Vec::as_slice);
     match &child.state {
         ChildState::Running => {
@@ -166,8 +169,10 @@ fn misplaced(child: &ChildInfo, members: &Members<'_>, runs: &Runs<'_>) -> Optio
                 return None;
             }
             let names: Vec<_> = owners.iter().map(|owner| owner.map(|member| &*member.name)).collect();
-            (!names.contains(&child.node.as_deref()))
-                .then(|| format!("{} runs on {:?}, and belongs to {:?}", child.id, child.node, names[0]))
+            Some(match names.contains(&child.node.as_deref()) {
+                true => Ok(()),
+                false => Err(format!("{} runs on {:?}, and belongs to {:?}", child.id, child.node, names[0])),
+            })
         }
         // Which life it is that nobody runs is not told, so whoever declined any is left out, and whatever was asked of
         // its node in any.
@@ -180,8 +185,10 @@ fn misplaced(child: &ChildInfo, members: &Members<'_>, runs: &Runs<'_>) -> Optio
             let is_able =
                 |member: &MemberInfo| asked.iter().all(|spec| spec.kind != child.kind || is_able(spec, member));
             let is_able = |member: &MemberInfo| member.kinds.contains(&child.kind) && is_able(member);
-            let owner = members.owner(&child.id, false, &declined, is_able)?;
-            Some(format!("{} is unplaced ({reason}), and {} could run it", child.id, owner.name))
+            Some(match members.owner(&child.id, false, &declined, is_able) {
+                None => Ok(()),
+                Some(owner) => Err(format!("{} is unplaced ({reason}), and {} could run it", child.id, owner.name)),
+            })
         }
         _ => None,
     }
@@ -208,7 +215,7 @@ impl Snapshot {
         let runs = view.journal.runs();
         let stays = |run: &&Run| is_never_moved(&run.spec) || run.ending == Some(Ending::Declined);
         let failing: BTreeSet<&Kind> = view.journal.failing().into_iter().map(|(_, kind)| kind).collect();
-        let is_mixed = view.cluster.is_mixed();
+        let is_mixed = view.cluster.has_first_release();
         let is_odd = |spec: &Spec| spec.group().is_some() || is_mixed && has_options(spec);
         let stays = |run: &&Run| stays(run) || failing.contains(&run.spec.kind) || is_odd(&run.spec);
         let exempt: BTreeSet<&ChildId> = runs.iter().filter(stays).map(|run| &run.id).collect();

@@ -1,30 +1,34 @@
 //! What children are told of the run before theirs.
 
-use std::cell::LazyCell;
 use std::collections::BTreeMap;
 
 use haulout::{ChildId, Outcome, StartReason};
 
-use super::Evidence;
+use super::awareness::Awareness;
 use super::facts::Facts;
-use super::supervision::Excuses;
+use super::{Cases, Checked, Evidence};
 use crate::journal::{Ending, Run};
 use crate::verdict::Violation;
 
-pub(super) fn reasons_are_true(evidence: &Evidence<'_>) -> Result<(), Violation> {
+pub(super) fn reasons_are_true(evidence: &Evidence<'_>) -> Checked {
     starts_are_explained(&Facts::of(evidence.view, evidence.bounds))
 }
 
 /// Each run that is said to have been before is there, and ended as it is told. Whoever is told of none is the first in its life, unless
-/// a fault touched one of the two nodes or all memory was lost.
-fn starts_are_explained(facts: &Facts<'_>) -> Result<(), Violation> {
-    let excuses = LazyCell::new(|| Excuses::new(facts));
+/// its node may not have heard of the earlier ones.
+fn starts_are_explained(facts: &Facts<'_>) -> Checked {
+    let mut cases = Cases::default();
+    let awareness = Awareness::new(facts);
     let mut runs: BTreeMap<&ChildId, Vec<&Run>> = BTreeMap::new();
     for run in facts.journal.runs() {
         let earlier = runs.entry(&run.id).or_default();
         // Children that fail all the time have many.
         let latest = || earlier.iter().rev().take(100).copied();
-        if !is_explained(facts, &excuses, run, latest) {
+        if let Some(before) = latest().next() {
+            // Would it have been excused if this run was told of none before it?
+            cases.judges(is_same_life(before, run) && may_be_unknown(facts, &awareness, before, run));
+        }
+        if !is_explained(facts, &awareness, run, latest) {
             let before = latest().next().map_or("there was none".into(), |before| {
                 format!("{} on {} ended as {:?}", before.epoch, facts.name(before.node), before.ending)
             });
@@ -33,12 +37,23 @@ fn starts_are_explained(facts: &Facts<'_>) -> Result<(), Violation> {
         }
         earlier.push(run);
     }
-    Ok(())
+    Ok(cases)
 }
 
-fn is_explained<'a, 'b, I: Iterator<Item = &'a Run>>(
+/// Start-up children that are listed again are new lives, of the same birth; their runs are numbered from further above.
+fn is_same_life(one: &Run, other: &Run) -> bool {
+    let life = |run: &Run| (run.epoch.birth, if run.epoch.birth == 0 { run.epoch.run >> 16 } else { 0 });
+    life(one) == life(other) && one.spec == other.spec
+}
+
+fn may_be_unknown(facts: &Facts<'_>, awareness: &Awareness<'_>, before: &Run, run: &Run) -> bool {
+    let has_met = || facts.view(run.instance, before.instance, run.began).is_some();
+    before.instance != run.instance && !has_met() || awareness.may_have_missed(before, before.began, run)
+}
+
+fn is_explained<'a, I: Iterator<Item = &'a Run>>(
     facts: &Facts<'_>,
-    excuses: &LazyCell<Excuses<'b>, impl FnOnce() -> Excuses<'b>>,
+    awareness: &Awareness<'_>,
     run: &Run,
     earlier: impl Fn() -> I,
 ) -> bool {
@@ -61,15 +76,9 @@ fn is_explained<'a, 'b, I: Iterator<Item = &'a Run>>(
             let may_err = || facts.touched(before.node, before.began, run.began);
             is_named(before, from) && (!crashed || has_gone() || may_err())
         }),
-        StartReason::FirstKnown => {
-            // Start-up children that are listed again are new lives, of the same birth; their runs are numbered from further above.
-            let life = |run: &Run| (run.epoch.birth, if run.epoch.birth == 0 { run.epoch.run >> 16 } else { 0 });
-            let is_same = |before: &&Run| life(before) == life(run) && before.spec == run.spec;
-            earlier().filter(is_same).all(|before| {
-                let has_met = || facts.view(run.instance, before.instance, run.began).is_some();
-                before.instance != run.instance && !has_met() || excuses.explain(before, run)
-            })
-        }
+        StartReason::FirstKnown => earlier()
+            .filter(|before| is_same_life(before, run))
+            .all(|before| may_be_unknown(facts, awareness, before, run)),
         StartReason::Updated | StartReason::Unknown => earlier().next().is_some(),
         _ => false,
     }

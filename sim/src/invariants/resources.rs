@@ -2,24 +2,25 @@
 
 use haulout::proto::Size;
 
-use super::Evidence;
+use super::{Cases, Checked, Evidence};
 use crate::NodeIdx;
 use crate::verdict::Violation;
 
-pub(super) fn limits_hold(evidence: &Evidence<'_>) -> Result<(), Violation> {
+pub(super) fn limits_hold(evidence: &Evidence<'_>) -> Checked {
     let wrong = |size: &Size| size.max.is_some_and(|max| size.len > max);
-    first_wrong(evidence, &evidence.view.cluster.up(), wrong).map_or(Ok(()), |(node, size)| {
+    let nodes = evidence.view.cluster.up();
+    first_wrong(evidence, &nodes, wrong).map_or(Ok(Cases::judged(nodes.len())), |(node, size)| {
         let detail = format!("{} has {} of at most {:?}", size.name, size.len, size.max.unwrap_or_default());
         Err(Violation::safety("limits-hold", evidence.view.cluster.now(), detail).on(node))
     })
 }
 
-pub(super) fn nothing_left_over(evidence: &Evidence<'_>) -> Result<(), Violation> {
+pub(super) fn nothing_left_over(evidence: &Evidence<'_>) -> Checked {
     if evidence.converged.is_none() {
-        return Ok(());
+        return Ok(Cases::default());
     }
     let wrong = |size: &Size| size.rests_empty && size.len > 0;
-    first_wrong(evidence, evidence.core, wrong).map_or(Ok(()), |(node, size)| {
+    first_wrong(evidence, evidence.core, wrong).map_or(Ok(Cases::judged(evidence.core.len())), |(node, size)| {
         let detail = format!("{} still has {} at rest", size.name, size.len);
         Err(Violation::liveness("nothing-left-over", evidence.view.cluster.now(), detail).on(node))
     })

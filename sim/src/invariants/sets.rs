@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use haulout::ChildId;
 use haulout::proto::{ChildSet, Command, Reply};
 
-use super::Evidence;
 use super::facts::Facts;
 use super::order::Unrest;
+use super::{Cases, Checked, Evidence};
 use crate::history::{Call, History};
 use crate::verdict::Violation;
 
@@ -27,8 +27,9 @@ fn may_have_written(call: &Call) -> bool {
     !matches!(call.answer, Some((_, Reply::Applied(Err(_)))))
 }
 
-pub(super) fn sets_are_exact(evidence: &Evidence<'_>) -> Result<(), Violation> {
-    let Some(converged) = evidence.converged else { return Ok(()) };
+pub(super) fn sets_are_exact(evidence: &Evidence<'_>) -> Checked {
+    let mut cases = Cases::default();
+    let Some(converged) = evidence.converged else { return Ok(Cases::default()) };
     let (view, now) = (evidence.view, evidence.view.cluster.now());
     let facts = Facts::of(view, evidence.bounds);
     let unrest = Unrest::new(&facts);
@@ -37,7 +38,16 @@ pub(super) fn sets_are_exact(evidence: &Evidence<'_>) -> Result<(), Violation> {
         let writers = calls.iter().filter(|(_, call)| may_have_written(call));
         let Some((set, call)) = writers.max_by_key(|(set, _)| set.revision().number) else { continue };
         let is_sure = matches!(call.answer, Some((_, Reply::Applied(Ok(_)))));
-        if !is_sure || view.cluster.is_mixed() || first.is_some_and(|first| unrest.was_between(first, now)) {
+        // By then every member has the set, and it lasts as long as one of them does.
+        let known =
+            calls.iter().map(|(_, call)| call.answer.as_ref().map_or(now, |(at, _)| *at + facts.gossip_time())).max();
+        let is_disturbed = first.zip(known).is_none_or(|(first, known)| {
+            let lives = || view.history.lives.iter().filter(|life| life.to.is_none_or(|to| to >= first));
+            let is_kept =
+                lives().any(|life| life.from < first && life.to.is_none() && evidence.core.contains(&life.node));
+            unrest.was_between(first, known) || !is_kept || lives().any(|life| facts.is_first_release(life.instance))
+        });
+        if !cases.judges(!is_sure || is_disturbed) {
             continue;
         }
         let broken = |id: &ChildId, what: &str| {
@@ -58,5 +68,5 @@ pub(super) fn sets_are_exact(evidence: &Evidence<'_>) -> Result<(), Violation> {
             }
         }
     }
-    Ok(())
+    Ok(cases)
 }

@@ -4,36 +4,40 @@ use std::collections::BTreeSet;
 
 use haulout::proto::{Command, Time};
 
-use super::Evidence;
 use super::facts::Facts;
+use super::{Cases, Checked, Evidence};
 use crate::history::FaultKind;
 use crate::journal::{Journal, Run};
 use crate::verdict::Violation;
 
-pub(super) fn leaves_keep_the_order(evidence: &Evidence<'_>) -> Result<(), Violation> {
+pub(super) fn leaves_keep_the_order(evidence: &Evidence<'_>) -> Checked {
     // A leave is that of a node, so the children of all scopes are in one order.
     lower_stages_go_first(&Facts::of(evidence.view, evidence.bounds), evidence.view.cluster.journal())
 }
 
-fn lower_stages_go_first(facts: &Facts<'_>, journal: &Journal) -> Result<(), Violation> {
+fn lower_stages_go_first(facts: &Facts<'_>, journal: &Journal) -> Checked {
+    let mut cases = Cases::default();
     let runs = journal.runs();
     for (run, told) in journal.given_away() {
         let stage = run.spec.leave_stage();
-        let goes_on = |other: &&Run| other.instance == run.instance && other.ended.is_none_or(|ended| ended > told);
-        let Some(lower) = runs.iter().filter(goes_on).find(|other| other.spec.leave_stage() < stage) else { continue };
+        let is_lower = |other: &&Run| other.instance == run.instance && other.spec.leave_stage() < stage;
+        if !runs.iter().any(|other| is_lower(&other)) {
+            continue;
+        }
         // What another node runs too waits for no stage, and whoever stops it may not have heard yet that the other one has ended.
         let is_other = |other: &&Run| other.id == run.id && other.scope == run.scope && other.instance != run.instance;
         let lately = |other: &Run| other.ended.is_none_or(|ended| ended + facts.bounds.reach >= told);
-        if runs.iter().filter(is_other).any(|other| other.began < told && lately(other)) {
-            continue;
-        }
-        let Some(since) = leaving_since(facts, journal, run, told) else { continue };
-        if lower.began < since {
+        let is_duplicate = runs.iter().filter(is_other).any(|other| other.began < told && lately(other));
+        let since = leaving_since(facts, journal, run, told);
+        if cases.judges(is_duplicate || since.is_none())
+            && let Some(lower) = runs.iter().filter(is_lower).find(|other| other.ended.is_none_or(|ended| ended > told))
+            && since.is_some_and(|since| lower.began < since)
+        {
             let detail = format!("{} of stage {stage} was stopped while {} still ran", run.id, lower.id);
             return Err(Violation::safety("leaves-in-stages", told, detail).on(run.node).of(&run.id));
         }
     }
-    Ok(())
+    Ok(cases)
 }
 
 /// When the node of a run was told to leave, if each of its stages still had time at that moment.

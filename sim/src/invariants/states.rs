@@ -4,17 +4,13 @@ use std::collections::BTreeMap;
 
 use haulout::{ChildId, StartReason};
 
-use super::Evidence;
 use super::facts::Facts;
+use super::{Cases, Checked, Evidence};
 use crate::journal::{Journal, Run};
 use crate::verdict::Violation;
 
-pub(super) fn states_go_along(evidence: &Evidence<'_>) -> Result<(), Violation> {
+pub(super) fn states_go_along(evidence: &Evidence<'_>) -> Checked {
     let view = evidence.view;
-    // Nodes of the first release neither take nor give any.
-    if view.cluster.is_mixed() {
-        return Ok(());
-    }
     // The places of runs are those in the journal of the whole cluster.
     states_are_of_the_run_before(&Facts::of(view, evidence.bounds), view.cluster.journal(), |run| {
         run.scope == view.scope
@@ -23,13 +19,10 @@ pub(super) fn states_go_along(evidence: &Evidence<'_>) -> Result<(), Violation> 
 
 /// A run that is given a state is given that of the last run that was up before it, as far as its node can know; and one that begins
 /// because its child has moved is given one, unless a fault touched the two nodes.
-fn states_are_of_the_run_before(
-    facts: &Facts<'_>,
-    journal: &Journal,
-    is_here: impl Fn(&Run) -> bool,
-) -> Result<(), Violation> {
+fn states_are_of_the_run_before(facts: &Facts<'_>, journal: &Journal, is_here: impl Fn(&Run) -> bool) -> Checked {
+    let mut cases = Cases::default();
     if !journal.hands_over() {
-        return Ok(());
+        return Ok(Cases::default());
     }
     let mut runs: BTreeMap<&ChildId, Vec<(usize, &Run)>> = BTreeMap::new();
     for (place, run) in journal.runs().iter().enumerate().filter(|(_, run)| is_here(run)) {
@@ -37,14 +30,14 @@ fn states_are_of_the_run_before(
         let was_up = |(_, other): &&(usize, &Run)| other.started.is_some() && other.epoch.birth == run.epoch.birth;
         let last = before.iter().rev().find(was_up);
         if let Some((last_place, last)) = last
-            && let Some(wrong) = what_is_wrong(facts, journal, (place, run), (*last_place, last))
+            && let Some(wrong) = what_is_wrong(facts, journal, (place, run), (*last_place, last), &mut cases)
         {
             let detail = format!("{} {wrong}, which ran on {} before", run.id, facts.name(last.node));
             return Err(Violation::safety("states-go-along", run.began, detail).on(run.node).of(&run.id));
         }
         before.push((place, run));
     }
-    Ok(())
+    Ok(cases)
 }
 
 fn what_is_wrong(
@@ -52,22 +45,26 @@ fn what_is_wrong(
     journal: &Journal,
     (place, run): (usize, &Run),
     (last_place, last): (usize, &Run),
+    cases: &mut Cases,
 ) -> Option<String> {
     let (from, to) = (last.began - facts.bounds.reach, run.began);
     let is_touched = || [last.node, run.node].iter().any(|&node| facts.touched(node, from, to));
-    match journal.inherited(place) {
+    let has_moved = matches!(run.reason, StartReason::Moved { .. }) && last.instance != run.instance;
+    let has_left = journal.has_left(last_place) && last.ended.is_some_and(|ended| ended <= run.began);
+    let inherited = journal.inherited(place);
+    // Nodes of the first release neither take nor give any.
+    let is_due = has_moved && has_left && ![last, run].iter().any(|run| facts.is_first_release(run.instance));
+    if inherited.is_none() && !is_due || !cases.judges(is_touched()) {
+        return None;
+    }
+    match inherited {
         Some(inherited) if inherited == last_place => None,
         // Of runs at once, as after a split, either may have left what counts.
         Some(inherited) if journal.runs()[inherited].ended.is_none_or(|ended| ended > last.began) => None,
-        Some(_) => {
-            (!is_touched()).then(|| format!("began {} with a state older than that of {}", run.epoch, last.epoch))
-        }
+        Some(_) => Some(format!("began {} with a state older than that of {}", run.epoch, last.epoch)),
         None => {
-            let has_moved = matches!(run.reason, StartReason::Moved { .. }) && last.instance != run.instance;
-            let has_left = journal.has_left(last_place) && last.ended.is_some_and(|ended| ended <= run.began);
             let lives = facts.life(last.instance).is_some_and(|life| life.to.is_none_or(|to| to > run.began));
-            let is_lost = has_moved && has_left && lives && !is_touched();
-            is_lost.then(|| format!("began {} without the state of {}", run.epoch, last.epoch))
+            lives.then(|| format!("began {} without the state of {}", run.epoch, last.epoch))
         }
     }
 }

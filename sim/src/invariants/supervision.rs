@@ -5,40 +5,40 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use haulout::proto::{Command, InstanceId, Time};
-use haulout::{ChildId, Event, Shutdown, Spec};
+use haulout::{ChildId, Outcome, Shutdown, Spec, StartReason};
 
-use super::Evidence;
-use super::calls::{Entry, What, by_child};
-use super::desired_state::Knowledge;
+use super::awareness::Awareness;
+use super::calls::{What, by_child};
 use super::facts::{Facts, paused_within};
 use super::placement::is_never_moved;
+use super::{Cases, Checked, Evidence};
 use crate::NodeIdx;
-use crate::history::{FaultKind, Life, LifeEnd};
+use crate::history::{FaultKind, LifeEnd};
 use crate::journal::{Ending, Run};
 use crate::trace::At;
 use crate::verdict::Violation;
 
-pub(super) fn restart_intensity(evidence: &Evidence<'_>) -> Result<(), Violation> {
+pub(super) fn restart_intensity(evidence: &Evidence<'_>) -> Checked {
     restarts_are_rare_or_late(&Facts::of(evidence.view, evidence.bounds), |node| evidence.view.cluster.drift_ppm(node))
 }
 
-pub(super) fn stop_budget(evidence: &Evidence<'_>) -> Result<(), Violation> {
+pub(super) fn stop_budget(evidence: &Evidence<'_>) -> Checked {
     stops_are_timely(&Facts::of(evidence.view, evidence.bounds), evidence.view.cluster.abort_delay_max())
 }
 
-pub(super) fn leaves_let_end(evidence: &Evidence<'_>) -> Result<(), Violation> {
+pub(super) fn leaves_let_end(evidence: &Evidence<'_>) -> Checked {
     nothing_is_left_behind(&Facts::of(evidence.view, evidence.bounds))
 }
 
-pub(super) fn temporary_stays(evidence: &Evidence<'_>) -> Result<(), Violation> {
+pub(super) fn temporary_stays(evidence: &Evidence<'_>) -> Checked {
     staying_runs_are_not_moved(&Facts::of(evidence.view, evidence.bounds))
 }
 
-pub(super) fn done_stays_done(evidence: &Evidence<'_>) -> Result<(), Violation> {
+pub(super) fn done_stays_done(evidence: &Evidence<'_>) -> Checked {
     no_rerun(&Facts::of(evidence.view, evidence.bounds), Wrong::Done)
 }
 
-pub(super) fn epochs_rise(evidence: &Evidence<'_>) -> Result<(), Violation> {
+pub(super) fn epochs_rise(evidence: &Evidence<'_>) -> Checked {
     no_rerun(&Facts::of(evidence.view, evidence.bounds), Wrong::Epoch)
 }
 
@@ -76,7 +76,8 @@ impl Intensity {
 /// A failed run is restarted at once at most `max_restarts` times per window; otherwise, and after a failed start, only
 /// after a pause that doubles. Counted per node while it holds the child: consecutive runs of one life. A pause and a
 /// window are as long as the clock of their node says, which drifts and may jump.
-fn restarts_are_rare_or_late(facts: &Facts<'_>, drift_ppm: impl Fn(NodeIdx) -> i32) -> Result<(), Violation> {
+fn restarts_are_rare_or_late(facts: &Facts<'_>, drift_ppm: impl Fn(NodeIdx) -> i32) -> Checked {
+    let mut cases = Cases::default();
     let backoff = (facts.bounds.backoff_min, facts.bounds.backoff_max);
     let mut last: BTreeMap<(InstanceId, &ChildId), (&Run, Intensity)> = BTreeMap::new();
     for run in facts.journal.runs() {
@@ -101,8 +102,10 @@ fn restarts_are_rare_or_late(facts: &Facts<'_>, drift_ppm: impl Fn(NodeIdx) -> i
                 || facts.has_seen_members_change(run.instance, ended, run.began) || run.spec.group().is_some();
             // Whoever left it to another node, and has it again since that one does not run it, tries it anew.
             let was_left = || facts.left(run.instance, &run.id, ended, run.began);
-            let is_fresh = || was_left() || owned_elsewhere() || intensity.pauses > 0 && may_have_moved();
-            if gap < gap_min && !is_fresh() && !jumped() {
+            // A run that is told that it follows a failure here has not been away.
+            let is_restart = matches!(&run.reason, StartReason::Restarted { after } if *after != Outcome::Stopped);
+            let is_fresh = !is_restart && (was_left() || owned_elsewhere() || intensity.pauses > 0 && may_have_moved());
+            if !gap_min.is_zero() && cases.judges(is_fresh || jumped()) && gap < gap_min {
                 let detail = format!(
                     "{} failed at {} and ran again after {gap:?}; after {} restarts at once and {} pauses it had to wait \
                      {gap_min:?}",
@@ -113,16 +116,16 @@ fn restarts_are_rare_or_late(facts: &Facts<'_>, drift_ppm: impl Fn(NodeIdx) -> i
                 );
                 return Err(Violation::safety("restart-intensity", run.began, detail).on(run.node).of(&run.id));
             }
-            if was_left() {
+            if is_fresh {
                 intensity = Intensity::default();
-            } else if gap < backoff.0 || !facts.bounds.are_starts_held {
-                // One that waits for its turn looks like one that pauses.
+            } else if gap < backoff.0 || !(facts.bounds.are_starts_held || facts.touched(run.node, ended, run.began)) {
+                // A restart that waits for its turn, or for a node that is late, looks like a pause.
                 intensity.note(ended, gap, backoff.0);
             }
         }
         last.insert(key, (run, intensity));
     }
-    Ok(())
+    Ok(cases)
 }
 
 /// What a clock that is too fast by so many millionths counts, to the nanosecond begun.
@@ -147,9 +150,11 @@ fn is_next_in_place(before: &Run, run: &Run) -> bool {
 
 /// A run is told to stop as its spec says, and has ended within that time and what it goes on after an abort, not
 /// counting the time in which its process was stopped.
-fn stops_are_timely(facts: &Facts<'_>, abort_delay_max: Duration) -> Result<(), Violation> {
+fn stops_are_timely(facts: &Facts<'_>, abort_delay_max: Duration) -> Checked {
+    let mut cases = Cases::default();
     for run in facts.journal.runs() {
         let Some(signalled) = run.signalled else { continue };
+        cases.judged += 1;
         let violation =
             |detail: String| Err(Violation::safety("stop-budget", signalled, detail).on(run.node).of(&run.id));
         if let Some(shutdown) = run.shutdown.filter(|shutdown| *shutdown != run.spec.shutdown) {
@@ -171,24 +176,25 @@ fn stops_are_timely(facts: &Facts<'_>, abort_delay_max: Duration) -> Result<(), 
             ));
         }
     }
-    Ok(())
+    Ok(cases)
 }
 
 /// Nothing runs on a node when it has left.
-fn nothing_is_left_behind(facts: &Facts<'_>) -> Result<(), Violation> {
+fn nothing_is_left_behind(facts: &Facts<'_>) -> Checked {
     let left = |run: &&Run| facts.life(run.instance).is_some_and(|life| life.end == Some(LifeEnd::Left));
     match facts.journal.runs().iter().filter(left).find(|run| run.ending == Some(Ending::Killed)) {
         Some(run) => {
             let detail = format!("{} still ran when its node had left", run.id);
             Err(Violation::safety("leaves-let-end", run.ended.unwrap_or(facts.now), detail).on(run.node).of(&run.id))
         }
-        None => Ok(()),
+        None => Ok(Cases::judged(facts.journal.runs().iter().filter(left).count())),
     }
 }
 
 /// A run that is not moved is told to stop only for a reason that is on record. A fault that touched any node around that time
 /// is one: whoever believed that the run had died with its node ends the child.
-fn staying_runs_are_not_moved(facts: &Facts<'_>) -> Result<(), Violation> {
+fn staying_runs_are_not_moved(facts: &Facts<'_>) -> Checked {
+    let mut cases = Cases::default();
     let calls = by_child(facts.history);
     for run in facts.journal.runs().iter().filter(|run| is_never_moved(&run.spec)) {
         let Some(stopped) = run.signalled else { continue };
@@ -206,12 +212,13 @@ fn staying_runs_are_not_moved(facts: &Facts<'_>) -> Result<(), Violation> {
         let has_other = runs.any(|other| other.instance != run.instance && other.began <= stopped);
         let since = run.began - facts.bounds.permission;
         let touched = || facts.history.lives.iter().any(|life| facts.touched(life.node, since, stopped));
-        if !asked && !leaves && !has_other && !touched() {
+        let has_reason = asked || leaves || has_other;
+        if cases.judges(!has_reason && touched()) && !has_reason {
             let detail = format!("{} was told to stop, and nobody had asked for that", run.id);
             return Err(Violation::safety("temporary-stays", stopped, detail).on(run.node).of(&run.id));
         }
     }
-    Ok(())
+    Ok(cases)
 }
 
 /// What can be wrong with a later run of a life.
@@ -231,70 +238,46 @@ impl Wrong {
         }
     }
 
+    /// Since when the node of the earlier run has known what the later one must not contradict.
+    fn known_from(self, earlier: &Run) -> Time {
+        match self {
+            Wrong::Done => earlier.ended.unwrap_or(earlier.began),
+            Wrong::Epoch => earlier.began,
+        }
+    }
+
     fn violation(self, earlier: &Run, later: &Run) -> Violation {
         let name = if self == Wrong::Done { "done-stays-done" } else { "epochs-rise" };
         let [before, after] =
             [earlier, later].map(|run| format!("{} on {} from {}", run.epoch, run.node, At(run.began)));
-        let detail = format!("{}: {before}, then {after}; no fault touched them", later.id);
+        let detail =
+            format!("{}: {before}, then {after}; nothing kept the second node from hearing of the first", later.id);
         Violation::safety(name, later.began, detail).on(later.node).of(&later.id)
     }
 }
 
-/// Whether there was a moment at which no process was there to remember anything: epochs begin anew after it, and
-/// start-up children have their old life again. Whoever had not settled had learnt nothing yet.
-fn nobody_remembered_between(facts: &Facts<'_>, from: Time, to: Time) -> bool {
-    let settles_later = |instance: InstanceId, at: Time| {
-        facts.told.iter().any(|told| told.by == instance && told.at > at && *told.event == Event::Settled)
-    };
-    let remembers = |at: Time| {
-        let mut lives = facts.history.lives.iter();
-        let is_there = |life: &Life| life.from + facts.bounds.settling <= at && life.to.is_none_or(|end| end > at);
-        lives.any(|life| is_there(life) && !settles_later(life.instance, at))
-    };
-    facts.history.lives.iter().filter_map(|life| life.to).any(|end| end >= from && end < to && !remembers(end))
-}
-
-/// Why whoever began a run may not have known of an earlier one of that child.
-pub(super) struct Excuses<'a> {
-    facts: &'a Facts<'a>,
-    knowledge: Knowledge<'a>,
-    calls: BTreeMap<&'a ChildId, Vec<Entry<'a>>>,
-}
-
-impl<'a> Excuses<'a> {
-    pub(super) fn new(facts: &'a Facts<'a>) -> Self {
-        Excuses { facts, knowledge: Knowledge::new(facts), calls: by_child(facts.history) }
-    }
-
-    /// Whether a fault kept the two nodes apart, the two are runs of different lives, all memory was lost, or one of them, or the
-    /// founder of its cluster, found no seed.
-    pub(super) fn explain(&self, earlier: &Run, later: &Run) -> bool {
-        let entries = self.calls.get(&later.id).map_or(&[][..], Vec::as_slice);
-        self.facts.excused([earlier.node, later.node], earlier.began, later.began)
-            || self.knowledge.may_be_two_lives(entries, earlier, later)
-            || nobody_remembered_between(self.facts, earlier.began, later.began)
-            || [earlier, later].iter().any(|run| self.facts.found_no_seed(run.instance))
-            || self.facts.were_founded_apart([earlier.instance, later.instance], later.began)
-    }
-}
-
-/// No run begins after its life was done, or with a number that is not higher than that of every earlier run, unless a
-/// fault kept the two nodes apart, all memory was lost, or one of them found no seed. Lives that began on two nodes that had not
-/// heard of each other may share a birth; their specs tell them apart, if they are not the same too.
-fn no_rerun(facts: &Facts<'_>, wrong: Wrong) -> Result<(), Violation> {
-    let excuses = Excuses::new(facts);
+/// No run begins after its life was done, or with a number that is not higher than that of every earlier run, unless its node may
+/// not have heard of that. Lives that began on two nodes that had not heard of each other may share a birth; their specs tell them
+/// apart, if they are not the same too.
+fn no_rerun(facts: &Facts<'_>, wrong: Wrong) -> Checked {
+    let (awareness, mut cases) = (Awareness::new(facts), Cases::default());
     let mut lives: BTreeMap<(&ChildId, u64), Vec<&Run>> = BTreeMap::new();
     for later in facts.journal.runs() {
         let earlier = lives.entry((&later.id, later.epoch.birth)).or_default();
+        let is_excused = |earlier: &Run| awareness.may_have_missed(earlier, wrong.known_from(earlier), later);
         // A life has few runs, but for those that fail all the time: of these the latest hundred say enough.
-        for earlier in earlier.iter().rev().take(100).filter(|earlier| earlier.spec == later.spec) {
-            if wrong.holds(earlier, later) && !excuses.explain(earlier, later) {
-                return Err(wrong.violation(earlier, later));
-            }
+        let latest = || earlier.iter().rev().take(100).filter(|earlier| earlier.spec == later.spec);
+        if let Some(earlier) = latest().find(|earlier| wrong.holds(earlier, later) && !is_excused(earlier)) {
+            return Err(wrong.violation(earlier, later));
+        }
+        match wrong {
+            Wrong::Epoch => latest().take(1).for_each(|earlier| _ = cases.judges(is_excused(earlier))),
+            Wrong::Done if latest().any(|earlier| wrong.holds(earlier, later)) => cases.excused += 1,
+            Wrong::Done => cases.judged += u64::from(later.is_done()),
         }
         earlier.push(later);
     }
-    Ok(())
+    Ok(cases)
 }
 
 #[cfg(test)]

@@ -131,6 +131,17 @@ impl Hand {
         self.tell(observer, second, Event::MemberUp(member(of)))
     }
 
+    /// Every node counts every other one as a member from second 1.
+    pub(crate) fn all_meet(&mut self) -> &mut Self {
+        let nodes = self.history.lives.len();
+        for (observer, of) in (0..nodes).flat_map(|observer| (0..nodes).map(move |of| (observer, of))) {
+            if observer != of {
+                self.up(observer, of, 1);
+            }
+        }
+        self
+    }
+
     pub(crate) fn down(&mut self, observer: usize, of: usize, second: u64) -> &mut Self {
         self.tell(observer, second, Event::MemberDown(member(of)))
     }

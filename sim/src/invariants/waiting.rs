@@ -7,9 +7,9 @@ use haulout::proto::placement::{Candidate, beats, hash_key};
 use haulout::proto::{InstanceId, Time};
 use haulout::{ChildId, Event, MemberInfo};
 
-use super::Evidence;
 use super::facts::Facts;
 use super::placement::{has_home, is_able};
+use super::{Cases, Checked, Evidence};
 use crate::journal::Run;
 use crate::trace::At;
 use crate::verdict::Violation;
@@ -17,12 +17,13 @@ use crate::verdict::Violation;
 /// Every member has heard by then who runs a child.
 const KNOWN_AFTER: Duration = Duration::from_secs(3);
 
-pub(super) fn nodes_are_awaited(evidence: &Evidence<'_>) -> Result<(), Violation> {
+pub(super) fn nodes_are_awaited(evidence: &Evidence<'_>) -> Checked {
     nobody_starts_what_waits(&Facts::of(evidence.view, evidence.bounds))
 }
 
 /// A child whose node is gone starts on another one only when it has waited for as long as its spec says.
-fn nobody_starts_what_waits(facts: &Facts<'_>) -> Result<(), Violation> {
+fn nobody_starts_what_waits(facts: &Facts<'_>) -> Checked {
+    let mut cases = Cases::default();
     let mut members: BTreeMap<InstanceId, &MemberInfo> = BTreeMap::new();
     for told in &facts.told {
         if let Event::MemberUp(member) | Event::MemberDown(member) = told.event {
@@ -37,7 +38,7 @@ fn nobody_starts_what_waits(facts: &Facts<'_>) -> Result<(), Violation> {
         let [Some(gone), Some(next)] = ends else { continue };
         let home = |member: &MemberInfo| Candidate::new(member.name.clone(), member.weight);
         let may_return = is_able(&run.spec, gone) && beats(hash_key(run.id.as_bytes()), &home(gone), &home(next));
-        if may_return && run.began < until && !is_excused(facts, before, run) {
+        if may_return && cases.judges(is_excused(facts, before, run)) && run.began < until {
             let detail = format!(
                 "{} started on {} although it was to wait for {} until {}",
                 run.id,
@@ -48,7 +49,7 @@ fn nobody_starts_what_waits(facts: &Facts<'_>) -> Result<(), Violation> {
             return Err(Violation::safety("nodes-are-awaited", run.began, detail).on(run.node).of(&run.id));
         }
     }
-    Ok(())
+    Ok(cases)
 }
 
 /// Until when a child waits for the node of its last run; `None` if it does not wait for that. Clocks may run a little fast.

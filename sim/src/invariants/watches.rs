@@ -2,18 +2,20 @@
 
 use haulout::{ChildState, ChildStatus};
 
-use super::Evidence;
+use super::{Cases, Checked, Evidence};
 use crate::cluster::Watch;
 use crate::journal::{Ending, Run};
 use crate::verdict::Violation;
 
 const NAME: &str = "watches-tell-the-truth";
 
-pub(super) fn watches_tell_the_truth(evidence: &Evidence<'_>) -> Result<(), Violation> {
+pub(super) fn watches_tell_the_truth(evidence: &Evidence<'_>) -> Checked {
+    let mut cases = Cases::default();
     let cluster = evidence.view.cluster;
     for watch in cluster.watches().iter().filter(|watch| watch.of.0 == evidence.view.scope) {
         let (scope, id) = &watch.of;
         let runs: Vec<_> = cluster.journal().runs().iter().filter(|run| run.scope == *scope && run.id == *id).collect();
+        cases += Cases::judged(watch.told.len());
         let wrong = |at, detail| Err(Violation::safety(NAME, at, detail).on(watch.node).of(id));
         if let Some((at, status)) = watch.told.iter().find(|(_, status)| !has_happened(status, &runs)) {
             return wrong(*at, format!("whoever watches {id} was told what no run has done: {status:?}"));
@@ -22,7 +24,7 @@ pub(super) fn watches_tell_the_truth(evidence: &Evidence<'_>) -> Result<(), Viol
             return wrong(cluster.now(), format!("whoever watches {id} still knows {:?}", watch.last()));
         }
     }
-    Ok(())
+    Ok(cases)
 }
 
 fn has_happened(status: &ChildStatus, runs: &[&Run]) -> bool {

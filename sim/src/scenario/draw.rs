@@ -55,7 +55,7 @@ pub enum Profile {
     /// At least three kinds of faults out of all, at moderate rates. The default.
     #[default]
     Swarm,
-    /// Planned changes and mild loss only: nothing excuses an overlap.
+    /// Joins, leaves, rolling restarts and mild loss. Any overlap fails the run, unless further faults are given.
     Gentle,
     /// Most faults at once, often.
     Storm,
@@ -135,7 +135,7 @@ impl Draw {
             network: self.network(&faults),
             kinds,
             end: self.end(&plan),
-            expect: Expect::default(),
+            expect: self.expect(),
             events,
         };
         if let Some(long) = long {
@@ -145,6 +145,12 @@ impl Draw {
             scopes::add_second(self, &mut scenario);
         }
         scenario
+    }
+
+    /// In a gentle run no child may run twice, whatever the invariants would excuse. Faults that are given may change that.
+    fn expect(&self) -> Expect {
+        let is_gentle = self.profile == Profile::Gentle && self.faults.is_empty();
+        Expect { duplicate_max: is_gentle.then_some(Duration::ZERO), ..Expect::default() }
     }
 
     /// Every fault that this seed knows, with its number.
@@ -402,7 +408,7 @@ impl Draw {
         let names = nodes.names();
         let stay_down = names[2.min(names.len())..].iter().filter(|_| random.chance(0.2)).cloned().collect();
         // Those that others know as seeds are among the core, so that whoever comes back finds it.
-        let (alone, who) = (random.chance(0.15), random.below(names.len()));
+        let (alone, who) = (random.chance(0.15) && self.profile != Profile::Gentle, random.below(names.len()));
         let (joins, leaves) = (random.chance(0.5), random.chance(0.5));
         let leaver = names.get(2 + random.below(names.len().saturating_sub(2))).cloned();
         if self.profile == Profile::Rest {

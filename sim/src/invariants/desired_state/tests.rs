@@ -71,10 +71,24 @@ fn a_start_may_go_with_its_only_knower_or_be_beaten_or_done() {
     assert!(!lost(hand.start(0, "x", 100).crash(0, 105)));
     assert!(lost(hand.start(1, "x", 200).crash(1, 260)), "the third node has heard of it");
     let event = Event::StartLost { id: spec("x").id().clone(), lost: Box::new(spec("x").spec().clone()) };
-    assert!(!lost(hand.tell(2, 300, event)));
+    assert!(lost(hand.tell(2, 210, event.clone())), "another node's start has lost");
+    assert!(!lost(hand.tell(1, 210, event)));
     let mut done = Hand::new(3);
     done.start(0, "x", 100).run_of(&spec("x"), 1, (1, 1), (101, 110), Outcome::Success);
     assert!(!lost(&done));
+}
+
+/// Goal: the end of one life excuses no other life of that id. Method: a start loses, or its child completes; then the id is started
+/// again.
+#[test]
+fn a_later_start_is_judged_whatever_became_of_earlier_ones() {
+    let mut beaten = Hand::new(3);
+    let event = Event::StartLost { id: spec("x").id().clone(), lost: Box::new(spec("x").spec().clone()) };
+    beaten.start(0, "x", 100).tell(0, 102, event).terminate(0, "x", 200);
+    assert!(!lost(&beaten) && lost(beaten.start(0, "x", 300)));
+    let mut done = Hand::new(3);
+    done.start(0, "x", 100).run_of(&spec("x"), 1, (1, 1), (101, 110), Outcome::Success);
+    assert!(!lost(&done) && lost(done.start(0, "x", 300)));
 }
 
 /// Goal: beyond a split a start may lose to a life that is terminated before the sides meet; without the split it can't.

@@ -39,7 +39,7 @@ fn a_death_that_one_of_the_two_had_seen_excuses_an_overlap_if_a_fault_can_have_l
         assert!(!is_excused(hand.cut(2, 2, 80, 96)), "a fault elsewhere");
         assert!(!is_excused(hand.cut(2, 0, 80, 96)), "one between one of them and a third, which they must bear");
         assert!(is_excused(hand.cut(1, 0, 80, 96)));
-        assert_eq!(excuse(&hand.facts(), &[None, None], &hand.journal.overlaps()[0]), Some(Cause::DeclaredDown));
+        assert_eq!(excuse_of(&hand.facts(), &[None, None], &hand.journal.overlaps()[0]), Some(Cause::DeclaredDown));
     }
     let mut back = twice();
     back.up(0, 1, 0).up(1, 0, 0).down(1, 0, 90).up(1, 0, 99).cut(0, 1, 80, 96);
@@ -53,8 +53,9 @@ fn a_death_that_one_of_the_two_had_seen_excuses_an_overlap_if_a_fault_can_have_l
 #[test]
 fn a_newcomer_that_never_met_the_runner_is_excused_once_the_runner_has_seen_it_go() {
     let mut hand = twice();
-    hand.up(0, 1, 0).cut(0, 1, 80, 110);
-    assert!(!is_excused(&hand), "the runner still counted it among the members");
+    hand.up(0, 1, 0).cut(0, 1, 80, 96);
+    assert!(!is_excused(&hand), "the runner still counted it among the members, and the two could talk");
+    assert!(is_excused(twice().up(0, 1, 0).cut(0, 1, 80, 110)), "they were on two sides of a partition");
     assert!(is_excused(hand.down(0, 1, 95)));
     assert!(!is_excused(hand.up(0, 1, 99)), "it had come back");
     let mut met = twice();
@@ -132,7 +133,7 @@ fn an_overlap_ends_within_the_bound_after_the_last_fault_that_disturbed_the_two(
     let lasting = |until: u64| {
         let mut hand = Hand::new(3);
         hand.run("x", 0, 1, 0).run("x", 1, 100, until).cut(0, 2, 90, 200);
-        overlaps_are_resolved(&hand.facts()).map_err(|violation| violation.at)
+        overlaps_are_resolved(&hand.facts()).map(drop).map_err(|violation| violation.at)
     };
     assert_eq!(lasting(199), Ok(()));
     assert_eq!(lasting(200 + bound), Ok(()));

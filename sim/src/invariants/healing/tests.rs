@@ -25,8 +25,8 @@ fn a_run_that_begins_or_ends_while_the_cluster_should_rest_is_found() {
         nothing_stirs(&hand.journal, &[NodeIdx(0), NodeIdx(1)], &hand.bounds, at(1_000))
             .map_err(|violation| violation.at)
     };
-    assert_eq!(stirs(10, 0), Ok(()));
-    assert_eq!(stirs(10, 20), Ok(()));
+    assert_eq!(stirs(10, 0).map(drop), Ok(()));
+    assert_eq!(stirs(10, 20).map(drop), Ok(()));
     assert_eq!(stirs(999, 0), Err(at(999)));
     assert_eq!(stirs(10, 998), Err(at(998)));
 }

@@ -5,7 +5,7 @@ use super::*;
 use crate::view::View;
 use crate::{Bounds, Cluster, NodeIdx, NodeOptions, Options};
 
-fn name(result: Result<(), Violation>) -> Option<(&'static str, Option<NodeIdx>)> {
+fn name(result: Checked) -> Option<(&'static str, Option<NodeIdx>)> {
     result.err().map(|violation| (violation.invariant, violation.node))
 }
 
@@ -132,7 +132,11 @@ fn whoever_is_said_to_have_crashed_has_ended_or_was_out_of_reach_of_two() {
             few.up(0, 5, 1).crash(5, 199);
         }
         assert_eq!(said(&mut few), verdict);
-        assert_eq!(crashed_processes_have_ended(&few.facts(), false), Ok(()), "the third may not have been heard");
+        assert_eq!(
+            crashed_processes_have_ended(&few.facts(), false).map(drop),
+            Ok(()),
+            "the third may not have been heard"
+        );
     }
     // An overloaded node hears late that it was refused.
     for (slow, verdict) in [(false, broken), (true, None)] {
@@ -172,7 +176,7 @@ fn a_member_is_listed_in_each_scope_with_what_it_joined_it_with() {
         })
     };
     for mut view in View::all(&cluster) {
-        assert_eq!(is_right(&view), Ok(()));
+        assert_eq!(is_right(&view).map(drop), Ok(()));
         let instance = cluster.instance(b);
         for call in view.history.to_mut().calls.iter_mut().filter(|call| call.instance == instance) {
             let Command::JoinScope(setup) = &mut call.command else { continue };

@@ -100,3 +100,16 @@ fn not_found_is_an_answer_like_any_other() {
     };
     assert_eq!((play(false), play(true)), (true, false));
 }
+
+/// Goal: a search that gives up says so. Method: more calls than it orders; and twenty starts that cross, of which no order explains
+/// that the child is gone.
+#[test]
+fn a_search_that_gives_up_counts_the_case_as_undecided() {
+    let cases = |starts: usize| {
+        let mut hand = Hand::new(starts);
+        (0..starts).for_each(|node| _ = hand.start(node, "x", 500));
+        orders_exist(&hand.facts(), Some(&BTreeSet::new())).map(|cases| (cases.judged, cases.undecided))
+    };
+    assert!(cases(3).is_err());
+    assert_eq!([cases(20), cases(CALLS_MAX + 1)], [Ok((0, 1)), Ok((0, 1))]);
+}

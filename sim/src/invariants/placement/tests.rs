@@ -29,7 +29,7 @@ fn a_child_that_runs_elsewhere_or_nowhere_is_misplaced() {
         let evidence = Evidence { view: &view, bounds: &bounds, startup: &[], core: &core, converged: Some(children) };
         children_run_where_they_belong(&evidence).map_err(|violation| violation.detail)
     };
-    assert_eq!(check(&children), Ok(()));
+    assert_eq!(check(&children), Ok(Cases::judged(children.len())));
     let other = ["a", "b"].into_iter().find(|name| children[0].node.as_deref() != Some(name)).expect("one of two");
     let right = children[0].clone();
     children[0].node = Some(other.into());

@@ -84,6 +84,59 @@ fn a_run_after_the_child_was_done_or_with_an_old_number_is_found_unless_a_fault_
     assert!(no_rerun(&ended.facts(), Wrong::Epoch).is_ok(), "nobody was left to remember");
 }
 
+/// A Transient child runs on node 0 from `began`, and with the same number on node 1 from second 300. The first run succeeds at
+/// `until`, unless that is 0.
+fn repeated(began: u64, until: u64) -> Hand {
+    let (mut hand, child) = (Hand::new(3), spec("x").restart(Restart::Transient));
+    hand.all_meet();
+    hand.run_of(&child, 0, (1, 1), (began, until), Outcome::Success);
+    hand.run_of(&child, 1, (1, 1), (300, 0), Outcome::Success);
+    hand
+}
+
+/// Goal: a takeover is judged unless the crash came before the news could get out. Method: node 0 crashes at second 299, long after
+/// its run began or was done, or a second after.
+#[test]
+fn a_crash_excuses_only_what_the_node_had_no_time_to_send() {
+    let after_crash =
+        |wrong, began, until| no_rerun(&repeated(began, until).crash(0, 299).down(1, 0, 299).facts(), wrong);
+    assert!(after_crash(Wrong::Epoch, 100, 0).is_err() && after_crash(Wrong::Done, 100, 200).is_err());
+    for (wrong, began, until) in [(Wrong::Epoch, 298, 0), (Wrong::Done, 100, 298)] {
+        assert_eq!(after_crash(wrong, began, until).map(|cases| cases.excused), Ok(1));
+    }
+}
+
+/// Goal: a cut excuses only what it kept from the later node. Method: cuts to a third node, between the two after the news was out,
+/// and between the two before that, with and without a third node that passes it on.
+#[test]
+fn a_cut_excuses_only_what_the_later_node_could_not_hear() {
+    let is_excused = |cuts: &[(usize, usize, u64)]| {
+        let mut hand = repeated(100, 0);
+        for &(one, other, from) in cuts {
+            hand.cut(one, other, from, 400).down(one, other, from + 5).down(other, one, from + 5);
+        }
+        no_rerun(&hand.facts(), Wrong::Epoch).is_ok()
+    };
+    assert!(!is_excused(&[(0, 2, 90)]) && !is_excused(&[(1, 2, 90)]), "the two can talk");
+    assert!(!is_excused(&[(0, 1, 200), (0, 2, 200)]), "it had heard by then");
+    assert!(!is_excused(&[(0, 1, 90)]), "it asks the third node, which has heard");
+    assert!(is_excused(&[(0, 1, 90), (0, 2, 90)]));
+}
+
+/// Goal: restarts are counted anew after a child has been on another node, and only then. Method: three restarts, a pause in which
+/// a member goes, and one more restart; the run after the pause is told that it has moved, or that it follows a failure here.
+#[test]
+fn restarts_are_counted_anew_when_a_child_comes_back() {
+    let judge = |reason: StartReason| {
+        let mut hand = failing(&spec("x"), &[(100, 101), (101, 102), (102, 103), (103, 104), (104, 105), (105, 106)]);
+        hand.journal.explain(4, reason);
+        hand.journal.explain(5, StartReason::Restarted { after: Outcome::Error("tired".into()) });
+        restarts_are_rare_or_late(&hand.down(0, 1, 104).facts(), |_| 0).is_ok()
+    };
+    assert!(judge(StartReason::Moved { from: "n1".into() }));
+    assert!(!judge(StartReason::Restarted { after: Outcome::Error("tired".into()) }));
+}
+
 /// Goal: two lives of one birth and one spec are not taken for one. Method: a child runs again with an old number; while
 /// that one ran, another node was asked for the same child, one that had heard of the first start or one that stood still.
 #[test]

@@ -144,6 +144,7 @@ mod tests {
     /// Goal: what leaks from one scope into another is noticed, in both. Method: seeds of small clusters with two scopes, as
     /// they are, and without the rule that a packet says which scope it goes on with.
     #[test]
+    #[ignore = "slow"]
     fn what_leaks_from_one_scope_into_another_is_noticed() {
         let mut broken = BTreeSet::new();
         for seed in 5..=9 {

@@ -1,0 +1,153 @@
+//! Whether the node that begins a run must know of an earlier run of that child, or of its end.
+//!
+//! A fault is an excuse only for what it kept from that node. A crash, for one, hides only what the crashed node had no time to send.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use haulout::proto::{Epoch, InstanceId, Time};
+use haulout::{ChildId, Event};
+
+use super::calls::{Entry, What, by_child};
+use super::desired_state::Knowledge;
+use super::facts::Facts;
+use super::handover::chains;
+use crate::history::Life;
+use crate::journal::Run;
+
+/// See the module.
+pub(super) struct Awareness<'a> {
+    facts: &'a Facts<'a>,
+    knowledge: Knowledge<'a>,
+    calls: BTreeMap<&'a ChildId, Vec<Entry<'a>>>,
+    /// Runs that may be restarts in place, for which nobody is asked.
+    restarts: BTreeSet<(InstanceId, &'a ChildId, Epoch)>,
+    /// When each instance got the state of the scope.
+    settled: BTreeMap<InstanceId, Time>,
+}
+
+impl<'a> Awareness<'a> {
+    pub(super) fn new(facts: &'a Facts<'a>) -> Self {
+        let runs = facts.journal.runs();
+        let restarts = runs.iter().zip(chains(runs)).filter(|(_, before)| before.is_some());
+        let settled = facts.told.iter().filter(|told| *told.event == Event::Settled);
+        Awareness {
+            facts,
+            knowledge: Knowledge::new(facts),
+            calls: by_child(facts.history),
+            restarts: restarts.map(|(run, _)| (run.instance, &run.id, run.epoch)).collect(),
+            settled: settled.map(|told| (told.by, told.at)).collect(),
+        }
+    }
+
+    /// Whether the node of `later` may have begun it without knowing what happened to `earlier` at `at`, or the two may be runs
+    /// of different lives.
+    pub(super) fn may_have_missed(&self, earlier: &Run, at: Time, later: &Run) -> bool {
+        let entries = self.calls.get(&later.id).map_or(&[][..], Vec::as_slice);
+        let is_cut_off =
+            || self.were_separated(earlier, later) || self.nobody_remembered_between(earlier.began, later.began);
+        is_cut_off() && !self.has_heard(earlier, at, later)
+            || self.knowledge.may_be_two_lives(entries, earlier, later)
+            || self.may_be_delayed_twin(entries, earlier, later)
+    }
+
+    /// Whether two starts with one spec crossed, and a fault may have held one life back until the other was ended or replaced. The
+    /// two may have one birth.
+    fn may_be_delayed_twin(&self, entries: &[Entry<'_>], earlier: &Run, later: &Run) -> bool {
+        let is_between = |entry: &Entry<'_>| entry.done() >= earlier.began && entry.call.called <= later.began;
+        let may_be_over =
+            earlier.is_done() || entries.iter().any(|entry| !matches!(entry.what, What::Start(_)) && is_between(entry));
+        let made = || {
+            entries
+                .iter()
+                .filter(|entry| entry.may_have_made() == Some(&*later.spec) && entry.call.called <= later.began)
+        };
+        let is_delayed = |start: &Entry<'_>| self.facts.touched(start.call.node, start.call.called, later.began);
+        let crosses = |start: &Entry<'_>| {
+            made().any(|other| other.instance != start.instance && self.knowledge.have_crossed(start, other))
+        };
+        may_be_over
+            && self.facts.excused([earlier.node, later.node], earlier.began, later.began)
+            && made().any(|start| is_delayed(start) && crosses(start))
+    }
+
+    /// Whether a fault was between the two nodes, or touched one of them as a whole. A fault between one of them and a third
+    /// node counts only if the two were strangers, who depend on others to meet.
+    fn were_separated(&self, earlier: &Run, later: &Run) -> bool {
+        let facts = self.facts;
+        let (nodes, instances) = ([earlier.node, later.node], [earlier.instance, later.instance]);
+        // After they have met, the two need some time to compare their states.
+        let before = earlier.began - facts.bounds.reach;
+        let knows = |by, of| {
+            facts.had_met(by, of, before)
+                || facts.life(of).is_some_and(|life| life.from >= before)
+                    && facts.had_met(by, of, later.began - facts.gossip_time())
+        };
+        let were_strangers = || !knows(later.instance, earlier.instance) && !knows(earlier.instance, later.instance);
+        facts.kept_apart(nodes, earlier.began, later.began)
+            || facts.excused(nodes, earlier.began, later.began) && were_strangers()
+            || instances.iter().any(|instance| facts.is_still_alone(*instance, before))
+            || facts.were_founded_apart(instances, later.began)
+    }
+
+    /// Whether the node of `later` must have heard of it from the node of `earlier`, or from a member that it asked.
+    fn has_heard(&self, earlier: &Run, at: Time, later: &Run) -> bool {
+        // The oldest answer that may have permitted the start.
+        let asked = later.began - self.facts.bounds.permission;
+        let knew = |member: InstanceId| self.was_asked(member, later) && self.is_told(earlier, at, member, asked);
+        // Two nodes that ask each other can't both be permitted, so the answer to the later one came after the earlier run.
+        let have_asked_each_other = self.was_asked(earlier.instance, later) && self.was_asked(later.instance, earlier);
+        have_asked_each_other
+            || self.is_told(earlier, at, later.instance, later.began)
+            || self.facts.history.lives.iter().any(|life| knew(life.instance))
+    }
+
+    /// Whether `member` knows at `by` what happened to a run at `at`: it was there, or the two nodes have been in contact since for as
+    /// long as gossip takes.
+    fn is_told(&self, run: &Run, at: Time, member: InstanceId, by: Time) -> bool {
+        /// The spans that are tried begin this far apart, and there are so many at most.
+        const STEP: Duration = Duration::from_secs(1);
+        const SPANS_MAX: u32 = 60;
+        if member == run.instance {
+            return at <= by;
+        }
+        // A claim is passed on only while it is held; a removal always.
+        let by = run.ended.filter(|ended| *ended > at).map_or(by, |ended| by.min(ended));
+        let spans = (0..SPANS_MAX).map(|step| at + STEP * step).map(|from| (from, from + self.facts.gossip_time()));
+        spans.take_while(|(_, to)| *to < by).any(|(from, to)| self.are_in_contact([run.instance, member], from, to))
+    }
+
+    /// Whether two instances lived, had settled, counted each other as members and were undisturbed all this time.
+    fn are_in_contact(&self, [one, other]: [InstanceId; 2], from: Time, to: Time) -> bool {
+        let facts = self.facts;
+        let (Some(a), Some(b)) = (facts.life(one), facts.life(other)) else { return false };
+        let is_there = |life: &Life| {
+            life.to.is_none_or(|end| end > to)
+                && self.settled.get(&life.instance).is_none_or(|settled| *settled <= from)
+        };
+        is_there(a)
+            && is_there(b)
+            && facts.counts_throughout(one, other, from, to)
+            && facts.counts_throughout(other, one, from, to)
+            && !facts.are_apart([a.node, b.node], from, to)
+    }
+
+    /// Whether a run began with the permission of this member.
+    fn was_asked(&self, member: InstanceId, run: &Run) -> bool {
+        !self.restarts.contains(&(run.instance, &run.id, run.epoch))
+            && self.facts.counts_throughout(run.instance, member, run.began, run.began)
+            && !self.facts.is_unconfirmed_at_all(run.instance, &run.id, run.epoch)
+    }
+
+    /// Whether there was a moment at which no process was there to remember anything: epochs begin anew after it, and
+    /// start-up children have their old life again. A process that had not settled had learnt nothing yet.
+    fn nobody_remembered_between(&self, from: Time, to: Time) -> bool {
+        let (lives, settling) = (&self.facts.history.lives, self.facts.bounds.settling);
+        let remembers = |life: &Life, at: Time| {
+            let has_settled = self.settled.get(&life.instance).is_none_or(|settled| *settled <= at);
+            life.from + settling <= at && life.to.is_none_or(|end| end > at) && has_settled
+        };
+        let mut ends = lives.iter().filter_map(|life| life.to).filter(|end| (from..to).contains(end));
+        ends.any(|end| !lives.iter().any(|life| remembers(life, end)))
+    }
+}
