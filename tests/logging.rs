@@ -184,6 +184,7 @@ async fn what_needs_attention_is_logged_with_its_node_scope_and_child() {
 
 /// Goal: a node whose neighbours have gone is not said to have found no seed. Method: of two nodes one leaves.
 #[tokio::test]
+#[ignore = "slow"]
 async fn the_last_member_is_told_that_the_others_have_gone() {
     let lines = lines();
     let first = Node::builder(Config { name: Some("goes".into()), ..Config::default() }).start().await.unwrap();
@@ -203,6 +204,7 @@ async fn the_last_member_is_told_that_the_others_have_gone() {
 /// Goal: two services that were given one scope by mistake, and use the same id, both say so, with where the other one is and what it
 /// runs. Method: two nodes that have no kind in common list one start-up child.
 #[tokio::test]
+#[ignore = "slow"]
 async fn two_services_in_one_scope_name_each_other() {
     let lines = lines();
     let service = async |name: &str, kind: &str, seeds: Vec<String>| {
@@ -229,6 +231,7 @@ async fn two_services_in_one_scope_name_each_other() {
 /// Goal: whoever goes back to the first release learns which start-up children that one does not start again. Method: what an earlier
 /// version lists ends when that has gone; then a node joins whose labels leave no room to say more than those of the first release do.
 #[tokio::test]
+#[ignore = "slow"]
 async fn start_up_children_that_a_rollback_does_not_bring_back_are_named() {
     let lines = lines();
     let join = async |name: &str, listed: &[&str], labels: usize, seeds: Vec<String>| {

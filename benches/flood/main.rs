@@ -3,7 +3,8 @@
 //! Somebody who has no key, sees all traffic and can send in anybody's name sends forged datagrams to one victim, and
 //! holds half-open streams to it, while a client goes on starting children. Nothing may go down, be lost or move, and
 //! starts may be a little slower. Before that, honest nodes flood each other with calls to children, which makes no node
-//! look dead and delays no failover. `cargo test` runs a small one, which asserts what must hold however fast the machine
+//! look dead and delays no failover. `cargo test --bench flood` runs a small one, which asserts what must hold however
+//! fast the machine
 //! is; the times are only printed then.
 
 mod datagrams;

@@ -5,7 +5,7 @@
 //! cargo run --release -p haulout-sim --example my_service
 //! ```
 //!
-//! The same as a test is in `tests/embedding.rs`.
+//! The same as a test is in `tests/usage/embedding.rs`.
 
 use std::time::Duration;
 

@@ -252,6 +252,7 @@ fn compare(books: &BTreeMap<String, Vec<u64>>, notes: &Notes) -> BTreeMap<String
 /// they hear. An acknowledged deposit has to be in the books once, one that failed as undelivered not at all, and one in doubt once at
 /// most; what the account says of it afterwards has to stay true.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn the_books_are_right_whatever_happens_to_the_nodes() {
     let seed = u64::from(std::process::id());
     println!("seed {seed}");

@@ -1,4 +1,4 @@
-//! What users, operators and strangers get wrong. See also `tests/one_node.rs` and `tests/config.rs`.
+//! What users, operators and strangers get wrong. See also `tests/api/`.
 
 use std::future::IntoFuture;
 use std::net::SocketAddr;
@@ -174,6 +174,7 @@ async fn recorded(cluster: &Cluster) -> (Vec<u8>, Vec<Vec<u8>>) {
 /// Goal: damaged packets of the real protocol hurt nobody either. Method: record what a joining node says; send it to
 /// a cluster of the same name, each byte damaged in turn, and cut off after each byte.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn damaged_copies_of_real_packets_lose_nothing() {
     let mut cluster = Cluster::of(2).await;
     let ids = ids(6);

@@ -15,6 +15,7 @@ const TOO_LONG: Duration = Duration::from_secs(3);
 /// a runtime of its own with two threads runs two children that block for longer than failure detection takes; no
 /// other node may declare it down, and starts elsewhere, for which it is asked, go on before the block ends.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_child_that_never_yields_disturbs_neither_membership_nor_starts_elsewhere() {
     let mut cluster = Cluster::of(2).await;
     let own = Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();

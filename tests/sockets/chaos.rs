@@ -25,6 +25,7 @@ impl Dice {
 /// Method: nodes leave and join, children are started, replaced and terminated at random, without waiting for one
 /// another; at the end the journal and every node's listing must show what was asked for.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn nodes_and_children_that_come_and_go_at_random_end_with_exactly_what_is_desired() {
     let seed = 20_240_607;
     println!("seed {seed}");

@@ -106,6 +106,7 @@ async fn clients_have_places_of_their_own() {
 /// Goal: a client notices neither a new key nor a deployment, and says so when all nodes are gone. Method: it deposits all the time,
 /// while the key is rotated and then each node is replaced.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_client_goes_on_while_keys_and_nodes_are_replaced() {
     let mut cluster = accounts(2, keyring(1)).await;
     let client = connect(&cluster.config).await;
@@ -143,6 +144,7 @@ async fn a_client_goes_on_while_keys_and_nodes_are_replaced() {
 
 /// Goal: a watch of a client outlasts a node that falls silent. Method: its only node is stopped after a second one has joined.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_client_leaves_a_node_that_stands_still() {
     let mut processes = Processes::of(2, config()).await;
     processes.take("p1").leave().await;

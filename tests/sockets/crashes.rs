@@ -63,6 +63,7 @@ async fn a_killed_process_is_noticed_at_once_by_the_others() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_killed_process_is_noticed_at_once_by_the_only_other_one() {
     the_death_of_one_of(2).await;
 }

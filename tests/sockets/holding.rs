@@ -59,6 +59,7 @@ async fn nobody_has_noticed(cluster: &Cluster, ids: &[String]) {
 /// Goal: whoever keeps the list of members borrowed, even across a call to the same node, stops nobody. Method: the test itself
 /// keeps it for ten seconds, while it makes such calls and another member joins. Then the list is up to date.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_borrowed_list_of_members_stops_no_node() {
     let mut cluster = Cluster::of(3).await;
     let ids = ids(12);
@@ -88,6 +89,7 @@ impl Drop for Reluctant {
 /// Goal: what a user's closure has captured may take its time to be dropped. Method: a scope is joined a second time, which is
 /// refused, with a closure that holds such a value.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_captured_value_that_blocks_when_it_is_dropped_stops_no_node() {
     let mut cluster = Cluster::of(3).await;
     let ids = ids(12);
@@ -112,6 +114,7 @@ async fn a_captured_value_that_blocks_when_it_is_dropped_stops_no_node() {
 /// is full and not read for ten seconds, while another one joins. Then it is read, and the log goes on. Once more it is full, and the node
 /// leaves all the same.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_blocked_log_stops_no_node() {
     let mut processes = Processes::of(2, config()).await;
     let addrs: Vec<SocketAddr> = vec![free_addr(), free_addr()];

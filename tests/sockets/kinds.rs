@@ -18,6 +18,7 @@ async fn add_expert(cluster: &mut Cluster, number: usize) {
 
 /// Goal and method: one of three nodes knows a kind; children of that kind, started on all nodes, run only there.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_kind_that_only_some_nodes_know_runs_only_there() {
     let mut cluster = Cluster::of(2).await;
     add_expert(&mut cluster, 2).await;

@@ -10,7 +10,7 @@ use haulout_sim::{Cluster, Link, NodeIdx, Options, Plan, Range, Settings, run};
 use crate::support::*;
 
 /// Set to 1 to write the golden file anew, after a change of the protocol:
-/// `HAULOUT_UPDATE_GOLDEN=1 cargo test -p haulout-sim --test virtual_time determinism`.
+/// `HAULOUT_UPDATE_GOLDEN=1 cargo test --workspace --test virtual_time determinism`.
 pub(crate) const UPDATE: &str = "HAULOUT_UPDATE_GOLDEN";
 /// Set for the other process, which then only prints its digests.
 const PRINT: &str = "HAULOUT_PRINT_DIGESTS";

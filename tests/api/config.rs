@@ -1,7 +1,6 @@
 //! The configuration as an operator writes it: a TOML file, durations as text, and one answer that names every
 //! mistake at once.
 
-mod layers;
 mod manual;
 mod mistakes;
 mod secrets;

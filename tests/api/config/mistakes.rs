@@ -2,7 +2,7 @@
 
 use haulout::Config;
 
-use crate::secrets::KEY;
+use super::secrets::KEY;
 
 /// What is said of a file: by whoever reads it, or by the check.
 fn told(text: &str) -> String {

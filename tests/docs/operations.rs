@@ -6,7 +6,7 @@ use std::path::Path;
 
 use haulout::{Figure, FigureKind, ScopeStats, Stats};
 
-/// Set to 1 to write the tables anew: `HAULOUT_UPDATE_GOLDEN=1 cargo test --test operations`.
+/// Set to 1 to write the tables anew: `HAULOUT_UPDATE_GOLDEN=1 cargo test --workspace --test docs`.
 const UPDATE: &str = "HAULOUT_UPDATE_GOLDEN";
 
 fn table(title: &str, figures: impl Iterator<Item = Figure>) -> String {
@@ -31,7 +31,7 @@ fn compare_or_update(file: &str, expected: &str) {
         std::fs::write(&path, expected).expect("the table is writable");
     }
     let found = std::fs::read_to_string(&path).unwrap_or_default();
-    assert!(found == expected, "{} is out of date: {UPDATE}=1 cargo test --test operations", path.display());
+    assert!(found == expected, "{} is out of date: {UPDATE}=1 cargo test --workspace --test docs", path.display());
 }
 
 /// Goal: whoever sets up a dashboard finds every metric, with what it means. Method: the table is made from the one from which
@@ -132,7 +132,7 @@ fn quoted(cell: &str) -> impl Iterator<Item = &str> {
 
 /// Whether a function of this name stands right below an attribute that makes it a test.
 fn is_test(code: &str, function: &str) -> bool {
-    let lines: Vec<&str> = code.lines().map(str::trim).collect();
+    let lines: Vec<&str> = code.lines().map(str::trim).filter(|line| !line.starts_with("#[ignore")).collect();
     let is_attribute = |line: &str| line.starts_with("#[test]") || line.starts_with("#[tokio::test");
     lines.windows(2).any(|pair| is_attribute(pair[0]) && pair[1].contains(&format!("fn {function}(")))
 }

@@ -2,7 +2,7 @@
 
 use haulout::{Config, Security};
 
-const MANUAL: &str = include_str!("../../docs/configuration.md");
+const MANUAL: &str = include_str!("../../../docs/configuration.md");
 
 /// Goal: the configuration that the manual shows is one. Method: find the block of TOML that names a cluster.
 #[test]

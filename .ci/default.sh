@@ -1,0 +1,164 @@
+# shellcheck shell=bash
+# The steps of `.ci/run` that every commit must pass. Nothing here may depend on the date, on the commit hash or on new random seeds.
+
+step_format() {
+  cargo fmt --all --check
+  cargo fmt --check --manifest-path benches/peers/Cargo.toml
+  cargo fmt --check --manifest-path fuzz/Cargo.toml
+}
+
+step_dependencies() {
+  lock_files
+  no_tokio
+  minimum_rust
+  licences_and_sources
+}
+
+step_clippy() {
+  cargo clippy --workspace --all-targets -- -D warnings
+  # `--all-targets` leaves out tests with `test = false`.
+  cargo clippy --workspace --test '*' -- -D warnings
+  cargo clippy -p haulout --features metrics,doctor --all-targets -- -D warnings
+  cargo clippy -p haulout --no-default-features --lib -- -D warnings
+  cargo clippy -p haulout --all-targets -- -D warnings --cfg haulout_not_linux
+  tests/released/run.sh lint
+  # The other workspaces, with this one's profile so that they share its dependencies.
+  local -x CARGO_PROFILE_DEV_DEBUG=line-tables-only
+  cargo clippy --locked --manifest-path benches/peers/Cargo.toml -- -D warnings
+  need c++ g++ || fail "libFuzzer needs a C++ compiler (as root: apt-get install g++)"
+  cargo clippy --locked --manifest-path fuzz/Cargo.toml --all-targets -- -D warnings
+}
+
+step_docs() {
+  local -x RUSTDOCFLAGS="-D warnings"
+  cargo doc --workspace --no-deps
+  cargo doc -p haulout --no-default-features --no-deps
+}
+
+step_test() {
+  # Built first, so that the time limit is that of the run.
+  cargo test --workspace --no-run
+  from_readme cargo test --workspace
+}
+
+step_slow_tests() {
+  timeout 1200 cargo test --workspace --tests -- --ignored
+  timeout 1200 cargo test --workspace --test deployment -- --skip story::
+  timeout 1200 cargo test --workspace --bench flood
+  timeout 1200 cargo test -p haulout --features metrics,doctor --test metrics --test doctor
+  broken_example
+}
+
+step_released() {
+  tests/released/run.sh program
+}
+
+# The digests in `virtual_time` are checked against an unoptimised build too.
+step_simulator() {
+  build_simulator
+  timeout 1200 cargo test --profile simulation -p haulout-sim --test virtual_time
+  timeout 1200 cargo test --workspace --test virtual_time in_debug_and_release
+  [[ -f sim/regression-seeds.txt ]] || fail "sim/regression-seeds.txt is missing"
+  export -f simulate fail
+  sed -n '/^#/!s/./--seed &/p' sim/regression-seeds.txt | xargs -P "$(nproc)" -I OPTIONS bash -euo pipefail -c "simulate run OPTIONS"
+}
+
+step_example() {
+  cargo build --release --example service_monitor
+  from_readme cargo run --release --example service_monitor
+}
+
+# Builds the simulator's program along with the tests.
+build_simulator() {
+  RUSTC_WRAPPER=$PWD/.ci/plain-tests cargo test --profile simulation -p haulout-sim --test virtual_time --no-run
+}
+
+simulate() {
+  # Prints the verdict, or everything if the command fails.
+  local output status=0
+  output=$(timeout 600 target/simulation/haulout-sim "$@" 2>&1) || status=$?
+  if ((status)); then fail "haulout-sim $* with exit code $status"$'\n'"$output"; fi
+  printf '+ haulout-sim %s\n%s\n' "$*" "$(tail -n 1 <<<"$output")"
+}
+
+# Runs a command that the README promises, as the README spells it.
+from_readme() {
+  grep -qF -- "$*" README.md || fail "README.md does not name the command: $*"
+  echo "+ $*"
+  timeout 1200 "$@"
+}
+
+# The comparison with peers and the fuzz targets are workspaces of their own, whose lock files go out of date with this
+# one's dependencies.
+lock_files() {
+  cargo fetch --locked
+  cargo fetch --locked --manifest-path benches/peers/Cargo.toml
+  cargo fetch --locked --manifest-path fuzz/Cargo.toml
+}
+
+no_tokio() {
+  local tree
+  tree=$(cargo tree -p haulout --no-default-features -e normal --prefix none)
+  if grep '^tokio' <<<"$tree"; then fail "tokio is in the tree without the feature 'runtime'"; fi
+}
+
+# Dependencies, by what they declare. For our own code clippy's incompatible_msrv reads rust-version and refuses newer parts of the
+# standard library, but not newer syntax: that takes the step `toolchain`.
+minimum_rust() {
+  local ours newest
+  ours=$(rust_version)
+  [[ $ours ]] || fail "Cargo.toml states no rust-version"
+  newest=$(cargo metadata --locked --format-version 1 | grep -o '"rust_version":"[^"]*"' | cut -d '"' -f 4 |
+    sed -E 's/^([0-9]+\.[0-9]+)\.0$/\1/' | sort -V | tail -n 1)
+  echo "stated: $ours, newest that a dependency asks for: $newest"
+  [[ $(printf '%s\n' "$ours" "$newest" | sort -V | tail -n 1) == "$ours" ]] || fail "a dependency needs Rust $newest"
+}
+
+rust_version() {
+  sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml | head -n 1
+}
+
+# The part of cargo-deny's work that needs no cargo-deny, by the list in deny.toml.
+licences_and_sources() {
+  if grep '^source = ' Cargo.lock | grep -vF '"registry+https://github.com/rust-lang/crates.io-index"'; then
+    fail "a dependency comes from elsewhere than crates.io"
+  fi
+  local tree crate licence
+  tree=$(cargo tree --workspace --all-features --target all --prefix none --no-dedupe --format '{p}|{l}' |
+    grep . | sort -u)
+  while IFS='|' read -r crate licence; do
+    licence_is_allowed "${crate%% *}" "$licence" || fail "${crate%% *} is under '$licence', which deny.toml does not allow"
+  done <<<"$tree"
+  wc -l <<<"$tree" | sed 's/$/ packages looked at/'
+}
+
+# Every part joined by AND must offer something allowed. Reads '(A OR B) AND C'; other nestings are refused too readily.
+licence_is_allowed() {
+  local crate=$1 parts=${2//[()]/} part one found
+  parts=${parts//\// OR }
+  while read -r part; do
+    found=
+    while read -r one; do
+      if grep -qxF -- "  \"$one\"," deny.toml || grep -qF -- "{ allow = [\"$one\"], crate = \"$crate\" }" deny.toml; then
+        found=yes
+      fi
+    done <<<"${part// OR /$'\n'}"
+    [[ $found ]] || return 1
+  done <<<"${parts// AND /$'\n'}"
+}
+
+# Only exit code 1 says that it judged, and that something was broken. Its library is that of the tests: among the whole
+# workspace, rules can be taken out of it.
+broken_example() {
+  local status=0
+  cargo build --workspace --example service_monitor
+  timeout 600 target/debug/examples/service_monitor --break || status=$?
+  echo "exit code $status"
+  case $status in
+    0) fail "two copies of a child went unnoticed" ;;
+    1) ;;
+    2) fail "it could not take the rule out" ;;
+    101) fail "it panicked instead of judging" ;;
+    *) fail "it hung or was killed" ;;
+  esac
+}

@@ -1,0 +1,72 @@
+# Runs the steps of .ci/run as parallel jobs: the default ones for every change, all of them every night.
+name: checks
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ${{ github.event_name }}-${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
+
+jobs:
+  list:
+    runs-on: ubuntu-24.04
+    outputs:
+      steps: ${{ steps.list.outputs.steps }}
+    steps:
+      - uses: actions/checkout@v4
+      - id: list
+        env:
+          FULL: ${{ github.event_name == 'schedule' || github.event_name == 'workflow_dispatch' }}
+        run: |
+          steps=$(.ci/run list | jq -Rnc '[inputs | [splits(" +")] | {name: .[0], level: .[1]} | select(.level == "default" or env.FULL == "true")]')
+          echo "steps=$steps" >>"$GITHUB_OUTPUT"
+
+  check:
+    name: ${{ matrix.name }}
+    needs: list
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    strategy:
+      fail-fast: false
+      matrix:
+        include: ${{ fromJSON(needs.list.outputs.steps) }}
+    env:
+      STEP: ${{ matrix.name }}
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          # The released revisions are taken from the history.
+          fetch-depth: 0
+      # Pinned, so that a new lint or code generator does not change the result for an old commit.
+      - run: rustup toolchain install 1.95 --profile minimal --component clippy,rustfmt && rustup default 1.95
+      - if: matrix.name == 'toolchain'
+        run: rustup toolchain install "$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)" --profile minimal
+      - if: matrix.name == 'advisories'
+        run: cargo install --locked cargo-deny
+      - if: matrix.name == 'released-api'
+        run: cargo install --locked cargo-semver-checks
+      - if: matrix.name == 'seeds'
+        run: echo "FIRST_SEED=$((GITHUB_RUN_NUMBER * 1000000))" >>"$GITHUB_ENV"
+      - id: root
+        # These make network namespaces or install packages.
+        if: contains(fromJSON('["containers", "faults", "instructions"]'), matrix.name)
+        run: sudo env "PATH=$PATH" "RUSTUP_HOME=$HOME/.rustup" "CARGO_HOME=$HOME/.cargo" .ci/run "$STEP"
+      - if: steps.root.outcome == 'skipped'
+        run: .ci/run "$STEP"
+      - if: failure()
+        uses: actions/upload-artifact@v4
+        with:
+          name: ${{ matrix.name }}
+          path: |
+            target/failed-seeds
+            fuzz/artifacts
+          if-no-files-found: ignore

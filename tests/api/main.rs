@@ -1,0 +1,5 @@
+//! The public API, as far as it needs no second node.
+
+mod config;
+mod one_node;
+mod specs;

@@ -1,0 +1,17 @@
+//! How a service is deployed: the files below `docs/deploy/` fit together, processes that run by them keep their promises, and
+//! other crates can read the configuration.
+//!
+//! `.ci/run containers` runs the stories and shows their progress.
+
+mod cluster;
+#[path = "../../examples/jobs.rs"]
+mod jobs;
+mod journal;
+mod layers;
+mod manifests;
+mod names;
+mod pod;
+mod settings;
+mod stage;
+mod story;
+mod yaml;
