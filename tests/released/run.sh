@@ -40,7 +40,7 @@ program() {
   if has_history; then
     lay_out
     echo "the same program against ${released:0:7}:"
-    cargo check --tests --manifest-path "$there/tests/released/Cargo.toml"
+    cargo check --tests --workspace --exclude released-programs --manifest-path "$there/tests/released/Cargo.toml"
   fi
 }
 
@@ -108,7 +108,7 @@ lay_out() {
   rm -rf "$there/tests/released"
   mkdir "$there/tests/released"
   # Not what cargo may have built here. Times are kept, so that only what has changed is compiled again.
-  cp -a tests/released/{Cargo.toml,clippy.toml,cluster,interface,simulator} "$there/tests/released/"
+  cp -a tests/released/{Cargo.toml,clippy.toml,cluster,interface,programs,simulator} "$there/tests/released/"
   # It has what came later.
   rm "$there/tests/released/cluster/src/bin/next.rs"
   cp "$there/Cargo.lock" "$there/tests/released/"

@@ -5,37 +5,34 @@ use std::process::{Command, Stdio};
 
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../..");
 
-/// Optimising the library takes longer than all that is run here.
-const UNOPTIMISED: &str = "profile.dev.package.haulout.opt-level=0";
-
-/// A program of the repository. Where it can be, it is built as for the tests of the workspace, whose library then serves here too.
-fn program(name: &str) -> Command {
-    let (how, folder): (&[&str], _) = match name {
-        "haulout-doctor" => (&["--config", UNOPTIMISED, "--features", "doctor", "--bin", name], "debug"),
-        "haulout-sim" => (&["--workspace", "--example", "service_monitor", "--bin", name], "debug"),
-        "service_monitor" => (&["--workspace", "--example", name], "debug/examples"),
-        _ => panic!("there is no program {name}"),
-    };
-    let mut cargo = Command::new(env!("CARGO"));
-    cargo.current_dir(ROOT).args(["build", "--quiet", "--target-dir", "target"]).args(how);
-    assert!(cargo.status().expect("cargo runs").success(), "{name} is not built");
-    let mut command = Command::new(format!("{ROOT}/target/{folder}/{name}"));
+/// A program of the repository, as the package `released-programs` builds it.
+pub(crate) fn program(name: &str) -> Command {
+    let test = std::env::current_exe().expect("the test has a path");
+    let profile = test.ancestors().nth(2).expect("tests are in deps/");
+    let path = profile.join("examples").join(format!("released-{}", name.replace('_', "-")));
+    assert!(path.exists(), "{} is not built: use tests/released/run.sh program", path.display());
+    let mut command = Command::new(path);
     command.current_dir(ROOT);
     command
 }
 
-#[test]
-fn every_option_is_still_taken() {
-    let commands = include_str!("../files/commands.txt").lines().filter(|line| !line.starts_with('#'));
+/// Asserts that each command line in `text` parses.
+pub(crate) fn assert_accepted(text: &str) {
+    let commands = text.lines().filter(|line| !line.starts_with('#'));
     let refused: Vec<String> = commands
         .filter_map(|line| {
             let (name, options) = line.split_once(' ').expect("a program and its options");
-            let output = program(name).args(options.split(' ')).arg("--help").output().expect("cargo runs");
+            let output = program(name).args(options.split(' ')).arg("--help").output().expect("it runs");
             let is_taken = output.status.success() && !output.stdout.is_empty();
             (!is_taken).then(|| format!("{line}\n{}", String::from_utf8_lossy(&output.stderr)))
         })
         .collect();
     assert!(refused.is_empty(), "{}", refused.join("\n"));
+}
+
+#[test]
+fn every_option_is_still_taken() {
+    assert_accepted(include_str!("../files/commands.txt"));
 }
 
 /// Goal: both commands of the doctor take a file of configuration and tell what they find, a line each. Method: one takes the
