@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use haulout::{Config, ConfigError, Key, KeyError, Limits, Node, Profile, Security};
 
-const KEY: &str = "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=";
+pub(crate) const KEY: &str = "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=";
 
 /// What `files/node.toml` says.
 #[allow(clippy::needless_update, reason = "a later revision may have more fields")]
-fn configured() -> Config {
+pub(crate) fn configured() -> Config {
     Config {
         cluster: "checkout".into(),
         name: Some("checkout-2".into()),

@@ -54,7 +54,7 @@ fn scope_gauges(stats: ScopeStats) -> Vec<(&'static str, u64)> {
     ]
 }
 
-fn are_listed(named: &[(&str, u64)], kind: FigureKind, prefix: &str, listed: &[Figure]) {
+pub(crate) fn are_listed(named: &[(&str, u64)], kind: FigureKind, prefix: &str, listed: &[Figure]) {
     for &(name, value) in named {
         let figure = listed.iter().find(|figure| figure.name == name).unwrap_or_else(|| panic!("{name} is not listed"));
         let metric = format!("{prefix}{name}");

@@ -3,6 +3,8 @@
 //! The tests use each public item as that revision has it: an enum that it lets users match to the end is matched to the
 //! end, a struct that it lets them build is built field by field, except for `Config` and `Limits`, which are documented to
 //! be made with `..Config::default()`. So this crate must compile unchanged against that revision and against today's tree.
+//!
+//! The top-level modules cover 0.1.0. Each later release has a module of its own, behind the feature of the same name.
 #![cfg(test)]
 
 mod children;
@@ -17,3 +19,5 @@ mod programs;
 mod publishing;
 mod service;
 mod traits;
+#[cfg(feature = "v0_1_1")]
+mod v0_1_1;

@@ -1,7 +1,7 @@
 //! Publishing figures to whatever recorder the service has installed.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use haulout::{Config, Node};
@@ -13,18 +13,32 @@ use crate::service::LONG;
 
 /// Keeps which metrics there are.
 #[derive(Clone, Default)]
-struct Names(Arc<(Mutex<BTreeSet<String>>, Notify)>);
+pub(crate) struct Names(Arc<(Mutex<BTreeSet<String>>, Notify)>);
 
 impl Names {
+    /// The global recorder. A process can install only one, so tests share it.
+    pub(crate) fn installed() -> &'static Names {
+        static NAMES: OnceLock<Names> = OnceLock::new();
+        NAMES.get_or_init(|| {
+            let names = Names::default();
+            metrics::set_global_recorder(names.clone()).map_err(|_| "a recorder is installed already").unwrap();
+            names
+        })
+    }
+
     fn note(&self, key: &Key) {
         let labels: Vec<_> = key.labels().map(|label| format!("{}={}", label.key(), label.value())).collect();
         self.0.0.lock().unwrap().insert(format!("{}{{{}}}", key.name(), labels.join(",")));
-        self.0.1.notify_one();
+        self.0.1.notify_waiters();
     }
 
-    async fn wait_for(&self, name: &str) {
-        while !self.0.0.lock().unwrap().contains(name) {
-            self.0.1.notified().await;
+    pub(crate) async fn wait_for(&self, name: &str) {
+        loop {
+            let registered = self.0.1.notified();
+            if self.0.0.lock().unwrap().contains(name) {
+                return;
+            }
+            registered.await;
         }
     }
 }
@@ -53,8 +67,7 @@ impl Recorder for Names {
 /// gauge and one of a scope.
 #[tokio::test(flavor = "multi_thread")]
 async fn figures_are_published_under_their_names_and_labels() {
-    let names = Names::default();
-    metrics::set_global_recorder(names.clone()).map_err(|_| "a recorder is installed already").unwrap();
+    let names = Names::installed();
     let config = Config { name: Some("published".into()), settle_timeout: Some(Duration::ZERO), ..Config::default() };
     let node = Node::builder(config).start().await.unwrap();
     let _supervisor = node.scope("jobs").join().await.unwrap();
