@@ -2,6 +2,9 @@
 //! README and examples show.
 #![cfg(test)]
 
+#[cfg(feature = "v0_1_1")]
+mod v0_1_1;
+
 use std::time::Duration;
 
 use haulout::{ChildSpec, Config, Profile, Restart, Which};
