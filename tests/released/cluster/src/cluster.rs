@@ -107,6 +107,17 @@ impl Cluster {
         Ok(())
     }
 
+    /// Starts a client of the cluster. It has the configuration of the first node, of which it uses the seeds and the keys.
+    pub(crate) fn start_client(&mut self, revision: Revision) -> Result<Process, String> {
+        self.started += 1;
+        let file = |what: &str| self.dir.join(format!("{}-client.{what}", self.started));
+        let (config, text) = (file("toml"), self.config(self.names[0])?);
+        fs::write(&config, text).map_err(|error| format!("can't write {}: {error}", config.display()))?;
+        Process::start(&self.builds, revision, "client", file("log"), |command: &mut Command| {
+            command.arg(config).arg(self.journal.path());
+        })
+    }
+
     /// The file of a node, in the words of the released revision.
     fn config(&self, name: &str) -> Result<String, String> {
         let place = self.names.iter().position(|known| *known == name).expect("it is one of them");
@@ -166,6 +177,11 @@ impl Cluster {
     /// Has a node leave, which hands its children over.
     pub(crate) fn leave(&mut self, name: &str) -> Result<(), String> {
         self.take(name).leave()
+    }
+
+    /// The nodes that run.
+    pub(crate) fn nodes(&self) -> &[Process] {
+        &self.nodes
     }
 
     /// The names of the nodes that run.
@@ -290,7 +306,7 @@ impl Cluster {
     }
 
     /// A failure, with what the nodes have to say about it.
-    fn explained(&mut self, what: &str, wrong: &[String]) -> String {
+    pub(crate) fn explained(&mut self, what: &str, wrong: &[String]) -> String {
         let mut text = format!("{what}\n");
         wrong.iter().take(12).for_each(|line| text += &format!("    {line}\n"));
         if wrong.len() > 12 {

@@ -3,11 +3,15 @@
 //!
 //! `mixed-cluster RELEASED TODAYS NEXT` takes the two builds of the service, and one of its next version. It plays one story twice, in
 //! plaintext and with a keyring, and then deploys the next version. It prints a line for each step and ends at the first that did not hold; the exit code is 0 if all did.
+//!
+//! `mixed-cluster --calls RELEASED TODAYS` takes two builds of `counters`, and upgrades and rolls back a cluster under load.
 
 mod addresses;
+mod calls;
 mod cluster;
 mod deployment;
 mod journal;
+mod ledger;
 mod process;
 mod story;
 
@@ -21,13 +25,19 @@ use process::Builds;
 
 fn main() -> ExitCode {
     let arguments: Vec<PathBuf> = env::args_os().skip(1).map(PathBuf::from).collect();
-    let [released, todays, next] = &arguments[..] else {
-        eprintln!("usage: mixed-cluster RELEASED TODAYS NEXT, two builds of the service and one of its next version");
-        return ExitCode::from(2);
-    };
-    let builds = Builds { released: released.clone(), todays: todays.clone(), next: next.clone() };
     let dir = env::temp_dir().join(format!("mixed-cluster-{}", std::process::id()));
-    match play(&builds, &dir) {
+    let played = match &arguments[..] {
+        [flag, released, todays] if flag.as_os_str() == "--calls" => play_calls(released, todays, &dir),
+        [released, todays, next] => {
+            play(&Builds { released: released.clone(), todays: todays.clone(), next: next.clone() }, &dir)
+        }
+        _ => {
+            eprintln!("usage: mixed-cluster RELEASED TODAYS NEXT      two builds of `service` and one of `next`");
+            eprintln!("       mixed-cluster --calls RELEASED TODAYS   two builds of `counters`");
+            return ExitCode::from(2);
+        }
+    };
+    match played {
         Ok(()) => {
             // Nothing can be done about what can't be removed, and it does no harm.
             let _ = fs::remove_dir_all(&dir);
@@ -55,6 +65,16 @@ fn play(builds: &Builds, dir: &Path) -> Result<(), String> {
     println!("a deployment through {} nodes", deployment::NAMES.len());
     let (dir, names) = (made(dir.join("deployment"))?, &deployment::NAMES);
     deployment::play(&mut Cluster::new(builds.clone(), dir, Protection::Keyring, began, names, names.len())?)?;
+    println!("every step held");
+    Ok(())
+}
+
+fn play_calls(released: &Path, todays: &Path, dir: &Path) -> Result<(), String> {
+    println!("a rolling upgrade and a rollback under calls");
+    // This story starts no next version.
+    let builds = Builds { released: released.into(), todays: todays.into(), next: todays.into() };
+    let (dir, names) = (made(dir.join("calls"))?, &calls::NAMES);
+    calls::play(&mut Cluster::new(builds, dir, Protection::Keyring, Instant::now(), names, names.len())?)?;
     println!("every step held");
     Ok(())
 }

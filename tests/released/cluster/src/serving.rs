@@ -1,4 +1,4 @@
-//! What both versions of the service have in common: how their children write their journal, and how requests are answered.
+//! What all services have in common: how their children write their journal, and how requests are answered.
 
 use std::fs::{File, OpenOptions, read_to_string};
 use std::io::Write;
@@ -9,6 +9,7 @@ use std::time::Duration;
 use haulout::{BoxError, ChildContext, ChildSpec, Config, Node, Restart, ScopeBuilder, Supervisor, Which};
 use tokio::io::{AsyncBufReadExt, BufReader};
 
+pub(crate) const SCOPE: &str = "works";
 /// How long a child takes to close what it holds: a node that does not wait for that runs a second one beside it.
 const CLOSING_TIME: Duration = Duration::from_millis(20);
 /// How long a call may wait for its child to run.
@@ -29,6 +30,11 @@ pub(crate) trait Version {
 
     /// Starts a child and waits until it runs, unless it ends by itself. Says whether it is new.
     async fn start(supervisor: &Supervisor, spec: ChildSpec, running: Option<Duration>) -> Result<bool, BoxError>;
+
+    /// Answers a request that only this service knows.
+    async fn serve(_supervisor: &Supervisor, _words: &[&str]) -> Result<String, BoxError> {
+        Err("no such request".into())
+    }
 }
 
 /// What every child does.
@@ -77,17 +83,22 @@ pub(crate) async fn run<V: Version>() -> Result<(), BoxError> {
     let node = Node::builder(config).start().await?;
     let startup = startup.split(',').filter_map(|child| child.split_once('='));
     let startup = startup.map(|(id, text)| spec::<V>(id, text)).collect::<Result<Vec<_>, _>>()?;
-    let scope = V::register(node.scope("works"));
+    let scope = V::register(node.scope(SCOPE));
     let supervisor = scope.children(startup).label("zone", zone).version(V::NAME).join().await?;
     println!("ready");
     let mut requests = BufReader::new(tokio::io::stdin()).lines();
     while let Some(request) = requests.next_line().await? {
-        match serve::<V>(&supervisor, &request).await {
-            Ok(answer) => println!("ok {answer}"),
-            Err(error) => println!("error {error}"),
-        }
+        answer(serve::<V>(&supervisor, &request).await);
     }
     Ok(node.leave().await?)
+}
+
+/// Prints the line that answers a request.
+pub(crate) fn answer(result: Result<String, BoxError>) {
+    match result {
+        Ok(answer) => println!("ok {answer}"),
+        Err(error) => println!("error {error}"),
+    }
 }
 
 /// What a child is like is said by the beginning of its id, so that whoever asks for it anywhere asks for the same.
@@ -139,6 +150,6 @@ async fn serve<V: Version>(supervisor: &Supervisor, request: &str) -> Result<Str
             let refused = counters.iter().filter(|(name, count)| name.starts_with("refused_") && *count > 0);
             Ok(refused.map(|(name, count)| format!("{name}={count}")).collect::<Vec<_>>().join(" "))
         }
-        _ => Err("no such request".into()),
+        _ => V::serve(supervisor, &words).await,
     }
 }
