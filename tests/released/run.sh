@@ -1,117 +1,170 @@
 #!/usr/bin/env bash
-# Shows that what the released revision has keeps working; see the README beside this file.
-#   run.sh           all of these:
-#   run.sh program   a program written for it compiles and holds here, and compiles there
-#   run.sh types     cargo-semver-checks finds no change that could break another program, where it is installed
-#   run.sh cluster   nodes of both revisions form one cluster
-#   run.sh bench     by itself only: builds its benchmark `cluster`, and prints the path of the program
+# Checks today's tree against the released revisions in the file `revisions`; see the README beside this file.
+#   run.sh                   all of these but bench:
+#   run.sh program           the programs written for the releases compile and pass against today's tree
+#   run.sh lint              rustfmt and clippy on this folder
+#   run.sh baseline          each program compiles against its own release
+#   run.sh types             cargo-semver-checks finds no breaking change since any release, where it is installed
+#   run.sh cluster           nodes of each release form one cluster with today's
+#   run.sh bench [REVISION]  builds the benchmark `cluster` of a release (a version or a commit; default: the first) and prints its path
 # Needs cargo, bash, coreutils, and git with the history.
 set -euo pipefail
+# Before `cd`, since it may be relative.
+if [[ -n ${CARGO_TARGET_DIR-} && $CARGO_TARGET_DIR != /* ]]; then CARGO_TARGET_DIR=$PWD/$CARGO_TARGET_DIR; fi
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
-# One for all, so that dependencies are built once.
-export CARGO_TARGET_DIR=$PWD/target
-released=$(<tests/released/revision)
-there=$PWD/target/released/$released
-# Unoptimised, since they mostly wait. What the released revision takes for impossible does not end its users' processes either.
+# One for all builds, so that dependencies are built once.
+export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$PWD/target}
+work=$CARGO_TARGET_DIR/released
+here=(--manifest-path tests/released/Cargo.toml)
+# The packages whose sources are in this folder.
+own=(--package released-interface --package released-simulator --package mixed-cluster)
+# Unoptimised, since the nodes mostly wait, but without debug assertions, as users run them.
 as_released=(--config profile.dev.package.haulout.debug-assertions=false)
 
 main() {
-  # What this revision is built with. A lock file of its own would go out of date with every change of that.
+  # The versions that today's tree is built with. A lock file of its own would go out of date with every change of those.
   cp Cargo.lock tests/released/Cargo.lock
   case ${1-all} in
-    program) program ;;
-    types) types ;;
-    cluster) cluster ;;
-    bench) bench ;;
-    all)
-      program
-      types
-      cluster
-      ;;
+    program | lint | baseline | types | cluster) "$1" ;;
+    bench) bench "${2-}" ;;
+    all) for step in program lint baseline types cluster; do "$step"; done ;;
     *)
-      sed -n 's/^#   //p' "${BASH_SOURCE[0]}"
+      sed -n 's/^#   //p' tests/released/run.sh
       exit 2
       ;;
   esac
 }
 
 program() {
-  cargo test --manifest-path tests/released/Cargo.toml
-  if has_history; then
-    lay_out
-    echo "the same program against ${released:0:7}:"
-    cargo check --tests --workspace --exclude released-programs --manifest-path "$there/tests/released/Cargo.toml"
+  cargo test "${here[@]}" --workspace --exclude mixed-cluster
+}
+
+lint() {
+  cargo fmt "${here[@]}" "${own[@]}" --check
+  cargo clippy "${here[@]}" "${own[@]}" --all-targets --all-features -- -D warnings
+}
+
+baseline() {
+  for_each_release baseline_of
+}
+
+baseline_of() {
+  local version=$1 tree=$2
+  echo "the program for $version against $version:"
+  cargo check --manifest-path "$tree/tests/released/Cargo.toml" "${own[@]}" --all-targets \
+    --no-default-features --features "$(feature "$version")"
+}
+
+types() {
+  if command -v cargo-semver-checks >/dev/null; then
+    for_each_release types_of
+  else
+    echo "skipped: cargo-semver-checks is not installed (cargo install --locked cargo-semver-checks)"
   fi
 }
 
-# The hidden module `proto` is left out by the tool, and one of its rules by Cargo.toml.
-types() {
-  if ! command -v cargo-semver-checks >/dev/null; then
-    echo "skipped: cargo-semver-checks is not installed (cargo install --locked cargo-semver-checks)"
-  elif has_history; then
-    lay_out
-    cargo semver-checks --package haulout --baseline-root "$there" --release-type minor \
-      --only-explicit-features --features runtime,metrics,doctor
-  fi
+# The tool leaves out the hidden module `proto`, and Cargo.toml disables one of its rules.
+types_of() {
+  local version=$1 tree=$2
+  echo "today's types against $version:"
+  cargo semver-checks --package haulout --baseline-root "$tree" --release-type minor \
+    --only-explicit-features --features runtime,metrics,doctor
 }
 
 cluster() {
-  if has_history; then
-    lay_out
-    build_service "$there" released
-    build_service "$PWD" todays
-    build_service "$PWD" next next
-    cargo run "${as_released[@]}" --manifest-path tests/released/Cargo.toml --bin mixed-cluster -- \
-      target/released/service-released target/released/service-todays target/released/service-next
-  fi
+  cargo test "${as_released[@]}" "${here[@]}" --package mixed-cluster
+  build_services "$PWD" today
+  for_each_release cluster_with
+}
+
+cluster_with() {
+  local version=$1 tree=$2
+  local released=$work/bin/$version today=$work/bin/today
+  build_services "$tree" "$version" --no-default-features --features "$(feature "$version")"
+  echo "$version beside today's tree:"
+  "$today/mixed-cluster" "$released/service" "$today/service" "$today/next"
+  # 0.1.0 has neither calls nor state transfer.
+  if [[ $version != 0.1.0 ]]; then "$today/mixed-cluster" --calls "$released/counters" "$today/counters"; fi
+}
+
+# Builds programs of the package `mixed-cluster` in a tree, and copies them to $work/bin/NAME, because the next build overwrites them.
+build_services() {
+  local tree=$1 name=$2 programs
+  shift 2
+  case $name in
+    today) programs=(service counters next mixed-cluster) ;;
+    0.1.0) programs=(service) ;;
+    *) programs=(service counters) ;;
+  esac
+  cargo build "${as_released[@]}" --manifest-path "$tree/tests/released/Cargo.toml" --package mixed-cluster \
+    "${programs[@]/#/--bin=}" "$@"
+  mkdir -p "$work/bin/$name"
+  cp "${programs[@]/#/$CARGO_TARGET_DIR/debug/}" "$work/bin/$name/"
 }
 
 bench() {
-  has_history >&2
-  lay_out
-  # In a folder of its own: no build of this revision may take its place.
-  cargo bench --no-run --bench cluster --manifest-path "$there/Cargo.toml" --target-dir target/released/bench \
+  local wanted=$1 version commit
+  while read -r version commit; do
+    if [[ $version == "$wanted" || $commit == "$wanted"* ]]; then break; fi
+  done <tests/released/revisions
+  if [[ -z $commit ]]; then
+    echo "$wanted is not in tests/released/revisions" >&2
+    exit 2
+  fi
+  has_history "$commit" >&2
+  lay_out "$commit"
+  # A target directory for each revision: their executables have the same name.
+  cargo bench --no-run --bench cluster --manifest-path "$work/$commit/Cargo.toml" --target-dir "$work/bench/$version" \
     --message-format json-render-diagnostics | sed -n 's/.*"executable":"\([^"]*\)".*/\1/p' | tail -n 1
 }
 
-build_service() {
-  local tree=$1 name=$2 program=${3-service}
-  cargo build "${as_released[@]}" --manifest-path "$tree/tests/released/Cargo.toml" --bin "$program"
-  # Both builds have one name, so the second takes the place of the first.
-  cp "target/debug/$program" "target/released/service-$name"
+# The cargo feature that enables the code for a release: v0_1_1 for 0.1.1.
+feature() {
+  echo "v${1//./_}"
 }
 
-# Whether the released revision can be had; says why where it can't. Where the history should have it, that is a failure.
+# Calls a function with the version and the tree of each release that the history has.
+for_each_release() {
+  local version commit
+  while read -r -u 3 version commit; do
+    if has_history "$commit"; then
+      lay_out "$commit"
+      "$1" "$version" "$work/$commit"
+    fi
+  done 3<tests/released/revisions
+}
+
+# Whether a commit is available; prints why not. It is a failure if a full history lacks it.
 has_history() {
+  local commit=$1
   if [[ ! -e .git ]] || ! command -v git >/dev/null; then
-    echo "skipped: there is no git history here to take ${released:0:7} from"
+    echo "skipped: there is no git history here to take ${commit:0:7} from"
     return 1
   fi
-  if git cat-file -e "$released^{commit}"; then return 0; fi
+  if git cat-file -e "$commit^{commit}"; then return 0; fi
   if [[ $(git rev-parse --is-shallow-repository) == true ]]; then
-    echo "skipped: the history is shallow and does not reach back to ${released:0:7} (git fetch --unshallow)"
+    echo "skipped: the history is shallow and does not reach back to ${commit:0:7} (git fetch --unshallow)"
     return 1
   fi
-  echo "FAILED: git does not find ${released:0:7}, which tests/released/revision names"
+  echo "FAILED: git does not find ${commit:0:7}, which tests/released/revisions names"
   exit 1
 }
 
-# Lays the released revision out under target/, with this folder in it as it is here.
+# Checks a commit out to $work/COMMIT, and replaces its copy of this folder by today's.
 lay_out() {
-  if [[ ! -d $there ]]; then
-    rm -rf "$there.part"
-    mkdir -p "$there.part"
-    GIT_INDEX_FILE=$there.index git read-tree "$released"
-    GIT_INDEX_FILE=$there.index git checkout-index --all --prefix="$there.part/"
-    mv "$there.part" "$there"
+  local commit=$1 tree=$work/$1
+  if [[ ! -d $tree ]]; then
+    rm -rf "$tree.part"
+    mkdir -p "$tree.part"
+    GIT_INDEX_FILE=$tree.index git read-tree "$commit"
+    GIT_INDEX_FILE=$tree.index git checkout-index --all --prefix="$tree.part/"
+    mv "$tree.part" "$tree"
   fi
-  rm -rf "$there/tests/released"
-  mkdir "$there/tests/released"
-  # Not what cargo may have built here. Times are kept, so that only what has changed is compiled again.
-  cp -a tests/released/{Cargo.toml,clippy.toml,cluster,interface,programs,simulator} "$there/tests/released/"
-  # It has what came later.
-  rm "$there/tests/released/cluster/src/bin/next.rs"
-  cp "$there/Cargo.lock" "$there/tests/released/"
+  rm -rf "$tree/tests/released"
+  mkdir "$tree/tests/released"
+  # Only the sources. Their times are kept, so that only what has changed is compiled again.
+  cp -a tests/released/{Cargo.toml,clippy.toml,cluster,interface,programs,simulator} "$tree/tests/released/"
+  cp "$tree/Cargo.lock" "$tree/tests/released/"
 }
 
 main "$@"
