@@ -93,8 +93,7 @@ step_fuzz() {
 step_mutants() {
   build_simulator
   simulate mutants --first --only-quick --seeds 40
-  # These are found by their scenarios in sim/regressions.
-  simulate mutants --first --seeds 1 --without={KnownSeedsAreVisited,WhoSpeaksIsProbed,StateIsOfferedAgain,IndirectRemovalsCount,OldMemberMayReturn}
+  simulate mutants --first --only-rare --seeds 1
 }
 
 # Both batches run whatever the first finds. The scenarios of seeds that fail are kept in target/failed-seeds.

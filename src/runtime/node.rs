@@ -111,7 +111,7 @@ impl NodeBuilder {
 
     /// Sets for how long this node holds up the next run of a child while the state that it has handed over is on its way: at most a
     /// minute. After that the child starts without it; with zero, always. Default: 2 s, which is enough for a megabyte on a slow
-    /// network.
+    /// network. Time in which the next node is not ready to start the child counts only in part.
     ///
     /// # Example
     /// ```

@@ -28,6 +28,9 @@ pub(crate) struct Mutants {
     /// Only rules that are found within few seeds: a short form, which shows that failures are seen at all.
     #[arg(long)]
     only_quick: bool,
+    /// Only rules that few seeds depend on, each of which has a scenario of its own.
+    #[arg(long, conflicts_with = "only_quick")]
+    only_rare: bool,
     /// Only the rules given with `--without`, each on its own.
     #[command(flatten)]
     given: Given,
@@ -158,7 +161,10 @@ const RARE: &[(Rule, &str)] = &[
     (Rule::WhoSpeaksIsProbed, include_str!("../../regressions/heard-at-the-end-of-a-crash-check.toml")),
     (Rule::StateIsOfferedAgain, include_str!("../../regressions/state-after-failed-start.toml")),
     (Rule::IndirectRemovalsCount, include_str!("../../regressions/start-after-indirect-removal.toml")),
-    (Rule::OldMemberMayReturn, include_str!("../../regressions/terminate-while-old-node-is-paused.toml")),
+    (Rule::StateTimeoutNeedsAsks, include_str!("../../regressions/state-while-the-owner-waits.toml")),
+    (Rule::WinnerCountsOn, include_str!("../../regressions/concurrent-starts-with-one-birth.toml")),
+    (Rule::RelistAfterSync, include_str!("../../regressions/terminate-during-a-stalled-pull.toml")),
+    (Rule::RefusalExpires, include_str!("../../regressions/stale-refusal.toml")),
 ];
 
 /// Rules that a few seeds find.
@@ -223,6 +229,9 @@ impl Mutants {
         }
         if self.only_quick {
             return QUICK.iter().map(|&rule| vec![rule]).collect();
+        }
+        if self.only_rare {
+            return RARE.iter().map(|&(rule, _)| vec![rule]).collect();
         }
         let alone = Rule::ALL.iter().map(|&rule| vec![rule]);
         let together = TOGETHER.iter().filter(|(rule, other, _)| {

@@ -187,3 +187,9 @@ fn a_few_who_share_a_broken_network_do_not_bring_down_all_others() {
         if worst <= 4 { Ok(()) } else { Err(format!("{worst} of six were held for dead")) }
     });
 }
+
+/// Goal: a connection that was refused many seconds ago proves no crash.
+#[test]
+fn an_old_refusal_proves_no_crash() {
+    scenario_needs(Rule::RefusalExpires, "stale-refusal");
+}

@@ -104,3 +104,10 @@ fn a_state_outlasts_failed_starts() {
 fn a_state_is_sent_again_after_a_failed_start() {
     scenario_needs(Rule::StateIsOfferedAgain, "state-after-failed-start");
 }
+
+/// Goal: the timeout for a state does not run out while nobody asks for it.
+#[test]
+#[ignore = "slow"]
+fn a_state_waits_for_an_owner_that_does_not_ask() {
+    scenario_needs(Rule::StateTimeoutNeedsAsks, "state-while-the-owner-waits");
+}

@@ -69,5 +69,11 @@ fn the_place_of_what_was_ended_is_held() {
 /// Goal: a terminated start-up child stays away while members disagree on whether a node of the first release is back.
 #[test]
 fn a_member_that_is_last_to_see_an_old_node_return_starts_nothing() {
-    scenario_needs(Rule::OldMemberMayReturn, "terminate-while-old-node-is-paused");
+    scenario_needs(Rule::RelistAfterSync, "terminate-while-old-node-is-paused");
+}
+
+/// Goal: a node that has the removal of a start-up child, but not yet the record of its end, does not start it again.
+#[test]
+fn a_listed_child_is_started_again_only_after_a_sync() {
+    scenario_needs(Rule::RelistAfterSync, "terminate-during-a-stalled-pull");
 }

@@ -95,6 +95,8 @@ pub(super) struct Exchanges {
     /// Since when a peer's root has differed.
     differing: BTreeMap<InstanceId, Time>,
     last_pull: Option<Time>,
+    /// When this node last had everything that some other member had: its root was equal, or a pull from it began that was completed.
+    synced: Time,
     /// This node's root when it was last compared, and when it was found to have changed.
     compared: (u64, Time),
     /// How many claims had changed by then, and until when a bulk is taken to go on.
@@ -263,6 +265,7 @@ impl Scope {
         };
         let has_rested = self.exchanges.last_pull.is_none_or(|last| now.since(last) >= interval);
         if root == mine {
+            self.exchanges.synced = now;
             self.exchanges.differing.remove(&from.instance);
             if has_rested && cx.sites.fires(Site::NeedlessPull) {
                 self.pull_soon(cx, from.instance);
@@ -692,6 +695,7 @@ impl Scope {
         self.desired.finish_pull();
         self.owned.finish_pull();
         cx.stats.pulls_completed += 1;
+        self.exchanges.synced = self.exchanges.synced.max(self.exchanges.last_pull.unwrap_or_default());
         self.exchanges.resync.remove(&pull.from);
         if pull.is_settled {
             self.settle(cx);
@@ -704,6 +708,11 @@ impl Scope {
         if !cx.is_small() {
             self.exchanges.queue.clear();
         }
+    }
+
+    /// Whether this node has caught up with another member after this time, or there is none.
+    pub(super) fn has_synced_after(&self, at: Time) -> bool {
+        self.exchanges.synced > at || self.settled_others().next().is_none()
     }
 
     /// This node was declared down: it compares its state with everybody's.

@@ -37,8 +37,9 @@ struct Inheritance {
 #[derive(Debug)]
 struct Offer {
     asker: Asker,
-    /// When that one was given it first.
-    since: Time,
+    /// When that one last asked, and for how long it has waited while it did.
+    asked: Time,
+    waited: Duration,
     sent: Time,
     has_arrived: bool,
 }
@@ -147,7 +148,13 @@ impl Scope {
         let again = AGAIN + Duration::from_micros(held.state.len() as u64);
         let known = held.offers.iter().position(|offer| offer.asker.instance == to.instance);
         let place = known.unwrap_or_else(|| {
-            held.offers.push(Offer { asker: asker.clone(), since: cx.now, sent: cx.now, has_arrived: false });
+            held.offers.push(Offer {
+                asker: asker.clone(),
+                asked: cx.now,
+                waited: Duration::ZERO,
+                sent: cx.now,
+                has_arrived: false,
+            });
             held.offers.len() - 1
         });
         let offer = &mut held.offers[place];
@@ -155,7 +162,10 @@ impl Scope {
         if offer.has_arrived {
             return false;
         }
-        if cx.now.since(offer.since) >= cx.state_timeout {
+        // It is sent again only when asked for, and an owner that waits for a slot or for another node does not ask.
+        let gap = cx.now.since(std::mem::replace(&mut offer.asked, cx.now));
+        offer.waited += if cx.rules.lacks(Rule::StateTimeoutNeedsAsks) { gap } else { gap.min(2 * again) };
+        if offer.waited >= cx.state_timeout {
             cx.stats.states_lost += 1;
             offer.has_arrived = true;
             return false;

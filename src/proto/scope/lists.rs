@@ -13,8 +13,8 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use super::Scope;
 use super::removals::Dues;
-use super::{Scope, ScopeMember};
 use crate::child::{ChildId, ChildSpec, Restart};
 use crate::info::Event;
 use crate::lines::line;
@@ -26,9 +26,6 @@ use crate::proto::{Dot, InstanceId, Rule, ScopeId, Time, Wakeup};
 /// How long all members have to tell the same list before it is followed. What a node that restarts alone lists ends meanwhile
 /// only if it takes longer.
 const AGREED_FOR: Duration = Duration::from_secs(3);
-/// How long it may take to hear that a member is back which others already count again. Members that are down are contacted every
-/// 15 s at most, and a few of those attempts may fail.
-const RETURN_KNOWN_WITHIN: Duration = Duration::from_secs(60);
 /// One member after the other looks whether something is left to do, so that not all tell all of the same.
 const TURN: Duration = Duration::from_millis(200);
 const TURNS_MAX: u32 = 20;
@@ -54,10 +51,8 @@ pub(super) struct Lists {
     agreed: Option<u64>,
     /// Whether a member did not follow lists when this was looked at last.
     was_mixed: bool,
-    /// Whether such a member was declared down without having left. It may come back, and others may know that first.
-    has_lost_old_member: bool,
-    /// Until when listed children that have disappeared are not started again.
-    restarts_wait_until: Time,
+    /// When a listed child last disappeared without a record that holds its place.
+    disappeared: Option<Time>,
     /// Children that a later list has removed, the first ones by id. Nodes of the first release do not start them again.
     removed: BTreeSet<ChildId>,
     /// When the next look is due.
@@ -94,8 +89,7 @@ impl Lists {
             hash,
             agreed: Some(hash),
             was_mixed: false,
-            has_lost_old_member: false,
-            restarts_wait_until: Time::ZERO,
+            disappeared: None,
             removed: BTreeSet::new(),
             due: None,
             turn: 0,
@@ -106,11 +100,6 @@ impl Lists {
     /// What the others are told of them, 0 if there are none.
     pub(super) fn hash(&self) -> u64 {
         self.hash
-    }
-
-    /// A member is gone.
-    pub(super) fn note_gone(&mut self, member: &ScopeMember) {
-        self.has_lost_old_member |= !member.record.left && !member.abilities.has(Ability::FollowedLists);
     }
 
     pub(super) fn writers(&self) -> impl Iterator<Item = InstanceId> {
@@ -190,7 +179,7 @@ impl Scope {
         let first = told().map(|member| member.list).next().unwrap_or(0);
         let agreed = told().all(|member| member.list == first).then_some(first);
         self.look_for_strangers();
-        let is_listing = |member: &ScopeMember| member.record.settled && member.list == self.lists.hash;
+        let is_listing = |member: &super::ScopeMember| member.record.settled && member.list == self.lists.hash;
         let before = self.members.range(..self.me).filter(|(_, member)| is_listing(member)).count();
         self.lists.turn = u32::try_from(before).unwrap_or(TURNS_MAX).min(TURNS_MAX);
         let is_mixed = self.is_mixed();
@@ -256,13 +245,16 @@ impl Scope {
         if !is_due {
             return;
         }
-        // Members that count a node of the first release keep no record of what users have ended. This node may be the last to hear
-        // that such a node is back.
-        let may_be_ended = self.lists.has_lost_old_member && self.children.record(key).is_none();
-        if may_be_ended && !cx.rules.lacks(Rule::OldMemberMayReturn) {
-            self.lists.restarts_wait_until = cx.now + RETURN_KNOWN_WITHIN;
+        if self.children.record(key).is_none() {
+            self.lists.disappeared = Some(cx.now);
         }
         self.look_at_lists_soon(cx);
+    }
+
+    /// Whether a user may have ended a listed child that has disappeared. The record that holds its place may have been lost on the way.
+    /// And members that count a node of the first release keep no such record, while this node may be the last to hear that it is back.
+    fn may_have_missed_an_end(&self, cx: &Context) -> bool {
+        self.lists.disappeared.is_some_and(|at| !self.has_synced_after(at)) && !cx.rules.lacks(Rule::RelistAfterSync)
     }
 
     /// Looks at the lists when nothing has changed for a while.
@@ -293,7 +285,7 @@ impl Scope {
         for (key, _) in self.listed() {
             match self.children.record(&key) {
                 Some(_) => {}
-                None if cx.now < self.lists.restarts_wait_until => self.look_at_lists_soon(cx),
+                None if self.may_have_missed_an_end(cx) => self.look_at_lists_soon(cx),
                 None => self.write_listed(cx, &key),
             }
         }

@@ -18,7 +18,6 @@ impl Scope {
             cx.event(self.id, Event::MemberDown(member_info(instance, &member)));
             self.forget_name(instance, &member.record.name);
             self.member_changed(instance, false);
-            self.lists.note_gone(&member);
             self.note_absence(cx, member);
         }
     }

@@ -4,6 +4,7 @@
 
 use super::children::Local;
 use super::{Scope, counts, is_shaped};
+use crate::child::Restart;
 use crate::info::Event;
 use crate::lines::line;
 use crate::proto::context::Context;
@@ -92,6 +93,7 @@ impl Scope {
 
     /// The record of a child changed or went; `displaced` is what was held before.
     pub(crate) fn desired_changed(&mut self, cx: &mut Context, key: ChildKey, displaced: Option<Record<Desired>>) {
+        self.carry_run(cx, &key, displaced.as_ref());
         self.follow_direct(cx, &key);
         self.follow_node_wait(&key, displaced.as_ref());
         let held = self.children.record(&key);
@@ -133,6 +135,21 @@ impl Scope {
             self.note_listed(cx, &key);
         }
         self.dirty.push(key);
+    }
+
+    /// Two concurrent starts may have one birth. The runs of the winner are numbered on from those of the loser, or epochs would fall.
+    /// A Temporary child with a run counts as done, so it takes over only the runs of the same spec.
+    fn carry_run(&mut self, cx: &Context, key: &ChildKey, displaced: Option<&Record<Desired>>) {
+        let Some(old) = displaced.filter(|old| old.birth > 0 && !cx.rules.lacks(Rule::WinnerCountsOn)) else { return };
+        let counts_on = |new: &Record<Desired>| {
+            new.birth == old.birth
+                && (new.value.spec.restart != Restart::Temporary || new.value.spec.is_same(&old.value.spec))
+        };
+        if self.children.record(key).is_some_and(counts_on)
+            && let Some(value) = self.children.value_mut(key)
+        {
+            value.run = value.run.max(old.value.run);
+        }
     }
 
     pub(super) fn refuse_forged(&mut self, cx: &mut Context, dot: Dot) {

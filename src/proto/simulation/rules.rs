@@ -230,8 +230,14 @@ pub enum Rule {
     StateIsOfferedAgain,
     /// A start that follows a removal is safe from that terminate, also if the node learnt of it from an answer or a pull.
     IndirectRemovalsCount,
-    /// After a node of the first release was declared down, a start-up child that disappears is started again only after a minute.
-    OldMemberMayReturn,
+    /// Time in which the next owner does not ask for a child does not count towards the timeout for its state.
+    StateTimeoutNeedsAsks,
+    /// Of two concurrent starts with one birth, the winner numbers its runs on from those of the loser.
+    WinnerCountsOn,
+    /// A start-up child that disappears is started again only after the node has compared its state with another member's.
+    RelistAfterSync,
+    /// A refused connection counts as a sign of a crash only for as long as the shortest suspicion.
+    RefusalExpires,
 }
 }
 

@@ -276,6 +276,10 @@ impl Node {
             return;
         }
         look.turn(now);
+        if !self.cx.rules.lacks(Rule::RefusalExpires) {
+            // After this time the member's silence finds it just as soon.
+            look.expire_refusal(now, self.cx.config.profile.suspicion_min());
+        }
         let (after, suspect, probes) = (look.next.since(now), look.suspect, look.probes());
         if probes {
             self.send_alone(suspect.addr, &Message::Probe(number));

@@ -232,6 +232,14 @@ impl Look {
         self.next = now + if self.turns < TURNS_MAX { self.pause } else { self.patience() };
     }
 
+    /// Forgets a refusal that is older than `age_max`. On an overloaded node a look may take many seconds, in which a firewall may
+    /// have opened again.
+    pub(crate) fn expire_refusal(&mut self, now: Time, age_max: Duration) {
+        if self.port == Port::Refuses && now.since(self.dialled) > age_max {
+            self.port = Port::Unknown;
+        }
+    }
+
     /// How long the member has to answer.
     pub(crate) fn patience(&self) -> Duration {
         self.pause * PROBES
