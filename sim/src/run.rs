@@ -14,6 +14,7 @@ use haulout::{ChildId, ChildSpec, Restart};
 use crate::bounds::Bounds;
 use crate::cluster::{Cluster, NameService, NodeState};
 use crate::converge::Listings;
+use crate::history::{Fault, FaultKind};
 use crate::invariants::{self, CaseCounts, Cases, Snapshot, minimum_moves};
 use crate::journal::Run;
 use crate::network::Link;
@@ -202,9 +203,25 @@ impl<'a> Runner<'a> {
             self.cluster.run_for(self.bounds.aftermath);
             children = self.converge()?;
         }
-        self.cluster.run_for(self.bounds.rest);
-        self.converged = Some(children);
+        self.converged = Some(self.rest(children)?);
         Ok(())
+    }
+
+    /// Lets the converged cluster rest. A replayed datagram of a former process may still arrive meanwhile. That is a fault, so the
+    /// cluster has to converge and rest again.
+    fn rest(&mut self, mut children: Listings) -> Result<Listings, Violation> {
+        loop {
+            let from = self.cluster.now();
+            self.cluster.run_for(self.bounds.rest);
+            let is_replay = |fault: &Fault| matches!(fault.kind, FaultKind::Ghost(_)) && fault.from > from;
+            let has_stirred =
+                self.cluster.journal().runs().iter().any(|run| run.began > from || run.ended > Some(from));
+            // Healed links replay nothing more, so this ends.
+            if !has_stirred || !self.cluster.history().faults.iter().any(is_replay) {
+                return Ok(children);
+            }
+            children = self.converge()?;
+        }
     }
 
     /// Ends every fault; what is down comes back, unless it is to stay down.

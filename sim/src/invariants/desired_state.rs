@@ -423,7 +423,9 @@ fn is_one_life(entries: &[Entry<'_>], run: &Run, knowledge: &Knowledge<'_>) -> b
 fn answers_follow_from_earlier_ones(facts: &Facts<'_>) -> Checked {
     let mut cases = Cases::default();
     let knowledge = Knowledge::new(facts);
+    let startup = startup_specs(facts.history);
     for (id, entries) in by_child(facts.history) {
+        let is_relisted = startup.contains_key(id) && has_entry_changed(facts.history, id);
         for (place, read) in entries.iter().enumerate() {
             let Some(write) = entries[..place].iter().rev().find(|entry| entry.may_have_written()) else { continue };
             let follows = write.instance == read.instance && write.done() <= read.call.called;
@@ -441,7 +443,9 @@ fn answers_follow_from_earlier_ones(facts: &Facts<'_>) -> Checked {
             });
             let ends_itself =
                 entries.iter().filter_map(Entry::may_have_made).any(|spec| spec.restart != Restart::Permanent);
-            if cases.judges(ends_itself || others.clone().any(crosses))
+            // A list starts a terminated start-up child again when its entry changes.
+            let may_be_listed_anew = write.removed() && is_relisted;
+            if cases.judges(ends_itself || may_be_listed_anew || others.clone().any(crosses))
                 && let Some(wrong) = contradiction(write, read)
             {
                 let detail = format!("{wrong} (request {} after {})", read.call.request.0, write.call.request.0);

@@ -197,11 +197,14 @@ impl<'a> Facts<'a> {
         self.renewals.get(&instance).map_or(0, |all| all.partition_point(|at| *at <= until))
     }
 
-    /// Whether some other instance lived at this time that did not count this one among the members.
+    /// Whether some other instance lived at this time that did not count this one among the members, or one that never did has
+    /// ended so lately that its messages may still be read.
     pub(super) fn is_missed_by_somebody(&self, instance: InstanceId, at: Time) -> bool {
         let others = self.lives.values().filter(|life| life.instance != instance && life.from <= at);
-        let mut others = others.filter(|life| life.to.is_none_or(|to| to >= at));
-        others.any(|life| self.view(life.instance, instance, at) != Some(true))
+        others.into_iter().any(|life| match life.to.filter(|to| *to < at) {
+            None => self.view(life.instance, instance, at) != Some(true),
+            Some(to) => to >= at - self.bounds.reach && self.view(life.instance, instance, to).is_none(),
+        })
     }
 
     /// Everybody who changed its identity, and when.

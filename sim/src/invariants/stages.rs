@@ -1,13 +1,14 @@
 //! The order in which a leaving node gives its children away.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use haulout::proto::{Command, Time};
 
 use super::facts::Facts;
 use super::{Cases, Checked, Evidence};
 use crate::history::FaultKind;
-use crate::journal::{Journal, Run};
+use crate::journal::{Ending, Journal, Run};
 use crate::verdict::Violation;
 
 pub(super) fn leaves_keep_the_order(evidence: &Evidence<'_>) -> Checked {
@@ -48,7 +49,11 @@ fn leaving_since(facts: &Facts<'_>, journal: &Journal, run: &Run, at: Time) -> O
         // A slow node starts children between the call and the turn in which it takes that. Their stages get a share too.
         let was_there = |other: &&Run| {
             let is_here = other.instance == run.instance && other.began <= at;
-            is_here && other.ended.is_none_or(|ended| ended >= call.called)
+            // A child that backs off is still there, though nothing of it runs.
+            let has_failed =
+                other.signalled.is_none() && matches!(other.ending, Some(Ending::Exited(_))) && !other.is_done();
+            let backoff = if has_failed { facts.bounds.backoff_max.mul_f64(1.25) } else { Duration::ZERO };
+            is_here && other.ended.is_none_or(|ended| ended + backoff >= call.called)
         };
         let stages: BTreeSet<i8> = journal.runs().iter().filter(was_there).map(|run| run.spec.leave_stage()).collect();
         // Clocks may run a little fast, or jump.
@@ -66,8 +71,6 @@ fn leaving_since(facts: &Facts<'_>, journal: &Journal, run: &Run, at: Time) -> O
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use haulout::Outcome;
 
     use super::*;
@@ -103,5 +106,21 @@ mod tests {
             lower_stages_go_first(&hand.facts(), &hand.journal).is_ok()
         };
         assert!(judge(114) && !judge(112));
+    }
+
+    /// Goal: so does the stage of a child that backs off when the leave begins, but not one that failed long before.
+    #[test]
+    fn a_child_that_backs_off_has_a_stage() {
+        let judge = |failed: u64| {
+            let mut hand = Hand::new(2);
+            hand.bounds.backoff_max = Duration::from_secs(8);
+            let staged = |id, stage| spec(id).leave_stage(stage).expect("room for a stage");
+            hand.run_of(&staged("first", -1), 0, (1, 0), (10, 0), Outcome::Stopped).run("second", 0, 10, 114);
+            hand.run_of(&staged("third", 1), 0, (1, 0), (11, failed), Outcome::Error("tired".into()));
+            hand.call(0, 100, Command::Leave { timeout: Duration::from_secs(40) }, None);
+            hand.journal.give_away(1, at(114));
+            lower_stages_go_first(&hand.facts(), &hand.journal).is_ok()
+        };
+        assert!(judge(95) && !judge(80));
     }
 }

@@ -104,8 +104,9 @@ fn restarts_are_rare_or_late(facts: &Facts<'_>, drift_ppm: impl Fn(NodeIdx) -> i
             let was_left = || facts.left(run.instance, &run.id, ended, run.began);
             // A run that is told that it follows a failure here has not been away.
             let is_restart = matches!(&run.reason, StartReason::Restarted { after } if *after != Outcome::Stopped);
-            let is_fresh = !is_restart && (was_left() || owned_elsewhere() || intensity.pauses > 0 && may_have_moved());
-            if !gap_min.is_zero() && cases.judges(is_fresh || jumped()) && gap < gap_min {
+            let was_away = || was_left() || owned_elsewhere() || intensity.pauses > 0 && may_have_moved();
+            let is_fresh = !is_restart && was_away() || jumped();
+            if !gap_min.is_zero() && cases.judges(is_fresh) && gap < gap_min {
                 let detail = format!(
                     "{} failed at {} and ran again after {gap:?}; after {} restarts at once and {} pauses it had to wait \
                      {gap_min:?}",
