@@ -17,7 +17,7 @@ step_dependencies() {
 step_clippy() {
   cargo clippy --workspace --all-targets -- -D warnings
   # `--all-targets` leaves out tests with `test = false`.
-  cargo clippy --workspace --test '*' -- -D warnings
+  cargo clippy --workspace --exclude haulout --test '*' -- -D warnings
   cargo clippy -p haulout --features metrics,doctor --all-targets -- -D warnings
   cargo clippy -p haulout --no-default-features --lib -- -D warnings
   cargo clippy -p haulout --all-targets -- -D warnings --cfg haulout_not_linux

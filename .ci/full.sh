@@ -6,7 +6,7 @@ step_toolchain() {
   version=$(rust_version)
   if command -v rustup >/dev/null && rustup toolchain list | grep "^$version" >/dev/null; then
     cargo "+$version" check --workspace --all-targets --target-dir target/msrv
-    cargo "+$version" check --workspace --test '*' --target-dir target/msrv
+    cargo "+$version" check --workspace --exclude haulout --test '*' --target-dir target/msrv
   else
     echo "skipped: toolchain $version is not installed, so nothing was compiled with it (rustup toolchain install $version)"
   fi

@@ -58,8 +58,10 @@ fn waits_until(facts: &Facts<'_>, before: &Run, run: &Run) -> Option<Time> {
     let is_same = before.instance != run.instance && before.spec == run.spec && before.epoch.birth == run.epoch.birth;
     let ended = before.ended.filter(|ended| is_same && *ended <= run.began)?;
     let gone = facts.life(before.instance)?.to?;
-    // A node that takes longer to leave than its child waits is not waited for.
-    Some(if gone <= run.began.min(ended + wait) { gone } else { ended } + wait)
+    // A node that takes longer to leave than its child waits, as the next node sees it, is not waited for.
+    let by = run.began.min(ended + wait);
+    let is_gone = gone <= by && facts.view(run.instance, before.instance, by) != Some(true);
+    Some(if is_gone { gone } else { ended } + wait)
 }
 
 /// Whether a fault may have kept the next node from knowing for whom the child waits, or that one has been back.

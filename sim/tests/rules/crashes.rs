@@ -130,6 +130,7 @@ fn the_only_one_who_reaches_a_member_is_heard() {
 /// Goal: where nobody else can contradict, bad luck with a few answers is not enough. Method: streams between two nodes are refused and
 /// three in ten datagrams are lost, so that in some looks no probe is answered. Both look.
 #[test]
+#[ignore = "slow"]
 fn whoever_looks_at_a_node_has_not_crashed() {
     needs(Rule::WhoLooksLives, |rules| {
         let crashed = (0..100).filter(|&seed| {

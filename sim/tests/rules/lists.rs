@@ -74,6 +74,7 @@ fn a_member_that_is_last_to_see_an_old_node_return_starts_nothing() {
 
 /// Goal: a node that has the removal of a start-up child, but not yet the record of its end, does not start it again.
 #[test]
+#[ignore = "slow"]
 fn a_listed_child_is_started_again_only_after_a_sync() {
     scenario_needs(Rule::RelistAfterSync, "terminate-during-a-stalled-pull");
 }

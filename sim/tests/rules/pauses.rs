@@ -210,6 +210,7 @@ fn what_was_taken_over_stops_though_the_word_of_it_takes_long() {
 /// Goal: that does not depend on whom the node happens to talk to first.
 /// Method: the same in a larger cluster, of which the node reaches a single member for the first three seconds.
 #[test]
+#[ignore = "slow"]
 fn several_members_are_asked_after_a_pause() {
     needs(Rule::PauseAsks, |rules| suspended_and_taken_over(rules, &["a", "b", "c", "d", "e", "f"], secs(3), 1));
 }

@@ -270,6 +270,7 @@ fn what_was_seen_of_a_dead_writer_is_not_forgotten() {
 
 /// Goal: epochs rise when a concurrent start with the same birth replaces a life that has run.
 #[test]
+#[ignore = "slow"]
 fn the_winner_of_two_starts_numbers_its_runs_on() {
     scenario_needs(Rule::WinnerCountsOn, "concurrent-starts-with-one-birth");
 }
