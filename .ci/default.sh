@@ -64,8 +64,7 @@ step_simulator() {
 }
 
 step_example() {
-  cargo build --release --example service_monitor
-  from_readme cargo run --release --example service_monitor
+  from_readme cargo run --example service_monitor
 }
 
 # Builds the simulator's program along with the tests.
@@ -152,6 +151,7 @@ licence_is_allowed() {
 broken_example() {
   local status=0
   cargo build --workspace --example service_monitor
+  echo "the example with a rule taken out of its library, which it must report as failed:"
   timeout 600 target/debug/examples/service_monitor --break || status=$?
   echo "exit code $status"
   case $status in

@@ -1,6 +1,10 @@
 # shellcheck shell=bash
 # The steps that only `.ci/run full` runs: they are slow, need more than Rust, or may give another result tomorrow.
 
+step_optimised() {
+  timeout 1200 cargo run --release --example service_monitor
+}
+
 step_toolchain() {
   local version
   version=$(rust_version)

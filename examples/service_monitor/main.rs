@@ -1,7 +1,7 @@
 //! A cluster that monitors TCP services: each service is checked by exactly one of several processes, whichever of
 //! them live.
 //!
-//! `cargo run --release --example service_monitor` plays a story with real processes on this machine (starts, a
+//! `cargo run --example service_monitor` plays a story with real processes on this machine (starts, a
 //! SIGKILL, a fresh process, a termination) and judges from the monitors' own journals whether haulout kept its
 //! promises. How a service embeds the library is in `node.rs`; everything else is the theatre around it.
 

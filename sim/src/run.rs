@@ -359,6 +359,10 @@ impl<'a> Runner<'a> {
     }
 
     fn expectations(&self) -> Option<Violation> {
+        // Without convergence there is no listing to compare, and the run has failed already.
+        if self.healed.is_some() && !self.core.is_empty() && self.converged.is_none() {
+            return None;
+        }
         let expect = &self.scenario.expect;
         let listing = self.converged.as_ref().and_then(|listings| listings.get(&self.cluster.scope()));
         let children = listing.map(Vec::as_slice).unwrap_or_default();

@@ -47,11 +47,10 @@ impl List {
                 }
             }
             What::Invariants => {
-                for invariant in invariants::ALL {
-                    println!(
-                        "{} ({}, {})\n    {}",
-                        invariant.name, invariant.family, invariant.class, invariant.statement
-                    );
+                let checked = invariants::ALL.iter().map(|it| (it.name, it.family, it.class, it.statement));
+                let judged = invariants::JUDGED.iter().map(|it| (it.name, it.family, it.class, it.statement));
+                for (name, family, class, statement) in checked.chain(judged) {
+                    println!("{name} ({family}, {class})\n    {statement}");
                 }
             }
             What::Rules => {

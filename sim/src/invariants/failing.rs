@@ -44,10 +44,10 @@ fn what_fails_moves_on(facts: &Facts<'_>) -> Checked {
                 "{} has failed {} times on {} since {}, and never elsewhere; {} on {} runs all the time",
                 run.id,
                 failed.len(),
-                run.node,
+                facts.name(run.node),
                 At(failed[0].began),
                 able.id,
-                able.node
+                facts.name(able.node)
             );
             return Err(Violation::safety("failing-moves-on", run.began, detail).on(run.node).of(&run.id));
         }

@@ -247,12 +247,14 @@ impl Wrong {
         }
     }
 
-    fn violation(self, earlier: &Run, later: &Run) -> Violation {
-        let name = if self == Wrong::Done { "done-stays-done" } else { "epochs-rise" };
-        let [before, after] =
-            [earlier, later].map(|run| format!("{} on {} from {}", run.epoch, run.node, At(run.began)));
-        let detail =
-            format!("{}: {before}, then {after}; nothing kept the second node from hearing of the first", later.id);
+    fn violation(self, facts: &Facts<'_>, earlier: &Run, later: &Run) -> Violation {
+        let (name, what) = match self {
+            Wrong::Done => ("done-stays-done", "ran again after it was done"),
+            Wrong::Epoch => ("epochs-rise", "got an epoch that is not higher than an earlier one"),
+        };
+        let [before, after] = [earlier, later]
+            .map(|run| format!("epoch {} on {} from {}", run.epoch, facts.name(run.node), At(run.began)));
+        let detail = format!("{} {what}: {before}, then {after}; no fault kept the news from that node", later.id);
         Violation::safety(name, later.began, detail).on(later.node).of(&later.id)
     }
 }
@@ -269,7 +271,7 @@ fn no_rerun(facts: &Facts<'_>, wrong: Wrong) -> Checked {
         // A life has few runs, but for those that fail all the time: of these the latest hundred say enough.
         let latest = || earlier.iter().rev().take(100).filter(|earlier| earlier.spec == later.spec);
         if let Some(earlier) = latest().find(|earlier| wrong.holds(earlier, later) && !is_excused(earlier)) {
-            return Err(wrong.violation(earlier, later));
+            return Err(wrong.violation(facts, earlier, later));
         }
         match wrong {
             Wrong::Epoch => latest().take(1).for_each(|earlier| _ = cases.judges(is_excused(earlier))),

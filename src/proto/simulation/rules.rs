@@ -114,7 +114,7 @@ pub enum Rule {
     DownVoidsClaims,
     /// Only what active members claim is taken.
     ClaimsOfActiveOnly,
-    /// The highest run of a life is remembered beyond the claim that told of it.
+    /// The highest run of a life is remembered beyond the claim that told of it, so that epochs rise after a failover.
     RunOutlivesClaim,
     /// A restart in place has a higher epoch.
     RestartRaisesEpoch,
