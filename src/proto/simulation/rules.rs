@@ -230,7 +230,7 @@ pub enum Rule {
     StateIsOfferedAgain,
     /// A start that follows a removal is safe from that terminate, also if the node learnt of it from an answer or a pull.
     IndirectRemovalsCount,
-    /// Time in which the next owner does not ask for a child does not count towards the timeout for its state.
+    /// Time in which the next owner does not ask for a child counts only in part towards the timeout for its state.
     StateTimeoutNeedsAsks,
     /// Of two concurrent starts with one birth, the winner numbers its runs on from those of the loser.
     WinnerCountsOn,
