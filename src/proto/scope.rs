@@ -223,7 +223,7 @@ impl Scope {
                 [scope = id],
                 warn!(
                     ?scope,
-                    "labels leave no room for those of haulout, so all nodes do as version 0.1.0; use fewer labels"
+                    "labels leave no room for those of haulout, so this node acts as an older version; use fewer labels"
                 )
             );
         }

@@ -5,8 +5,10 @@ use super::records::{LABELS_MAX, MemberRecord, RECORD_BYTES_MAX, record_bytes};
 
 /// Labels whose names begin like this are haulout's own. Users neither see them nor ask for them.
 const RESERVED: &str = "haulout:";
-/// One label for each ability, so that a child may ask for it as for any other label.
+/// One label for each ability that 0.1.1 knows.
 const CAN: &str = "haulout:can";
+/// All later abilities, as a hexadecimal bit set with bit 0 for the first of them. Unknown bits are ignored.
+const FEATURES: &str = "haulout:features";
 /// A hash of the start-up children that the member lists, if it lists any.
 const LIST: &str = "haulout:list";
 
@@ -19,34 +21,36 @@ const CONTESTED: &str = "haulout:contested";
 /// The stage up to which the member gives its children away, if it leaves and later ones have to wait.
 const LEAVES: &str = "haulout:leaves";
 
-/// Something that nodes of the first release can't do.
+/// Something that nodes of a released revision can't do. New ones come last: their order is part of the wire format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ability {
     /// Reads arguments that have the names of their fields with them.
     NamedArguments,
     /// Has start-up children follow the lists of the members.
     FollowedLists,
+    /// Transfers state in chunks, with flow control, and reports state that was lost.
+    StateTransfer,
+    /// Reads the encoding in which every value arrives exactly as it was written.
+    ExactValues,
 }
 
 impl Ability {
-    const ALL: [Ability; 2] = [Ability::NamedArguments, Ability::FollowedLists];
-
-    /// The value of its label. It never changes: whole values are compared, by every later revision too.
-    const fn value(self) -> &'static str {
-        match self {
-            Ability::NamedArguments => "named-arguments",
-            Ability::FollowedLists => "followed-lists",
-        }
-    }
+    /// The last one.
+    const LAST: Ability = Ability::ExactValues;
+    /// Those of 0.1.1, each with the value of its label, which never changes.
+    const LABELLED: [(Ability, &str); 2] =
+        [(Ability::NamedArguments, "named-arguments"), (Ability::FollowedLists, "followed-lists")];
 }
 
 /// Several of them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Abilities(u8);
+pub struct Abilities(u32);
 
 impl Abilities {
     /// All that this revision knows.
-    pub const ALL: Abilities = Abilities((1 << Ability::ALL.len()) - 1);
+    pub const ALL: Abilities = Abilities((2 << Ability::LAST as u8) - 1);
+    /// Those of release 0.1.1.
+    pub const V0_1_1: Abilities = Abilities((1 << Ability::LABELLED.len()) - 1);
 
     /// Whether one is among them.
     pub const fn has(self, ability: Ability) -> bool {
@@ -60,7 +64,7 @@ impl Abilities {
     }
 
     /// Whether the member knows the options that a node selector may hold. They have no labels of their own, because they came with the same
-    /// release as the lists and users have need of the labels. What comes with a later release needs one.
+    /// release as the lists and users have need of the labels.
     pub const fn knows_options(self) -> bool {
         self.has(Ability::FollowedLists)
     }
@@ -106,18 +110,27 @@ impl MemberRecord {
         if abilities.has(Ability::FollowedLists) && list != 0 && !self.add_reserved(LIST, &format!("{list:016x}")) {
             abilities = abilities.without(Ability::FollowedLists);
         }
-        let own = Ability::ALL.into_iter().filter(|ability| abilities.has(*ability));
-        for ability in own {
-            self.add_reserved(CAN, ability.value());
+        for (_, value) in Ability::LABELLED.into_iter().filter(|(ability, _)| abilities.has(*ability)) {
+            self.add_reserved(CAN, value);
+        }
+        // The later abilities build on those of 0.1.1.
+        let later = abilities.0 >> Ability::LABELLED.len();
+        if later != 0 && self.abilities() == Abilities::V0_1_1 {
+            self.add_reserved(FEATURES, &format!("{later:x}"));
         }
         self.abilities() == wanted
     }
 
     /// What the member can do.
     pub fn abilities(&self) -> Abilities {
-        let told = |ability: &Ability| self.labels.iter().any(|(name, value)| name == CAN && value == ability.value());
-        let told = Ability::ALL.into_iter().filter(told);
-        Abilities(told.fold(0, |all, ability| all | 1 << ability as u8))
+        let has_label = |value: &str| self.labels.iter().any(|label| label.0 == CAN && label.1 == value);
+        let labelled = Ability::LABELLED.into_iter().filter(|(_, value)| has_label(value));
+        // A later revision may have more bits than fit here: the last digits are the known ones.
+        let features = self.labels.iter().find(|(name, _)| name == FEATURES);
+        let digits = features.and_then(|(_, value)| value.get(value.len().saturating_sub(7)..));
+        let later = digits.and_then(|digits| u32::from_str_radix(digits, 16).ok()).unwrap_or(0);
+        let later = later << Ability::LABELLED.len();
+        Abilities(labelled.fold(later, |all, (ability, _)| all | 1 << ability as u8)).and(Abilities::ALL)
     }
 
     /// The hash of the start-up children that the member lists, 0 if there are none.
@@ -199,5 +212,20 @@ mod tests {
         record.labels.pop();
         record.add_abilities(Abilities::ALL.without(Ability::NamedArguments), 7);
         assert_eq!((record.abilities(), record.list()), (Abilities::default(), 7));
+    }
+
+    /// Goal: abilities after 0.1.1 share one label, and a later revision can add more. Method: room for all but that label; then a
+    /// value with more bits than this revision knows.
+    #[test]
+    fn later_abilities_share_one_label() {
+        let mut record = member_record();
+        record.labels = (2..LABELS_MAX).map(|n| (n.to_string(), String::new())).collect();
+        assert!(!record.add_abilities(Abilities::ALL, 0));
+        assert_eq!(record.abilities(), Abilities::V0_1_1);
+
+        record.labels[0] = (FEATURES.into(), "ffffffffffffffffffffffffffffff".into());
+        assert_eq!(record.abilities(), Abilities::ALL);
+        record.labels[0].1 = "1".into();
+        assert!(record.abilities().has(Ability::StateTransfer) && !record.abilities().has(Ability::ExactValues));
     }
 }

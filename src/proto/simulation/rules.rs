@@ -243,7 +243,7 @@ pub enum Rule {
 
 /// Which rules are taken out. The default, and the only thing for production: none.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
-pub struct Rules(u128);
+pub struct Rules([u128; 2]);
 
 impl Rules {
     /// Every rule that can be taken out.
@@ -251,18 +251,19 @@ impl Rules {
 
     /// Everything but this rule.
     pub const fn without(rule: Rule) -> Self {
-        Rules(1 << rule as u128)
+        Rules([0; 2]).and(rule)
     }
 
     /// This rule taken out too.
     #[must_use]
-    pub const fn and(self, rule: Rule) -> Self {
-        Rules(self.0 | 1 << rule as u128)
+    pub const fn and(mut self, rule: Rule) -> Self {
+        self.0[rule as usize / 128] |= 1 << (rule as usize % 128);
+        self
     }
 
     /// Whether a rule is taken out.
     pub(crate) const fn lacks(self, rule: Rule) -> bool {
-        cfg!(feature = "simulation") && self.0 & (1 << rule as u128) != 0
+        cfg!(feature = "simulation") && self.0[rule as usize / 128] & (1 << (rule as usize % 128)) != 0
     }
 }
 
