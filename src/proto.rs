@@ -43,6 +43,7 @@ mod throttle;
 mod time;
 mod timer;
 mod traffic;
+pub mod values;
 pub mod wire;
 
 pub use crate::child::{ChildSet, Revision};

@@ -19,6 +19,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
+use super::group::{Abilities, Ability};
+use super::values::{EXTENDED, for_released};
 use super::{ConnId, Epoch, InstanceId, Rules, Time};
 use crate::error::{CallError, Undelivered};
 use inboxes::Inboxes;
@@ -109,6 +111,8 @@ struct Lines<W> {
 struct Line<W> {
     /// Who is at the other end.
     peer: InstanceId,
+    /// What it can do.
+    abilities: Abilities,
     outgoing: Outgoing,
     /// Who sends, if it waits.
     waker: Option<W>,
@@ -116,18 +120,36 @@ struct Line<W> {
 }
 
 impl<W> Lines<W> {
-    fn ask(&mut self, conn: ConnId, question: Question) {
+    fn ask(&mut self, conn: ConnId, mut question: Question) {
         if conn == ConnId::LOCAL {
             return self.inside.push_back(Inside::Question(question));
+        }
+        if let Question::Ask { request, .. } = &mut question {
+            self.adapt(conn, &mut request.body);
         }
         self.send(conn, |outgoing| outgoing.push(&question, question.target()));
     }
 
-    fn answer(&mut self, conn: ConnId, answer: Answer) {
+    fn answer(&mut self, conn: ConnId, mut answer: Answer) {
         if conn == ConnId::LOCAL {
             return self.inside.push_back(Inside::Answer(answer));
         }
+        if let Answer::Replied { body, .. } = &mut answer {
+            self.adapt(conn, body);
+        }
         self.send(conn, |outgoing| outgoing.push(&answer, None));
+    }
+
+    /// Converts a request or reply to the encoding that the other end reads.
+    fn adapt(&self, conn: ConnId, body: &mut Bytes) {
+        if body.starts_with(&EXTENDED) && !self.can(conn, Ability::ExactValues) {
+            *body = for_released(std::mem::take(body));
+        }
+    }
+
+    /// Whether the other end of an open connection has an ability.
+    fn can(&self, conn: ConnId, ability: Ability) -> bool {
+        conn == ConnId::LOCAL || self.open.get(&conn).is_some_and(|line| line.abilities.has(ability))
     }
 
     fn send(&mut self, conn: ConnId, push: impl FnOnce(&mut Outgoing)) {
@@ -231,20 +253,20 @@ impl<C, W> Calls<C, W> {
     }
 
     /// A stream that was dialled to a node is open.
-    pub fn opened(&mut self, now: Time, host: InstanceId, conn: ConnId) {
-        self.open(conn, host);
+    pub fn opened(&mut self, now: Time, host: InstanceId, conn: ConnId, abilities: Abilities) {
+        self.open(conn, host, abilities);
         self.lanes.opened(now, host, conn, &mut self.lines, &mut self.outputs);
         self.settle(now, &|_, _| false);
     }
 
     /// This node has opened a stream to this one.
-    pub fn accepted(&mut self, conn: ConnId, caller: InstanceId) {
-        self.open(conn, caller);
+    pub fn accepted(&mut self, conn: ConnId, caller: InstanceId, abilities: Abilities) {
+        self.open(conn, caller, abilities);
     }
 
     /// A client has opened a stream to this node: what it asks there is passed on.
-    pub fn accepted_client(&mut self, conn: ConnId, client: InstanceId) {
-        self.open(conn, client);
+    pub fn accepted_client(&mut self, conn: ConnId, client: InstanceId, abilities: Abilities) {
+        self.open(conn, client, abilities);
         self.relays.add(conn);
     }
 
@@ -260,8 +282,9 @@ impl<C, W> Calls<C, W> {
         self.settle(now, &|_, _| false);
     }
 
-    fn open(&mut self, conn: ConnId, peer: InstanceId) {
-        self.lines.open.insert(conn, Line { peer, outgoing: Outgoing::default(), waker: None, is_choked: false });
+    fn open(&mut self, conn: ConnId, peer: InstanceId, abilities: Abilities) {
+        let line = Line { peer, abilities, outgoing: Outgoing::default(), waker: None, is_choked: false };
+        self.lines.open.insert(conn, line);
     }
 
     /// A node could not be dialled.

@@ -344,6 +344,8 @@ pub enum Output {
         conn: ConnId,
         /// Who is at the other end.
         peer: InstanceId,
+        /// What it can do.
+        abilities: super::group::Abilities,
         /// What its frames are sealed with.
         seals: Seals,
         /// The scope, if the other end is a client.

@@ -26,6 +26,7 @@ impl Message {
             | Message::Welcome(_)
             | Message::Refuse(_)
             | Message::CallBack(_)
+            | Message::Abilities(_)
             | Message::Settled(_) => Topic::Handshake,
             Message::Suspected(..)
             | Message::YouAreDown(..)

@@ -15,7 +15,7 @@ use smallvec::SmallVec;
 use super::group::comparison::SeenStep;
 use super::group::replica::{Record, Span};
 use super::group::trie::{ARITY, Sums};
-use super::group::{ChildKey, Desired, MemberRecord, Owned, OwnedKey};
+use super::group::{Abilities, ChildKey, Desired, MemberRecord, Owned, OwnedKey};
 use super::packet::StreamNonce;
 pub use super::packet::{WIRE_VERSION, WIRE_VERSION_MIN};
 use super::sequel::SEQUEL_TAG;
@@ -99,6 +99,18 @@ pub enum Message {
     Settled(bool),
     /// The message before this one, for another child. Only to members that read it.
     Sequel(Sequel),
+    /// What the sender can do, in the handshake of a connection for calls: behind the Welcome, and in the dialler's next frame.
+    Abilities(Abilities),
+}
+
+impl Message {
+    /// What the other end of a connection for calls can do, given the message where it would say so. Release 0.1.1 says nothing.
+    pub(crate) fn abilities(message: Option<Message>) -> Abilities {
+        match message {
+            Some(Message::Abilities(abilities)) => abilities,
+            _ => Abilities::V0_1_1,
+        }
+    }
 }
 
 /// Whom a member knows, itself included.

@@ -572,8 +572,8 @@ impl Driver {
                 self.streams.close(conn);
                 self.exchange.close(conn);
             }
-            Output::Calls { conn, peer, seals, client_of } => {
-                self.handovers.insert(conn, Handover { peer, seals, client_of, early: Vec::new() });
+            Output::Calls { conn, peer, abilities, seals, client_of } => {
+                self.handovers.insert(conn, Handover { peer, abilities, seals, client_of, early: Vec::new() });
                 self.streams.hand_over(conn);
             }
             Output::CallFrame { conn, bytes } => {

@@ -223,12 +223,12 @@ impl Cluster {
     /// What a node says of streams for calls.
     pub(super) fn follow_calls(&mut self, at: NodeIdx, boot: u32, output: Output) {
         match output {
-            Output::Calls { conn, peer, seals, .. } => {
+            Output::Calls { conn, peer, abilities, seals, .. } => {
                 self.with_calls(at, |desk, local, _| {
                     desk.lines.insert(conn, (seals, Incoming::default()));
                     match conn.is_accepted() {
-                        true => desk.calls.accepted(conn, peer),
-                        false => desk.calls.opened(local, peer, conn),
+                        true => desk.calls.accepted(conn, peer, abilities),
+                        false => desk.calls.opened(local, peer, conn, abilities),
                     }
                 });
                 self.send_calls(at, conn);

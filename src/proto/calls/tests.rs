@@ -51,8 +51,8 @@ impl Pair {
         let nodes = [0, 1].map(|n| Calls::new(me(n), rules));
         let (ended, sought, dialled, outrun) = (BTreeMap::new(), Vec::new(), Vec::new(), Vec::new());
         let mut pair = Pair { nodes, ended, sought, dialled, outrun, now: at(0) };
-        pair.nodes[0].opened(at(0), me(1), CONN);
-        pair.nodes[1].accepted(CONN, me(0));
+        pair.nodes[0].opened(at(0), me(1), CONN, Abilities::ALL);
+        pair.nodes[1].accepted(CONN, me(0), Abilities::ALL);
         pair
     }
 
@@ -342,9 +342,35 @@ fn calls_wait_only_for_their_own_child_when_a_stream_parts() {
 #[test]
 fn whoever_closes_an_accepted_stream_says_so() {
     let (mut part, conn, mut said) = (Part::new(me(0), Rules::default()), ConnId::accepted(1), Vec::new());
-    part.accepted(conn, me(1));
+    part.accepted(conn, me(1), Abilities::ALL);
     part.part(at(0), conn);
     let frame = part.next_frame(at(0), conn, || "sender").unwrap();
     Incoming::default().read(&frame, |answer: Answer| said.push(answer)).unwrap();
     assert_eq!(said, [Answer::Bye]);
+}
+
+/// Goal: a released node or client gets the bytes that it knows, and a current one the exact value. Method: a request and a reply with
+/// a mark, on a connection to each.
+#[test]
+fn extended_values_reach_only_peers_that_read_them() {
+    let extended = Bytes::from([&EXTENDED[..], b"\xc1\x01\xc0"].concat());
+    for (abilities, expected) in [(Abilities::ALL, extended.clone()), (Abilities::V0_1_1, Bytes::from_static(b"\xc0"))]
+    {
+        let (mut part, accepted, mut bodies) = (Part::new(me(0), Rules::default()), ConnId::accepted(1), Vec::new());
+        part.opened(at(0), me(1), CONN, abilities);
+        part.call((at(0), at(1_000)), &child("c"), Request { body: extended.clone(), ..request("") }, 1, &|_, _| false);
+        part.found(at(0), &child("c"), Ok(me(1)), &|_, _| false);
+        let frame = part.next_frame(at(0), CONN, || "sender").unwrap();
+        let note = |question| {
+            bodies.extend(if let Question::Ask { request, .. } = question { Some(request.body) } else { None })
+        };
+        Incoming::default().read(&frame, note).unwrap();
+
+        part.accepted_client(accepted, me(2), abilities);
+        part.answer(at(0), accepted, Answer::Replied { call: 1, run: RunMark::NONE, body: extended.clone() });
+        let frame = part.next_frame(at(0), accepted, || "sender").unwrap();
+        let note = |answer| bodies.extend(if let Answer::Replied { body, .. } = answer { Some(body) } else { None });
+        Incoming::default().read(&frame, note).unwrap();
+        assert_eq!(bodies, [expected.clone(), expected]);
+    }
 }

@@ -1,6 +1,8 @@
 //! What members say of themselves that nodes of the first release do not know. It stands among the labels of a member record,
 //! because those nodes pass labels on as they are, and would refuse a record with another field.
 
+use serde::{Deserialize, Serialize};
+
 use super::records::{LABELS_MAX, MemberRecord, RECORD_BYTES_MAX, record_bytes};
 
 /// Labels whose names begin like this are haulout's own. Users neither see them nor ask for them.
@@ -42,8 +44,8 @@ impl Ability {
         [(Ability::NamedArguments, "named-arguments"), (Ability::FollowedLists, "followed-lists")];
 }
 
-/// Several of them.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+/// Several of them. In a handshake they travel as a bit set, of which unknown bits are ignored.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Abilities(u32);
 
 impl Abilities {

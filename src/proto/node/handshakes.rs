@@ -10,6 +10,7 @@ use crate::info::{Event, RefusalReason, Standing};
 use crate::lines::line;
 use crate::proto::calls::Seals;
 use crate::proto::context::Notice;
+use crate::proto::group::Abilities;
 use crate::proto::hint::Hint;
 use crate::proto::links::{self, Expect};
 use crate::proto::packet::{Binding, Packet, Refused, StreamNonce};
@@ -183,7 +184,7 @@ impl Node {
                     warn!(%from, member = %name, ?refusal, "another node was refused; see the refusal")
                 );
             }
-            return self.answer_hello(conn, hello.nonce, &Message::Refuse(refusal), visitor.is_some(), true);
+            return self.answer_hello(conn, &hello, &Message::Refuse(refusal), visitor.is_some(), true);
         }
         // It is let in nowhere itself, and whoever is let in by it would be no better off.
         if hello.purpose == Purpose::Join && (self.cx.shut_out_since.is_some() || self.keeps_apart()) {
@@ -218,16 +219,18 @@ impl Node {
         }
         let table = if wants_in(hello.purpose) { self.cx.membership.table() } else { Vec::new() };
         let welcome = Welcome { name: self.cx.name.to_string(), table, nonce };
-        self.answer_hello(conn, hello.nonce, &Message::Welcome(welcome), visitor.is_some(), is_over);
+        self.answer_hello(conn, hello, &Message::Welcome(welcome), visitor.is_some(), is_over);
     }
 
-    fn answer_hello(&mut self, conn: ConnId, nonce: StreamNonce, answer: &Message, is_visit: bool, is_last: bool) {
+    fn answer_hello(&mut self, conn: ConnId, hello: &Hello, answer: &Message, is_visit: bool, is_last: bool) {
         let mut frame = self.cx.frame();
         self.cx.stats.encode(&mut frame, answer);
         if is_visit {
             self.cx.stats.encode(&mut frame, &Message::Settled(self.has_settled()));
+        } else if hello.purpose.carries_calls() && !is_last {
+            self.cx.stats.encode(&mut frame, &Message::Abilities(Abilities::ALL));
         }
-        links::put(conn, frame, Binding::Welcome(nonce), &mut self.cx.codec, &mut self.cx.outputs);
+        links::put(conn, frame, Binding::Welcome(hello.nonce), &mut self.cx.codec, &mut self.cx.outputs);
         if is_last {
             self.close(conn);
         }
@@ -296,17 +299,18 @@ impl Node {
             return self.close(conn);
         }
         self.cx.links.greeted_for(conn, sender.instance, purpose, &mut self.cx.stats);
-        self.begin_calls(conn, sender.instance, purpose, packet.key);
+        let abilities = Message::abilities(postcard::from_bytes(packet.messages).ok());
+        self.begin_calls(conn, (sender.instance, abilities), purpose, packet.key);
     }
 
     /// From here on a stream is no concern of the protocol. It is sealed by what follows from this key of the ring.
-    fn begin_calls(&mut self, conn: ConnId, peer: InstanceId, purpose: Purpose, ring: usize) {
+    fn begin_calls(&mut self, conn: ConnId, (peer, abilities): (InstanceId, Abilities), purpose: Purpose, ring: usize) {
         let cx = &mut self.cx;
         let keys = cx.links.nonces(conn).and_then(|nonces| cx.codec.call_keys(ring, nonces));
         cx.links.note_key(conn, keys.as_ref().map(|(mark, _)| *mark));
         let seals = Seals::new(keys.map(|(_, keys)| keys), !conn.is_accepted());
         let client_of = if let Purpose::Client(scope) = purpose { Some(scope) } else { None };
-        cx.outputs.push_back(Output::Calls { conn, peer, seals, client_of });
+        cx.outputs.push_back(Output::Calls { conn, peer, abilities, seals, client_of });
     }
 
     /// An accepted stream is open. Whoever has opened too many of them loses the oldest.
@@ -359,8 +363,8 @@ impl Node {
                 }
                 self.close(conn);
             }
-            Ok(First { sender, message: Message::Welcome(welcome), .. }) => {
-                self.welcomed(conn, sender, purpose, &welcome);
+            Ok(First { sender, message: Message::Welcome(welcome), beside }) => {
+                self.welcomed(conn, sender, purpose, &welcome, beside);
             }
             Ok(First { message: Message::Refuse(refusal), beside, .. }) => {
                 let reason = refusal.explain(&self.cx.config.cluster);
@@ -378,18 +382,28 @@ impl Node {
         }
     }
 
-    fn welcomed(&mut self, conn: ConnId, sender: Identity, purpose: Purpose, welcome: &Welcome) {
+    fn welcomed(
+        &mut self,
+        conn: ConnId,
+        sender: Identity,
+        purpose: Purpose,
+        welcome: &Welcome,
+        beside: Option<Message>,
+    ) {
         if let Some(stamp) = self.cx.links.heard(conn) {
             self.admit_sender(stamp);
         }
         let cx = &mut self.cx;
         cx.links.greeted(conn, sender.instance, &mut cx.stats);
         if cx.codec.is_keyed() || purpose == Purpose::Calls {
-            let proof = cx.frame();
+            let mut proof = cx.frame();
+            if purpose == Purpose::Calls {
+                cx.stats.encode(&mut proof, &Message::Abilities(Abilities::ALL));
+            }
             cx.links.prove(conn, welcome.nonce, proof, &mut cx.codec, &mut cx.outputs);
         }
         if purpose == Purpose::Calls {
-            return self.begin_calls(conn, sender.instance, purpose, 0);
+            return self.begin_calls(conn, (sender.instance, Message::abilities(beside)), purpose, 0);
         }
         if sender.addr == cx.me().addr {
             self.close(conn);

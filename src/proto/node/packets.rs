@@ -202,6 +202,7 @@ impl Node {
             | Message::Rumour(_)
             | Message::CallBack(_)
             | Message::Sequel(_)
+            | Message::Abilities(_)
             | Message::Settled(_) => {
                 self.cx.stats.refused_malformed += 1;
             }

@@ -14,7 +14,8 @@ use super::Scope;
 use super::children::{Asker, Local};
 use crate::lines::line;
 use crate::proto::context::Context;
-use crate::proto::group::ChildKey;
+use crate::proto::group::{Ability, ChildKey};
+use crate::proto::values::for_released;
 use crate::proto::wire::{ScopeMessage, Verdict};
 use crate::proto::{Epoch, Identity, InstanceId, Rule, STATE_BYTES_MAX, Time};
 
@@ -173,6 +174,8 @@ impl Scope {
         if known.is_none() || cx.now.since(offer.sent) >= again {
             offer.sent = cx.now;
             let (epoch, state) = (held.epoch, held.state.clone());
+            let is_exact = self.members.get(&to.instance).is_some_and(|to| to.abilities.has(Ability::ExactValues));
+            let state = if is_exact { state } else { for_released(state) };
             cx.send_scoped(to, self.id, ScopeMessage::State(key.clone(), epoch, state));
         }
         !cx.rules.lacks(Rule::StateGoesFirst)

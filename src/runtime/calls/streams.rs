@@ -16,6 +16,7 @@ use super::Exchange;
 use super::reception::Reception;
 use crate::lines::line;
 use crate::proto::calls::{Answer, Hearing, Incoming, Malformed, Question, Seals, Sending};
+use crate::proto::group::Abilities;
 use crate::proto::{ConnId, InstanceId, ScopeId};
 use crate::runtime::frames::{self, Decoder};
 
@@ -27,6 +28,7 @@ const PINGS_MAX: u32 = 5;
 /// A stream on which both ends have shaken hands, on its way from the protocol loop to here.
 pub(in crate::runtime) struct Handover {
     pub(in crate::runtime) peer: InstanceId,
+    pub(in crate::runtime) abilities: Abilities,
     pub(in crate::runtime) seals: Seals,
     /// The scope, if either end is a client.
     pub(in crate::runtime) client_of: Option<ScopeId>,
@@ -67,9 +69,9 @@ impl Drop for Held {
 async fn serve(handover: Handover, stream: std::net::TcpStream, rest: BytesMut, held: &Held) -> io::Result<()> {
     let Held { exchange, conn } = held;
     exchange.with(|calls, now| match (conn.is_accepted(), handover.client_of) {
-        (true, Some(_)) => calls.accepted_client(*conn, handover.peer),
-        (true, None) => calls.accepted(*conn, handover.peer),
-        (false, _) => calls.opened(now, handover.peer, *conn),
+        (true, Some(_)) => calls.accepted_client(*conn, handover.peer, handover.abilities),
+        (true, None) => calls.accepted(*conn, handover.peer, handover.abilities),
+        (false, _) => calls.opened(now, handover.peer, *conn, handover.abilities),
     });
     let mut stream = TcpStream::from_std(stream)?;
     let Handover { seals: Seals { sending, hearing }, client_of, early, .. } = handover;

@@ -101,9 +101,14 @@ impl Dialler {
 
     async fn dial(&mut self) -> Result<(), Arc<str>> {
         self.dialled += 1;
-        let Opened { stream, rest, seals } = self.search().await?;
-        let handover =
-            Handover { peer: Exchange::GATEWAY, seals, client_of: Some(self.caller.scope), early: Vec::new() };
+        let Opened { stream, rest, seals, abilities } = self.search().await?;
+        let handover = Handover {
+            peer: Exchange::GATEWAY,
+            abilities,
+            seals,
+            client_of: Some(self.caller.scope),
+            early: Vec::new(),
+        };
         handover.complete(ConnId(self.dialled), stream, rest, &self.exchange);
         Ok(())
     }

@@ -6,6 +6,7 @@ use bytes::BytesMut;
 
 use crate::config::Security;
 use crate::proto::calls::Seals;
+use crate::proto::group::Abilities;
 use crate::proto::hint::Hint;
 use crate::proto::packet::{Binding, Codec, Sender, StreamNonce, Turn};
 use crate::proto::wire::{Hello, Message, Purpose, encode, encode_sender};
@@ -34,6 +35,8 @@ pub(super) struct Opened {
     pub(super) stream: TcpStream,
     pub(super) rest: BytesMut,
     pub(super) seals: Seals,
+    /// What the node can do.
+    pub(super) abilities: Abilities,
 }
 
 impl Caller {
@@ -51,34 +54,42 @@ impl Caller {
         let (cluster, purpose, dialler) = (self.cluster.clone(), Purpose::Client(self.scope), random()?);
         let hello =
             Hello { cluster, placement: placement::fingerprint(), name: "client".into(), purpose, nonce: dialler };
-        talk.send(&frame(&mut codec, me, Some(&Message::Hello(hello)), Binding::Hello)).await?;
-        let acceptor = self.read_welcome(&codec, &talk.next().await?.ok_or(HUNG_UP)?, dialler)?;
-        talk.send(&frame(&mut codec, me, None, Binding::Dialled(Turn { dialler, acceptor, number: 0 }))).await?;
+        talk.send(&frame(&mut codec, me, &Message::Hello(hello), Binding::Hello)).await?;
+        let (acceptor, abilities) = self.read_welcome(&codec, &talk.next().await?.ok_or(HUNG_UP)?, dialler)?;
+        let binding = Binding::Dialled(Turn { dialler, acceptor, number: 0 });
+        talk.send(&frame(&mut codec, me, &Message::Abilities(Abilities::ALL), binding)).await?;
         let seals = Seals::new(codec.call_keys(0, (dialler, acceptor)).map(|(_, keys)| keys), true);
         let (stream, rest) = talk.into_parts()?;
-        Ok(Opened { stream, rest, seals })
+        Ok(Opened { stream, rest, seals, abilities })
     }
 
-    /// What the node has drawn for this stream, or why it refuses.
-    fn read_welcome(&self, codec: &Codec, frame: &[u8], nonce: StreamNonce) -> Result<StreamNonce, String> {
+    /// What the node has drawn for this stream and what it can do, or why it refuses.
+    fn read_welcome(
+        &self,
+        codec: &Codec,
+        frame: &[u8],
+        nonce: StreamNonce,
+    ) -> Result<(StreamNonce, Abilities), String> {
         if let Some(hint) = Hint::from_frame(frame) {
             return Err(hint.explain());
         }
         let mut opened = Vec::new();
         let packet = codec.open_foreign(frame, Binding::Welcome(nonce), &mut opened).map_err(|_| UNREADABLE)?;
-        match postcard::from_bytes(packet.messages) {
-            Ok(Message::Welcome(welcome)) => Ok(welcome.nonce),
-            Ok(Message::Refuse(refusal)) => Err(refusal.explain(&self.cluster)),
+        match postcard::take_from_bytes(packet.messages) {
+            Ok((Message::Welcome(welcome), after)) => {
+                Ok((welcome.nonce, Message::abilities(postcard::from_bytes(after).ok())))
+            }
+            Ok((Message::Refuse(refusal), _)) => Err(refusal.explain(&self.cluster)),
             _ => Err(UNREADABLE.into()),
         }
     }
 }
 
-fn frame(codec: &mut Codec, me: Identity, message: Option<&Message>, binding: Binding) -> Vec<u8> {
+fn frame(codec: &mut Codec, me: Identity, message: &Message, binding: Binding) -> Vec<u8> {
     let mut frame = Vec::new();
     codec.begin(&mut frame, &[]);
     encode_sender(&mut frame, me);
-    message.into_iter().for_each(|message| encode(&mut frame, message));
+    encode(&mut frame, message);
     codec.seal(&mut frame, 0, binding);
     frame
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use haulout::proto::group::comparison::SeenStep;
 use haulout::proto::group::replica::{Record, Span};
 use haulout::proto::group::trie::Sums;
-use haulout::proto::group::{ChildKey, Claim, ClaimState, Desired, MemberRecord, Owned, OwnedKey, Ranges};
+use haulout::proto::group::{Abilities, ChildKey, Claim, ClaimState, Desired, MemberRecord, Owned, OwnedKey, Ranges};
 use haulout::proto::wire::{
     Answer, Ask, Exchange, Fate, Hello, Members, Message, Opening, Purpose, Refusal, Report, ScopeMessage, Sequel,
     Snap, Status, Step, TableEntry, TableState, Turn, Verdict, Welcome,
@@ -203,6 +203,7 @@ fn of_members() -> Vec<Sample> {
         ("Message::CallBack", Message::CallBack(300)),
         ("Message::Settled", Message::Settled(true)),
         ("Message::Sequel", Message::Sequel(Sequel { key: key(), steps: Some([1, -2, 300]), args: Some("a".into()) })),
+        ("Message::Abilities", Message::Abilities(Abilities::V0_1_1)),
     ]
 }
 

@@ -5,6 +5,7 @@ use bytes::Bytes;
 use super::*;
 use crate::child::ChildId;
 use crate::proto::calls::{Incoming, Request, RequestName, RunMark};
+use crate::proto::group::Abilities;
 use crate::proto::hash::fmix64;
 use crate::proto::{Epoch, InstanceId, ScopeId};
 
@@ -76,8 +77,13 @@ impl Chain {
                 CallOutput::Dial(host) => {
                     self.streams[part] += 1;
                     let accept = if part == CLIENT { Calls::accepted_client } else { Calls::accepted };
-                    accept(&mut self.parts[part + 1], ConnId::accepted(self.streams[part]), instance(part));
-                    self.parts[part].opened(NOW, host, ConnId(self.streams[part]));
+                    accept(
+                        &mut self.parts[part + 1],
+                        ConnId::accepted(self.streams[part]),
+                        instance(part),
+                        Abilities::ALL,
+                    );
+                    self.parts[part].opened(NOW, host, ConnId(self.streams[part]), Abilities::ALL);
                 }
                 CallOutput::Ended { caller, result } => assert!(self.calls[caller].1.replace(result).is_none()),
                 CallOutput::Failed { from: (conn, call), error, .. } => {
