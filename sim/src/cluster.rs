@@ -122,6 +122,10 @@ pub struct Cluster {
     asks_heard: usize,
     watches: Vec<Watch>,
     children_reply: bool,
+    /// The size of every reply, if a script has chosen one.
+    reply_bytes: Option<usize>,
+    /// Asks that were ended by a reply from a member that their node had declared down.
+    pub(crate) replies_of_the_down: Vec<usize>,
 }
 
 /// The place of one node: it keeps its name and address over restarts.
@@ -243,6 +247,8 @@ impl Cluster {
             asks_heard: 0,
             watches: Vec::new(),
             children_reply: false,
+            reply_bytes: None,
+            replies_of_the_down: Vec::new(),
             options,
         };
         cluster.note_weather();
@@ -553,7 +559,7 @@ impl Cluster {
                 left |= matches!(output, Output::Left);
                 self.perform(at, boot, output);
             }
-            if idle {
+            if idle && !self.follow_node_in_calls(at) {
                 break;
             }
         }

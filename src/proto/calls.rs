@@ -7,28 +7,31 @@
 //!
 //! May not: decide where a child runs; know what a request means.
 
+mod connections;
+mod draining;
 mod inboxes;
+mod keepalive;
 mod lanes;
 mod lines;
 mod messages;
 mod relays;
 mod seals;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::group::{Abilities, Ability};
-use super::values::{EXTENDED, for_released};
+use super::group::Abilities;
 use super::{ConnId, Epoch, InstanceId, Rules, Time};
-use crate::error::{CallError, Undelivered};
+use crate::error::{CallError, Unavailable, Undelivered};
+use connections::{Inside, Line, Lines};
+pub use draining::LINGER;
 use inboxes::Inboxes;
 pub use inboxes::{Back, Taken};
 use lanes::Lanes;
-use lines::Outgoing;
 pub use lines::{Incoming, MESSAGE_BYTES_MAX, Malformed};
-pub use messages::{Answer, CallNo, Ended, Question, Request, RequestName, Returned, RunMark, Target};
+pub use messages::{Answer, CallNo, Ended, MarkState, Question, Request, RequestName, Returned, RunMark, Target};
 use relays::Relays;
 pub use seals::{Hearing, Seals, Sending};
 
@@ -38,10 +41,8 @@ pub const BODY_BYTES_MAX: usize = 16 << 20;
 pub const REQUESTS_MAX: usize = 1_024;
 /// When they have so many bytes together, no further one is taken. The last one may exceed that.
 pub const WAITING_BYTES_MAX: usize = 16 << 20;
-/// While so many bytes wait to be sent on a stream, requests wait with their callers.
+/// While so many bytes wait to be sent on a stream, it is choked: requests wait with their callers, and at the other end in their inboxes.
 const CHOKED_BYTES: usize = 32 << 20;
-/// A stream whose other end takes so little is closed.
-const BACKLOG_BYTES_MAX: usize = 256 << 20;
 
 /// What the caller of this has to do.
 #[derive(Debug)]
@@ -82,8 +83,15 @@ pub enum CallOutput<C, W> {
         /// Why.
         error: CallError,
     },
-    /// A stream takes too little, or brings nonsense, and is to be closed.
+    /// A stream is drained, dead, or brings nonsense, and is to be closed.
     Close(ConnId),
+    /// A stream has been silent: pass this to [`Node::check_calls`](super::Node::check_calls).
+    Check {
+        /// The member at its other end.
+        host: InstanceId,
+        /// Which stream.
+        conn: ConnId,
+    },
 }
 
 type Outputs<C, W> = VecDeque<CallOutput<C, W>>;
@@ -94,83 +102,6 @@ enum Happened<W> {
     Outrun { to: Target, epoch: Epoch },
 }
 
-/// One message on its way within a node.
-enum Inside {
-    Question(Question),
-    Answer(Answer),
-}
-
-/// The streams that are open, and what waits to be sent on them.
-struct Lines<W> {
-    open: BTreeMap<ConnId, Line<W>>,
-    inside: VecDeque<Inside>,
-    woken: Vec<W>,
-    broken: Vec<ConnId>,
-}
-
-struct Line<W> {
-    /// Who is at the other end.
-    peer: InstanceId,
-    /// What it can do.
-    abilities: Abilities,
-    outgoing: Outgoing,
-    /// Who sends, if it waits.
-    waker: Option<W>,
-    is_choked: bool,
-}
-
-impl<W> Lines<W> {
-    fn ask(&mut self, conn: ConnId, mut question: Question) {
-        if conn == ConnId::LOCAL {
-            return self.inside.push_back(Inside::Question(question));
-        }
-        if let Question::Ask { request, .. } = &mut question {
-            self.adapt(conn, &mut request.body);
-        }
-        self.send(conn, |outgoing| outgoing.push(&question, question.target()));
-    }
-
-    fn answer(&mut self, conn: ConnId, mut answer: Answer) {
-        if conn == ConnId::LOCAL {
-            return self.inside.push_back(Inside::Answer(answer));
-        }
-        if let Answer::Replied { body, .. } = &mut answer {
-            self.adapt(conn, body);
-        }
-        self.send(conn, |outgoing| outgoing.push(&answer, None));
-    }
-
-    /// Converts a request or reply to the encoding that the other end reads.
-    fn adapt(&self, conn: ConnId, body: &mut Bytes) {
-        if body.starts_with(&EXTENDED) && !self.can(conn, Ability::ExactValues) {
-            *body = for_released(std::mem::take(body));
-        }
-    }
-
-    /// Whether the other end of an open connection has an ability.
-    fn can(&self, conn: ConnId, ability: Ability) -> bool {
-        conn == ConnId::LOCAL || self.open.get(&conn).is_some_and(|line| line.abilities.has(ability))
-    }
-
-    fn send(&mut self, conn: ConnId, push: impl FnOnce(&mut Outgoing)) {
-        let Some(line) = self.open.get_mut(&conn) else { return };
-        push(&mut line.outgoing);
-        self.woken.extend(line.waker.take());
-        line.is_choked |= line.outgoing.waiting_bytes() >= CHOKED_BYTES;
-        if line.outgoing.waiting_bytes() >= BACKLOG_BYTES_MAX {
-            self.broken.push(conn);
-        }
-    }
-
-    fn is_open(&self, conn: ConnId) -> bool {
-        conn == ConnId::LOCAL || self.open.contains_key(&conn)
-    }
-
-    fn is_choked(&self, conn: ConnId) -> bool {
-        self.open.get(&conn).is_some_and(|line| line.is_choked)
-    }
-}
-
 /// A node's part in all calls. `C` is what the caller knows a call by, and `W` wakes whoever waits: a run for requests, or a sender for
 /// something to send.
 pub struct Calls<C, W> {
@@ -179,19 +110,30 @@ pub struct Calls<C, W> {
     relays: Relays,
     lines: Lines<W>,
     outputs: Outputs<C, W>,
+    /// The node leaves, and makes no new calls.
+    is_draining: bool,
+    rules: Rules,
 }
 
 impl<C, W> Calls<C, W> {
     /// No calls yet, on this node.
     pub fn new(me: InstanceId, rules: Rules) -> Self {
-        let lines = Lines { open: BTreeMap::new(), inside: VecDeque::new(), woken: Vec::new(), broken: Vec::new() };
         Calls {
             lanes: Lanes::new(me, rules),
             inboxes: Inboxes::new(rules),
             relays: Relays::new(rules),
-            lines,
+            lines: Lines::new(CHOKED_BYTES),
             outputs: VecDeque::new(),
+            is_draining: false,
+            rules,
         }
+    }
+
+    /// The same with streams that choke at a smaller backlog, so that a simulation reaches it.
+    #[must_use]
+    pub fn choking_at(mut self, bytes: usize) -> Self {
+        self.lines.choked_bytes = bytes;
+        self
     }
 
     /// What is to be done, until there is nothing.
@@ -209,6 +151,11 @@ impl<C, W> Calls<C, W> {
         caller: C,
         is_over: IsOver<'_>,
     ) -> CallNo {
+        if self.is_draining {
+            self.outputs.push_back(CallOutput::Ended { caller, result: Err(Unavailable::NodeGone.into()) });
+            // No call has this number.
+            return 0;
+        }
         let no = self.lanes.call(now, (to, request, until), Some(caller), &mut self.lines, &mut self.outputs);
         self.settle(now, is_over);
         no
@@ -217,13 +164,13 @@ impl<C, W> Calls<C, W> {
     /// The time of a call is nearly up. If no run has got the request none will, and the call ends.
     pub fn withdraw(&mut self, now: Time, call: CallNo) {
         self.lanes.withdraw(call, &mut self.lines, &mut self.outputs);
-        self.settle(now, &|_, _| false);
+        self.settle(now, &unsure);
     }
 
     /// A call ends now, with or without an answer.
     pub fn give_up(&mut self, now: Time, call: CallNo) {
         self.lanes.give_up(call, &mut self.lines, &mut self.outputs);
-        self.settle(now, &|_, _| false);
+        self.settle(now, &unsure);
     }
 
     /// What is known of a child is kept until it is released as often.
@@ -238,6 +185,7 @@ impl<C, W> Calls<C, W> {
 
     /// The answer to [`CallOutput::Seek`]: the node that runs the child, or why calls end that wait for it.
     pub fn found(&mut self, now: Time, to: &Target, found: Result<InstanceId, Undelivered>, is_over: IsOver<'_>) {
+        self.lanes.drop_unknown_mark(to, is_over);
         self.lanes.found(now, to, found, &mut self.lines, &mut self.outputs);
         self.settle(now, is_over);
     }
@@ -256,35 +204,31 @@ impl<C, W> Calls<C, W> {
     pub fn opened(&mut self, now: Time, host: InstanceId, conn: ConnId, abilities: Abilities) {
         self.open(conn, host, abilities);
         self.lanes.opened(now, host, conn, &mut self.lines, &mut self.outputs);
-        self.settle(now, &|_, _| false);
+        self.settle(now, &unsure);
     }
 
     /// This node has opened a stream to this one.
     pub fn accepted(&mut self, conn: ConnId, caller: InstanceId, abilities: Abilities) {
         self.open(conn, caller, abilities);
+        if self.is_draining {
+            self.lines.answer(conn, Answer::Bye);
+        }
     }
 
     /// A client has opened a stream to this node: what it asks there is passed on.
-    pub fn accepted_client(&mut self, conn: ConnId, client: InstanceId, abilities: Abilities) {
-        self.open(conn, client, abilities);
-        self.relays.add(conn);
-    }
-
-    /// Asks the other end of a stream for a sign of life.
-    pub fn ping(&mut self, now: Time, conn: ConnId) {
-        self.lines.ask(conn, Question::Ping);
-        self.settle(now, &|_, _| false);
+    pub fn accepted_client(&mut self, now: Time, conn: ConnId, client: InstanceId, abilities: Abilities) {
+        self.accepted(conn, client, abilities);
+        self.relays.add(now, conn);
     }
 
     /// Says something to a client in the name of the node.
     pub fn answer(&mut self, now: Time, conn: ConnId, answer: Answer) {
         self.lines.answer(conn, answer);
-        self.settle(now, &|_, _| false);
+        self.settle(now, &unsure);
     }
 
     fn open(&mut self, conn: ConnId, peer: InstanceId, abilities: Abilities) {
-        let line = Line { peer, abilities, outgoing: Outgoing::default(), waker: None, is_choked: false };
-        self.lines.open.insert(conn, line);
+        self.lines.open.insert(conn, Line::new(peer, abilities));
     }
 
     /// A node could not be dialled.
@@ -292,32 +236,14 @@ impl<C, W> Calls<C, W> {
         self.lanes.unreachable(now, host, &mut self.lines, &mut self.outputs);
     }
 
-    /// Nothing more is to be asked on a stream: [`CallOutput::Close`] follows when all is answered that was, or its end.
-    pub fn part(&mut self, now: Time, conn: ConnId) {
-        match conn.is_accepted() {
-            true => self.lines.answer(conn, Answer::Bye),
-            false => self.lanes.part(now, conn, &mut self.lines, &mut self.outputs),
-        }
-        self.settle(now, &|_, _| false);
-    }
-
-    /// This node leaves. Calls that wait end, and [`CallOutput::Close`] follows for each stream, or its end.
-    pub fn leave(&mut self, now: Time) {
-        self.lanes.leave(&mut self.outputs);
-        for conn in self.lines.open.keys().copied().collect::<Vec<_>>() {
-            self.part(now, conn);
-        }
-        self.settle(now, &|_, _| false);
-    }
-
     /// A stream has ended.
     pub fn closed(&mut self, now: Time, conn: ConnId) {
         if let Some(line) = self.lines.open.remove(&conn) {
             self.outputs.extend(line.waker.map(CallOutput::Wake));
-            self.inboxes.caller_gone(conn);
+            self.inboxes.caller_gone(conn, &mut self.lines);
             self.forget_client(conn);
             self.lanes.closed(now, conn, &mut self.lines, &mut self.outputs);
-            self.settle(now, &|_, _| false);
+            self.settle(now, &unsure);
         }
     }
 
@@ -328,11 +254,22 @@ impl<C, W> Calls<C, W> {
     }
 
     fn take_question(&mut self, now: Time, conn: ConnId, question: Question, is_over: IsOver<'_>) {
+        let is_parting = match self.lines.open.get_mut(&conn) {
+            Some(line) => {
+                line.unanswered += usize::from(matches!(question, Question::Ask { .. }));
+                line.is_parting
+            }
+            None if conn == ConnId::LOCAL => false,
+            None => return,
+        };
         match question {
-            _ if !self.lines.is_open(conn) => return,
+            // Whoever has only a key that was dropped must not be served for as long as it keeps the stream busy.
+            Question::Ask { call, .. } if is_parting => {
+                return self.lines.answer(conn, Answer::Returned { call, why: Returned::Behindhand });
+            }
             Question::Anew => return self.forget_others(conn),
             Question::Ping => return self.lines.answer(conn, Answer::Pong),
-            _ if self.relays.has(conn) => return self.relay(now, conn, question),
+            _ if self.relays.has(conn) => return self.relay(now, conn, question, is_over),
             _ => {}
         }
         match self.inboxes.handle(now, conn, question, is_over, &mut self.lines) {
@@ -350,7 +287,7 @@ impl<C, W> Calls<C, W> {
         };
         for other in self.lines.open.iter().filter_map(of_peer).collect::<Vec<_>>() {
             self.lines.open.remove(&other);
-            self.inboxes.caller_gone(other);
+            self.inboxes.caller_gone(other, &mut self.lines);
             self.forget_client(other);
             self.outputs.push_back(CallOutput::Close(other));
         }
@@ -359,7 +296,12 @@ impl<C, W> Calls<C, W> {
     /// The node of a child answers this one.
     pub fn handle_answer(&mut self, now: Time, conn: ConnId, answer: Answer) {
         self.lanes.handle(now, conn, answer, &mut self.lines, &mut self.outputs);
-        self.settle(now, &|_, _| false);
+        self.settle(now, &unsure);
+    }
+
+    /// Whether so much waits to be sent on a stream that nothing should be added to it.
+    pub fn is_choked(&self, conn: ConnId) -> bool {
+        self.lines.is_choked(conn)
     }
 
     /// Whether something waits to be sent on a stream.
@@ -374,10 +316,12 @@ impl<C, W> Calls<C, W> {
             line.waker = Some(waker());
             return None;
         };
-        if line.is_choked && line.outgoing.waiting_bytes() < CHOKED_BYTES / 2 {
-            line.is_choked = false;
+        if line.is_choked && line.outgoing.waiting_bytes() < self.lines.choked_bytes / 2 {
+            (line.is_choked, line.excess_bytes) = (false, 0);
+            self.inboxes.release(&mut self.lines);
+            self.resume_client(conn);
             self.lanes.drained(now, conn, &mut self.lines, &mut self.outputs);
-            self.settle(now, &|_, _| false);
+            self.settle(now, &unsure);
         }
         Some(frame)
     }
@@ -391,26 +335,40 @@ impl<C, W> Calls<C, W> {
     pub fn open_inbox(&mut self, now: Time, to: Target, run: RunMark) {
         let waker = self.inboxes.open(to, run, &mut self.lines);
         self.outputs.extend(waker.map(CallOutput::Wake));
-        self.settle(now, &|_, _| false);
+        self.settle(now, &unsure);
     }
 
-    /// A run takes no more requests. What it has not taken goes to the next one.
-    pub fn close_inbox(&mut self, now: Time, to: &Target, run: RunMark) {
-        self.inboxes.close(to, run, &mut self.lines);
-        self.settle(now, &|_, _| false);
+    /// A run takes no more requests. What it has not taken goes to the next one, and so does what it has dropped unread, unless it has
+    /// failed.
+    pub fn close_inbox(&mut self, now: Time, to: &Target, run: RunMark, has_failed: bool) {
+        self.inboxes.close(to, run, has_failed, &mut self.lines);
+        self.settle(now, &unsure);
     }
 
     /// The next request for a run. If there is none, `waker` comes back when there is.
     pub fn take(&mut self, now: Time, to: &Target, run: RunMark, waker: impl FnOnce() -> W) -> Option<Taken> {
         let taken = self.inboxes.take(now, to, run, waker, &mut self.lines);
-        self.settle(now, &|_, _| false);
+        self.settle(now, &unsure);
         taken
     }
 
-    /// A run has dropped a request that it had not read. If it takes another one, this ends like that. If it ends, the next run gets it.
+    /// In place of [`take`](Self::take), when [the time for that](super::Node::requests_allowed_until) is over: `waker` comes back after
+    /// [`release_requests`](Self::release_requests).
+    pub fn hold_requests(&mut self, to: &Target, run: RunMark, waker: W) {
+        self.inboxes.hold(to, run, waker);
+    }
+
+    /// Runs may take requests again.
+    pub fn release_requests(&mut self, now: Time) {
+        self.inboxes.release(&mut self.lines);
+        self.settle(now, &unsure);
+    }
+
+    /// A run has dropped a request that it had not read. If it takes another one, this ends like that. Otherwise see
+    /// [`close_inbox`](Self::close_inbox).
     pub fn leave_unread(&mut self, now: Time, to: &Target, back: Back, how: Ended) {
         self.inboxes.leave_unread(to, back, how, &mut self.lines);
-        self.settle(now, &|_, _| false);
+        self.settle(now, &unsure);
     }
 
     /// A run replies, or ends a request without a reply.
@@ -423,7 +381,7 @@ impl<C, W> Calls<C, W> {
                 Err(how) => Answer::Ended { call, how },
             },
         );
-        self.settle(now, &|_, _| false);
+        self.settle(now, &unsure);
     }
 
     /// How many calls wait for their answers, and how many inboxes are open.
@@ -433,28 +391,36 @@ impl<C, W> Calls<C, W> {
 
     /// Brings what the two sides of this node have said to each other, and collects who is to be woken.
     fn settle(&mut self, now: Time, is_over: IsOver<'_>) {
-        while let Some(message) = self.lines.inside.pop_front() {
-            match message {
-                Inside::Question(question) => self.take_question(now, ConnId::LOCAL, question, is_over),
-                Inside::Answer(answer) => {
-                    self.lanes.handle(now, ConnId::LOCAL, answer, &mut self.lines, &mut self.outputs);
+        loop {
+            if let Some(message) = self.lines.inside.pop_front() {
+                match message {
+                    Inside::Question(question) => self.take_question(now, ConnId::LOCAL, question, is_over),
+                    Inside::Answer(answer) => {
+                        self.lanes.handle(now, ConnId::LOCAL, answer, &mut self.lines, &mut self.outputs);
+                    }
                 }
+            } else if let Some((no, result)) = self.lanes.relayed.pop_front() {
+                self.end_relay(no, result);
+            } else if let Some(no) = self.lanes.taken.pop_front() {
+                self.relay_taken(no);
+            } else {
+                break;
             }
         }
-        while let Some((no, result)) = self.lanes.relayed.pop_front() {
-            self.end_relay(no, result);
-        }
-        while let Some(waker) = self.lines.woken.pop() {
-            self.outputs.push_back(CallOutput::Wake(waker));
-        }
+        self.outputs.extend(self.lines.woken.drain(..).map(CallOutput::Wake));
         while let Some(conn) = self.lines.broken.pop() {
             self.outputs.push_back(CallOutput::Close(conn));
         }
     }
 }
 
-/// Says whether the life of a run is known to be over.
-pub type IsOver<'a> = &'a dyn Fn(&Target, &RunMark) -> bool;
+/// Looks up what the node knows about a run.
+pub type IsOver<'a> = &'a dyn Fn(&Target, &RunMark) -> MarkState;
+
+/// For inputs that bring no request to an inbox.
+fn unsure(_: &Target, _: &RunMark) -> MarkState {
+    MarkState::Unsure
+}
 
 #[cfg(test)]
 mod tests;

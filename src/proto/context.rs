@@ -77,6 +77,8 @@ pub(crate) enum Alarm {
     Watch,
     /// Go on with the look of this number.
     Look(u64),
+    /// Ask again whether this node was declared down during its pause.
+    Hold(u64),
     /// Send a heartbeat.
     Heartbeat,
     /// Ask a member again that has not answered.

@@ -338,7 +338,7 @@ pub enum Output {
     /// The node has left; drop it after what was queued has been sent.
     Left,
     /// Both ends of this stream have shaken hands, and from now on it is for [`calls`](super::calls) alone: whoever calls this may serve it
-    /// by itself. Its end is told as that of any other. [`Output::Close`] says that no more is to be asked there, and closes it soon.
+    /// by itself. Its end is told as that of any other. [`Output::Close`] says that it is to be drained.
     Calls {
         /// Which stream.
         conn: ConnId,
@@ -362,6 +362,28 @@ pub enum Output {
     NoCalls {
         /// To whom.
         host: InstanceId,
+    },
+    /// A member is down: tell [`Calls::member_down`](super::calls::Calls::member_down).
+    MemberDown {
+        /// Which member.
+        member: InstanceId,
+        /// Whether it had given up all its runs in order to leave.
+        has_left: bool,
+    },
+    /// The node is about to leave: [drain](super::calls::Calls::drain) its calls, then call
+    /// [`Node::calls_drained`](super::Node::calls_drained).
+    DrainCalls,
+    /// Call [`Node::confirm_calls`](super::Node::confirm_calls) when the task of every connection that was accepted from a member has run.
+    CheckCalls {
+        /// Which member.
+        caller: InstanceId,
+        /// To be passed along.
+        token: u64,
+    },
+    /// The answer to [`Node::check_calls`](super::Node::check_calls): tell [`Calls::peer_is_running`](super::calls::Calls::peer_is_running).
+    CallsServed {
+        /// The connection that was silent.
+        conn: ConnId,
     },
 }
 

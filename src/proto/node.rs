@@ -47,6 +47,7 @@ mod examining;
 mod figures;
 mod greetings;
 mod handshakes;
+mod holding;
 mod leaving;
 mod packets;
 mod pauses;
@@ -128,6 +129,7 @@ pub struct Node {
     pause: Option<Pause>,
     /// The identity under which everything so far was sent.
     known_as: Identity,
+    calls: calling::Calling,
 }
 
 /// What a node is, beside its [`Config`].
@@ -245,6 +247,7 @@ impl Node {
             deferred: Deferred::new(now),
             pause: None,
             known_as: me,
+            calls: Default::default(),
         })
     }
 
@@ -687,6 +690,7 @@ impl Node {
             self.cx.peers.remove(instance);
             self.cx.outbox.readers.remove(instance);
             self.senders.forget(*instance);
+            self.end_calls_with(*instance);
             self.cx.links.close_gone(*instance, &mut self.cx.outputs);
         }
         for scope in self.scopes.values_mut() {

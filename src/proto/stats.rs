@@ -375,6 +375,10 @@ figures! {
     wakeups_late_500ms,
     /// Times that a child was found to block its thread: after 1 s, and whenever that time had doubled.
     blocks_noticed,
+    /// Connections for calls to another member that had gone dead, and were replaced.
+    call_connections_dead,
+    /// Detached sends of this node that failed: their child did not take them, or may not have.
+    detached_sends_failed,
     /// Lines that this node left out of its log, because the log took none or too few. No event is lost with them.
     log_lines_left_out,
     gauges:

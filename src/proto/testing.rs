@@ -319,6 +319,8 @@ impl Nodes {
             Output::Event { event, .. } => self.events.push((from, event)),
             Output::Members { .. } | Output::Standing(_) | Output::Left => {}
             Output::Calls { .. } | Output::CallFrame { .. } | Output::NoCalls { .. } => {}
+            Output::MemberDown { .. } | Output::DrainCalls | Output::CheckCalls { .. } | Output::CallsServed { .. } => {
+            }
         }
     }
 

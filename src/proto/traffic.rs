@@ -43,6 +43,8 @@ impl Message {
             | Message::Challenge(_)
             | Message::Proof(_)
             | Message::Examine(_)
+            | Message::CheckCalls(_)
+            | Message::CallsServed(_)
             | Message::Examined(..) => Topic::Liveness,
             Message::Members(..) | Message::Relay(..) | Message::Relayed(..) | Message::Scope(_) => Topic::Handover,
             Message::Rumour(_) | Message::Sequel(_) => Topic::Record,

@@ -101,6 +101,10 @@ pub enum Message {
     Sequel(Sequel),
     /// What the sender can do, in the handshake of a connection for calls: behind the Welcome, and in the dialler's next frame.
     Abilities(Abilities),
+    /// My connection for calls is silent: send this token back if you are serving it. Only to members with `Ability::CallChecks`.
+    CheckCalls(u64),
+    /// The answer: every connection that I have accepted from you is being served.
+    CallsServed(u64),
 }
 
 impl Message {

@@ -5,6 +5,8 @@
 //! those who call and those who answer are woken on the same threads.
 
 mod asking;
+mod connections;
+mod detached;
 mod each;
 mod errands;
 mod exchange;
@@ -13,6 +15,7 @@ mod inbox;
 mod reception;
 mod request;
 mod streams;
+mod timers;
 mod watch;
 
 pub(super) use asking::{Access, WITHIN};

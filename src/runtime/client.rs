@@ -106,8 +106,9 @@ impl Client {
         I: TryInto<ChildId>,
         SpecError: From<I::Error>,
     {
-        let id = id.try_into().map_err(SpecError::from)?;
-        self.change(Change::Terminate(id)).await.map(drop)
+        let id = id.try_into().map_err(SpecError::from);
+        tokio::task::coop::consume_budget().await;
+        self.change(Change::Terminate(id?)).await.map(drop)
     }
 
     /// Lists all children of the scope as the node of the client knows them, ordered by id. Costs a round trip for each 512 of them.

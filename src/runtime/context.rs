@@ -17,12 +17,12 @@ use tracing::{Span, error_span};
 use super::calls::{Access, ChildRef, Exchange, Inbox, Seat};
 use super::clock::Clock;
 use super::hand_over;
-use super::orders::{Notice, Order, Orders, Unwoken};
+use super::orders::{Notice, Order, Orders, Unread, Unwoken};
 use super::polls::Polls;
 use super::writing::NodeSpan;
 use crate::child::ChildId;
 use crate::error::{SpecError, StateError};
-use crate::proto::calls::{RunMark, Target};
+use crate::proto::calls::{Back, Ended, RunMark, Target};
 use crate::proto::{ChildEvent, Epoch, RunId, ScopeId, StartChild};
 use crate::reason::{StartReason, StopReason};
 
@@ -393,7 +393,7 @@ impl ChildContext {
     /// A handle to call another child of this scope by, wherever that runs. An id that can't be one is told by the first call.
     ///
     /// A child that waits for a reply takes no requests meanwhile. So two that call each other at the same time wait in vain, until the time
-    /// of a call is up.
+    /// of a call is up. Where no reply is needed, [detach](crate::SendToChild::detach) a send.
     ///
     /// # Example
     /// ```
@@ -432,8 +432,32 @@ impl ChildContext {
     /// Takes no more requests. Those that wait go to the next run.
     pub(super) fn close_inbox(&self) {
         if let Some(Seat { to, run, .. }) = self.inner.orders.leave_seat() {
-            self.inner.home.desk.exchange.with(|calls, now| calls.close_inbox(now, &to, run));
+            self.inner.home.desk.exchange.with(|calls, now| calls.close_inbox(now, &to, run, false));
         }
+    }
+
+    /// The run has ended, which decides what becomes of the requests that it has dropped unread. Only the first call counts.
+    pub(super) fn end_inbox(&self, has_failed: bool) {
+        let (seat, unread) = self.inner.orders.end_seat(has_failed);
+        if let Some(Seat { to, run, .. }) = seat {
+            self.exchange().with(|calls, now| calls.close_inbox(now, &to, run, has_failed));
+        }
+        unread.into_iter().for_each(|(back, how)| self.leave_unread(back, how));
+    }
+
+    /// The run has dropped a request unread.
+    pub(super) fn leave_unread(&self, back: Back, how: Ended) {
+        let to = Target::new(self.scope_id(), self.id().clone());
+        // Decided under the lock of the calls, so that the inbox is not closed in between.
+        self.exchange().with(|calls, now| match self.inner.orders.leave_unread(back, how) {
+            Unread::ToInbox(how) => calls.leave_unread(now, &to, back, how),
+            Unread::Failed(how) => calls.reply(now, back, Err(how.after_failure())),
+            Unread::Kept => {}
+        });
+    }
+
+    pub(super) fn exchange(&self) -> &Arc<Exchange> {
+        &self.inner.home.desk.exchange
     }
 
     /// Reports what happened to this run. Fails only if the node has gone, which nobody needs to hear then.
@@ -441,7 +465,7 @@ impl ChildContext {
         let reports = &self.inner.home.desk.reports;
         if !matches!(event, ChildEvent::Started | ChildEvent::Prepared) {
             // Before anybody hears of the end: the next run may be on this node.
-            self.close_inbox();
+            self.end_inbox(self.order() == Order::GiveUp);
             if let Some(state) = self.inner.orders.take_left() {
                 let _ = reports.send((self.inner.run, ChildEvent::Leaves(state)));
             }

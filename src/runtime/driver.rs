@@ -157,6 +157,8 @@ struct Exit {
     handles_gone: bool,
     runtime_gone: bool,
     leave_at: Option<Time>,
+    /// Whether the state machine waits to hear that the calls are drained.
+    drains_calls: bool,
     left: bool,
     farewells: Vec<oneshot::Sender<Reply>>,
 }
@@ -440,6 +442,8 @@ impl Driver {
             Call::Dial(host) => self.node.write().dial_for_calls(now, host),
             Call::StreamEnded(conn) => self.node.write().handle_stream(now, conn, StreamEvent::Closed),
             Call::Outrun(to, epoch) => self.node.write().outrun(now, to.scope(), to.id(), epoch),
+            Call::CheckCalls(host, conn) => self.node.write().check_calls(now, host, conn),
+            Call::ConfirmCalls(caller, token) => self.node.write().confirm_calls(now, caller, token),
             Call::Stats(reply) => {
                 let _ = reply.send(self.stats());
             }
@@ -557,7 +561,12 @@ impl Driver {
                 idle = false;
                 self.perform(now, output);
             }
-            if idle {
+            if self.exit.drains_calls && self.exchange.with(|calls, _| calls.is_drained()) {
+                self.exit.drains_calls = false;
+                self.node.write().calls_drained(now);
+            } else if idle {
+                let until = self.node.read().requests_allowed_until();
+                self.exchange.allow_requests_until(until);
                 return self.tasks.bursts.end_turn(now);
             }
         }
@@ -570,7 +579,7 @@ impl Driver {
             Output::Close { conn } => {
                 self.handover_failed(conn);
                 self.streams.close(conn);
-                self.exchange.close(conn);
+                self.exchange.drain(conn);
             }
             Output::Calls { conn, peer, abilities, seals, client_of } => {
                 self.handovers.insert(conn, Handover { peer, abilities, seals, client_of, early: Vec::new() });
@@ -580,6 +589,13 @@ impl Driver {
                 self.handovers.entry(conn).and_modify(|handover| handover.early.push(bytes.into()));
             }
             Output::NoCalls { host } => self.exchange.unreachable(host),
+            Output::MemberDown { member, has_left } => self.exchange.member_down(member, has_left),
+            Output::DrainCalls => {
+                self.exit.drains_calls = true;
+                self.exchange.drain_all();
+            }
+            Output::CheckCalls { caller, token } => self.exchange.check(caller, token),
+            Output::CallsServed { conn } => self.exchange.with(|calls, _| calls.peer_is_running(conn)),
             Output::ResolveSeeds => self.seeds.resolve(&self.inputs.inbox_sender),
             Output::StartChild(start) => self.start_child(now, start),
             Output::PrepareChild(start) => self.prepare_child(now, start),
@@ -713,6 +729,7 @@ impl Driver {
     fn stats(&self) -> Stats {
         let mut stats = self.node.read().measured();
         stats.add(&self.counted);
+        self.exchange.measure(&mut stats);
         stats.log_lines_left_out += self.outlets.writing.left_out();
         stats.stream_backlog_bytes += self.streams.backlog_bytes() as u64;
         stats.inputs_waiting = (self.inputs.calls.len() + self.inputs.reports.len() + self.inputs.inbox.len()) as u64;

@@ -190,7 +190,7 @@ async fn drive(launch: Launch, span: NodeSpan, writing: Rc<Writing>) -> Option<F
     };
     let about = (birth.addr, birth.instance);
     let node = match Node::new(&config, birth, clock.now()) {
-        Ok(node) => node.with_state_timeout(choices.state_timeout),
+        Ok(node) => node.with_state_timeout(choices.state_timeout).serving_calls(),
         Err(error) => {
             let _ = ready.send(Err(error.into()));
             return None;

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot, watch};
+use tokio::task::coop::consume_budget;
 
 use super::calls::Exchange;
 use super::choices::Choices;
@@ -23,7 +24,7 @@ use crate::proto::calls::Target;
 use crate::proto::{self, Command, ConnId, Epoch, InstanceId, Reply, RequestId, Rules, ScopeSetup, Stats};
 
 /// A node of a cluster in this process: one UDP socket and one TCP listener on one port, a thread of its own for the protocol, and two
-/// that bring its users what they can hold up, such as lines of the log. Cheap to clone.
+/// that bring its users what they can hold up, such as lines of the log. Its first call to a child starts one more, for timeouts. Cheap to clone.
 ///
 /// When the last handle is dropped (this one, its clones and every [`Supervisor`](crate::Supervisor) of it), the node
 /// leaves in the background as [`leave`](Self::leave) does: it hands its children over for up to `leave_timeout`, stops
@@ -71,6 +72,10 @@ pub(super) enum Call {
     StreamEnded(ConnId),
     /// A child of this node has to start anew, above this run.
     Outrun(Target, Epoch),
+    /// A connection to this member has been silent.
+    CheckCalls(InstanceId, ConnId),
+    /// The connections of this member are served; the token of its check.
+    ConfirmCalls(InstanceId, u64),
 }
 
 /// Makes a [`Node`]; from [`Node::builder`].
@@ -214,7 +219,7 @@ impl Node {
     /// [`Unavailable::NodeGone`] if it has left.
     pub async fn stats(&self) -> Result<Stats, Unavailable> {
         let (reply, answer) = oneshot::channel();
-        self.send(Call::Stats(reply))?;
+        self.send(Call::Stats(reply));
         answer.await.map_err(|_| Unavailable::NodeGone)
     }
 
@@ -257,7 +262,7 @@ impl Node {
     /// Leaves the cluster: hands every child over, then goes. It resolves when the sockets are closed.
     ///
     /// Children that nobody takes over within the configured `leave_timeout` are stopped by their shutdown policies.
-    /// Every call after it fails with [`Unavailable::NodeGone`].
+    /// Calls in flight, those of clients too, get their own time within `leave_timeout`. Every call after it fails with [`Unavailable::NodeGone`].
     ///
     /// Those that others need can go last: see [`ChildSpec::leave_stage`](crate::ChildSpec::leave_stage).
     /// [`Event::LeaveUnderWay`](crate::Event::LeaveUnderWay) and the log tell how far it is.
@@ -284,9 +289,8 @@ impl Node {
     async fn ask(&self, call: impl FnOnce(RequestId, oneshot::Sender<Reply>) -> Call) -> Result<Reply, Unavailable> {
         let request = RequestId(self.inner.next_request.fetch_add(1, Ordering::Relaxed));
         let (reply, answer) = oneshot::channel();
-        self.send(call(request, reply))?;
-        // Fails only if the node is gone, and the call with it.
-        answer_or_cancel(answer, || _ = self.send(Call::Cancel(request))).await
+        self.send(call(request, reply));
+        answer_or_cancel(answer, || self.send(Call::Cancel(request))).await
     }
 
     /// This node's part in calls to children.
@@ -308,6 +312,7 @@ impl Node {
         &self,
         look: impl Fn(&proto::Node) -> T + Copy + Send + 'static,
     ) -> Result<T, Unavailable> {
+        consume_budget().await;
         match self.peek(look) {
             Some(seen) => Ok(seen),
             None => self.read(look).await,
@@ -321,12 +326,13 @@ impl Node {
     ) -> Result<T, Unavailable> {
         let (reply, answer) = oneshot::channel();
         // Fails only if the caller has gone.
-        self.send(Call::Read(Box::new(move |node| drop(reply.send(read(node))))))?;
+        self.send(Call::Read(Box::new(move |node| drop(reply.send(read(node))))));
         answer.await.map_err(|_| Unavailable::NodeGone)
     }
 
-    fn send(&self, call: Call) -> Result<(), Unavailable> {
-        self.inner.calls.send(call).map_err(|_| Unavailable::NodeGone)
+    /// If the node is gone the call is dropped, which its answer shows. Awaiting that spends the task's budget, as returning early would not.
+    fn send(&self, call: Call) {
+        let _ = self.inner.calls.send(call);
     }
 }
 

@@ -2,7 +2,7 @@
 //! child waits for it, so it is small: 16 bytes in what waits, where a future of `tokio::sync::Notify` takes 72.
 
 use std::future::Future;
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
@@ -10,10 +10,11 @@ use std::task::{Context, Poll, Waker};
 use bytes::Bytes;
 use smallvec::SmallVec;
 use tokio::task::AbortHandle;
+use tokio::task::coop::consume_budget;
 
 use super::calls::Seat;
 use crate::proto::Time;
-use crate::proto::calls::{RunMark, Target};
+use crate::proto::calls::{Back, Ended, RunMark, Target};
 use crate::reason::StopReason;
 
 /// What the supervisor wants of a run.
@@ -56,8 +57,22 @@ enum Seats {
     #[default]
     Free,
     Taken(Seat),
-    /// Nobody any more.
-    Closed,
+    /// Nobody any more, but the run goes on. What it has dropped unread since then waits for its end.
+    Closed(Vec<(Back, Ended)>),
+    /// The run has ended.
+    Ended {
+        has_failed: bool,
+    },
+}
+
+/// What becomes of a request that a run has dropped unread.
+pub(super) enum Unread {
+    /// Its inbox decides, or passes it on to the next run.
+    ToInbox(Ended),
+    /// The run has failed.
+    Failed(Ended),
+    /// [`Orders::end_seat`] returns it.
+    Kept,
 }
 
 #[derive(Debug, Default)]
@@ -159,7 +174,7 @@ impl Orders {
         let turn = match seats {
             Seats::Free => 0,
             Seats::Taken(seat) => seat.turn + 1,
-            Seats::Closed => return None,
+            Seats::Closed(_) | Seats::Ended { .. } => return None,
         };
         let seat = Seat { to, run, turn };
         *seats = Seats::Taken(seat.clone());
@@ -171,9 +186,36 @@ impl Orders {
         let mut inside = self.inside();
         // A run that never took one needs no memory for that: what it was is gone with it.
         let ending = inside.ending.as_mut()?;
-        match std::mem::replace(&mut ending.inbox, Seats::Closed) {
+        if matches!(ending.inbox, Seats::Closed(_) | Seats::Ended { .. }) {
+            return None;
+        }
+        match std::mem::replace(&mut ending.inbox, Seats::Closed(Vec::new())) {
             Seats::Taken(seat) => Some(seat),
-            Seats::Free | Seats::Closed => None,
+            _ => None,
+        }
+    }
+
+    /// The run has ended. Returns who read its inbox, or what it has dropped unread since that was closed.
+    pub(super) fn end_seat(&self, has_failed: bool) -> (Option<Seat>, Vec<(Back, Ended)>) {
+        let mut inside = self.inside();
+        let seats = inside.ending.as_mut().map(|ending| &mut ending.inbox);
+        let seats = seats.filter(|seats| !matches!(seats, Seats::Ended { .. }));
+        match seats.map(|seats| std::mem::replace(seats, Seats::Ended { has_failed })) {
+            Some(Seats::Taken(seat)) => (Some(seat), Vec::new()),
+            Some(Seats::Closed(unread)) => (None, unread),
+            _ => (None, Vec::new()),
+        }
+    }
+
+    /// The run has dropped a request unread.
+    pub(super) fn leave_unread(&self, back: Back, how: Ended) -> Unread {
+        match self.inside().ending.as_mut().map(|ending| &mut ending.inbox) {
+            Some(Seats::Closed(unread)) => {
+                unread.push((back, how));
+                Unread::Kept
+            }
+            Some(Seats::Ended { has_failed: true }) => Unread::Failed(how),
+            _ => Unread::ToInbox(how),
         }
     }
 
@@ -181,7 +223,7 @@ impl Orders {
     pub(super) fn turn(&self) -> Option<u32> {
         match self.inside().ending.as_ref()?.inbox {
             Seats::Taken(Seat { turn, .. }) => Some(turn),
-            Seats::Free | Seats::Closed => None,
+            Seats::Free | Seats::Closed(_) | Seats::Ended { .. } => None,
         }
     }
 
@@ -212,7 +254,9 @@ impl Future for Stopping<'_> {
         let mut inside = orders.inside();
         // Looked at under the lock: an order that comes now finds the waker.
         if orders.get() != Order::Run {
-            return Poll::Ready(());
+            drop(inside);
+            // A child that loops on this has to yield, or it could not even be aborted.
+            return pin!(consume_budget()).poll(cx);
         }
         let waiting = &mut inside.waiting;
         let place = self.place.map(|place| place as usize).or_else(|| waiting.iter().position(Option::is_none));

@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tokio::sync::{broadcast, watch};
+use tokio::task::coop::consume_budget;
 
 use super::calls::{Access, CallEach, ChildRef, Request};
 use super::clock::Clock;
@@ -246,6 +247,7 @@ impl Supervisor {
     {
         let Inner { node, scope, .. } = &*self.inner;
         let scope = *scope;
+        consume_budget().await;
         match node.peek(|node| read(node, scope, PEEKED_MAX)) {
             Some(page) => Ok(page),
             None => node.read(move |node| read(node, scope, READ_MAX)).await,
@@ -270,7 +272,9 @@ impl Supervisor {
         I: TryInto<ChildId>,
         SpecError: From<I::Error>,
     {
-        let id = id.try_into().map_err(SpecError::from)?;
+        let id = id.try_into().map_err(SpecError::from);
+        consume_budget().await;
+        let id = id?;
         let Inner { node, scope, .. } = &*self.inner;
         if let Some(location) = node.peek(|node| node.whereis(*scope, &id)).flatten() {
             return Ok(location);
@@ -291,7 +295,9 @@ impl Supervisor {
         I: TryInto<ChildId>,
         SpecError: From<I::Error>,
     {
-        let id = id.try_into().map_err(SpecError::from)?;
+        let id = id.try_into().map_err(SpecError::from);
+        consume_budget().await;
+        let id = id?;
         self.until_running(id, timeout).await
     }
 
@@ -373,7 +379,9 @@ impl Supervisor {
         I: TryInto<ChildId>,
         SpecError: From<I::Error>,
     {
-        let id = id.try_into().map_err(SpecError::from)?;
+        let id = id.try_into().map_err(SpecError::from);
+        consume_budget().await;
+        let id = id?;
         let Inner { node, scope, .. } = &*self.inner;
         let scope = *scope;
         let answer = match node.peek(|node| node.why_not_running(scope, &id)) {
@@ -590,6 +598,7 @@ impl TerminateChild {
 
     async fn call(self) -> Result<(), TerminateError> {
         let TerminateChild { supervisor, id, replicated } = self;
+        consume_budget().await;
         let command = Command::Terminate { scope: supervisor.inner.scope, id: id?, replicated };
         match supervisor.inner.node.call(command, None).await? {
             Reply::Terminated(result) => result,

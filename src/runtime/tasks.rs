@@ -320,6 +320,7 @@ impl Report {
     }
 
     fn end(&mut self, ended: Result<Result<(), Failure>, String>) {
+        self.ctx.end_inbox(!matches!(ended, Ok(Ok(()))));
         let event = self.event_of(ended);
         self.send(event);
     }

@@ -54,6 +54,50 @@ async fn calls_end_as_they_should(handle: impl Fn(&str) -> ChildRef) {
     assert!(matches!(handle("").call(Place).await, Err(CallError::Undelivered(Undelivered::Spec(_)))));
 }
 
+/// Goal: a request that a run fails over ends that run only. Method: every run returns `Err` without reading it.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_request_that_a_failed_run_has_had_is_not_handed_out_again() {
+    let cluster = accounts(1, Security::default()).await;
+    cluster[0].start_running(account("a")).await;
+    let child = cluster[0].supervisor.child("a");
+    let (poison, next) = tokio::join!(child.call(Poison).into_future(), child.call(Place).into_future());
+    assert!(
+        matches!(&poison, Err(CallError::Undelivered(Undelivered::Refused(why))) if why.contains("failed")),
+        "{poison:?}"
+    );
+    assert_eq!(next.unwrap().1, "1.2");
+}
+
+/// Goal: the same holds for a request that is dropped only after the inbox was closed. Method: a run that is told to stop has one in hand,
+/// and returns `Err` or `Ok`.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_outcome_of_a_stopped_run_decides_over_its_unread_request() {
+    let (taken, mut takes) = mpsc::unbounded_channel();
+    let keeper = move |ctx: ChildContext, args: bytes::Bytes| {
+        let (taken, mut inbox) = (taken.clone(), ctx.inbox());
+        async move {
+            let mut kept = inbox.next().await.ok_or("no request")?;
+            if args == "replies" {
+                kept.read::<Picky>().ok_or("another request")?.1.send(7);
+            }
+            taken.send(()).ok();
+            while inbox.next().await.is_some() {}
+            if args == "fails" { Err("as planned".into()) } else { Ok(()) }
+        }
+    };
+    let member = Member::start(config(), |scope| scope.kind_fn("keeper", keeper)).await;
+    for id in ["fails", "succeeds"] {
+        member.start_running(ChildSpec::raw(id, "keeper", id).unwrap()).await;
+        let call = tokio::spawn(member.supervisor.child(id).call(Picky).within(DEADLINE).into_future());
+        soon("it is taken", takes.recv()).await;
+        member.supervisor.update_child(ChildSpec::raw(id, "keeper", "replies").unwrap()).await.unwrap();
+        match (id, call.await.unwrap()) {
+            ("fails", Err(CallError::Undelivered(Undelivered::Refused(_)))) | ("succeeds", Ok(7)) => {}
+            other => panic!("{other:?}"),
+        }
+    }
+}
+
 /// Goal: a handle stays good when its child crashes or moves, and the money stays. Method: an account panics over a request; then its node
 /// leaves while others deposit.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -142,6 +142,38 @@ async fn a_client_goes_on_while_keys_and_nodes_are_replaced() {
     assert!(matches!(called, Err(CallError::Undelivered(Undelivered::NoNode(_)))), "{called:?}");
 }
 
+/// Goal: handles outlive a restart of the whole cluster, and harm nobody in the new one. Method: a start-up child and a started one have
+/// replied from their second runs; the new cluster starts them in another order, and numbers its runs from the beginning.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn handles_of_a_client_outlive_the_cluster() {
+    let mut cluster = Cluster::empty();
+    let config = cluster.config_of(0);
+    let start = async |ids: [&str; 2]| {
+        let member = Member::start(config.clone(), |scope| scope.kind::<Account>().children([account("listed")])).await;
+        for id in ids {
+            member.start_running(account(id)).await;
+        }
+        member
+    };
+    let first = start(["started", "another"]).await;
+    let client = connect(&cluster.config).await;
+    let handles = ["listed", "started", "another"].map(|id| client.child(id));
+    for handle in &handles {
+        handle.call(Poison).await.unwrap_err();
+        handle.call(Place).await.unwrap();
+    }
+    first.node.leave().await.unwrap();
+    let second = start(["another", "started"]).await;
+    for handle in &handles {
+        let bystander = second.supervisor.child(handle.id().unwrap());
+        assert_eq!(bystander.call(Deposit(1)).await, Ok(Ok(1)));
+        for balance in [2, 4] {
+            assert_eq!(handle.call(Deposit(1)).await, Ok(Ok(balance)), "{handle:?}");
+            assert_eq!(bystander.call(Deposit(1)).await, Ok(Ok(balance + 1)), "{handle:?}");
+        }
+    }
+}
+
 /// Goal: a watch of a client outlasts a node that falls silent. Method: its only node is stopped after a second one has joined.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow"]

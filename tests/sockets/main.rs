@@ -5,6 +5,8 @@
 
 mod bad_input;
 mod blocking;
+mod call_connections;
+mod callers;
 mod calls;
 mod chaos;
 mod children;

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use haulout::proto::calls::{
-    Answer, Back, CallNo, CallOutput, Calls, Ended, Incoming, IsOver, Question, Request, RequestName, RunMark, Seals,
-    Taken, Target,
+    Answer, Back, CallNo, CallOutput, Calls, Ended, Incoming, IsOver, LINGER, MarkState, Question, Request,
+    RequestName, RunMark, Seals, Taken, Target,
 };
 use haulout::proto::{
     ChildEvent, Command, ConnId, Epoch, InstanceId, Node, Output, Reply, RequestId, RunId, ScopeId, StreamEvent, Time,
@@ -22,8 +22,13 @@ use crate::streams::End;
 const SEEKS: u64 = 1 << 61;
 /// After so long a child is sought anew.
 const SEEK_MAX: Duration = Duration::from_secs(10);
-/// For so long calls may still be answered on a stream that is closed.
-const FAREWELL: Duration = Duration::from_secs(1);
+/// The backlog at which a stream chokes: small, so that a few large requests or replies reach it.
+const CHOKED_BYTES: usize = 256 << 10;
+/// The size of large requests and replies: several frames.
+const LARGE_BYTES: usize = 100_000;
+/// After a full frame a sender waits this long, as for a socket buffer to drain.
+const FRAME_TIME: Duration = Duration::from_millis(1);
+const FULL_FRAME_BYTES: usize = 32 << 10;
 /// How long children work on a request.
 const WORK: Range = Range::millis(0, 3);
 /// How long they do now and then.
@@ -69,6 +74,9 @@ pub(super) enum Due {
     SeekAgain(RequestId),
     Work(Target),
     Reply(Target, usize),
+    Send(ConnId),
+    /// Close a stream that drains, if it was idle a moment ago and still is.
+    Linger(ConnId, bool),
     Abort(ConnId),
     Watch(usize),
 }
@@ -84,14 +92,20 @@ pub(super) struct Desk {
     sought: u64,
     runs: BTreeMap<Target, Reader>,
     random: Random,
+    /// Members that this node has declared down at some time, and that had not left.
+    declared_down: BTreeSet<InstanceId>,
+    /// Whether a run has found that requests are not allowed.
+    is_held: bool,
+    /// Whether the node waits to hear that its calls are drained.
+    drains: bool,
 }
 
 /// A run that reads its inbox.
 struct Reader {
     entry: usize,
     mark: RunMark,
-    /// What it works on.
-    busy: Option<Back>,
+    /// What it works on, and how large the reply will be.
+    busy: Option<(Back, usize)>,
     /// Whether it was told to stop, and takes no more.
     stops: bool,
 }
@@ -99,7 +113,7 @@ struct Reader {
 impl Desk {
     fn new(node: &Node, instance: InstanceId, rules: haulout::proto::Rules) -> Self {
         Desk {
-            calls: Calls::new(instance, rules),
+            calls: Calls::new(instance, rules).choking_at(CHOKED_BYTES),
             lines: BTreeMap::new(),
             numbers: BTreeMap::new(),
             held: BTreeSet::new(),
@@ -107,20 +121,25 @@ impl Desk {
             sought: 0,
             runs: BTreeMap::new(),
             random: Random::stream(instance.get(), node.name()),
+            declared_down: BTreeSet::new(),
+            is_held: false,
+            drains: false,
         }
     }
 }
 
 /// Looks into the state of a node.
-fn knows(node: &Node) -> impl Fn(&Target, &RunMark) -> bool + '_ {
+fn knows(node: &Node) -> impl Fn(&Target, &RunMark) -> MarkState + '_ {
     |to, run| node.is_over(to.scope(), to.id(), run)
 }
 
 fn request(number: usize) -> Request {
-    // Some are larger than a frame.
-    let filling = if number.is_multiple_of(7) { 100_000 } else { 0 };
-    let body = [&number.to_le_bytes()[..], &vec![0; filling]].concat();
+    let body = body(number, if number.is_multiple_of(7) { LARGE_BYTES } else { 0 });
     Request { name: RequestName::new("ask").expect("a name"), body: body.into(), wants_reply: true }
+}
+
+fn body(number: usize, filling: usize) -> Vec<u8> {
+    [&number.to_le_bytes()[..], &vec![0; filling]].concat()
 }
 
 fn number_in(body: &[u8]) -> usize {
@@ -131,6 +150,11 @@ impl Cluster {
     /// From now on, the children of nodes that start later reply to what users [ask](Self::ask) them.
     pub fn let_children_reply(&mut self) {
         self.children_reply = true;
+    }
+
+    /// From now on every reply has about so many bytes. By default one in five has 100 kB, and the others a few bytes.
+    pub fn set_reply_bytes(&mut self, bytes: usize) {
+        self.reply_bytes = Some(bytes);
     }
 
     /// A user asks a child something, through a node, and waits for so long at most. The first one to do so also watches it.
@@ -181,6 +205,9 @@ impl Cluster {
             CallOutput::Ended { caller, result } => {
                 let result = result.map(|body| number_in(&body));
                 self.trace.show(now, at, "asked", &(caller, &result));
+                if result.as_ref().is_ok_and(|entry| self.has_declared_down(at, self.journal.runs()[*entry].instance)) {
+                    self.replies_of_the_down.push(caller);
+                }
                 let ask = &mut self.asks[caller];
                 assert!(ask.ended.is_none(), "{ask:?} ends twice");
                 ask.ended = Some((now, result));
@@ -190,8 +217,34 @@ impl Cluster {
                 self.tell_node(at, |node, local| node.outrun(local, to.scope(), to.id(), epoch));
             }
             CallOutput::Failed { .. } => unreachable!("no client dials a simulated node"),
+            CallOutput::Check { .. } => unreachable!("simulated streams send no keepalives"),
             CallOutput::Close(conn) => self.end_calls_on(at, boot, conn),
         }
+    }
+
+    /// Whether a node has declared a member down, which has not rejoined.
+    fn has_declared_down(&self, at: NodeIdx, member: InstanceId) -> bool {
+        self.slots[at.0].process.as_ref().is_some_and(|process| {
+            process.desk.as_ref().is_some_and(|desk| desk.declared_down.contains(&member))
+                && process.node.active().iter().all(|active| active.instance != member)
+        })
+    }
+
+    /// What the runtime does when a node has no more outputs. Says whether that may have led to new ones.
+    pub(super) fn follow_node_in_calls(&mut self, at: NodeIdx) -> bool {
+        let Some(process) = self.slots[at.0].process.as_mut() else { return false };
+        let local = process.local(self.now);
+        let Some(desk) = &mut process.desk else { return false };
+        if desk.drains && desk.calls.is_drained() {
+            desk.drains = false;
+            process.node.calls_drained(local);
+            return true;
+        }
+        if desk.is_held && local < process.node.requests_allowed_until() {
+            desk.is_held = false;
+            self.with_calls(at, |desk, local, _| desk.calls.release_requests(local));
+        }
+        false
     }
 
     pub(super) fn tell_node(&mut self, at: NodeIdx, tell: impl FnOnce(&mut Node, Time)) {
@@ -216,7 +269,11 @@ impl Cluster {
             && let Some((seals, _)) = desk.lines.get_mut(&conn)
         {
             seals.sending.seal(&mut frame);
+            let is_full = frame.len() >= FULL_FRAME_BYTES;
             self.send_frame(End { node: at, boot, conn }, frame);
+            if is_full {
+                return self.queue.push(self.now + FRAME_TIME, Happening::Call(at, boot, Due::Send(conn)));
+            }
         }
     }
 
@@ -235,6 +292,26 @@ impl Cluster {
             }
             Output::CallFrame { conn, bytes } => self.hear_calls(at, boot, conn, &bytes),
             Output::NoCalls { host } => self.with_calls(at, |desk, local, _| desk.calls.unreachable(local, host)),
+            Output::MemberDown { member, has_left } => {
+                let mut lingering = Vec::new();
+                self.with_calls(at, |desk, local, _| {
+                    match has_left {
+                        true => desk.declared_down.remove(&member),
+                        false => desk.declared_down.insert(member),
+                    };
+                    lingering = desk.calls.member_down(local, member, has_left);
+                });
+                for conn in lingering {
+                    self.queue.push(self.now + LINGER, Happening::Call(at, boot, Due::Abort(conn)));
+                }
+            }
+            Output::DrainCalls => {
+                let mut accepted = Vec::new();
+                self.with_calls(at, |desk, _, _| (desk.drains, accepted) = (true, desk.calls.drain()));
+                for conn in accepted {
+                    self.parts_with(End { node: at, boot, conn });
+                }
+            }
             _ => {}
         }
     }
@@ -266,16 +343,30 @@ impl Cluster {
         });
     }
 
-    /// Whether a node closes a stream for calls, on which what was asked may still be answered for a while.
+    /// Whether a node closes a stream for calls, which then drains.
     pub(super) fn parts_with(&mut self, end: End) -> bool {
         let process = self.slots[end.node.0].process.as_ref();
         let desk = process.and_then(|process| process.desk.as_ref());
         let is_for_calls = desk.is_some_and(|desk| desk.lines.contains_key(&end.conn));
         if is_for_calls {
             self.with_calls(end.node, |desk, local, _| desk.calls.part(local, end.conn));
-            self.queue.push(self.now + FAREWELL, Happening::Call(end.node, end.boot, Due::Abort(end.conn)));
+            if end.conn.is_accepted() {
+                self.linger(end, false);
+            }
         }
         is_for_calls
+    }
+
+    /// Closes an accepted stream that drains when it has been idle for a while.
+    fn linger(&mut self, End { node, boot, conn }: End, was_idle: bool) {
+        let desk = self.slots[node.0].process.as_ref().and_then(|process| process.desk.as_ref());
+        let Some(desk) = desk.filter(|desk| desk.lines.contains_key(&conn)) else { return };
+        let is_idle = desk.calls.is_idle(conn);
+        if is_idle && was_idle {
+            return self.end_calls_on(node, boot, conn);
+        }
+        let pause = if is_idle { LINGER } else { LINGER / 10 };
+        self.queue.push(self.now + pause, Happening::Call(node, boot, Due::Linger(conn, is_idle)));
     }
 
     /// Something is due in the calls of a process.
@@ -321,12 +412,17 @@ impl Cluster {
             Due::Reply(to, entry) => {
                 self.with_calls(at, |desk, local, _| {
                     let Some(reader) = desk.runs.get_mut(&to).filter(|reader| reader.entry == entry) else { return };
-                    if let Some(back) = reader.busy.take() {
-                        desk.calls.reply(local, back, Ok(entry.to_le_bytes().to_vec().into()));
+                    if let Some((back, bytes)) = reader.busy.take() {
+                        desk.calls.reply(local, back, Ok(body(entry, bytes).into()));
                     }
                 });
                 self.work(at, boot, to);
             }
+            Due::Send(conn) => {
+                self.send_calls(at, conn);
+                self.with_calls(at, |_, _, _| {});
+            }
+            Due::Linger(conn, was_idle) => self.linger(End { node: at, boot, conn }, was_idle),
             Due::Abort(conn) => {
                 let process = self.slots[at.0].process.as_ref();
                 let desk = process.and_then(|process| process.desk.as_ref());
@@ -372,13 +468,19 @@ impl Cluster {
 
     /// A run takes its next request, unless it works.
     fn work(&mut self, at: NodeIdx, boot: u32, to: Target) {
-        let mut taken = None;
+        let Some(process) = &self.slots[at.0].process else { return };
+        let (mut taken, allowed_until, reply_bytes) = (None, process.node.requests_allowed_until(), self.reply_bytes);
         self.with_calls(at, |desk, local, _| {
             let Some(reader) = desk.runs.get_mut(&to).filter(|reader| reader.busy.is_none() && !reader.stops) else {
                 return;
             };
+            if local >= allowed_until {
+                desk.is_held = true;
+                return desk.calls.hold_requests(&to, reader.mark, Waits::Run(to.clone()));
+            }
             if let Some(Taken { back, request }) = desk.calls.take(local, &to, reader.mark, || Waits::Run(to.clone())) {
-                reader.busy = Some(back);
+                let usual = if number_in(&request.body) % 5 == 4 { LARGE_BYTES } else { 0 };
+                reader.busy = Some((back, reply_bytes.unwrap_or(usual)));
                 let range = if desk.random.chance(0.03) { LONG_WORK } else { WORK };
                 taken = Some((number_in(&request.body), reader.entry, desk.random.duration(range)));
             }
@@ -425,11 +527,11 @@ impl Cluster {
         self.with_calls(at, |desk, local, _| {
             let Some(reader) = desk.runs.get_mut(&to).filter(|reader| reader.entry == entry) else { return };
             reader.stops = true;
-            desk.calls.close_inbox(local, &to, reader.mark);
+            desk.calls.close_inbox(local, &to, reader.mark, false);
             if has_ended {
                 let busy = reader.busy.take();
                 desk.runs.remove(&to);
-                busy.into_iter().for_each(|back| desk.calls.reply(local, back, Err(Ended::Dropped)));
+                busy.into_iter().for_each(|(back, _)| desk.calls.reply(local, back, Err(Ended::Dropped)));
             }
         });
     }

@@ -213,6 +213,7 @@ impl Cluster {
             fanout: self.options.fanout,
         };
         let machine = match Node::new(&slot.options.config, birth, clock.local(self.now)) {
+            Ok(machine) if self.children_reply => machine.serving_calls(),
             Ok(machine) => machine,
             Err(error) => panic!("{}: {error}", slot.name),
         };

@@ -157,6 +157,18 @@ fn never_go_back(asked: &Asked<'_>) -> Checked {
     Ok(cases)
 }
 
+pub(super) fn no_reply_from_the_down(evidence: &Evidence<'_>) -> Checked {
+    let (cluster, asked) = (evidence.view.cluster, Asked::of(evidence));
+    let stale = cluster.replies_of_the_down.iter().map(|number| &cluster.asks()[*number]);
+    for ask in stale.filter(|ask| ask.to.0 == evidence.view.scope) {
+        if let Some((at, Ok(run))) = ask.ended {
+            let detail = format!("has a reply of run {}, whose node was declared down", asked.runs[run].epoch);
+            return Err(violation("no-reply-from-the-down", at, ask, detail));
+        }
+    }
+    Ok(Cases::judged(asked.asks.iter().filter(|ask| matches!(ask.ended, Some((_, Ok(_))))).count()))
+}
+
 #[cfg(test)]
 mod tests {
     use haulout::Undelivered;

@@ -402,6 +402,13 @@ pub(super) const ROWS: &[Row] = &[
     row!(
         Safety,
         "calls to children",
+        "no-reply-from-the-down",
+        asks::no_reply_from_the_down,
+        "no node accepts a reply from a member that it has declared down, until that has rejoined",
+    ),
+    row!(
+        Safety,
+        "calls to children",
         "watches-tell-the-truth",
         watches::watches_tell_the_truth,
         "whoever watches a child is told only of runs and outcomes that there were, and at rest knows the present run",

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use haulout::proto::wire::{Message, ScopeMessage};
 use haulout::proto::{Rule, Rules};
-use haulout::{CallError, ChildId, Outcome, Undelivered};
+use haulout::{CallError, ChildId, InDoubt, Outcome, Undelivered};
 use haulout_sim::{Ask, Cluster, NodeIdx, Options, Plan, Range};
 
 use crate::support::*;
@@ -124,5 +125,143 @@ fn no_reply_is_older_than_the_one_before() {
         let epochs: Vec<_> = cluster.asks().iter().filter_map(run_of).collect();
         assert!(epochs.len() > 60, "too few replies: {epochs:?}");
         if epochs.is_sorted() { Ok(()) } else { Err(format!("replies of {epochs:?}")) }
+    });
+}
+
+/// The run that has replied to each call, or why none has; `None` while it waits.
+fn results(cluster: &Cluster) -> Vec<Option<Result<usize, CallError>>> {
+    cluster.asks().iter().map(|ask| ask.ended.clone().map(|(_, result)| result)).collect()
+}
+
+/// Pauses b until a has declared it down.
+fn pause_until_down(cluster: &mut Cluster) {
+    cluster.pause(B);
+    let is_down = |cluster: &mut Cluster| cluster.node(A).is_some_and(|a| a.active().len() == 1);
+    cluster.expect(secs(10), "b is declared down", is_down);
+}
+
+/// Goal: calls to a member that is declared down end at once, and later ones reach the successor. Method: b is paused with a call on its
+/// way, and another is made when a has declared it down.
+#[test]
+fn calls_to_a_member_that_is_down_end_at_once() {
+    needs(Rule::DownEndsCalls, |rules| {
+        let (mut cluster, id) = with_child(rules, &["a", "b", "c"]);
+        ask(&mut cluster, A, &id, secs(20));
+        cluster.run_for(SOON);
+        cluster.pause(B);
+        ask(&mut cluster, A, &id, secs(20));
+        pause_until_down(&mut cluster);
+        ask(&mut cluster, A, &id, secs(20));
+        cluster.run_for(millis(800));
+        match &results(&cluster)[..] {
+            [Some(Ok(old)), Some(Err(CallError::InDoubt(InDoubt::Lost))), Some(Ok(new))] if old != new => Ok(()),
+            other => Err(format!("{other:?}")),
+        }
+    });
+}
+
+/// Goal: a run that was replaced gets no call when its node has rejoined. Method: b is cut off until the child starts slowly on c. It is
+/// back before that start has ended, and hears of it only afterwards.
+#[test]
+fn calls_wait_for_the_run_that_survives() {
+    needs(Rule::CallsAwaitLaterRun, |rules| {
+        let (mut cluster, id) = with_child(rules, &["a", "b", "c"]);
+        let slow = Plan { start_delay: Range::fixed(secs(8)), ..Plan::default() };
+        cluster.children().plan_with(move |node, _, _| (node == C).then(|| slow.clone()));
+        cluster.split(&[B]);
+        cluster.expect(secs(10), "it starts on c", |cluster| cluster.journal().of(&id).any(|run| run.node == C));
+        cluster.run_for(SOON);
+        ask(&mut cluster, A, &id, secs(20));
+        let tells_of_claims = |message: &Message| {
+            matches!(message, Message::Scoped(ScopeMessage::PutOwned(..) | ScopeMessage::Exchange(_)))
+        };
+        cluster.drop_if(move |packet| packet.to == B && messages(packet).iter().any(tells_of_claims));
+        cluster.heal();
+        cluster.expect(secs(10), "it is up on c", |cluster| runs_on(cluster, &id.to_string(), C));
+        assert_eq!(cluster.node(A).map(|a| a.active().len()), Some(2), "b has not rejoined");
+        cluster.run_for(SOON);
+        cluster.no_hook();
+        cluster.run_for(secs(20));
+        match &results(&cluster)[..] {
+            [Some(Ok(run))] if cluster.journal().runs()[*run].node == C => Ok(()),
+            other => Err(format!("{other:?}")),
+        }
+    });
+}
+
+/// Goal: a run that was replaced during a pause takes no request after it. Method: requests wait in its inbox and with a caller on its own
+/// node when the process continues.
+#[test]
+fn a_node_that_was_paused_holds_requests_back() {
+    needs(Rule::PauseHoldsRequests, |rules| {
+        let (mut cluster, id) = with_child(rules, &["a", "b", "c"]);
+        (0..200).for_each(|_| ask(&mut cluster, B, &id, secs(30)));
+        cluster.run_for(millis(20));
+        pause_until_down(&mut cluster);
+        cluster.run_for(SOON);
+        let resumed = cluster.now();
+        cluster.resume(B);
+        cluster.run_for(secs(20));
+        let taken = cluster.asks().iter().flat_map(|ask| &ask.taken).filter(|(at, _)| *at >= resumed);
+        let (old, new): (Vec<&(_, usize)>, _) =
+            taken.partition(|(_, run)| cluster.journal().runs()[*run].began < resumed - secs(2));
+        assert!(new.len() > 100, "only {} requests have reached a later run", new.len());
+        if old.is_empty() { Ok(()) } else { Err(format!("the replaced run took {}", old.len())) }
+    });
+}
+
+/// Goal: requests are held after a pause for a round trip, for a bounded time if nobody answers, and not at all by a node that is alone.
+/// Method: both nodes are paused, and b is asked when it continues.
+#[test]
+fn requests_are_held_no_longer_than_needed() {
+    let cases =
+        [("answers", millis(0)..millis(10)), ("is silent", secs(1)..millis(1_500)), ("is gone", millis(0)..millis(1))];
+    for (other, expected) in cases {
+        let (mut cluster, id) = with_child(Rules::default(), &["a", "b"]);
+        if other == "is gone" {
+            cluster.crash(A);
+            cluster.run_for(secs(10));
+        }
+        cluster.pause(A);
+        cluster.pause(B);
+        cluster.run_for(secs(5));
+        if other == "answers" {
+            cluster.resume(A);
+        }
+        cluster.resume(B);
+        ask(&mut cluster, B, &id, secs(5));
+        cluster.run_for(secs(5));
+        let Ask { asked, taken, .. } = &cluster.asks()[0];
+        assert!(expected.contains(&taken[0].0.since(*asked)), "a {other}: {asked:?}, {taken:?}");
+    }
+}
+
+/// Goal: replies do not pile up on the node of the child. Method: it makes large ones faster than they can be sent.
+#[test]
+fn requests_wait_while_replies_are_backed_up() {
+    needs(Rule::BacklogHoldsRequests, |rules| {
+        let (mut cluster, id) = with_child(rules, &["a", "b"]);
+        cluster.set_reply_bytes(500_000);
+        (0..20).for_each(|_| ask(&mut cluster, A, &id, secs(5)));
+        let mut most = 0;
+        cluster.expect(secs(5), "all are answered", |cluster| {
+            let answered = results(cluster).into_iter().flatten().flatten().count();
+            most = most.max(taken(cluster).iter().sum::<usize>() - answered);
+            answered == 20
+        });
+        if most <= 3 { Ok(()) } else { Err(format!("{most} replies waited at once")) }
+    });
+}
+
+/// Goal: calls in flight are answered although their node leaves. Method: a leaves while seconds of its requests wait in an inbox.
+#[test]
+fn a_node_that_leaves_waits_for_its_calls() {
+    needs(Rule::LeaveDrainsCalls, |rules| {
+        let (mut cluster, id) = with_child(rules, &["a", "b"]);
+        (0..300).for_each(|_| ask(&mut cluster, A, &id, secs(9)));
+        let leave = cluster.leave(A);
+        cluster.wait(leave);
+        let answered = results(&cluster).into_iter().flatten().flatten().count();
+        if answered == 300 { Ok(()) } else { Err(format!("{answered} of 300 calls were answered")) }
     });
 }

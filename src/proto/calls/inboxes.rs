@@ -3,12 +3,14 @@
 //! At most one run takes a request, and what a run has not taken is known not to have been carried out: so it may be sent again. Of the
 //! requests of one node for one child none overtakes another. When one goes back, all that follow it do, until that node says that it
 //! has heard.
+//!
+//! Requests of a choked connection are held: they stay in the inbox, and those of other connections pass them.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-use super::messages::{Answer, CallNo, Ended, Question, Request, Returned, RunMark, Target};
-use super::{Happened, Lines, REQUESTS_MAX, WAITING_BYTES_MAX};
+use super::messages::{Answer, CallNo, Ended, MarkState, Question, Request, Returned, RunMark, Target};
+use super::{Happened, IsOver, Lines, REQUESTS_MAX, WAITING_BYTES_MAX};
 use crate::proto::group::BucketMap;
 use crate::proto::{ConnId, Rule, Rules, Time};
 
@@ -38,6 +40,8 @@ pub(super) struct Inboxes<W> {
     open: BucketMap<Target, Inbox<W>>,
     /// For which children requests of a node go back until it has heard of that.
     returning: BTreeMap<ConnId, BTreeSet<Target>>,
+    /// Children whose runs wait although there are requests for them.
+    held: BTreeSet<Target>,
     rules: Rules,
 }
 
@@ -50,7 +54,7 @@ struct Inbox<W> {
     blocked: VecDeque<ConnId>,
     /// The run, if it waits.
     waker: Option<W>,
-    /// What the run has dropped unread. If it goes on, it does not take such requests; if it has ended over that, the next run may.
+    /// What the run has dropped unread. If it goes on, it does not take such requests; if it returns `Ok` instead, the next run may.
     unread: Vec<(Back, Ended)>,
 }
 
@@ -60,6 +64,19 @@ struct Waiting {
     call: CallNo,
     until: Time,
     request: Request,
+    /// Its caller wants to know when it is taken.
+    is_tracked: bool,
+}
+
+impl Ended {
+    /// How a request ends that a run has dropped unread before it failed. It may be why the run failed, so no other run gets it.
+    #[must_use]
+    pub fn after_failure(self) -> Ended {
+        match self {
+            Ended::Unknown => Ended::Refused("it has failed without reading the request".into()),
+            other => other,
+        }
+    }
 }
 
 impl<W> Inbox<W> {
@@ -91,7 +108,7 @@ impl<W> Inbox<W> {
 
 impl<W> Inboxes<W> {
     pub(super) fn new(rules: Rules) -> Self {
-        Inboxes { open: BucketMap::default(), returning: BTreeMap::new(), rules }
+        Inboxes { open: BucketMap::default(), returning: BTreeMap::new(), held: BTreeSet::new(), rules }
     }
 
     /// A run takes requests from now on.
@@ -114,10 +131,16 @@ impl<W> Inboxes<W> {
     }
 
     /// A run takes no more.
-    pub(super) fn close(&mut self, to: &Target, run: RunMark, lines: &mut Lines<W>) {
+    pub(super) fn close(&mut self, to: &Target, run: RunMark, has_failed: bool, lines: &mut Lines<W>) {
         if self.open.get(to).is_some_and(|inbox| inbox.run == run)
-            && let Some(inbox) = self.open.remove(to)
+            && let Some(mut inbox) = self.open.remove(to)
         {
+            self.held.remove(to);
+            if has_failed {
+                for (Back { conn, call, .. }, how) in inbox.unread.drain(..) {
+                    lines.answer(conn, Answer::Ended { call, how: how.after_failure() });
+                }
+            }
             self.give_back(to, inbox, lines);
         }
     }
@@ -147,19 +170,19 @@ impl<W> Inboxes<W> {
         lines.answer(conn, Answer::Returned { call, why });
     }
 
-    /// Takes a question of a node. `is_over` says whether a life of the child is known to be.
+    /// Takes a question of a node.
     pub(super) fn handle(
         &mut self,
         now: Time,
         conn: ConnId,
         question: Question,
-        is_over: &dyn Fn(&Target, &RunMark) -> bool,
+        is_over: IsOver<'_>,
         lines: &mut Lines<W>,
     ) -> Option<Happened<W>> {
         match question {
             Question::Ask { call, to, left_ms, seen, request } => {
                 let until = now + Duration::from_millis(left_ms.into());
-                let waiting = Waiting { conn, call, until, request };
+                let waiting = Waiting { conn, call, until, request, is_tracked: false };
                 return self.take_in(to, waiting, seen, is_over, lines);
             }
             Question::Withdraw { call, to } => {
@@ -170,13 +193,24 @@ impl<W> Inboxes<W> {
                 }
                 lines.answer(conn, Answer::Ended { call, how: Ended::TimeUp });
             }
+            Question::Track { call, to } => {
+                let mut waiting = self.open.get_mut(&to).into_iter().flat_map(|inbox| &mut inbox.waiting);
+                match waiting.find(|waiting| (waiting.conn, waiting.call) == (conn, call)) {
+                    Some(waiting) => waiting.is_tracked = true,
+                    None => lines.answer(conn, Answer::Taken { call }),
+                }
+            }
             Question::Anew | Question::GiveUp { .. } | Question::Ping => {}
             Question::Again { to } => {
                 if let Some(returning) = self.returning.get_mut(&conn) {
                     returning.remove(&to);
                 }
                 match self.open.get_mut(&to) {
-                    Some(inbox) if !inbox.has_room_again() => inbox.block(conn, lines),
+                    Some(inbox) if !inbox.has_room_again() => {
+                        inbox.block(conn, lines);
+                        // A run that waits beside a full inbox has only held requests, which now have to make room.
+                        return inbox.waker.take().map(Happened::Wake);
+                    }
                     _ => lines.answer(conn, Answer::Go { to }),
                 }
             }
@@ -189,7 +223,7 @@ impl<W> Inboxes<W> {
         to: Target,
         waiting: Waiting,
         seen: Option<RunMark>,
-        is_over: &dyn Fn(&Target, &RunMark) -> bool,
+        is_over: IsOver<'_>,
         lines: &mut Lines<W>,
     ) -> Option<Happened<W>> {
         let (conn, call) = (waiting.conn, waiting.call);
@@ -206,7 +240,7 @@ impl<W> Inboxes<W> {
         {
             let is_same_life = seen.is_of_life_of(&inbox.run);
             let is_older = is_same_life && inbox.run.epoch.run < seen.epoch.run;
-            if is_older || !is_same_life && !is_over(&to, &seen) {
+            if is_older || !is_same_life && is_over(&to, &seen) != MarkState::Over {
                 self.give_back_one(conn, call, &to, Returned::Behind, lines);
                 return is_older.then_some(Happened::Outrun { to, epoch: seen.epoch });
             }
@@ -223,7 +257,11 @@ impl<W> Inboxes<W> {
     /// A run has dropped a request that it had not read.
     pub(super) fn leave_unread(&mut self, to: &Target, back: Back, how: Ended, lines: &mut Lines<W>) {
         match self.open.get_mut(to).filter(|inbox| inbox.run == back.run) {
-            Some(inbox) => inbox.unread.push((back, how)),
+            Some(inbox) => {
+                inbox.unread.push((back, how));
+                // Another task may have dropped it while the run already waits for the next one.
+                lines.woken.extend(inbox.waker.take());
+            }
             // The run is over, and nobody has done anything.
             None => self.give_back_one(back.conn, back.call, to, Returned::Closed(back.run.epoch), lines),
         }
@@ -242,7 +280,10 @@ impl<W> Inboxes<W> {
         for (Back { conn, call, .. }, how) in inbox.unread.drain(..) {
             lines.answer(conn, Answer::Ended { call, how });
         }
-        while let Some(Waiting { conn, call, until, request }) = inbox.remove(0, to, lines) {
+        let holds = !self.rules.lacks(Rule::BacklogHoldsRequests);
+        while let Some(at) = inbox.waiting.iter().position(|waiting| !(holds && lines.is_choked(waiting.conn)))
+            && let Some(Waiting { conn, call, until, request, is_tracked }) = inbox.remove(at, to, lines)
+        {
             if !lines.is_open(conn) {
                 continue;
             }
@@ -250,15 +291,55 @@ impl<W> Inboxes<W> {
                 lines.answer(conn, Answer::Ended { call, how: Ended::TimeUp });
                 continue;
             }
+            if is_tracked {
+                lines.answer(conn, Answer::Taken { call });
+            }
             return Some(Taken { back: Back { conn, call, run }, request });
         }
         inbox.waker = Some(waker());
+        if inbox.blocked.iter().any(|conn| !lines.is_choked(*conn)) {
+            self.make_room(to, lines);
+        } else if !inbox.waiting.is_empty() {
+            self.held.insert(to.clone());
+        }
         None
     }
 
+    /// Held requests fill an inbox that another caller waits for: they go back.
+    fn make_room(&mut self, to: &Target, lines: &mut Lines<W>) {
+        let Some(inbox) = self.open.get_mut(to) else { return };
+        let (held, blocked) = (std::mem::take(&mut inbox.waiting), std::mem::take(&mut inbox.blocked));
+        inbox.bytes = 0;
+        for Waiting { conn, call, .. } in held {
+            self.give_back_one(conn, call, to, Returned::Full, lines);
+        }
+        blocked.into_iter().for_each(|conn| lines.answer(conn, Answer::Go { to: to.clone() }));
+    }
+
+    /// A run may take nothing until [`release`](Self::release).
+    pub(super) fn hold(&mut self, to: &Target, run: RunMark, waker: W) {
+        if let Some(inbox) = self.open.get_mut(to).filter(|inbox| inbox.run == run) {
+            inbox.waker = Some(waker);
+            self.held.insert(to.clone());
+        }
+    }
+
+    /// Wakes the runs whose requests were held, the earliest deadline first: the first few may choke the connection again.
+    pub(super) fn release(&mut self, lines: &mut Lines<W>) {
+        let mut runs = Vec::new();
+        for to in std::mem::take(&mut self.held) {
+            let Some(inbox) = self.open.get_mut(&to) else { continue };
+            let deadline = inbox.waiting.front().map(|waiting| waiting.until);
+            runs.extend(inbox.waker.take().map(|waker| (deadline, waker)));
+        }
+        runs.sort_by_key(|(deadline, _)| *deadline);
+        lines.woken.extend(runs.into_iter().map(|(_, waker)| waker));
+    }
+
     /// The node at the other end of a stream is gone, or wants nothing more.
-    pub(super) fn caller_gone(&mut self, conn: ConnId) {
+    pub(super) fn caller_gone(&mut self, conn: ConnId, lines: &mut Lines<W>) {
         self.returning.remove(&conn);
+        self.release(lines);
     }
 
     /// How many inboxes are open.

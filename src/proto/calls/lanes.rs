@@ -10,8 +10,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use smallvec::SmallVec;
 
-use super::messages::{Answer, CallNo, Question, Request, Returned, RunMark, Target};
-use super::{CallOutput, Lines, Outputs};
+use super::messages::{Answer, CallNo, MarkState, Question, Request, Returned, RunMark, Target};
+use super::{CallOutput, IsOver, Lines, Outputs};
 use crate::error::{CallError, InDoubt, Unavailable, Undelivered};
 use crate::proto::group::BucketMap;
 use crate::proto::{ConnId, Dot, Epoch, InstanceId, Rule, Rules, Time};
@@ -22,6 +22,8 @@ const PAUSE_MIN: Duration = Duration::from_millis(1);
 const PAUSE_MAX: Duration = Duration::from_millis(64);
 /// Lives of one child that are remembered to be over.
 const LIVES_MAX: usize = 4;
+/// After so many tries in a row, about 2 s, a run that this node has never heard of otherwise is forgotten.
+const UNKNOWN_MARK_TRIES: u32 = 32;
 
 /// Where requests for a child go.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -55,13 +57,15 @@ struct Lane {
     handles: usize,
     /// The latest run that has replied.
     seen: Option<RunMark>,
+    /// The last call that was made before that run first replied. Later ones carry its mark.
+    seen_after: CallNo,
     /// Lives that ended before that one began.
     over: SmallVec<[Dot; 1]>,
     /// How often in a row it was sought in vain.
     tries: u32,
     /// Why requests wait.
     why: Undelivered,
-    /// A stream that is about to be closed, and how many are not answered there. Those that follow must not overtake them on another.
+    /// A stream that is about to be closed, and how many requests there may not be taken yet. Those that follow must not overtake them on another.
     behind: Option<(ConnId, u32)>,
 }
 
@@ -74,6 +78,7 @@ impl Default for Lane {
             calls: 0,
             handles: 0,
             seen: None,
+            seen_after: 0,
             over,
             tries: 0,
             why: Undelivered::NotReached,
@@ -87,23 +92,27 @@ impl Lane {
         self.handles == 0 && self.calls == 0
     }
 
-    /// Takes note of a run that replies. Says whether it may: none that is older than one before it does.
-    fn hears(&mut self, run: &RunMark) -> bool {
+    /// Takes note of a run that replies to a call, when `made` calls were made. Says whether it may: none that is older than one before
+    /// it does.
+    fn hears(&mut self, run: &RunMark, call: CallNo, made: CallNo) -> bool {
         let Some(seen) = self.seen.replace(*run).filter(|seen| seen != run) else { return true };
         if seen.is_of_life_of(run) {
             if seen.epoch.run > run.epoch.run {
                 self.seen = Some(seen);
                 return false;
             }
-        } else if self.over.contains(&run.life) {
+        } else if self.over.contains(&run.life) && call <= self.seen_after {
             self.seen = Some(seen);
             return false;
         } else {
+            // The life of a start-up child can come back. The node that has compared it with the mark of this call knows better.
+            self.over.retain(|life| *life != run.life);
             if self.over.len() == LIVES_MAX {
                 self.over.remove(0);
             }
             self.over.push(seen.life);
         }
+        self.seen_after = made;
         true
     }
 
@@ -128,6 +137,8 @@ struct Call<C> {
     /// On which stream it left.
     sent: Option<ConnId>,
     is_withdrawn: bool,
+    /// Its client wants to know when it is taken.
+    is_tracked: bool,
 }
 
 impl<C> Call<C> {
@@ -158,6 +169,16 @@ impl Host {
     }
 }
 
+/// A stream on which nothing more leaves.
+#[derive(Debug)]
+struct Parting {
+    host: InstanceId,
+    /// How many calls are not answered there.
+    open: usize,
+    /// Requests there that may still wait in an inbox, including those whose callers have given up since.
+    untaken: BTreeMap<CallNo, Target>,
+}
+
 /// How a call has ended that was made for a client.
 pub(super) type Relayed = Result<(RunMark, Bytes), CallError>;
 
@@ -168,11 +189,12 @@ pub(super) struct Lanes<C> {
     lanes: BucketMap<Target, Lane>,
     calls: BTreeMap<CallNo, Call<C>>,
     hosts: BTreeMap<InstanceId, Host>,
-    /// Streams on which nothing more leaves, with the nodes to which they lead, and the calls that are not answered there.
-    parting: BTreeMap<ConnId, (InstanceId, usize)>,
-    made: CallNo,
+    parting: BTreeMap<ConnId, Parting>,
+    pub(super) made: CallNo,
     /// Calls for clients that have ended.
     pub(super) relayed: VecDeque<(CallNo, Relayed)>,
+    /// Tracked calls for clients that were taken.
+    pub(super) taken: VecDeque<CallNo>,
     rules: Rules,
 }
 
@@ -187,6 +209,7 @@ impl<C> Lanes<C> {
             parting: BTreeMap::new(),
             made: 0,
             relayed: VecDeque::new(),
+            taken: VecDeque::new(),
             rules,
         }
     }
@@ -224,7 +247,8 @@ impl<C> Lanes<C> {
         lane.calls += 1;
         let (seen, route) = (lane.seen, lane.route);
         let is_first = lane.waiting.is_empty() && lane.behind.is_none();
-        let mut call = Call { caller, to: to.clone(), request, until, sent: None, is_withdrawn: false };
+        let mut call =
+            Call { caller, to: to.clone(), request, until, sent: None, is_withdrawn: false, is_tracked: false };
         // Most calls leave at once, and need not be put in line and taken out again.
         if is_first
             && let Route::To(host) = route
@@ -247,7 +271,28 @@ impl<C> Lanes<C> {
     pub(super) fn note_seen(&mut self, to: &Target, run: RunMark) {
         let lane = self.lanes.get_or_insert_with(to, Lane::default);
         if lane.seen.is_none_or(|seen| seen.is_of_life_of(&run)) {
-            lane.hears(&run);
+            lane.hears(&run, self.made, self.made);
+        }
+    }
+
+    /// Whether this is the latest run of a child that has replied to this node.
+    pub(super) fn has_seen(&self, to: &Target, run: &RunMark) -> bool {
+        self.lanes.get(to).is_some_and(|lane| lane.seen.as_ref() == Some(run))
+    }
+
+    /// Forgets a run whose life has died with all nodes that knew of it. No node will ever say that it is over.
+    pub(super) fn drop_unknown_mark(&mut self, to: &Target, is_over: IsOver<'_>) {
+        if let Some(lane) = self.lanes.get_mut(to).filter(|lane| lane.tries >= UNKNOWN_MARK_TRIES) {
+            lane.seen.take_if(|seen| seen.epoch.birth != 0 && is_over(to, seen) == MarkState::Unknown);
+        }
+    }
+
+    /// Finds out when the request of a client is taken, wherever it is sent.
+    pub(super) fn track<W>(&mut self, no: CallNo, lines: &mut Lines<W>) {
+        let Some(call) = self.calls.get_mut(&no) else { return };
+        call.is_tracked = true;
+        if let Some(conn) = call.sent {
+            lines.ask(conn, Question::Track { call: no, to: call.to.clone() });
         }
     }
 
@@ -287,6 +332,9 @@ impl<C> Lanes<C> {
             let Some(call) = self.calls.get_mut(&no) else { continue };
             call.sent = Some(conn);
             lines.ask(conn, call.ask(no, lane.seen, now));
+            if call.is_tracked {
+                lines.ask(conn, Question::Track { call: no, to: to.clone() });
+            }
             if lines.is_choked(conn) {
                 break;
             }
@@ -297,7 +345,7 @@ impl<C> Lanes<C> {
     }
 
     /// The stream to a node, which is dialled if there is none.
-    fn conn_to<W>(&mut self, host: InstanceId, out: &mut Outputs<C, W>) -> Option<ConnId> {
+    pub(super) fn conn_to<W>(&mut self, host: InstanceId, out: &mut Outputs<C, W>) -> Option<ConnId> {
         if let Some(known) = self.hosts.get(&host) {
             return known.conn;
         }
@@ -359,7 +407,7 @@ impl<C> Lanes<C> {
     /// Tells a node that this one has no other stream to it, if that is so. What was lost with one may still be on its way there, and would
     /// come behind what is sent now.
     fn begin_anew<W>(&self, host: InstanceId, lines: &mut Lines<W>) {
-        let parts = self.parting.values().any(|(parting, _)| *parting == host);
+        let parts = self.parting.values().any(|parting| parting.host == host);
         if let Some(conn) = self.hosts.get(&host).and_then(|host| host.conn).filter(|_| !parts) {
             lines.ask(conn, Question::Anew);
         }
@@ -401,24 +449,37 @@ impl<C> Lanes<C> {
         lines: &mut Lines<W>,
         out: &mut Outputs<C, W>,
     ) {
-        if self.hosts.remove(&host).is_some() {
-            self.reroute(now, |route| route == Route::To(host), lines, out);
+        if self.hosts.contains_key(&host) {
+            self.forget_host(now, host, lines, out);
         }
+    }
+
+    /// No request goes to a node any more until a child is found there again.
+    pub(super) fn forget_host<W>(
+        &mut self,
+        now: Time,
+        host: InstanceId,
+        lines: &mut Lines<W>,
+        out: &mut Outputs<C, W>,
+    ) {
+        self.hosts.remove(&host);
+        self.reroute(now, |route| route == Route::To(host), lines, out);
     }
 
     /// Nothing more is asked on this stream. It is closed when all is answered that was.
     pub(super) fn part<W>(&mut self, now: Time, conn: ConnId, lines: &mut Lines<W>, out: &mut Outputs<C, W>) {
         let Some(host) = self.forget_host_on(conn) else { return };
-        let mut open = 0;
-        for call in self.calls.values().filter(|call| call.sent == Some(conn)) {
-            open += 1;
+        let mut untaken = BTreeMap::new();
+        for (&no, call) in self.calls.iter().filter(|(_, call)| call.sent == Some(conn)) {
+            untaken.insert(no, call.to.clone());
+            lines.ask(conn, Question::Track { call: no, to: call.to.clone() });
             if let Some(lane) = self.lanes.get_mut(&call.to) {
                 lane.behind.get_or_insert((conn, 0)).1 += 1;
             }
         }
-        match open {
+        match untaken.len() {
             0 => out.push_back(CallOutput::Close(conn)),
-            open => drop(self.parting.insert(conn, (host, open))),
+            open => drop(self.parting.insert(conn, Parting { host, open, untaken })),
         }
         self.reroute(now, |route| route == Route::To(host), lines, out);
     }
@@ -426,7 +487,7 @@ impl<C> Lanes<C> {
     /// A call is answered that had left on this stream.
     fn note_answered<W>(&mut self, conn: Option<ConnId>, out: &mut Outputs<C, W>) {
         let Some(conn) = conn else { return };
-        let Some((_, open)) = self.parting.get_mut(&conn) else { return };
+        let Some(Parting { open, .. }) = self.parting.get_mut(&conn) else { return };
         *open -= 1;
         if *open == 0 {
             self.parting.remove(&conn);
@@ -446,8 +507,8 @@ impl<C> Lanes<C> {
     pub(super) fn closed<W>(&mut self, now: Time, conn: ConnId, lines: &mut Lines<W>, out: &mut Outputs<C, W>) {
         let parted = self.parting.remove(&conn);
         let host = self.forget_host_on(conn);
-        if let Some((parted, _)) = parted {
-            self.begin_anew(parted, lines);
+        if let Some(parted) = parted {
+            self.begin_anew(parted.host, lines);
         }
         let sent = self.calls.iter().filter(|(_, call)| call.sent == Some(conn)).map(|(&no, _)| no);
         for no in sent.collect::<Vec<_>>() {
@@ -504,13 +565,13 @@ impl<C> Lanes<C> {
         lines: &mut Lines<W>,
         out: &mut Outputs<C, W>,
     ) {
-        let caught_up = answer.call().and_then(|call| self.catch_up(conn, call));
+        let left_inbox = if let Answer::Taken { call } = answer { Some(call) } else { answer.call() };
+        let caught_up = left_inbox.and_then(|call| self.catch_up(conn, call));
         match answer {
-            Answer::Replied { call, run, body } => {
-                let Some(lane) = self.lane_of(conn, call) else { return };
-                lane.tries = 0;
-                let is_in_order = lane.hears(&run) || self.rules.lacks(Rule::OlderRunsAreSilent);
-                self.end(call, if is_in_order { Ok(body) } else { Err(InDoubt::Superseded.into()) }, out);
+            Answer::Replied { call, run, body } => self.replied(conn, call, &run, body, out),
+            Answer::Taken { call } => {
+                let is_tracked = self.calls.get(&call).is_some_and(|call| call.is_tracked && call.sent == Some(conn));
+                self.taken.extend(is_tracked.then_some(call));
             }
             Answer::Returned { call, why } => self.came_back(conn, call, why, lines, out),
             Answer::Ended { call, how } => self.failed(conn, call, how.into(), out),
@@ -534,20 +595,27 @@ impl<C> Lanes<C> {
         }
     }
 
+    fn replied<W>(&mut self, conn: ConnId, call: CallNo, run: &RunMark, body: Bytes, out: &mut Outputs<C, W>) {
+        let made = self.made;
+        let Some(lane) = self.lane_of(conn, call) else { return };
+        lane.tries = 0;
+        let is_in_order = lane.hears(run, call, made) || self.rules.lacks(Rule::OlderRunsAreSilent);
+        self.end(call, if is_in_order { Ok(body) } else { Err(InDoubt::Superseded.into()) }, out);
+    }
+
     fn failed<W>(&mut self, conn: ConnId, call: CallNo, error: CallError, out: &mut Outputs<C, W>) {
         if self.lane_of(conn, call).is_some() {
             self.end(call, Err(error), out);
         }
     }
 
-    /// A call is answered. If it was the last one to its child on a stream that is about to be closed, that child is named: what waits
-    /// for it need not wait for the replies of others.
+    /// A request is taken or answered. If it was the last one to its child on a stream that is about to be closed, that child is named:
+    /// what waits for it can't overtake anything any more.
     fn catch_up(&mut self, conn: ConnId, call: CallNo) -> Option<Target> {
-        self.parting.get(&conn)?;
-        let behind = &mut self.lane_of(conn, call)?.behind;
-        behind.as_mut()?.1 -= 1;
-        behind.take_if(|(_, open)| *open == 0)?;
-        self.calls.get(&call).map(|call| call.to.clone())
+        let to = self.parting.get_mut(&conn)?.untaken.remove(&call)?;
+        let behind = &mut self.lanes.get_mut(&to)?.behind;
+        behind.as_mut().filter(|(parting, _)| *parting == conn)?.1 -= 1;
+        behind.take_if(|(_, untaken)| *untaken == 0).map(|_| to)
     }
 
     /// The lane of a call that has left on this stream and is not answered.

@@ -64,6 +64,19 @@ impl RunMark {
     }
 }
 
+/// What a node knows about the run that a caller has last had a reply from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MarkState {
+    /// The node can't be asked at the moment.
+    Unsure,
+    /// It has never heard of that run: its state lags, or the run belonged to an earlier cluster.
+    Unknown,
+    /// The run belongs to a life that has ended.
+    Over,
+    /// It belongs to the current life, in which this is its mark.
+    Live(RunMark),
+}
+
 /// The name of a request, by which a child tells what is asked of it: 1 to 255 bytes of text. Most take no memory of their own.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RequestName(ChildId);
@@ -134,8 +147,15 @@ pub enum Question {
         /// To whom it was.
         to: Target,
     },
-    /// A client has heard nothing for a while. It has no other way to tell whether its node lives.
+    /// A keepalive: the caller has received nothing for a while.
     Ping,
+    /// Asks for [`Answer::Taken`] when this request no longer waits in an inbox. Only to peers with `Ability::CallChecks`.
+    Track {
+        /// Which request.
+        call: CallNo,
+        /// Its child.
+        to: Target,
+    },
 }
 
 impl Question {
@@ -145,7 +165,8 @@ impl Question {
             Question::Ask { to, .. }
             | Question::Withdraw { to, .. }
             | Question::Again { to }
-            | Question::GiveUp { to, .. } => Some(to),
+            | Question::GiveUp { to, .. }
+            | Question::Track { to, .. } => Some(to),
             Question::Anew | Question::Ping => None,
         }
     }
@@ -191,8 +212,13 @@ pub enum Answer {
         /// Why.
         error: CallError,
     },
-    /// To a `Ping`.
+    /// To a `Ping`, or unasked to show that a long upload makes progress.
     Pong,
+    /// To a `Track`: no later request can overtake this one. Its final answer is sent separately.
+    Taken {
+        /// Which request.
+        call: CallNo,
+    },
 }
 
 impl Answer {
@@ -201,14 +227,14 @@ impl Answer {
         [Answer::Bye, Answer::Returned { call, why: Returned::Behindhand }]
     }
 
-    /// The request that it answers, if any.
+    /// The request whose final answer it is, if any.
     pub(super) fn call(&self) -> Option<CallNo> {
         match self {
             Answer::Replied { call, .. }
             | Answer::Returned { call, .. }
             | Answer::Ended { call, .. }
             | Answer::Failed { call, .. } => Some(*call),
-            Answer::Go { .. } | Answer::Bye | Answer::Pong => None,
+            Answer::Go { .. } | Answer::Bye | Answer::Pong | Answer::Taken { .. } => None,
         }
     }
 }

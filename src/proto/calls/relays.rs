@@ -2,14 +2,17 @@
 //!
 //! To the client it looks like the node of every child. Like an inbox it holds only so much, and gives back in order what it has no room
 //! for. The client keeps the time.
+//!
+//! Clients share this node's connections to other nodes, so those can't be slowed down for one client that reads slowly. Its requests
+//! are recalled instead: withdrawn from their inboxes, and returned to it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::inboxes::RETURNING_MAX;
 use super::lanes::Relayed;
-use super::messages::{Answer, CallNo, Question, Returned, Target};
-use super::{CallOutput, Calls, Lines, REQUESTS_MAX, WAITING_BYTES_MAX};
+use super::messages::{Answer, CallNo, MarkState, Question, Returned, RunMark, Target};
+use super::{CallOutput, Calls, IsOver, Lines, REQUESTS_MAX, WAITING_BYTES_MAX};
 use crate::error::{CallError, Undelivered};
 use crate::proto::{ConnId, Rule, Rules, Time};
 
@@ -19,6 +22,9 @@ const LOAD_MIN: usize = WAITING_BYTES_MAX / REQUESTS_MAX;
 const CHILD_LOAD_MAX: usize = WAITING_BYTES_MAX;
 /// What it may to all together, so that a few busy children leave room for the others.
 const CLIENT_LOAD_MAX: usize = 8 * CHILD_LOAD_MAX;
+/// How long after a client has connected this node waits to hear of a run that the client has seen. After that the run is taken for one
+/// of an earlier cluster.
+const UNKNOWN_MARK_WAIT: Duration = Duration::from_millis(200);
 
 /// See the module.
 #[derive(Debug)]
@@ -35,10 +41,15 @@ struct Relay {
     call: CallNo,
     to: Target,
     load: usize,
+    /// The client's mark, if this node does not know that run and so has not passed it on.
+    waived: Option<RunMark>,
+    /// It is being recalled, and may not have been taken.
+    is_recalled: bool,
 }
 
 #[derive(Debug, Default)]
 struct Client {
+    connected: Time,
     /// Its numbers of calls, with those of this node.
     numbers: BTreeMap<CallNo, CallNo>,
     load: usize,
@@ -49,6 +60,10 @@ struct Client {
     blocked: BTreeSet<Target>,
     /// Children that wait until fewer of all are.
     crowded_out: BTreeSet<Target>,
+    /// Whether its requests were recalled since its connection became choked.
+    has_recalled: bool,
+    /// How many recalled requests of each child may still come back. No later one may overtake them.
+    recalled: BTreeMap<Target, usize>,
 }
 
 impl Client {
@@ -57,11 +72,12 @@ impl Client {
     }
 
     /// Why a request goes back, if it does.
-    fn refusal(&mut self, to: &Target, rules: Rules) -> Option<Returned> {
+    fn refusal(&mut self, to: &Target, is_choked: bool, rules: Rules) -> Option<Returned> {
         if self.returning.contains(to) && !rules.lacks(Rule::ReturnsKeepOrder) {
             return Some(Returned::Behindhand);
         }
-        if self.load < CLIENT_LOAD_MAX && self.load_of(to) < CHILD_LOAD_MAX {
+        let has_room = self.load < CLIENT_LOAD_MAX && self.load_of(to) < CHILD_LOAD_MAX;
+        if has_room && !is_choked && !self.recalled.contains_key(to) {
             return None;
         }
         self.returning.insert(to.clone());
@@ -70,9 +86,9 @@ impl Client {
 
     /// Lets requests for a child come again, now or when there is room.
     fn invite<W>(&mut self, conn: ConnId, to: Target, lines: &mut Lines<W>) {
-        if self.load_of(&to) > CHILD_LOAD_MAX / 2 {
+        if self.load_of(&to) > CHILD_LOAD_MAX / 2 || self.recalled.contains_key(&to) {
             self.blocked.insert(to);
-        } else if self.load > CLIENT_LOAD_MAX - CHILD_LOAD_MAX {
+        } else if self.load > CLIENT_LOAD_MAX - CHILD_LOAD_MAX || lines.is_choked(conn) {
             self.crowded_out.insert(to);
         } else {
             lines.answer(conn, Answer::Go { to });
@@ -85,20 +101,38 @@ impl Client {
         *self.loads.entry(relay.to.clone()).or_default() += relay.load;
     }
 
-    fn remove<W>(&mut self, relay: &Relay, lines: &mut Lines<W>) {
+    fn remove<W>(&mut self, relay: &mut Relay, lines: &mut Lines<W>) {
         self.numbers.remove(&relay.call);
         self.load -= relay.load;
         match self.loads.get_mut(&relay.to) {
             Some(load) if *load > relay.load => *load -= relay.load,
             _ => drop(self.loads.remove(&relay.to)),
         }
+        self.unblock(relay, lines);
+        self.invite_crowded_out(relay.conn, lines);
+    }
+
+    /// A request was taken or has ended, so those that follow need not wait for it.
+    fn unblock<W>(&mut self, relay: &mut Relay, lines: &mut Lines<W>) {
+        if std::mem::take(&mut relay.is_recalled) {
+            match self.recalled.get_mut(&relay.to) {
+                Some(count) if *count > 1 => *count -= 1,
+                _ => drop(self.recalled.remove(&relay.to)),
+            }
+        }
         if let Some(to) = self.blocked.take(&relay.to) {
             self.invite(relay.conn, to, lines);
+        }
+    }
+
+    fn invite_crowded_out<W>(&mut self, conn: ConnId, lines: &mut Lines<W>) {
+        if self.crowded_out.is_empty() || lines.is_choked(conn) {
+            return;
         }
         // One for each that ends, or most would come only to go back. All of them when that has not brought enough.
         let invited = if self.load > CLIENT_LOAD_MAX / 2 { 1 } else { usize::MAX };
         for to in std::iter::from_fn(|| self.crowded_out.pop_first()).take(invited) {
-            lines.answer(relay.conn, Answer::Go { to });
+            lines.answer(conn, Answer::Go { to });
         }
     }
 }
@@ -108,8 +142,8 @@ impl Relays {
         Relays { clients: BTreeMap::new(), under_way: BTreeMap::new(), rules }
     }
 
-    pub(super) fn add(&mut self, conn: ConnId) {
-        self.clients.insert(conn, Client::default());
+    pub(super) fn add(&mut self, now: Time, conn: ConnId) {
+        self.clients.insert(conn, Client { connected: now, ..Client::default() });
     }
 
     /// Whether a stream is that of a client.
@@ -120,7 +154,7 @@ impl Relays {
 
 impl<C, W> Calls<C, W> {
     /// Takes a question of a client.
-    pub(super) fn relay(&mut self, now: Time, conn: ConnId, question: Question) {
+    pub(super) fn relay(&mut self, now: Time, conn: ConnId, question: Question, is_over: IsOver<'_>) {
         let Calls { lanes, relays, lines, outputs, .. } = self;
         let Some(client) = relays.clients.get_mut(&conn) else { return };
         if client.returning.len() + client.crowded_out.len() > RETURNING_MAX {
@@ -129,11 +163,25 @@ impl<C, W> Calls<C, W> {
         match question {
             Question::Ask { call, .. } if client.numbers.contains_key(&call) => lines.broken.push(conn),
             Question::Ask { call, to, left_ms, seen, request } => {
-                if let Some(why) = client.refusal(&to, relays.rules) {
+                if let Some(why) = client.refusal(&to, lines.is_choked(conn), relays.rules) {
                     return lines.answer(conn, Answer::Returned { call, why });
                 }
-                seen.into_iter().for_each(|seen| lanes.note_seen(&to, seen));
-                let relay = Relay { conn, call, to, load: request.body.len().max(LOAD_MIN) };
+                // The lane is shared with other callers, so it takes only marks that this node can confirm.
+                let unchecked = seen.filter(|seen| !lanes.has_seen(&to, seen));
+                let waived = match unchecked.map(|seen| is_over(&to, &seen)) {
+                    None | Some(MarkState::Over) => None,
+                    Some(MarkState::Live(seen)) => {
+                        lanes.note_seen(&to, seen);
+                        None
+                    }
+                    Some(MarkState::Unknown) if now.since(client.connected) >= UNKNOWN_MARK_WAIT => seen,
+                    Some(MarkState::Unknown | MarkState::Unsure) => {
+                        client.returning.insert(to);
+                        return lines.answer(conn, Answer::Returned { call, why: Returned::Behind });
+                    }
+                };
+                let load = request.body.len().max(LOAD_MIN);
+                let relay = Relay { conn, call, to, load, waived, is_recalled: false };
                 let until = now + Duration::from_millis(left_ms.into());
                 let no = lanes.call(now, (&relay.to, request, until), None, lines, outputs);
                 client.add(no, &relay);
@@ -145,6 +193,9 @@ impl<C, W> Calls<C, W> {
             Question::GiveUp { call, .. } => {
                 client.numbers.get(&call).into_iter().for_each(|no| lanes.give_up(*no, lines, outputs));
             }
+            Question::Track { call, .. } => {
+                client.numbers.get(&call).into_iter().for_each(|no| lanes.track(*no, lines))
+            }
             Question::Again { to } => {
                 client.returning.remove(&to);
                 client.invite(conn, to, lines);
@@ -155,17 +206,64 @@ impl<C, W> Calls<C, W> {
 
     /// Tells a client how a call has ended.
     pub(super) fn end_relay(&mut self, no: CallNo, result: Relayed) {
-        let Some(relay) = self.relays.under_way.remove(&no) else { return };
+        use Undelivered::{InboxFull, NoInbox, NotReached, NotTaken};
+
+        let Some(mut relay) = self.relays.under_way.remove(&no) else { return };
         let Some(client) = self.relays.clients.get_mut(&relay.conn) else { return };
-        client.remove(&relay, &mut self.lines);
-        let Relay { conn, call, to, .. } = relay;
+        let (conn, call) = (relay.conn, relay.call);
         match result {
-            Ok((run, body)) => self.lines.answer(conn, Answer::Replied { call, run, body }),
+            Ok((run, body)) => {
+                // A new cluster numbers runs from 1 again, and the client would refuse a lower number than it has seen.
+                let higher = relay.waived.filter(|seen| seen.is_of_life_of(&run) && seen.epoch.run > run.epoch.run);
+                self.lines.answer(conn, Answer::Replied { call, run: higher.unwrap_or(run), body });
+            }
             Err(CallError::Undelivered(Undelivered::Unavailable(_))) => {
-                client.returning.insert(to);
+                client.returning.insert(relay.to.clone());
                 Answer::ask_elsewhere(call).into_iter().for_each(|answer| self.lines.answer(conn, answer));
             }
-            Err(error) => self.outputs.push_back(CallOutput::Failed { from: (conn, call), to, error }),
+            Err(CallError::Undelivered(NotTaken | NotReached | NoInbox | InboxFull)) if relay.is_recalled => {
+                client.returning.insert(relay.to.clone());
+                self.lines.answer(conn, Answer::Returned { call, why: Returned::Full });
+            }
+            Err(error) => {
+                self.outputs.push_back(CallOutput::Failed { from: (conn, call), to: relay.to.clone(), error })
+            }
+        }
+        client.remove(&mut relay, &mut self.lines);
+        if !client.has_recalled && self.lines.is_flooded(conn) {
+            self.recall(conn);
+        }
+    }
+
+    /// Takes back the requests of a client that does not keep up with its replies.
+    fn recall(&mut self, conn: ConnId) {
+        let Some(client) = self.relays.clients.get_mut(&conn) else { return };
+        client.has_recalled = true;
+        let mut numbers: Vec<_> = client.numbers.values().copied().collect();
+        numbers.sort_unstable();
+        // The last one first, so that no run takes a request that follows a withdrawn one.
+        for no in numbers.into_iter().rev() {
+            let Some(relay) = self.relays.under_way.get_mut(&no).filter(|relay| !relay.is_recalled) else { continue };
+            relay.is_recalled = true;
+            *client.recalled.entry(relay.to.clone()).or_default() += 1;
+            self.lanes.withdraw(no, &mut self.lines, &mut self.outputs);
+            self.lanes.track(no, &mut self.lines);
+        }
+    }
+
+    /// A run has taken a tracked request of a client.
+    pub(super) fn relay_taken(&mut self, no: CallNo) {
+        let Some(relay) = self.relays.under_way.get_mut(&no) else { return };
+        let Some(client) = self.relays.clients.get_mut(&relay.conn) else { return };
+        self.lines.answer(relay.conn, Answer::Taken { call: relay.call });
+        client.unblock(relay, &mut self.lines);
+    }
+
+    /// A connection is no longer choked. If it is that of a client, its requests may come again.
+    pub(super) fn resume_client(&mut self, conn: ConnId) {
+        if let Some(client) = self.relays.clients.get_mut(&conn) {
+            client.has_recalled = false;
+            client.invite_crowded_out(conn, &mut self.lines);
         }
     }
 

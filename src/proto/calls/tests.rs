@@ -5,7 +5,11 @@ use std::collections::BTreeMap;
 use super::*;
 use crate::child::ChildId;
 use crate::error::InDoubt;
+use crate::proto::values::EXTENDED;
 use crate::proto::{Dot, ScopeId};
+
+mod backlog;
+mod closing;
 
 const CONN: ConnId = ConnId(1);
 
@@ -58,7 +62,7 @@ impl Pair {
 
     fn call(&mut self, caller: u32, text: &str) -> CallNo {
         let until = self.now + Duration::from_secs(5);
-        let no = self.nodes[0].call((self.now, until), &child("c"), request(text), caller, &|_, _| false);
+        let no = self.nodes[0].call((self.now, until), &child("c"), request(text), caller, &unsure);
         self.follow(0);
         no
     }
@@ -73,14 +77,14 @@ impl Pair {
                 }
                 CallOutput::Outrun { epoch, .. } => self.outrun.push(epoch),
                 CallOutput::Failed { .. } => panic!("nobody is a client"),
-                CallOutput::Wake(_) => {}
+                CallOutput::Wake(_) | CallOutput::Check { .. } => {}
                 CallOutput::Close(conn) => panic!("{conn:?} breaks"),
             }
         }
     }
 
     fn found(&mut self, host: usize) {
-        self.nodes[0].found(self.now, &child("c"), Ok(me(host)), &|_, _| false);
+        self.nodes[0].found(self.now, &child("c"), Ok(me(host)), &unsure);
         self.follow(0);
     }
 
@@ -93,7 +97,9 @@ impl Pair {
                 let mut questions = Vec::new();
                 incoming.read(&frame, |question| questions.push(question)).unwrap();
                 for question in questions {
-                    self.nodes[1].handle_question(self.now, CONN, question, &|_, life| life.life.n == 1);
+                    self.nodes[1].handle_question(self.now, CONN, question, &|_, life| {
+                        if life.life.n == 1 { MarkState::Over } else { MarkState::Unknown }
+                    });
                 }
                 idle = false;
             }
@@ -159,7 +165,7 @@ fn what_a_run_has_not_taken_goes_to_the_next_one_in_order() {
     let (taken, _) = pair.take(run(1, 1)).unwrap();
     pair.call(4, "4");
     pair.nodes[1].reply(at(0), taken.back, Err(Ended::Crashed));
-    pair.nodes[1].close_inbox(at(0), &child("c"), run(1, 1));
+    pair.nodes[1].close_inbox(at(0), &child("c"), run(1, 1), false);
     pair.nodes[1].open_inbox(at(0), child("c"), run(1, 2));
     pair.deliver();
     assert_eq!(pair.sought.last(), Some(&(Some(run(1, 1).epoch), Duration::ZERO)));
@@ -210,9 +216,9 @@ fn children_take_turns_on_a_busy_stream() {
     let large = "x".repeat(CHOKED_BYTES / 2);
     for id in ["a", "b", "c"] {
         for caller in 0..4 {
-            pair.nodes[0].call((at(0), at(5_000)), &child(id), request(&large), caller, &|_, _| false);
+            pair.nodes[0].call((at(0), at(5_000)), &child(id), request(&large), caller, &unsure);
         }
-        pair.nodes[0].found(at(0), &child(id), Ok(me(1)), &|_, _| false);
+        pair.nodes[0].found(at(0), &child(id), Ok(me(1)), &unsure);
     }
     let (mut incoming, mut asked) = (Incoming::default(), String::new());
     while let Some(frame) = pair.nodes[0].next_frame(at(0), CONN, || "sender") {
@@ -261,7 +267,7 @@ fn a_lost_stream_leaves_in_doubt_only_what_had_left() {
     pair.nodes[0].unreachable(at(2), me(1));
     pair.follow(0);
     assert_eq!(pair.sought.len(), 3);
-    pair.nodes[0].found(at(3), &child("c"), Err(Undelivered::NotFound), &|_, _| false);
+    pair.nodes[0].found(at(3), &child("c"), Err(Undelivered::NotFound), &unsure);
     pair.follow(0);
     assert_eq!(pair.ended[&2], Err(Undelivered::NotFound.into()));
 }
@@ -295,7 +301,7 @@ fn a_child_of_the_same_node_needs_no_stream() {
     pair.nodes[0].open_inbox(at(0), child("c"), run(1, 1));
     assert!(pair.nodes[0].take(at(0), &child("c"), run(1, 1), || "run").is_none());
     pair.call(1, "inside");
-    pair.nodes[0].found(at(0), &child("c"), Ok(me(0)), &|_, _| false);
+    pair.nodes[0].found(at(0), &child("c"), Ok(me(0)), &unsure);
     assert!(matches!(pair.nodes[0].poll_output(), Some(CallOutput::Wake("run"))));
     let taken = pair.nodes[0].take(at(0), &child("c"), run(1, 1), || "run").unwrap();
     pair.nodes[0].reply(at(0), taken.back, Ok(Bytes::from_static(b"ok")));
@@ -324,8 +330,8 @@ fn calls_wait_only_for_their_own_child_when_a_stream_parts() {
     let mut pair = Pair::new();
     for id in ["c", "slow"] {
         pair.nodes[1].open_inbox(at(0), child(id), run(1, 1));
-        pair.nodes[0].call((at(0), at(5_000)), &child(id), request(id), 1, &|_, _| false);
-        pair.nodes[0].found(at(0), &child(id), Ok(me(1)), &|_, _| false);
+        pair.nodes[0].call((at(0), at(5_000)), &child(id), request(id), 1, &unsure);
+        pair.nodes[0].found(at(0), &child(id), Ok(me(1)), &unsure);
     }
     pair.deliver();
     pair.nodes[0].part(at(0), CONN);
@@ -358,15 +364,15 @@ fn extended_values_reach_only_peers_that_read_them() {
     {
         let (mut part, accepted, mut bodies) = (Part::new(me(0), Rules::default()), ConnId::accepted(1), Vec::new());
         part.opened(at(0), me(1), CONN, abilities);
-        part.call((at(0), at(1_000)), &child("c"), Request { body: extended.clone(), ..request("") }, 1, &|_, _| false);
-        part.found(at(0), &child("c"), Ok(me(1)), &|_, _| false);
+        part.call((at(0), at(1_000)), &child("c"), Request { body: extended.clone(), ..request("") }, 1, &unsure);
+        part.found(at(0), &child("c"), Ok(me(1)), &unsure);
         let frame = part.next_frame(at(0), CONN, || "sender").unwrap();
         let note = |question| {
             bodies.extend(if let Question::Ask { request, .. } = question { Some(request.body) } else { None })
         };
         Incoming::default().read(&frame, note).unwrap();
 
-        part.accepted_client(accepted, me(2), abilities);
+        part.accepted_client(at(0), accepted, me(2), abilities);
         part.answer(at(0), accepted, Answer::Replied { call: 1, run: RunMark::NONE, body: extended.clone() });
         let frame = part.next_frame(at(0), accepted, || "sender").unwrap();
         let note = |answer| bodies.extend(if let Answer::Replied { body, .. } = answer { Some(body) } else { None });

@@ -34,11 +34,13 @@ pub enum Ability {
     StateTransfer,
     /// Reads the encoding in which every value arrives exactly as it was written.
     ExactValues,
+    /// Says on request whether its connections for calls are being served, and when a request has been taken.
+    CallChecks,
 }
 
 impl Ability {
     /// The last one.
-    const LAST: Ability = Ability::ExactValues;
+    const LAST: Ability = Ability::CallChecks;
     /// Those of 0.1.1, each with the value of its label, which never changes.
     const LABELLED: [(Ability, &str); 2] =
         [(Ability::NamedArguments, "named-arguments"), (Ability::FollowedLists, "followed-lists")];

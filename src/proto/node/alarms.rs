@@ -45,6 +45,7 @@ impl Node {
             Alarm::Names(scope) => in_scope(&mut self.scopes, scope, |scope| scope.shorten_all(cx)),
             Alarm::Watch => self.choose_watchers(),
             Alarm::Look(number) => self.look_on(number),
+            Alarm::Hold(number) => self.probe_for_hold(number),
             Alarm::Heartbeat => self.send_heartbeat(),
             Alarm::Suspicion(instance) => self.ask_again_whether_alive(instance),
             Alarm::Obituary(instance) => self.obituary_on(instance),

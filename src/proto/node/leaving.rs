@@ -165,8 +165,9 @@ impl Node {
         if ((is_late || is_handed_over) && !awaits_heir && !self.runs_anything())
             || self.cx.rules.lacks(Rule::LeaveWaitsForChildren)
         {
-            if self.have_all_been_told() {
-                self.farewell();
+            match (self.have_all_been_told(), self.drains_calls(is_late)) {
+                (true, false) => self.farewell(),
+                _ => self.look_again(),
             }
             return;
         }

@@ -15,7 +15,7 @@ use crate::proto::traffic::Topic;
 use crate::proto::wire::{
     Ask, FRAME_BYTES_TARGET, Fate, Message, ROOTS_MAX, Roots, ScopeMessage, Status, Verdict, encode, encode_sender,
 };
-use crate::proto::{Identity, InstanceId, Rule, ScopeId, Site, Stats, Wakeup};
+use crate::proto::{ConnId, Identity, InstanceId, Output, Rule, ScopeId, Site, Stats, Wakeup};
 
 /// Replies to searches that one member may have outstanding; beyond, its requests are refused.
 const REPLIES_BYTES_MAX: usize = 1 << 20;
@@ -177,9 +177,14 @@ impl Node {
             Message::Table(table) => self.take_table(sender, &table),
             Message::Members(told) => reader.members = Some(self.meet(sender, told)),
             Message::Probe(number) => self.take_probe(sender, number),
+            Message::Echo(number) if self.take_echo_for_hold(sender, number) => {}
             Message::Echo(number) => self.take_echo(sender, number),
             Message::Look(number, suspect) => self.take_look(sender, number, suspect),
             Message::Looked(number, gone) => self.take_looked(sender, number, gone),
+            Message::CheckCalls(token) => {
+                self.cx.outputs.push_back(Output::CheckCalls { caller: sender.instance, token })
+            }
+            Message::CallsServed(token) => self.cx.outputs.push_back(Output::CallsServed { conn: ConnId(token) }),
             Message::Relay(to, bytes) => self.relay(sender, to, bytes),
             Message::Relayed(origin, bytes) => self.take_relayed(sender, origin, &bytes),
             Message::Roots(roots) => self.take_roots(sender, &roots, false),

@@ -36,7 +36,8 @@ impl Node {
         if now <= self.cx.now {
             return false;
         }
-        let (mut lateness, pause_min) = (now.since(self.cx.now), self.cx.config.profile.ask_ttl() / 2);
+        let gap = now.since(self.cx.now);
+        let (mut lateness, pause_min) = (gap, self.cx.config.profile.ask_ttl() / 2);
         if lateness >= pause_min {
             lateness = lateness.min(now.since(self.poll_timeout().map_or(now, |(due, _)| due)));
         }
@@ -46,6 +47,7 @@ impl Node {
             self.cx.stats.pauses += 1;
             line!([lateness], warn!(?lateness, "this process stood still; check the load of its host"));
             self.begin_anew(lateness);
+            self.hold_requests(gap);
         }
         has_paused
     }
@@ -99,6 +101,7 @@ impl Node {
     /// The others had declared this node down. If that was while its process stood still, they have taken over its children, and it
     /// can't wait until it has compared states with them.
     pub(super) fn stop_what_was_taken_over(&mut self) {
+        self.calls.hold = None;
         let Some(pause) = self.pause.take() else { return };
         let is_due_to_it = pause.explains(self.cx.now, self.cx.membership.suspicion_max());
         if is_due_to_it && !self.cx.rules.lacks(Rule::PauseEndsRuns) {

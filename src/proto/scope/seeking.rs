@@ -4,10 +4,10 @@ use super::Scope;
 use crate::child::Restart;
 use crate::error::Undelivered;
 use crate::info::NotRunning;
-use crate::proto::calls::RunMark;
+use crate::proto::calls::{MarkState, RunMark};
 use crate::proto::context::Context;
 use crate::proto::group::{ChildKey, Claim, ClaimState};
-use crate::proto::{Dot, Epoch, InstanceId, Reply, RequestId};
+use crate::proto::{Epoch, InstanceId, Reply, RequestId, Rule, Rules};
 use crate::reason::StopReason;
 
 /// No child is started so often: whoever says so is mistaken, and numbers must not run out.
@@ -16,11 +16,24 @@ const RUN_MAX: u32 = u32::MAX / 2;
 impl Scope {
     /// The node that runs a child in another run than this one, or why none will; `None` if that is still to come, or if the child is
     /// not known here.
-    pub(crate) fn host_of(&self, key: &ChildKey, not: Option<Epoch>) -> Option<Result<InstanceId, Undelivered>> {
+    pub(crate) fn host_of(
+        &self,
+        key: &ChildKey,
+        not: Option<Epoch>,
+        rules: Rules,
+    ) -> Option<Result<InstanceId, Undelivered>> {
         let record = self.children.live(key)?;
         let runs = self.claims(key).filter(|(_, claim)| claim.life == record.dot && claim.state == ClaimState::Running);
         let found = runs.filter(|(_, claim)| Some(claim.epoch) != not).max_by_key(|(_, claim)| claim.epoch);
-        if let Some((instance, _)) = found {
+        if let Some((instance, run)) = found {
+            // A member that has rejoined still has its old run, which will yield to the later one.
+            let is_later = |(other, claim): (InstanceId, &Claim)| {
+                let is_up = matches!(claim.state, ClaimState::Starting | ClaimState::Running | ClaimState::Stopping);
+                is_up && claim.life == record.dot && (claim.epoch, other) > (run.epoch, instance)
+            };
+            if self.claims(key).any(is_later) && !rules.lacks(Rule::CallsAwaitLaterRun) {
+                return None;
+            }
             let member = self.members.get(&instance)?;
             let takes_calls = instance == self.me || member.abilities.takes_calls();
             return Some(match takes_calls {
@@ -54,7 +67,7 @@ impl Scope {
             let found = if self.children.live(key).is_none() {
                 Some(Err(Undelivered::NotFound))
             } else {
-                self.host_of(key, *not)
+                self.host_of(key, *not, cx.rules)
             };
             let Some(found) = found else { return true };
             self.sought.remove(request);
@@ -88,8 +101,29 @@ impl Scope {
         Some(RunMark { life: claim.life, epoch: claim.epoch })
     }
 
-    /// Whether a life was seen here and is over.
-    pub(crate) fn is_over(&self, key: &ChildKey, life: Dot) -> bool {
-        self.desired.seen().contains(life) && self.children.live(key).is_none_or(|record| record.dot != life)
+    /// What is known here about a run that has replied to a caller.
+    pub(crate) fn is_over(&self, key: &ChildKey, run: &RunMark) -> MarkState {
+        let is_seen = self.desired.seen().contains(run.life);
+        match self.children.live(key) {
+            // A start-up child has the same life in every cluster that lists it, so only the number of a run can be foreign.
+            Some(record) if record.dot == run.life && record.birth == 0 && record.value.run < run.epoch.run => {
+                MarkState::Unknown
+            }
+            Some(record) if record.dot == run.life => MarkState::Live(*run),
+            _ if !is_seen => MarkState::Unknown,
+            Some(record) if record.birth == run.epoch.birth && record.birth != 0 => {
+                MarkState::Live(RunMark { life: record.dot, ..*run })
+            }
+            _ => MarkState::Over,
+        }
+    }
+
+    /// Whether a member has left or was about to, with no run that a successor could have replaced unasked.
+    pub(crate) fn has_given_up_runs(&self, member: InstanceId) -> bool {
+        let has_runs = || {
+            let owned = self.children.owned_by(member);
+            owned.iter().any(|(_, record)| record.value.claim().is_some_and(Claim::is_live))
+        };
+        self.members.get(&member).is_none_or(|member| member.record.left || member.record.draining && !has_runs())
     }
 }

@@ -238,6 +238,16 @@ pub enum Rule {
     RelistAfterSync,
     /// A refused connection counts as a sign of a crash only for as long as the shortest suspicion.
     RefusalExpires,
+    /// Calls to a member that is declared down end at once, and no reply of it is accepted.
+    DownEndsCalls,
+    /// No call is routed to a run while a later one of the same child is known.
+    CallsAwaitLaterRun,
+    /// After a long pause, runs get no requests until a member has said whether the node was declared down.
+    PauseHoldsRequests,
+    /// Runs get no requests of a connection whose replies are backed up.
+    BacklogHoldsRequests,
+    /// A node that leaves waits for its calls in flight.
+    LeaveDrainsCalls,
 }
 }
 

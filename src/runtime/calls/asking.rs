@@ -8,8 +8,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::sync::oneshot;
-use tokio::time::timeout;
+use tokio::task::coop::consume_budget;
 
+use super::detached;
 use super::exchange::Exchange;
 use super::gateway::Gateway;
 use super::request::{self, Request};
@@ -21,6 +22,9 @@ use crate::runtime::supervisor::BoxCall;
 
 /// How long a call waits for its reply if nothing is said.
 pub(in crate::runtime) const WITHIN: Duration = Duration::from_secs(5);
+
+/// How long a detached send waits for its child if nothing is said. Nobody is held up by it, and nobody would send it again.
+const DETACHED_WITHIN: Duration = Duration::from_secs(60);
 
 /// So much before the time of a call is up, at most a tenth of it, the node of the child is asked whether it has taken the request: so
 /// that the error can say it.
@@ -114,10 +118,13 @@ impl ChildRef {
 
     /// Tells the child something and waits until it has taken it, but for no reply.
     ///
+    /// A child that awaits a send to itself, or two that await sends to each other, would wait for the whole time limit. Use
+    /// [`detach`](SendToChild::detach) there, which does not wait.
+    ///
     /// # Errors
     /// As for [`call`](Self::call).
     pub fn send<R: Request>(&self, request: R) -> SendToChild {
-        SendToChild { call: self.ask(R::NAME, request::write(&request), false) }
+        SendToChild { call: self.ask(R::NAME, request::write(&request), false), within: None }
     }
 
     /// Asks a child something in bytes of your own, for children that read them by [`Received::into_raw`](crate::Received::into_raw).
@@ -147,40 +154,80 @@ fn ask(name: &str, body: Result<Bytes, String>, wants_reply: bool) -> Result<cal
     Ok(calls::Request { name, body, wants_reply })
 }
 
-struct Asked {
-    held: Result<Arc<Held>, SpecError>,
-    request: Result<calls::Request, Undelivered>,
+pub(super) struct Asked {
+    pub(super) held: Result<Arc<Held>, SpecError>,
+    pub(super) request: Result<calls::Request, Undelivered>,
     within: Duration,
 }
 
 impl Asked {
     async fn run(self) -> Result<Bytes, CallError> {
-        let (held, request) = (self.held?, self.request?);
+        match self.start() {
+            Ok(mut call) => call.finish().await,
+            Err(error) => {
+                consume_budget().await;
+                Err(error)
+            }
+        }
+    }
+
+    /// Queues the request.
+    pub(super) fn start(self) -> Result<InFlight, CallError> {
+        let (held, request, within) = (self.held?, self.request?, self.within);
         let exchange = &held.access.exchange;
         if request.body.len() > exchange.body_bytes_max {
             return Err(Undelivered::TooLarge { bytes: request.body.len(), max: exchange.body_bytes_max }.into());
         }
-        let (caller, mut reply) = oneshot::channel();
-        let is_over = exchange.is_over();
+        let (caller, reply) = oneshot::channel();
         let call =
-            exchange.with(|calls, now| calls.call((now, now + self.within), &held.to, request, caller, &is_over));
-        let mut on_its_way = OnItsWay { exchange, call, has_ended: false };
-        exchange.keep_early_timer();
+            exchange.with(|calls, now| calls.call((now, now + within), &held.to, request, caller, &exchange.is_over()));
+        Ok(InFlight { held, call, reply, within, has_ended: false })
+    }
+}
+
+/// A call whose request is queued. If this is dropped, the call is given up.
+pub(super) struct InFlight {
+    held: Arc<Held>,
+    call: CallNo,
+    reply: oneshot::Receiver<Result<Bytes, CallError>>,
+    within: Duration,
+    has_ended: bool,
+}
+
+impl InFlight {
+    pub(super) async fn finish(&mut self) -> Result<Bytes, CallError> {
+        let (exchange, call) = (&self.held.access.exchange, self.call);
+        exchange.timers.keep_early_timer();
         let last = WITHDRAWN_BEFORE.min(self.within / 10);
-        let mut ended = timeout(self.within - last, &mut reply).await;
+        let mut ended = exchange.timers.timeout(self.within - last, &mut self.reply).await;
         if ended.is_err() {
             exchange.with(|calls, now| calls.withdraw(now, call));
-            ended = timeout(last, &mut reply).await;
+            ended = exchange.timers.timeout(last, &mut self.reply).await;
         }
-        on_its_way.has_ended = true;
+        self.has_ended = true;
         let ended = match ended {
             Ok(ended) => ended,
             Err(_) => {
                 exchange.with(|calls, now| calls.give_up(now, call));
-                reply.await
+                (&mut self.reply).await
             }
         };
-        ended.map_err(|_| Unavailable::NodeGone)?.map_err(|error| held.explain(error))
+        ended.map_err(|_| Unavailable::NodeGone)?.map_err(|error| self.held.explain(error))
+    }
+
+    /// The result, if the call has ended already.
+    pub(super) fn try_finish(&mut self) -> Option<Result<Bytes, CallError>> {
+        let ended = self.reply.try_recv().ok()?;
+        self.has_ended = true;
+        Some(ended)
+    }
+}
+
+impl Drop for InFlight {
+    fn drop(&mut self) {
+        if !self.has_ended {
+            self.held.access.exchange.with(|calls, now| calls.give_up(now, self.call));
+        }
     }
 }
 
@@ -190,21 +237,6 @@ impl Held {
         match self.access.gateway.as_ref().and_then(|gateway| gateway.outage()) {
             Some(why) if error == Undelivered::NotReached.into() => Undelivered::NoNode(why).into(),
             _ => self.access.exchange.explain(&self.to, error),
-        }
-    }
-}
-
-/// A call that nobody may wait for any more, if its future is dropped.
-struct OnItsWay<'a> {
-    exchange: &'a Arc<Exchange>,
-    call: CallNo,
-    has_ended: bool,
-}
-
-impl Drop for OnItsWay<'_> {
-    fn drop(&mut self) {
-        if !self.has_ended {
-            self.exchange.with(|calls, now| calls.give_up(now, self.call));
         }
     }
 }
@@ -242,17 +274,43 @@ impl<R> fmt::Debug for CallChild<R> {
     }
 }
 
-/// A [`send`](ChildRef::send) on its way; await it.
-#[must_use = "nothing happens until it is awaited"]
+/// A [`send`](ChildRef::send) on its way; await it, or [`detach`](Self::detach) it.
+#[must_use = "nothing happens until it is awaited or detached"]
 pub struct SendToChild {
     call: Asked,
+    within: Option<Duration>,
 }
 
 impl SendToChild {
-    /// Waits for so long at most until the child has taken it. Default: 5 s.
+    /// Gives the child so much time to take it. Default: 5 s, or 60 s if it is [detached](Self::detach).
     pub fn within(mut self, time: Duration) -> Self {
-        self.call.within = time;
+        self.within = Some(time);
         self
+    }
+
+    /// Sends without waiting: the request is queued when this returns, behind earlier requests of the handle and ahead of later ones.
+    /// Needs no `await` and no tokio runtime.
+    ///
+    /// The request is delivered at most once, and follows a child that moves. If it fails later, the node logs a warning and counts it in
+    /// [`Stats::detached_sends_failed`](crate::Stats::detached_sends_failed). A node that leaves waits for it, up to `leave_timeout`.
+    ///
+    /// # Errors
+    /// [`Undelivered::InboxFull`] while 1,024 detached sends of this node or client to this child are pending, or 16 MiB of them. Any other
+    /// [`CallError::Undelivered`] that is known at once, such as [`Undelivered::TooLarge`].
+    ///
+    /// # Example
+    /// ```
+    /// # use haulout::{CallError, ChildContext, Request};
+    /// # #[derive(serde::Serialize, serde::Deserialize)] struct Compact { level: u8 }
+    /// # impl Request for Compact { const NAME: &'static str = "compact"; type Reply = (); }
+    /// /// Queues more work for this child, behind what is in its inbox.
+    /// fn compact_later(ctx: &ChildContext) -> Result<(), CallError> {
+    ///     ctx.child(ctx.id()).send(Compact { level: 1 }).detach()
+    /// }
+    /// ```
+    #[doc(alias = "cast", alias = "try_send", alias = "fire_and_forget")]
+    pub fn detach(self) -> Result<(), CallError> {
+        detached::send(Asked { within: self.within.unwrap_or(DETACHED_WITHIN), ..self.call })
     }
 }
 
@@ -261,12 +319,13 @@ impl IntoFuture for SendToChild {
     type IntoFuture = BoxCall<Self::Output>;
 
     fn into_future(self) -> Self::IntoFuture {
-        Box::pin(async move { self.call.run().await.map(drop) })
+        let call = Asked { within: self.within.unwrap_or(WITHIN), ..self.call };
+        Box::pin(async move { call.run().await.map(drop) })
     }
 }
 
 impl fmt::Debug for SendToChild {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("SendToChild").field("within", &self.call.within).finish_non_exhaustive()
+        f.debug_struct("SendToChild").field("within", &self.within).finish_non_exhaustive()
     }
 }

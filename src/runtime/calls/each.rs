@@ -2,13 +2,14 @@
 
 use std::fmt;
 use std::future::{IntoFuture, poll_fn};
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_core::Stream;
 use tokio::task::JoinSet;
+use tokio::task::coop::consume_budget;
 
 use super::asking::{Access, WITHIN};
 use super::request::{self, Request};
@@ -121,7 +122,11 @@ impl<R: Request> Stream for Replies<R> {
             && let Some(id) = self.unasked.next()
         {
             let call = self.access.clone().child(&id).call_written::<R>(self.body.clone()).within(self.within);
-            self.calls.spawn(async move { (id, call.await) });
+            let Replies { calls, access, .. } = &mut *self;
+            calls.spawn_on(async move { (id, call.await) }, &access.exchange.user);
+        }
+        if self.calls.is_empty() {
+            ready!(pin!(consume_budget()).poll(cx));
         }
         Poll::Ready(match ready!(self.calls.poll_join_next(cx)) {
             // In the user's own `Deserialize`. Otherwise a task fails only when its runtime is shut down.

@@ -1,8 +1,7 @@
 //! A node's part in all calls, shared by who calls, who answers, and the tasks of the streams.
 
-use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::Waker;
 use std::time::Duration;
@@ -10,13 +9,15 @@ use std::time::Duration;
 use bytes::Bytes;
 use smallvec::SmallVec;
 use tokio::runtime::Handle;
-use tokio::sync::{Notify, mpsc, oneshot};
-use tokio::task::AbortHandle;
+use tokio::sync::{mpsc, oneshot};
 
+use super::connections::Connections;
+use super::detached::Detached;
+use super::timers::Timers;
 use crate::error::{CallError, Unavailable, Undelivered};
 use crate::info::ChildStatus;
-use crate::proto::calls::{Answer, BODY_BYTES_MAX, CallOutput, Calls, RunMark, Target};
-use crate::proto::{Command, ConnId, Epoch, InstanceId, Node, Reply, RequestId, Rules, Time};
+use crate::proto::calls::{Answer, BODY_BYTES_MAX, CallOutput, Calls, MarkState, RunMark, Target};
+use crate::proto::{Command, Epoch, InstanceId, Node, Reply, RequestId, Rules, Stats, Time};
 use crate::runtime::clock::Clock;
 use crate::runtime::node::{Call, answer_or_cancel, unexpected};
 use crate::runtime::state::View;
@@ -31,26 +32,22 @@ const FIRST_REQUEST: u64 = 1 << 61;
 /// After so long a child is sought anew, if anybody still waits for it.
 const SEEK_MAX: Duration = Duration::from_secs(10);
 
-/// For so long calls may still be answered on a stream that is closed.
-const FAREWELL: Duration = Duration::from_secs(1);
-
-/// Sooner than the time of most calls is up, and rare enough to cost nothing.
-const EARLY_TIMER: Duration = Duration::from_millis(100);
-
 /// See the module. One lock holds all of it: it is taken for less than a microsecond at a time, and none of the user's code runs
 /// meanwhile.
 pub(in crate::runtime) struct Exchange {
     calls: Mutex<Calls<Caller, Waker>>,
     pub(super) clock: Clock,
-    user: Handle,
+    pub(super) user: Handle,
     view: View,
     /// To the protocol loop, which lives on only for handles.
     orders: mpsc::WeakUnboundedSender<Call>,
-    streams: Mutex<BTreeMap<ConnId, Option<AbortHandle>>>,
+    pub(super) connections: Connections,
     requests: AtomicU64,
-    /// Rings when the last stream has ended.
-    at_rest: Notify,
-    has_early_timer: AtomicBool,
+    pub(super) timers: Timers,
+    pub(super) detached: Detached,
+    /// Until when runs may take requests, in nanoseconds.
+    allowed_until: AtomicU64,
+    pub(super) dead_connections: AtomicU64,
     /// The largest request that is made here, and the largest reply.
     pub(super) body_bytes_max: usize,
     /// Where every request goes, if this is the part of a client.
@@ -75,18 +72,18 @@ impl Exchange {
         orders: mpsc::WeakUnboundedSender<Call>,
         body_bytes_max: usize,
     ) -> Self {
-        let (calls, streams) = (Mutex::new(Calls::new(me, rules)), Mutex::default());
-        let (requests, at_rest) = (AtomicU64::new(FIRST_REQUEST), Notify::new());
         Exchange {
-            calls,
+            calls: Mutex::new(Calls::new(me, rules)),
             clock,
+            timers: Timers::new(user.clone()),
             user,
             view,
             orders,
-            streams,
-            requests,
-            at_rest,
-            has_early_timer: AtomicBool::new(false),
+            connections: Connections::default(),
+            requests: AtomicU64::new(FIRST_REQUEST),
+            detached: Detached::default(),
+            allowed_until: AtomicU64::new(u64::MAX),
+            dead_connections: AtomicU64::new(0),
             body_bytes_max,
             gateway: None,
         }
@@ -123,16 +120,24 @@ impl Exchange {
         done
     }
 
-    /// Makes the timers of calls cheap. For a timer that is due before all others tokio wakes a worker, by a system call, and where
-    /// calls follow each other each one is such a timer. So an earlier one is kept while calls are made.
-    pub(super) fn keep_early_timer(self: &Arc<Self>) {
-        if !self.has_early_timer.load(Ordering::Relaxed) && !self.has_early_timer.swap(true, Ordering::Relaxed) {
-            let exchange = self.clone();
-            self.user.spawn(async move {
-                tokio::time::sleep(EARLY_TIMER).await;
-                exchange.has_early_timer.store(false, Ordering::Relaxed);
-            });
+    /// Renews the lease of [`Node::requests_allowed_until`], and wakes the runs that have found it expired.
+    pub(in crate::runtime) fn allow_requests_until(self: &Arc<Self>, until: Time) {
+        let before = Time::from_nanos(self.allowed_until.swap(until.as_nanos(), Ordering::SeqCst));
+        // The clock is read after the swap, so it is not behind that of a run which saw the old lease.
+        if until > before && before <= self.clock.now() {
+            self.with(|calls, now| calls.release_requests(now));
         }
+    }
+
+    /// Whether runs may take requests. Ask it under the lock.
+    pub(super) fn allows_requests(&self, now: Time) -> bool {
+        now.as_nanos() < self.allowed_until.load(Ordering::SeqCst)
+    }
+
+    /// Adds what is counted here.
+    pub(in crate::runtime) fn measure(&self, stats: &mut Stats) {
+        stats.call_connections_dead += self.dead_connections.load(Ordering::Relaxed);
+        stats.detached_sends_failed += self.detached.failed.load(Ordering::Relaxed);
     }
 
     fn calls(&self) -> MutexGuard<'_, Calls<Caller, Waker>> {
@@ -157,6 +162,7 @@ impl Exchange {
                 self.with(|calls, now| calls.answer(now, conn, Answer::Failed { call, error }));
             }
             CallOutput::Close(conn) => self.abort(conn),
+            CallOutput::Check { host, conn } => drop(self.order(Call::CheckCalls(host, conn))),
         }
     }
 
@@ -175,7 +181,7 @@ impl Exchange {
         let exchange = self.clone();
         self.user.spawn(async move {
             if !pause.is_zero() {
-                tokio::time::sleep(pause).await;
+                exchange.timers.sleep(pause).await;
             }
             let found = match exchange.look(&to, not) {
                 Some(found) => found,
@@ -226,9 +232,9 @@ impl Exchange {
         }
     }
 
-    /// Says whether a life is over, as far as that can be looked up at once.
-    pub(super) fn is_over(&self) -> impl Fn(&Target, &RunMark) -> bool + '_ {
-        |to, run| self.view.peek(|node| node.is_over(to.scope(), to.id(), run)).unwrap_or(false)
+    /// Says what the node knows about a run, as far as that can be looked up at once.
+    pub(super) fn is_over(&self) -> impl Fn(&Target, &RunMark) -> MarkState + '_ {
+        |to, run| self.view.peek(|node| node.is_over(to.scope(), to.id(), run)).unwrap_or(MarkState::Unsure)
     }
 
     /// Says why a child was not reached, if it does not run.
@@ -253,62 +259,6 @@ impl Exchange {
         let (reply, answer) = oneshot::channel();
         self.order(Call::Read(Box::new(move |node| drop(reply.send(read(node))))));
         answer.await.ok()
-    }
-
-    /// Spawns the task of a stream, and keeps it to end it when the protocol says so.
-    pub(super) fn keep(&self, conn: ConnId, serve: impl Future<Output = ()> + Send + 'static) {
-        self.streams().insert(conn, None);
-        let task = self.user.spawn(serve).abort_handle();
-        // If it has ended already, its place is gone.
-        self.streams().entry(conn).and_modify(|kept| *kept = Some(task));
-    }
-
-    /// The task of a stream has ended.
-    pub(super) fn ended(self: &Arc<Self>, conn: ConnId) {
-        let is_last = {
-            let mut streams = self.streams();
-            streams.remove(&conn);
-            streams.is_empty()
-        };
-        self.with(|calls, now| calls.closed(now, conn));
-        self.order(Call::StreamEnded(conn));
-        if is_last {
-            self.at_rest.notify_one();
-        }
-    }
-
-    fn abort(&self, conn: ConnId) {
-        let task = self.streams().get(&conn).cloned().flatten();
-        task.into_iter().for_each(|task| task.abort());
-    }
-
-    /// Asks nothing more on a stream, and ends it soon: its other end has left, or is gone.
-    pub(in crate::runtime) fn close(self: &Arc<Self>, conn: ConnId) {
-        if self.streams().contains_key(&conn) {
-            self.with(|calls, now| calls.part(now, conn));
-            let exchange = self.clone();
-            self.user.spawn(async move {
-                tokio::time::sleep(FAREWELL).await;
-                exchange.abort(conn);
-            });
-        }
-    }
-
-    /// The node leaves: calls that are under way may end, for a short time.
-    pub(in crate::runtime) async fn finish(self: &Arc<Self>) {
-        self.with(|calls, now| calls.leave(now));
-        let wait = async {
-            while !self.streams().is_empty() {
-                self.at_rest.notified().await;
-            }
-        };
-        if tokio::time::timeout(FAREWELL, wait).await.is_err() {
-            self.streams().values().flatten().for_each(AbortHandle::abort);
-        }
-    }
-
-    fn streams(&self) -> MutexGuard<'_, BTreeMap<ConnId, Option<AbortHandle>>> {
-        self.streams.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(in crate::runtime) fn unreachable(self: &Arc<Self>, host: InstanceId) {

@@ -5,7 +5,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use tokio::sync::{mpsc, watch};
-use tokio::time::timeout;
 
 use super::asking::{Access, WITHIN};
 use super::errands::{self, Watch};
@@ -75,7 +74,7 @@ impl Gateway {
     async fn long_outage(&self) -> Arc<str> {
         let mut outage = self.outage.clone();
         while outage.wait_for(Option::is_some).await.is_ok() && outage.has_changed().is_ok() {
-            let lasts = timeout(WITHIN, outage.wait_for(Option::is_none)).await.is_err();
+            let lasts = self.exchange.timers.timeout(WITHIN, outage.wait_for(Option::is_none)).await.is_err();
             if let Some(why) = self.outage().filter(|_| lasts) {
                 return why;
             }

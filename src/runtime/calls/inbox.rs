@@ -5,14 +5,21 @@ use std::future::{Future, poll_fn};
 use std::marker::PhantomData;
 use std::pin::pin;
 use std::sync::Arc;
-use std::task::Poll;
+use std::task::{Context, Poll};
+use std::time::Duration;
 
 use bytes::Bytes;
+use tokio::task::coop::consume_budget;
 
 use super::exchange::Exchange;
 use super::request::{self, Request};
+use crate::proto::Time;
 use crate::proto::calls::{Back, Ended, RunMark, Taken, Target};
 use crate::runtime::context::ChildContext;
+
+/// How long a child may take one request after the other before it yields. tokio's budget counts operations, and 128 slow requests would
+/// hold their replies back for seconds.
+const TIME_SLICE: Duration = Duration::from_millis(2);
 
 /// What is asked of a child, in the order in which it came; from [`ChildContext::inbox`].
 ///
@@ -22,6 +29,15 @@ pub struct Inbox {
     ctx: ChildContext,
     exchange: Arc<Exchange>,
     seat: Option<Seat>,
+    /// Since when it has had a request each time it was asked.
+    busy_since: Option<Time>,
+}
+
+/// What a run does next.
+enum Step {
+    Take(Taken),
+    Yield,
+    End,
 }
 
 /// A run's place at its inbox.
@@ -35,42 +51,35 @@ pub(in crate::runtime) struct Seat {
 
 impl Inbox {
     pub(in crate::runtime) fn new(ctx: ChildContext, exchange: Arc<Exchange>) -> Self {
-        Inbox { ctx, exchange, seat: None }
+        Inbox { ctx, exchange, seat: None, busy_since: None }
     }
 
     /// The next request. `None` when the child is to stop, or has made another inbox after this one. May be dropped before it resolves
     /// and called again: nothing is lost, so it is safe in `select!`.
+    ///
+    /// While requests keep coming it yields to the runtime every 2 ms, so that replies are sent and other tasks run.
     pub async fn next(&mut self) -> Option<Received> {
-        if self.ctx.is_stopping() {
-            self.ctx.close_inbox();
-            return None;
-        }
-        if self.seat.is_none() {
+        consume_budget().await;
+        if self.seat.is_none() && !self.ctx.is_stopping() {
             self.seat = self.open().await;
         }
-        let Inbox { ctx, exchange, seat } = self;
-        let seat = seat.as_ref()?;
+        let Inbox { ctx, exchange, seat, busy_since } = self;
         let mut stopping = pin!(ctx.stopping());
-        let taken = poll_fn(|cx| {
-            if !ctx.has_inbox(seat.turn) {
-                return Poll::Ready(None);
+        while let Some(seat) = seat {
+            let step = poll_fn(|cx| match seat.poll_take(ctx, exchange, busy_since, cx) {
+                Poll::Pending => stopping.as_mut().poll(cx).map(|()| Step::End),
+                step => step,
+            });
+            match step.await {
+                Step::Take(taken) => return Some(Received { ctx: ctx.clone(), taken: Some(taken), unreadable: None }),
+                Step::Yield => tokio::task::yield_now().await,
+                Step::End => break,
             }
-            if let Some(taken) = exchange.with(|calls, now| calls.take(now, &seat.to, seat.run, || cx.waker().clone()))
-            {
-                return Poll::Ready(Some(taken));
-            }
-            stopping.as_mut().poll(cx).map(|()| None)
-        })
-        .await;
-        if taken.is_none() && ctx.is_stopping() {
+        }
+        if ctx.is_stopping() {
             ctx.close_inbox();
         }
-        taken.map(|taken| Received {
-            to: seat.to.clone(),
-            taken: Some(taken),
-            exchange: exchange.clone(),
-            unreadable: None,
-        })
+        None
     }
 
     /// `None` if the node is gone.
@@ -83,6 +92,37 @@ impl Inbox {
     }
 }
 
+impl Seat {
+    fn poll_take(
+        &self,
+        ctx: &ChildContext,
+        exchange: &Arc<Exchange>,
+        busy_since: &mut Option<Time>,
+        cx: &Context<'_>,
+    ) -> Poll<Step> {
+        if !ctx.has_inbox(self.turn) {
+            return Poll::Ready(Step::End);
+        }
+        exchange.with(|calls, now| {
+            let since = busy_since.take().unwrap_or(now);
+            // In this order: after a pause, replaced runs are told to stop before requests are allowed again.
+            let is_allowed = exchange.allows_requests(now);
+            if ctx.is_stopping() {
+                Poll::Ready(Step::End)
+            } else if !is_allowed {
+                calls.hold_requests(&self.to, self.run, cx.waker().clone());
+                Poll::Pending
+            } else if now.since(since) >= TIME_SLICE {
+                Poll::Ready(Step::Yield)
+            } else {
+                let taken = calls.take(now, &self.to, self.run, || cx.waker().clone());
+                *busy_since = taken.is_some().then_some(since);
+                taken.map_or(Poll::Pending, |taken| Poll::Ready(Step::Take(taken)))
+            }
+        })
+    }
+}
+
 impl fmt::Debug for Inbox {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Inbox").field("of", self.ctx.id()).finish_non_exhaustive()
@@ -92,11 +132,11 @@ impl fmt::Debug for Inbox {
 /// A request that a child has taken from its [`Inbox`].
 ///
 /// Find out what it is by [`read`](Self::read), once for each type that the child knows. If it is dropped unread and the child goes on,
-/// whoever called learns that the child does not take such requests, and that nothing was done. If the run ends, the next one gets it.
+/// whoever called learns that the child does not take such requests, and that nothing was done. If the run returns `Ok` instead, the next
+/// one gets it. If the run fails, it is not handed out again, and the caller gets [`Undelivered`](crate::Undelivered).
 pub struct Received {
-    to: Target,
+    ctx: ChildContext,
     taken: Option<Taken>,
-    exchange: Arc<Exchange>,
     unreadable: Option<String>,
 }
 
@@ -130,16 +170,16 @@ impl Received {
     /// Gives the request back: whoever called learns this reason, and that nothing was done.
     pub fn refuse(mut self, why: impl fmt::Display) {
         if let Some(taken) = self.taken.take() {
-            end(&self.exchange, taken.back, Err(Ended::Refused(why.to_string())));
+            end(self.ctx.exchange(), taken.back, Err(Ended::Refused(why.to_string())));
         }
     }
 
     /// The child has it now. Who wants no reply is told so.
     fn answer(&self, taken: &Taken) -> Answering {
         if !taken.request.wants_reply {
-            end(&self.exchange, taken.back, Ok(Bytes::new()));
+            end(self.ctx.exchange(), taken.back, Ok(Bytes::new()));
         }
-        Answering { exchange: self.exchange.clone(), back: taken.request.wants_reply.then_some(taken.back) }
+        Answering { exchange: self.ctx.exchange().clone(), back: taken.request.wants_reply.then_some(taken.back) }
     }
 }
 
@@ -151,7 +191,7 @@ impl Drop for Received {
     fn drop(&mut self) {
         if let Some(taken) = self.taken.take() {
             let how = self.unreadable.take().map_or(Ended::Unknown, Ended::Unreadable);
-            self.exchange.with(|calls, now| calls.leave_unread(now, &self.to, taken.back, how));
+            self.ctx.leave_unread(taken.back, how);
         }
     }
 }

@@ -3,8 +3,10 @@
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
+use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
 
 use super::errands::{self, Change, Changed, List, Listed, Watch};
@@ -20,12 +22,15 @@ use crate::runtime::supervisor::PEEKED_MAX;
 
 /// Errands that one client may have under way. Most are watches, which take about a kilobyte each.
 const ERRANDS_MAX: usize = 16_384;
+/// How often an errand checks whether the replies of its client are still backed up.
+const CHOKED_PAUSE: Duration = Duration::from_millis(50);
 
 /// See the module.
 pub(super) struct Reception {
     exchange: Arc<Exchange>,
     conn: ConnId,
     scope: ScopeId,
+    drains: watch::Receiver<bool>,
     tasks: JoinSet<CallNo>,
     under_way: BTreeMap<CallNo, AbortHandle>,
 }
@@ -48,8 +53,8 @@ fn refused(why: impl Display) -> Failure {
 }
 
 impl Reception {
-    pub(super) fn new(exchange: Arc<Exchange>, conn: ConnId, scope: ScopeId) -> Self {
-        Reception { exchange, conn, scope, tasks: JoinSet::new(), under_way: BTreeMap::new() }
+    pub(super) fn new(exchange: Arc<Exchange>, conn: ConnId, scope: ScopeId, drains: watch::Receiver<bool>) -> Self {
+        Reception { exchange, conn, scope, drains, tasks: JoinSet::new(), under_way: BTreeMap::new() }
     }
 
     /// Takes the errands out of what the client has asked.
@@ -57,11 +62,22 @@ impl Reception {
         while let Some(ended) = self.tasks.try_join_next() {
             ended.into_iter().for_each(|call| drop(self.under_way.remove(&call)));
         }
-        let scope = errands::scope();
-        for question in questions.extract_if(.., |question| question.target().is_some_and(|to| to.scope() == scope)) {
+        let (scope, exchange, conn) = (errands::scope(), self.exchange.clone(), self.conn);
+        let is_taken = |question: &mut Question| match question {
+            Question::Ask { to, .. } => to.scope() == scope && exchange.with(|calls, _| calls.admit_errand(conn)),
+            // Answered as for any child, so that a request which was returned is sent again.
+            Question::Again { .. } => false,
+            other => other.target().is_some_and(|to| to.scope() == scope),
+        };
+        for question in questions.extract_if(.., is_taken) {
             match question {
                 Question::Ask { call, request, .. } => self.begin(call, request),
-                Question::GiveUp { call, .. } => self.under_way.remove(&call).iter().for_each(AbortHandle::abort),
+                Question::GiveUp { call, .. } => {
+                    if let Some(task) = self.under_way.remove(&call) {
+                        task.abort();
+                        tell(&exchange, conn, call, Err(Failure::Ended(Ended::Dropped)));
+                    }
+                }
                 // An errand begins at once, so it is too late to withdraw it.
                 _ => {}
             }
@@ -70,13 +86,17 @@ impl Reception {
 
     fn begin(&mut self, call: CallNo, errand: calls::Request) {
         let (exchange, conn, scope) = (self.exchange.clone(), self.conn, self.scope);
+        let drains = self.drains.clone();
         if self.under_way.len() >= ERRANDS_MAX {
             let why =
                 format!("a client may have {ERRANDS_MAX} watches, changes and listings under way: make fewer at once");
             return tell(&exchange, conn, call, Err(refused(why)));
         }
         let task = self.tasks.spawn(async move {
-            tell(&exchange, conn, call, run(&exchange, scope, errand).await);
+            while exchange.with(|calls, _| calls.is_choked(conn)) {
+                tokio::time::sleep(CHOKED_PAUSE).await;
+            }
+            tell(&exchange, conn, call, run(&exchange, scope, errand, drains).await);
             call
         });
         self.under_way.insert(call, task).iter().for_each(AbortHandle::abort);
@@ -94,14 +114,25 @@ fn tell(exchange: &Arc<Exchange>, conn: ConnId, call: CallNo, result: Result<Byt
     });
 }
 
-async fn run(exchange: &Exchange, scope: ScopeId, errand: calls::Request) -> Result<Bytes, Failure> {
+async fn run(
+    exchange: &Exchange,
+    scope: ScopeId,
+    errand: calls::Request,
+    mut drains: watch::Receiver<bool>,
+) -> Result<Bytes, Failure> {
     let name = errand.name.clone();
     let written = match std::str::from_utf8(name.as_bytes()) {
         Ok(Change::NAME) => request::write(&change(exchange, scope, read(errand)?).await?),
         Ok(List::NAME) => request::write(&list(exchange, scope, read(errand)?).await?),
         Ok(Watch::NAME) => {
             let Watch { id, known } = read(errand)?;
-            request::write(&exchange.watch(&Target::new(scope, id), known).await?)
+            let to = Target::new(scope, id);
+            let status = tokio::select! {
+                status = exchange.watch(&to, known) => status?,
+                // A watch has no end to wait for.
+                _ = drains.wait_for(|drains| *drains) => return Err(Failure::Unavailable),
+            };
+            request::write(&status)
         }
         _ => return Err(refused("it does not know what is asked: deploy a later haulout there")),
     };

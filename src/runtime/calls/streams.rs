@@ -9,10 +9,13 @@ use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
 use serde::de::DeserializeOwned;
+use socket2::{SockRef, TcpKeepalive};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
+use tokio::task::yield_now;
 
 use super::Exchange;
+use super::connections::Signals;
 use super::reception::Reception;
 use crate::lines::line;
 use crate::proto::calls::{Answer, Hearing, Incoming, Malformed, Question, Seals, Sending};
@@ -24,6 +27,8 @@ use crate::runtime::frames::{self, Decoder};
 const PING_AFTER: Duration = Duration::from_millis(500);
 /// After so many in vain it gives the node up: a little later than members would, and within the usual time of a call.
 const PINGS_MAX: u32 = 5;
+/// After so long without a packet, the kernel probes an accepted connection. A caller that runs pings more often.
+const PROBE_AFTER: Duration = Duration::from_secs(5);
 
 /// A stream on which both ends have shaken hands, on its way from the protocol loop to here.
 pub(in crate::runtime) struct Handover {
@@ -45,9 +50,15 @@ impl Handover {
         rest: BytesMut,
         exchange: &Arc<Exchange>,
     ) {
+        // Before the task runs, so that whatever the protocol loop says next finds the connection.
+        exchange.with(|calls, now| match (conn.is_accepted(), self.client_of) {
+            (true, Some(_)) => calls.accepted_client(now, conn, self.peer, self.abilities),
+            (true, None) => calls.accepted(conn, self.peer, self.abilities),
+            (false, _) => calls.opened(now, self.peer, conn, self.abilities),
+        });
         let held = Held { exchange: exchange.clone(), conn };
-        exchange.keep(conn, async move {
-            if let Err(error) = serve(self, stream, rest, &held).await {
+        exchange.keep(conn, self.peer, |signals| async move {
+            if let Err(error) = serve(self, stream, rest, signals, &held).await {
                 line!([conn, error = error.to_string()], debug!(?conn, %error, "a stream for calls has ended"));
             }
         });
@@ -66,13 +77,17 @@ impl Drop for Held {
     }
 }
 
-async fn serve(handover: Handover, stream: std::net::TcpStream, rest: BytesMut, held: &Held) -> io::Result<()> {
+async fn serve(
+    handover: Handover,
+    stream: std::net::TcpStream,
+    rest: BytesMut,
+    signals: Signals,
+    held: &Held,
+) -> io::Result<()> {
     let Held { exchange, conn } = held;
-    exchange.with(|calls, now| match (conn.is_accepted(), handover.client_of) {
-        (true, Some(_)) => calls.accepted_client(*conn, handover.peer, handover.abilities),
-        (true, None) => calls.accepted(*conn, handover.peer, handover.abilities),
-        (false, _) => calls.opened(now, handover.peer, *conn, handover.abilities),
-    });
+    if conn.is_accepted() {
+        expect_keepalives(&stream, handover.client_of.is_some());
+    }
     let mut stream = TcpStream::from_std(stream)?;
     let Handover { seals: Seals { sending, hearing }, client_of, early, .. } = handover;
     let (reader, writer) = stream.split();
@@ -80,35 +95,75 @@ async fn serve(handover: Handover, stream: std::net::TcpStream, rest: BytesMut, 
     let (decoder, incoming) = (Decoder::going_on(rest), Incoming::default());
     let reader = Reader { reader, decoder, hearing, incoming, early, is_crowded, has_heard };
     if conn.is_accepted() {
-        let mut reception = client_of.map(|scope| Reception::new(exchange.clone(), *conn, scope));
+        let mut reception = client_of.map(|scope| Reception::new(exchange.clone(), *conn, scope, signals.drains));
         let is_over = exchange.is_over();
-        let hear = |question: &mut Vec<Question>| {
+        let hear = |question: &mut Vec<Question>, read| {
             reception.iter_mut().for_each(|reception| reception.take_errands(question));
             exchange.with(|calls, now| {
                 question.drain(..).for_each(|question| calls.handle_question(now, *conn, question, &is_over));
+                calls.note_progress(now, *conn, read);
             });
         };
         tokio::select! {
             ended = reader.run(hear) => ended,
             ended = write(writer, sending, exchange, *conn, is_crowded) => ended,
+            () = exchange.confirm_checks(signals.checks) => Ok(()),
         }
     } else {
-        let hear = |answers: &mut Vec<Answer>| {
-            exchange.with(|calls, now| answers.drain(..).for_each(|answer| calls.handle_answer(now, *conn, answer)));
+        let hear = |answers: &mut Vec<Answer>, _| {
+            if !answers.is_empty() {
+                exchange
+                    .with(|calls, now| answers.drain(..).for_each(|answer| calls.handle_answer(now, *conn, answer)));
+            }
         };
         tokio::select! {
             ended = reader.run(hear) => ended,
             ended = write(writer, sending, exchange, *conn, is_crowded) => ended,
             () = silence(exchange, *conn, has_heard), if client_of.is_some() => Err(io::ErrorKind::TimedOut.into()),
+            () = death(exchange, *conn, has_heard), if client_of.is_none() => Err(io::ErrorKind::TimedOut.into()),
         }
     }
+}
+
+/// Has the kernel close an accepted connection whose peer has vanished. Its kernel answers for a peer that is only busy.
+///
+/// Keepalives cover an idle connection. With data in flight, a member replaces the connection itself; a client that has vanished can't, so
+/// it has 10 s to accept more of it.
+fn expect_keepalives(stream: &std::net::TcpStream, is_client: bool) {
+    let (socket, keepalive) = (SockRef::from(stream), TcpKeepalive::new().with_time(PROBE_AFTER));
+    #[cfg(any(target_os = "linux", target_os = "android", target_os = "macos", target_os = "freebsd"))]
+    let keepalive = keepalive.with_interval(Duration::from_secs(1)).with_retries(5);
+    // The connection works without either, so a system that refuses one is let be.
+    let _ = socket.set_tcp_keepalive(&keepalive);
+    if is_client {
+        #[cfg(any(target_os = "linux", target_os = "android"))]
+        let _ = socket.set_tcp_user_timeout(Some(2 * PROBE_AFTER));
+    }
+}
+
+/// Sleeps, and then lets the runtime poll its sockets: if it was blocked meanwhile, what has come is read before silence is judged.
+async fn pause(exchange: &Exchange, duration: Duration) {
+    exchange.timers.sleep(duration).await;
+    yield_now().await;
+}
+
+/// Ends when a connection to a member is dead.
+async fn death(exchange: &Arc<Exchange>, conn: ConnId, has_heard: &AtomicBool) {
+    while let Some(next) = exchange.with(|calls, now| calls.tick(now, conn, has_heard.swap(false, Ordering::Relaxed))) {
+        pause(exchange, next).await;
+    }
+    exchange.dead_connections.fetch_add(1, Ordering::Relaxed);
+    line!(
+        [conn],
+        warn!(?conn, "a connection for calls has gone dead and is replaced; check firewalls between the nodes")
+    );
 }
 
 /// Ends when the node of a client has fallen silent. Pings are counted and not time, so that a client that stood still blames nobody.
 async fn silence(exchange: &Arc<Exchange>, conn: ConnId, has_heard: &AtomicBool) {
     let mut pings = 0;
     while pings <= PINGS_MAX {
-        tokio::time::sleep(PING_AFTER).await;
+        pause(exchange, PING_AFTER).await;
         if has_heard.swap(false, Ordering::Relaxed) {
             pings = 0;
         } else {
@@ -131,9 +186,9 @@ struct Reader<'a, R> {
 }
 
 impl<R: AsyncRead + Unpin> Reader<'_, R> {
-    /// Gives what comes to `hear`, all that was read at once together.
-    async fn run<M: DeserializeOwned>(mut self, mut hear: impl FnMut(&mut Vec<M>)) -> io::Result<()> {
-        let (mut opened, mut heard) = (Vec::new(), Vec::new());
+    /// Gives what comes to `hear`, all that was read at once together, with the number of bytes read.
+    async fn run<M: DeserializeOwned>(mut self, mut hear: impl FnMut(&mut Vec<M>, usize)) -> io::Result<()> {
+        let (mut opened, mut heard, mut read) = (Vec::new(), Vec::new(), 0);
         for frame in std::mem::take(&mut self.early) {
             self.take(&frame, &mut opened, &mut heard)?;
         }
@@ -143,9 +198,10 @@ impl<R: AsyncRead + Unpin> Reader<'_, R> {
             }
             if !heard.is_empty() {
                 self.is_crowded.store(heard.len() > 1, Ordering::Relaxed);
-                hear(&mut heard);
             }
-            if self.reader.read_buf(self.decoder.buffer()).await? == 0 {
+            hear(&mut heard, read);
+            read = self.reader.read_buf(self.decoder.buffer()).await?;
+            if read == 0 {
                 return Ok(());
             }
             self.has_heard.store(true, Ordering::Relaxed);
@@ -198,7 +254,7 @@ async fn next_frame(exchange: &Arc<Exchange>, conn: ConnId, is_crowded: &AtomicB
         });
         match next.await {
             Some(frame) => return frame,
-            None => tokio::task::yield_now().await,
+            None => yield_now().await,
         }
         has_waited = true;
     }

@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use tokio::task::coop::consume_budget;
+
 use super::asking::ChildRef;
 use crate::error::WatchError;
 use crate::info::{ChildStatus, Outcome};
@@ -54,6 +56,7 @@ impl ChildRef {
     }
 
     async fn status_after(self, known: Option<ChildStatus>) -> Result<ChildStatus, WatchError> {
+        consume_budget().await;
         let held = self.held?;
         Ok(match &held.access.gateway {
             Some(gateway) => gateway.watch(held.to.id(), known).await?,

@@ -1,5 +1,7 @@
 //! Children that take calls, and what they can be asked.
 
+use std::time::Duration;
+
 use haulout::{BoxError, Child, ChildContext, ChildSpec, Key, Request, Security};
 use serde::{Deserialize, Serialize};
 
@@ -32,6 +34,10 @@ pub(crate) enum Odd {
     /// It asks another child where that is, and replies with the length of the answer.
     Pass(String),
     Long(usize),
+    /// It replies after so long, and serves others meanwhile.
+    Later(Duration),
+    /// It blocks its thread for so long.
+    Block(Duration),
 }
 
 impl Request for Odd {
@@ -39,13 +45,22 @@ impl Request for Odd {
     type Reply = bytes::Bytes;
 }
 
-/// Every second run of a child ends over it.
+/// Every second run of a child returns `Ok` without reading it.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Picky;
 
 impl Request for Picky {
     const NAME: &'static str = "picky";
     type Reply = u32;
+}
+
+/// Every run fails without reading it.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Poison;
+
+impl Request for Poison {
+    const NAME: &'static str = "poison";
+    type Reply = ();
 }
 
 /// Nobody knows it.
@@ -69,6 +84,9 @@ impl Child for Account {
         let mut inbox = ctx.inbox();
         while let Some(mut received) = inbox.next().await {
             if received.name() == Picky::NAME && ctx.epoch().run % 2 == 1 {
+                return Ok(());
+            }
+            if received.name() == Poison::NAME {
                 return Err("not this one".into());
             }
             if received.read::<Picky>().map(|(_, reply)| reply.send(ctx.epoch().run)).is_some() {
@@ -86,6 +104,15 @@ impl Child for Account {
                     Odd::Refuse => reply.refuse("it is odd"),
                     Odd::Pass(id) => reply.send(ctx.child(id).call(Place).await?.0.into()),
                     Odd::Long(length) => reply.send(vec![7; length].into()),
+                    Odd::Later(time) => drop(tokio::spawn(async move {
+                        tokio::time::sleep(time).await;
+                        reply.send(bytes::Bytes::new());
+                    })),
+                    Odd::Block(time) => {
+                        #[allow(clippy::disallowed_methods, reason = "blocking is what is tested")]
+                        std::thread::sleep(time);
+                        reply.send(bytes::Bytes::new());
+                    }
                 }
             }
         }

@@ -12,6 +12,7 @@ pub(crate) mod journal;
 #[path = "../ports.rs"]
 mod ports;
 pub(crate) mod process;
+pub(crate) mod relay;
 
 pub(crate) use cluster::{Cluster, Member};
 pub(crate) use journal::{Act, Journal, Worker};

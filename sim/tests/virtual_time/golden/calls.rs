@@ -35,6 +35,7 @@ fn questions() -> Vec<(&'static str, Question)> {
         ("Question::Anew", Question::Anew),
         ("Question::GiveUp", Question::GiveUp { call: 7, to: to() }),
         ("Question::Ping", Question::Ping),
+        ("Question::Track", Question::Track { call: 7, to: to() }),
     ]
 }
 
@@ -65,6 +66,7 @@ fn answers() -> Vec<(&'static str, Answer)> {
         ("Answer::Failed", failed(Undelivered::NoNode("why".into()).into())),
         ("Answer::Failed", failed(Undelivered::NotRunning(NotRunning::Unplaced(Unplaced::NotReady)).into())),
         ("Answer::Failed", failed(InDoubt::Unsent("why".into()).into())),
+        ("Answer::Taken", Answer::Taken { call: 7 }),
     ]
 }
 

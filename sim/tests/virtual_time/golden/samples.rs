@@ -204,6 +204,8 @@ fn of_members() -> Vec<Sample> {
         ("Message::Settled", Message::Settled(true)),
         ("Message::Sequel", Message::Sequel(Sequel { key: key(), steps: Some([1, -2, 300]), args: Some("a".into()) })),
         ("Message::Abilities", Message::Abilities(Abilities::V0_1_1)),
+        ("Message::CheckCalls", Message::CheckCalls(7)),
+        ("Message::CallsServed", Message::CallsServed(7)),
     ]
 }
 

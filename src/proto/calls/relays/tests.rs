@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use super::*;
 use crate::child::ChildId;
-use crate::proto::calls::{Incoming, Request, RequestName, RunMark};
+use crate::proto::calls::{Incoming, Request, RequestName, unsure};
 use crate::proto::group::Abilities;
 use crate::proto::hash::fmix64;
 use crate::proto::{Epoch, InstanceId, ScopeId};
@@ -30,13 +30,23 @@ struct Chain {
     /// The present run of each child, and which calls all its runs have taken.
     children: Vec<(RunMark, Vec<usize>)>,
     calls: Vec<(CallNo, Option<Result<Bytes, CallError>>)>,
+    /// Whether the client's node has heard of every run.
+    knows_runs: bool,
+    /// When questions arrive.
+    now: Time,
 }
 
 impl Chain {
     fn new(children: usize, rules: Rules) -> Self {
         let parts = [CLIENT, RELAY, HOST].map(|part| Calls::new(instance(part), rules));
-        let mut chain =
-            Chain { parts, streams: [1, 1], children: vec![(RunMark::NONE, Vec::new()); children], calls: Vec::new() };
+        let mut chain = Chain {
+            parts,
+            streams: [1, 1],
+            children: vec![(RunMark::NONE, Vec::new()); children],
+            calls: Vec::new(),
+            knows_runs: true,
+            now: NOW,
+        };
         for number in 0..children {
             chain.parts[CLIENT].hold(&child(number));
             chain.restart(number);
@@ -54,9 +64,7 @@ impl Chain {
         for caller in self.calls.len()..self.calls.len() + count {
             let request =
                 Request { name: RequestName::new("n").unwrap(), body: caller.to_string().into(), wants_reply: true };
-            let no =
-                self.parts[CLIENT]
-                    .call((NOW, NOW + Duration::from_secs(5)), &child(to), request, caller, &|_, _| false);
+            let no = self.parts[CLIENT].call((NOW, NOW + Duration::from_secs(5)), &child(to), request, caller, &unsure);
             self.calls.push((no, None));
         }
     }
@@ -73,16 +81,14 @@ impl Chain {
     fn follow(&mut self, part: usize) {
         while let Some(output) = self.parts[part].poll_output() {
             match output {
-                CallOutput::Seek { to, .. } => self.parts[part].found(NOW, &to, Ok(instance(part + 1)), &|_, _| false),
+                CallOutput::Seek { to, .. } => self.parts[part].found(NOW, &to, Ok(instance(part + 1)), &unsure),
                 CallOutput::Dial(host) => {
                     self.streams[part] += 1;
-                    let accept = if part == CLIENT { Calls::accepted_client } else { Calls::accepted };
-                    accept(
-                        &mut self.parts[part + 1],
-                        ConnId::accepted(self.streams[part]),
-                        instance(part),
-                        Abilities::ALL,
-                    );
+                    let (next, conn) = (&mut self.parts[part + 1], ConnId::accepted(self.streams[part]));
+                    match part {
+                        CLIENT => next.accepted_client(NOW, conn, instance(part), Abilities::ALL),
+                        _ => next.accepted(conn, instance(part), Abilities::ALL),
+                    }
                     self.parts[part].opened(NOW, host, ConnId(self.streams[part]), Abilities::ALL);
                 }
                 CallOutput::Ended { caller, result } => assert!(self.calls[caller].1.replace(result).is_none()),
@@ -90,7 +96,7 @@ impl Chain {
                     self.parts[part].answer(NOW, conn, Answer::Failed { call, error });
                 }
                 CallOutput::Close(conn) => self.parts[part].closed(NOW, conn),
-                CallOutput::Wake(()) | CallOutput::Outrun { .. } => {}
+                CallOutput::Wake(()) | CallOutput::Outrun { .. } | CallOutput::Check { .. } => {}
             }
         }
     }
@@ -101,11 +107,12 @@ impl Chain {
         let (dialled, accepted) = (ConnId(self.streams[part]), ConnId::accepted(self.streams[part]));
         let (from, conn) = if is_back { (part + 1, accepted) } else { (part, dialled) };
         let Some(frame) = self.parts[from].next_frame(NOW, conn, || ()) else { return false };
-        let mut incoming = Incoming::default();
+        let (mut incoming, knows_runs) = (Incoming::default(), self.knows_runs);
+        let check = |_: &Target, run: &RunMark| if knows_runs { MarkState::Live(*run) } else { MarkState::Unknown };
         let read = match is_back {
             true => incoming.read(&frame, |answer| self.parts[part].handle_answer(NOW, dialled, answer)),
             false => {
-                incoming.read(&frame, |asked| self.parts[part + 1].handle_question(NOW, accepted, asked, &|_, _| false))
+                incoming.read(&frame, |asked| self.parts[part + 1].handle_question(self.now, accepted, asked, &check))
             }
         };
         read.unwrap();
@@ -141,6 +148,9 @@ impl Chain {
 
 fn random_run(seed: u64, rules: Rules) -> Result<(), &'static str> {
     let mut chain = Chain::new(2, rules);
+    if seed % 2 == 1 {
+        chain.parts.iter_mut().for_each(|part| part.lines.choked_bytes = 2_000);
+    }
     chain.call(0, 1);
     for step in 0..300 {
         let draw = |which: u64, below: usize| fmix64(seed << 32 | step << 8 | which) as usize % below;
@@ -162,7 +172,8 @@ fn random_run(seed: u64, rules: Rules) -> Result<(), &'static str> {
     if chain.parts[RELAY].relays.under_way.is_empty() { Ok(()) } else { Err("left over") }
 }
 
-/// Goal: a client is promised what a node is. Method: bursts that overflow, withdrawals, restarts and broken streams in random order.
+/// Goal: a client is promised what a node is. Method: bursts that overflow, withdrawals, restarts and broken streams in random order. In
+/// every second run the streams choke early.
 #[test]
 fn what_is_passed_on_is_done_once_and_in_order() {
     (0..30).for_each(|seed| assert_eq!(random_run(seed, Rules::default()), Ok(()), "seed {seed}"));
@@ -199,7 +210,7 @@ fn a_client_waits_for_room() {
     assert!(chain.calls.iter().all(|(_, ended)| matches!(ended, Some(Ok(_)))));
 }
 
-/// Goal: an older run gets nothing of a client, though its node knows of no later one. Method: run 2 replies, then run 1 is back.
+/// Goal: an older run gets nothing of a client, though its node has had no reply from a later one. Method: run 2 replies, then run 1 is back.
 #[test]
 fn a_node_goes_by_the_run_that_its_client_has_seen() {
     let mut chain = Chain::new(1, Rules::default());
@@ -212,4 +223,41 @@ fn a_node_goes_by_the_run_that_its_client_has_seen() {
     assert!(chain.deliver(CLIENT, false) && chain.deliver(RELAY, false));
     chain.work(0, 1);
     assert_eq!(chain.children[0].1, [0]);
+}
+
+/// Goal: the mark of a run of an earlier cluster neither blocks its client nor reaches the child's node, where it would restart the
+/// child. Method: run 5 replies; then run 1 is there, and the client's node has never heard of run 5.
+#[test]
+fn a_mark_from_an_earlier_cluster_is_waived() {
+    let mut chain = Chain::new(1, Rules::default());
+    (0..4).for_each(|_| chain.restart(0));
+    chain.call(0, 1);
+    chain.settle(0..1);
+    (chain.children[0].0.epoch.run, chain.knows_runs) = (0, false);
+    chain.restart(0);
+    chain.call(0, 1);
+    assert!(chain.deliver(CLIENT, false));
+    assert_eq!(chain.parts[RELAY].sizes().0, 0, "at first its state may only lag");
+    chain.now = NOW + UNKNOWN_MARK_WAIT;
+    chain.call(0, 1);
+    chain.settle(0..1);
+    assert_eq!(chain.children[0].1, [0, 1, 2]);
+    assert!(chain.calls.iter().all(|(_, ended)| matches!(ended, Some(Ok(_)))));
+}
+
+/// Goal: a node does not pile up replies for a client that does not read them, and loses none. Method: the child works through a full
+/// inbox in small steps while nothing reaches the client.
+#[test]
+fn requests_of_a_client_that_does_not_read_are_recalled() {
+    let mut chain = Chain::new(1, Rules::default());
+    chain.parts[RELAY].lines.choked_bytes = 500;
+    chain.call(0, 1_000);
+    for _ in 0..100 {
+        while chain.deliver(CLIENT, false) || chain.deliver(RELAY, false) || chain.deliver(RELAY, true) {}
+        chain.work(0, 10);
+    }
+    assert!((10..100).contains(&chain.children[0].1.len()), "{} were taken", chain.children[0].1.len());
+    chain.settle(0..1);
+    assert_eq!(chain.judge(), Ok(()));
+    assert!(chain.calls.iter().all(|(_, ended)| matches!(ended, Some(Ok(_)))));
 }

@@ -1,0 +1,82 @@
+//! Connections whose replies are backed up.
+
+use super::*;
+
+const OTHER: ConnId = ConnId(2);
+
+impl Pair {
+    /// The run replies to its next request with so many bytes.
+    fn reply_with(&mut self, bytes: usize) {
+        let (taken, _) = self.take(run(1, 1)).unwrap();
+        self.nodes[1].reply(self.now, taken.back, Ok(vec![0; bytes].into()));
+    }
+
+    /// A third node asks the child, and gets these answers.
+    fn other_asks(&mut self, question: Question) -> Vec<Answer> {
+        self.nodes[1].handle_question(self.now, OTHER, question, &unsure);
+        self.other_hears()
+    }
+
+    fn other_hears(&mut self) -> Vec<Answer> {
+        let mut answers = Vec::new();
+        while let Some(frame) = self.nodes[1].next_frame(self.now, OTHER, || "sender") {
+            Incoming::default().read(&frame, |answer| answers.push(answer)).unwrap();
+        }
+        answers
+    }
+}
+
+/// So many requests were sent, and the reply to the first has choked the connection.
+fn choked(requests: u32) -> Pair {
+    let mut pair = Pair::new();
+    pair.nodes[1].lines.choked_bytes = 1_000;
+    pair.nodes[1].accepted(OTHER, me(2), Abilities::ALL);
+    pair.nodes[1].open_inbox(at(0), child("c"), run(1, 1));
+    (0..requests).for_each(|n| _ = pair.call(n, &n.to_string()));
+    pair.found(1);
+    pair.deliver();
+    pair.reply_with(100_000);
+    pair
+}
+
+fn other_request() -> Question {
+    Question::Ask { call: 1, to: child("c"), left_ms: 5_000, seen: None, request: request("other") }
+}
+
+/// Goal: a caller that reads slowly gets nothing done until it has caught up, and holds up nobody else. Method: its first reply chokes the
+/// connection while two more of its requests wait, and one of another node behind them.
+#[test]
+fn requests_of_a_choked_connection_are_held() {
+    let mut pair = choked(3);
+    pair.other_asks(other_request());
+    assert_eq!(pair.take_all(run(1, 1)), ["other"]);
+    pair.follow(1);
+    while pair.nodes[1].next_frame(at(0), CONN, || "sender").is_some() {}
+    assert!(matches!(pair.nodes[1].poll_output(), Some(CallOutput::Wake("run"))));
+    assert_eq!(pair.take_all(run(1, 1)), ["1", "2"]);
+}
+
+/// Goal: held requests do not keep an inbox full for other callers, and keep their order. Method: they fill more than half of it while
+/// another node waits for room.
+#[test]
+fn held_requests_make_room_for_other_callers() {
+    let count = REQUESTS_MAX as u32;
+    let mut pair = choked(count);
+    assert_eq!(pair.other_asks(Question::Again { to: child("c") }), []);
+    assert!(pair.take(run(1, 1)).is_none());
+    assert_eq!(pair.other_hears(), [Answer::Go { to: child("c") }]);
+    pair.deliver();
+    assert_eq!(pair.take_all(run(1, 1)), (1..count).map(|n| n.to_string()).collect::<Vec<_>>());
+}
+
+/// Goal: replies never close a connection, and a peer that only sends does. Method: more than the limit of each, none of which is read.
+#[test]
+fn only_a_peer_that_sends_without_reading_is_disconnected() {
+    let mut pair = choked(1);
+    let (large, back) = (Bytes::from(vec![0; BODY_BYTES_MAX]), Back { conn: CONN, call: 9, run: run(1, 1) });
+    (0..17).for_each(|_| pair.nodes[1].reply(at(0), back, Ok(large.clone())));
+    pair.follow(1);
+    pair.nodes[1].lines.open.get_mut(&CONN).unwrap().excess_bytes = connections::EXCESS_BYTES_MAX - 1;
+    pair.nodes[1].handle_question(at(0), CONN, Question::Ping, &unsure);
+    assert!(matches!(pair.nodes[1].poll_output(), Some(CallOutput::Close(CONN))));
+}

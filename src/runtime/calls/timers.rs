@@ -1,0 +1,73 @@
+//! The timers of calls, on a thread of their own that starts with the first call and ends with the node or client.
+//!
+//! The caller's runtime can't keep them: there may be none, it may have no time driver, or its clock may be paused in a test, while the
+//! other nodes and the protocol loop run in real time.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock, mpsc};
+use std::thread;
+use std::time::Duration;
+
+use tokio::runtime::{Builder, Handle};
+use tokio::sync::oneshot;
+use tokio::time::{Sleep, Timeout};
+
+/// Sooner than the time of most calls is up, and rare enough to cost nothing.
+const EARLY_TIMER: Duration = Duration::from_millis(100);
+
+/// See the module.
+#[derive(Debug)]
+pub(super) struct Timers {
+    /// The thread's runtime, and what ends it when dropped.
+    thread: OnceLock<Option<(Handle, oneshot::Sender<()>)>>,
+    /// Used if the system has no thread to spare.
+    fallback: Handle,
+    has_early_timer: Arc<AtomicBool>,
+}
+
+impl Timers {
+    pub(super) fn new(fallback: Handle) -> Self {
+        Timers { thread: OnceLock::new(), fallback, has_early_timer: Arc::default() }
+    }
+
+    pub(super) fn sleep(&self, duration: Duration) -> Sleep {
+        let _entered = self.runtime().enter();
+        tokio::time::sleep(duration)
+    }
+
+    pub(super) fn timeout<F: Future>(&self, duration: Duration, future: F) -> Timeout<F> {
+        let _entered = self.runtime().enter();
+        tokio::time::timeout(duration, future)
+    }
+
+    /// Makes the timers of calls cheap. For a timer that is due before all others tokio wakes the thread, by a system call, and where
+    /// calls follow each other each one is such a timer. So an earlier one is kept while calls are made.
+    pub(super) fn keep_early_timer(&self) {
+        if !self.has_early_timer.load(Ordering::Relaxed) && !self.has_early_timer.swap(true, Ordering::Relaxed) {
+            let has_early_timer = self.has_early_timer.clone();
+            self.runtime().spawn(async move {
+                tokio::time::sleep(EARLY_TIMER).await;
+                has_early_timer.store(false, Ordering::Relaxed);
+            });
+        }
+    }
+
+    fn runtime(&self) -> &Handle {
+        self.thread.get_or_init(start).as_ref().map_or(&self.fallback, |(runtime, _)| runtime)
+    }
+}
+
+#[allow(clippy::disallowed_methods, reason = "no other thread is sure to keep real time; see the module")]
+fn start() -> Option<(Handle, oneshot::Sender<()>)> {
+    let ((started, handle), (stop, stopped)) = (mpsc::channel(), oneshot::channel());
+    // Built there, because a runtime must not be dropped in asynchronous code.
+    let run = move || {
+        if let Ok(runtime) = Builder::new_current_thread().enable_time().build()
+            && started.send(runtime.handle().clone()).is_ok()
+        {
+            let _ = runtime.block_on(stopped);
+        }
+    };
+    thread::Builder::new().name("haulout-timers".into()).spawn(run).ok()?;
+    Some((handle.recv().ok()?, stop))
+}
