@@ -1,6 +1,9 @@
 //! Why a node of a new version takes the place of an older one.
 
-use haulout::proto::Rule;
+use std::time::Duration;
+
+use haulout::proto::{Rule, Rules};
+use haulout_sim::{Cluster, NodeIdx};
 
 use crate::support::*;
 
@@ -24,4 +27,90 @@ fn a_newcomer_takes_the_place_of_an_older_node() {
             None => Ok(()),
         }
     });
+}
+
+fn leave(cluster: &mut Cluster, node: NodeIdx) {
+    let leave = cluster.leave(node);
+    let _ = cluster.wait(leave);
+}
+
+fn add(cluster: &mut Cluster, name: &str, version: &str) -> NodeIdx {
+    cluster.set_version(version);
+    let node = cluster.add_node(name);
+    cluster.converge(REST);
+    node
+}
+
+/// Two of four nodes are replaced and a third new one waits. After so long the three leave in this order, those with children when a
+/// node of the version `back_to` is waiting.
+fn rolls_back(rules: Rules, order: [usize; 3], back_to: &str, after: Duration) -> Promise {
+    let mut cluster = cluster(rules, &["a", "b", "c", "d"]);
+    (0..40).for_each(|number| run_child(&mut cluster, A, spec(&format!("child-{number}"), "")));
+    let mut new = Vec::new();
+    for (name, old) in [("e", Some(NodeIdx(3))), ("f", Some(C)), ("g", None)] {
+        new.push(add(&mut cluster, name, "2"));
+        old.into_iter().for_each(|old| leave(&mut cluster, old));
+    }
+    cluster.run_for(after);
+    let had_to = cluster.journal().alive().filter(|run| new.contains(&run.node)).count();
+    let before = cluster.journal().runs().len();
+    let mut replacements = ["i", "h"].to_vec();
+    let mut is_waiting = false;
+    for number in order {
+        if let Some(name) = replacements.pop_if(|_| !is_waiting) {
+            add(&mut cluster, name, back_to);
+        }
+        cluster.run_for(secs(3));
+        leave(&mut cluster, new[number]);
+        is_waiting = number == 2;
+    }
+    cluster.run_for(secs(40));
+    match cluster.journal().runs().len() - before {
+        moves if moves == had_to => no_overlap(&cluster),
+        moves => Err(format!("{moves} moves for {had_to} children, in the order {order:?}")),
+    }
+}
+
+/// Goal: when half a deployment is rolled back, only the children of its nodes move, once each. Method: every order in which the three
+/// new nodes can go.
+#[test]
+fn a_rollback_moves_each_child_once() {
+    let orders = [[0, 2, 1], [2, 0, 1], [0, 1, 2], [1, 0, 2], [1, 2, 0], [2, 1, 0]];
+    needs(Rule::SuccessorsAreOfAnotherVersion, |rules| {
+        orders.into_iter().try_for_each(|order| rolls_back(rules, order, "1", SOON))
+    });
+}
+
+/// Goal: the same if a third version replaces the second, and if the waiting node's half minute ends meanwhile.
+#[test]
+fn a_late_rollback_to_a_third_version_moves_each_child_once() {
+    assert_eq!(rolls_back(Rules::default(), [0, 1, 2], "3", secs(26)), Ok(()));
+}
+
+/// Goal: of two newer versions, the one that came last takes over. Method: a node of each waits when an old one leaves.
+#[test]
+fn the_version_that_came_last_gets_the_place() {
+    let mut cluster = cluster(Rules::default(), &["a", "b", "c"]);
+    let id = ids_owned(&["a", "b", "c"], "c", 1).remove(0);
+    run_child(&mut cluster, A, spec(&id, ""));
+    add(&mut cluster, "broken", "2");
+    let mended = add(&mut cluster, "mended", "3");
+    leave(&mut cluster, C);
+    cluster.run_for(SOON);
+    assert!(runs_on(&cluster, &id, mended));
+}
+
+/// Goal: a successor keeps the place that it was given, whenever it is asked. Method: the old node leaves at each 10 ms of the second
+/// between two of the successor's checks.
+#[test]
+#[ignore = "slow"]
+fn a_successor_keeps_its_place_until_the_old_node_drains() {
+    for after in 0..100 {
+        let mut cluster = cluster(Rules::default(), &["a", "b", "c"]);
+        add(&mut cluster, "d", "2");
+        cluster.run_for(millis(10 * after));
+        leave(&mut cluster, C);
+        cluster.run_for(secs(6));
+        assert!(cluster.members(A).iter().any(|member| &*member.place == "c"), "after {after}0 ms");
+    }
 }

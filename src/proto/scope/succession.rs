@@ -1,8 +1,8 @@
 //! One move in a deployment: a node of a new version takes the place of an older one, so that its children move there, and no others.
 //!
 //! A *place* is the name under which placement counts a member: its own, until it takes that of another one. A newcomer that finds members
-//! of another version waits for a place, as a reserve that owns only what nobody else can run. A member that is to leave asks the one that
-//! has waited longest. That one says whose place it has, and from the moment at which the older one drains, it owns what that one owned.
+//! of another version waits for a place, as a reserve that owns only what nobody else can run. A member that is to leave asks one of
+//! another version, the one that has waited longest. That one says whose place it has, and from the moment at which the older one drains, it owns what that one owned.
 //!
 //! What a member says is in the reserved label `haulout:place` of its record. All of this is off while a node of the first release is in the
 //! scope, which knows members by their names only.
@@ -42,8 +42,10 @@ pub(super) struct Succession {
     dirty: BTreeSet<Arc<str>>,
     /// Until when this node waits for a place.
     waits_until: Option<Time>,
-    /// Whether another one has the place of this node, which will look for a free one.
-    is_outplaced: bool,
+    /// Whether it has begun that wait again, because a node of another version came after it.
+    has_waited_again: bool,
+    /// Another member has the place of this node: when it will look for a free one.
+    outplaced_until: Option<Time>,
     /// When this node, which is to leave, began to look for a successor, and whom it has asked when.
     sought: Option<(Time, Option<(InstanceId, Time)>)>,
 }
@@ -58,6 +60,11 @@ impl ScopeMember {
     fn holds_since(&self) -> Option<u64> {
         let record = &self.record;
         (record.settled && !record.draining && !record.left).then_some(record.joined)
+    }
+
+    /// Whether it has no place to give.
+    fn waits_for_place(&self, cx: &Context) -> bool {
+        self.record.place() == Some("") && !cx.rules.lacks(Rule::SuccessorsAreOfAnotherVersion)
     }
 
     /// The place under which it is counted, if places can be taken.
@@ -109,8 +116,10 @@ impl Scope {
     pub(super) fn follow_places(&mut self, cx: &mut Context) {
         self.find_places();
         let is_reserve = self.members.get(&self.me).is_some_and(|me| me.is_reserve);
-        if is_reserve && self.succession.waits_until.is_none() && !self.succession.is_outplaced {
-            self.succession.is_outplaced = true;
+        if !is_reserve {
+            self.succession.outplaced_until = None;
+        } else if self.succession.waits_until.is_none() && self.succession.outplaced_until.is_none() {
+            self.succession.outplaced_until = Some(cx.now + PATIENCE);
             cx.set_timer(PATIENCE, Wakeup::Settle, Alarm::Place(self.id));
         }
     }
@@ -188,17 +197,31 @@ impl Scope {
 
     /// Looks whether this node still has a reason to wait for a place.
     pub(crate) fn look_at_place(&mut self, cx: &mut Context) {
+        // A timer from the time of waiting, while the predecessor is about to drain.
+        if self.succession.outplaced_until.is_some_and(|until| cx.now < until) {
+            return;
+        }
+        if self.succession.waits_until.is_some() && !self.succession.has_waited_again && self.is_superseded() {
+            (self.succession.waits_until, self.succession.has_waited_again) = (Some(cx.now + WAIT_MAX), true);
+        }
         let is_reserve = self.members.get(&self.me).is_some_and(|me| me.is_reserve);
         let waits = self.succession.waits_until.is_some_and(|until| {
             cx.now < until && self.are_places_taken() && self.has_older() && !self.could_run_more()
         });
-        self.succession.is_outplaced = false;
+        self.succession.outplaced_until = None;
         if waits {
             cx.set_timer(LOOK_INTERVAL, Wakeup::Settle, Alarm::Place(self.id));
         } else if is_reserve || self.succession.waits_until.is_some() {
             self.take_place(cx, self.free_place());
             self.reconcile_dirty(cx);
         }
+    }
+
+    /// Whether a member of another version has settled after this node, as when its deployment is rolled back.
+    fn is_superseded(&self) -> bool {
+        let Some(me) = self.members.get(&self.me).map(|me| &me.record) else { return false };
+        let is_later = |other: &ScopeMember| other.holds_since().is_some_and(|since| since > me.joined);
+        self.members.values().any(|other| other.record.version != me.version && is_later(other))
     }
 
     /// Whether a child has no owner, and would have one if this node did not wait. Only those of groups can.
@@ -221,9 +244,12 @@ impl Scope {
 
     /// A member that is to leave asks this node to take its place.
     pub(super) fn succeed(&mut self, cx: &mut Context, from: Identity) {
-        let place = self.members.get(&from.instance).filter(|member| member.holds_since().is_some());
+        // Nodes of 0.1.1 ask even if they only wait for a place themselves.
+        let has_place = |member: &&ScopeMember| member.holds_since().is_some() && !member.waits_for_place(cx);
+        let place = self.members.get(&from.instance).filter(has_place);
         if let Some(place) = place.map(ScopeMember::place)
             && self.succession.waits_until.is_some()
+            && !cx.draining
         {
             line!([place], info!(%place, "taking the place of a node that leaves"));
             self.take_place(cx, Some(place));
@@ -238,20 +264,40 @@ impl Scope {
         })
     }
 
+    /// The waiting member that is to take the place of this node.
+    ///
+    /// Members of this node's version are probably removed next, so they come last. Of several other versions, the one that was
+    /// deployed last is meant to stay.
+    fn next_successor(&self, cx: &Context) -> Option<InstanceId> {
+        let mine = &self.members.get(&self.me)?.record.version;
+        let waiting = self.succession.takers.get("").into_iter().flatten().filter(|instance| **instance != self.me);
+        let waiting = waiting.filter_map(|instance| {
+            let member = self.members.get(instance)?;
+            Some((member.holds_since()?, *instance, &member.record.version))
+        });
+        let newest = waiting.clone().filter(|(.., version)| *version != mine).max().map(|(.., version)| version);
+        let is_suited = |version| match newest {
+            _ if cx.rules.lacks(Rule::SuccessorsAreOfAnotherVersion) => true,
+            Some(newest) => version == newest,
+            None => !self.expects_newcomer(),
+        };
+        waiting.filter(|(.., version)| is_suited(*version)).min().map(|(_, instance, _)| instance)
+    }
+
     /// Whether this node, which is to leave, has to wait for a successor that takes its place; asks those that wait for one.
     pub(crate) fn seeks_successor(&mut self, cx: &mut Context) -> bool {
-        let Some(mine) = self.members.get(&self.me).filter(|_| self.are_places_taken()).map(ScopeMember::place) else {
-            return false;
+        let me = self.members.get(&self.me).filter(|me| self.are_places_taken() && !me.waits_for_place(cx));
+        let Some(mine) = me.map(ScopeMember::place) else { return false };
+        // The predecessor of this node may name the same place, while it drains.
+        let stays = |instance: &InstanceId| {
+            *instance != self.me && self.members.get(instance).is_some_and(|member| member.holds_since().is_some())
         };
-        let is_other = |instance: &&InstanceId| **instance != self.me;
-        let has_successor = self.succession.takers.get(&mine).into_iter().flatten().any(|it| is_other(&it));
+        let has_successor = self.succession.takers.get(&mine).into_iter().flatten().any(stays);
         let (began, asked) = *self.succession.sought.get_or_insert((cx.now, None));
         if has_successor || cx.now.since(began) >= SEEK_MAX {
             return false;
         }
-        let waiting = self.succession.takers.get("").into_iter().flatten().filter(is_other);
-        let since = |instance: &InstanceId| Some((self.members.get(instance)?.holds_since()?, *instance));
-        let Some((_, next)) = waiting.filter_map(since).min() else { return self.expects_newcomer() };
+        let Some(next) = self.next_successor(cx) else { return self.expects_newcomer() };
         let is_answer_due = asked.is_some_and(|(to, at)| to == next && cx.now.since(at) < ASKED_AGAIN_AFTER);
         if !is_answer_due && let Some(to) = cx.membership.identity_of(next) {
             cx.send_scoped(to, self.id, ScopeMessage::Succeed);

@@ -248,6 +248,22 @@ pub enum Rule {
     BacklogHoldsRequests,
     /// A node that leaves waits for its calls in flight.
     LeaveDrainsCalls,
+    /// A child that a call waits for starts from a reserve beyond `starting_max`.
+    CalledChildrenStart,
+    /// A child that an `init` waits for may use more of that reserve than its caller.
+    DependenciesGoFirst,
+    /// Starts after a backoff leave most start slots to first attempts.
+    RetriesYield,
+    /// A node that leaves gives its place to a node of another version, and gives none if it only waits for one itself.
+    SuccessorsAreOfAnotherVersion,
+    /// Late answers slow a node down only if they persist and come from more than one member.
+    OneLateMemberIsNoOverload,
+    /// A node asks a member that announces far fewer heartbeats than it sends itself.
+    HeartbeatsAreExpectedSoon,
+    /// A node that can use no address of the other nodes that its seeds name runs nothing.
+    UnusableSeedsAreAwaited,
+    /// A new identity that only overtakes an earlier process at this address is not reported as a rejoin.
+    RestartsRaiseNoAlarm,
 }
 }
 
