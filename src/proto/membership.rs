@@ -24,6 +24,7 @@ mod known;
 mod pace;
 mod parameters;
 mod places;
+mod predecessors;
 mod probes;
 mod reach;
 mod renewals;
@@ -206,7 +207,7 @@ impl Membership {
             lonely_interval: settle_timeout.map_or(LONELY_INTERVAL, |timeout| LONELY_INTERVAL.min(timeout / 3)),
             seeks: 0,
             next_seek: None,
-            renewals: Renewals::default(),
+            renewals: Renewals::new(profile, rules),
             nudged: None,
             adjusted_to: (0, false),
             has_left: false,
@@ -377,7 +378,7 @@ impl Membership {
             return;
         };
         if header.dst == self.me() && header.message != foca::Message::TurnUndead {
-            self.renewals.note_accepted();
+            self.renewals.note_accepted(now);
         }
         let head_len = packet.len() - updates.len();
         let room = self.room(now);
@@ -431,7 +432,7 @@ impl Membership {
         let rested = self.nudged.is_none_or(|last| now.since(last) >= NUDGE_INTERVAL);
         if dst.addr == me.addr && dst != me && src.addr != me.addr && rested {
             self.nudged = Some(now);
-            self.rise_above(dst.bump, stats);
+            self.overtake(dst, stats);
             self.announce(src, stats);
         }
     }
@@ -460,8 +461,9 @@ impl Membership {
         {
             // foca would tell a member that refuted in time that it is down, and so make it change its identity.
             stats.suspect_timers_dropped += 1;
-            if self.active.contains_key(&member_id.instance) {
-                self.health.worsen();
+            // Under a new identity it has been down indeed.
+            if self.is_active(*member_id) {
+                self.health.note_wrong_accusation(member_id.instance);
             }
             return;
         }
@@ -544,8 +546,8 @@ impl Membership {
     pub(crate) fn handle_welcome(&mut self, now: Time, from: Identity, table: &[TableEntry], stats: &mut Stats) {
         let me = self.me();
         let predecessor = table.iter().filter(|entry| entry.identity.addr == me.addr && entry.identity != me);
-        if let Some(bump) = predecessor.map(|entry| entry.identity.bump).max() {
-            self.rise_above(bump, stats);
+        if let Some(last) = predecessor.map(|entry| entry.identity).max_by_key(|it| (it.bump, it.instance)) {
+            self.overtake(last, stats);
         }
         // This node has dialled it, and has to hear of everybody: there may be more than come in a second.
         let room = self.free_places(now);
@@ -561,18 +563,6 @@ impl Membership {
         if who == self.me() && incarnation >= self.incarnation() {
             stats.refutations += 1;
             self.apply(now, std::iter::once(Member::new(who, incarnation, State::Suspect)), stats);
-        }
-    }
-
-    /// Somebody told this node that it is down under its present identity: take one that wins there.
-    pub(crate) fn handle_you_are_down(&mut self, now: Time, who: Identity, bump: u32, stats: &mut Stats) {
-        if who != self.me() || self.is_muted(now) {
-            return;
-        }
-        if self.rise_above(bump, stats) {
-            self.after_call(now, stats);
-        } else {
-            self.apply(now, std::iter::once(Member::down(who)), stats);
         }
     }
 
@@ -596,23 +586,6 @@ impl Membership {
             self.apply(now, std::iter::once(Member::down(who)), stats);
         }
         is_active
-    }
-
-    /// An earlier instance at this address left a higher bump behind: passes it in one step, where foca's doubling would
-    /// take many and look like a fight of two processes.
-    fn rise_above(&mut self, bump: u32, stats: &mut Stats) -> bool {
-        let me = self.me();
-        let Some(bump) = bump.checked_add(1).filter(|bump| *bump > me.bump) else { return false };
-        let changed = self.foca.change_identity(Identity { bump, ..me }, &mut self.collected).is_ok();
-        stats.swim_errors += u64::from(!changed);
-        self.collected.rejoined |= changed;
-        changed
-    }
-
-    /// The bump of whoever is known at an address.
-    pub(crate) fn bump_at(&self, addr: SocketAddr) -> u32 {
-        let known = self.foca.iter_membership_state().find(|member| member.id().addr == addr);
-        known.map_or(0, |member| member.id().bump)
     }
 
     fn apply(&mut self, now: Time, news: impl Iterator<Item = Member<Identity>>, stats: &mut Stats) {

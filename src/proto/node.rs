@@ -646,7 +646,11 @@ impl Node {
                     gone.insert(identity.instance);
                 }
                 Change::Rejoined => self.rejoined(),
-                Change::Succeeded => self.renewed(),
+                Change::Succeeded => {
+                    self.renewed();
+                    // After a pause, the earlier identity may have been declared down as well.
+                    self.stop_what_was_taken_over();
+                }
                 Change::AddressConflict => {
                     line!([], error!("another process speaks from this node's address; stop it, or give each its own"));
                     for scope in self.scopes.keys() {
@@ -720,6 +724,7 @@ impl Node {
     fn renewed(&mut self) {
         self.end_looks();
         self.unwatch_dialled();
+        self.renew_heartbeats();
         for scope in self.scopes.values_mut() {
             scope.renewed(&mut self.cx);
         }

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use haulout::proto::{Rule, Rules};
-use haulout_sim::{Cluster, Link, Options, PacketClass, Resume};
+use haulout::{Key, Security};
+use haulout_sim::{Cluster, Link, NodeIdx, Options, PacketClass, Range, Resume};
 
 use crate::support::*;
 
@@ -171,4 +172,91 @@ fn the_dead_of_the_other_side_of_a_split_live_on_this_side() {
             downs => Err(format!("{downs} times a member was given up by one that could talk to it")),
         }
     });
+}
+
+/// One node is paused four times, for `pause` or until the first node has declared it down, and runs for `between` in between. No
+/// later pause may take a quarter longer to be noticed than the slowest first one.
+fn pauses_are_noticed_alike(rules: Rules, names: &[&str], pause: Duration, between: Duration) -> Promise {
+    let mut times = Vec::new();
+    for seed in 0..4 {
+        let mut cluster = cluster_with(Options { seed, sabotage: rules, ..Options::default() }, names);
+        cluster.run_for(secs(6) + millis(370 * seed));
+        times.push([(); 4].map(|()| {
+            let (from, downs) = (cluster.now(), cluster.stats(A).members_down);
+            cluster.pause(B);
+            let _ = cluster.run_until(secs(20), |cluster| cluster.stats(A).members_down > downs);
+            let took = cluster.now().since(from);
+            cluster.run_for(pause.saturating_sub(took));
+            cluster.resume(B);
+            cluster.run_for(between);
+            took
+        }));
+    }
+    let first = times.iter().map(|times| times[0]).max().unwrap_or_default();
+    match times.iter().flatten().all(|took| *took <= first.mul_f64(1.25)) {
+        true => Ok(()),
+        false => Err(format!("pauses among {names:?} were noticed after {times:.1?}")),
+    }
+}
+
+/// Goal: the answers that a paused node gives late do not make the others slow. Method: pauses of 7 s, 4 s apart.
+#[test]
+fn a_second_pause_is_noticed_as_fast_as_the_first() {
+    needs(Rule::OneLateMemberIsNoOverload, |rules| {
+        [3, 5, 2].into_iter().try_for_each(|nodes| pauses_are_noticed_alike(rules, &FIVE[..nodes], secs(7), secs(4)))
+    });
+}
+
+/// Goal: nor do its heartbeats, which it slows down after pauses in quick succession. Method: pauses of 4 s, 3 s apart.
+#[test]
+fn a_member_that_announces_few_heartbeats_is_probed() {
+    needs(Rule::HeartbeatsAreExpectedSoon, |rules| pauses_are_noticed_alike(rules, &FIVE, secs(4), secs(3)));
+}
+
+/// All nodes are restarted in turn on their addresses, one or two at once. Members may contact a new process before it has joined, and
+/// only some of them remember the earlier one.
+fn restarts_quietly(rules: Rules, seed: u64) -> Promise {
+    let names = &FIVE[..3 + seed as usize % 3];
+    let mut options = Options { seed, seed_nodes: names.len(), sabotage: rules, ..Options::default() };
+    options.link.delay = Range::new(Duration::from_micros(100), millis(1 + seed % 4 * 5));
+    options.resolve_delay = Range::millis(0, [1, 50, 400][seed as usize / 3 % 3]);
+    if seed.is_multiple_of(2) {
+        options.config.security = Security::Keyring { keys: vec![Key::new([7; 32])], file: None, env: None };
+    }
+    let mut cluster = cluster_with(options, names);
+    for turn in 0..12 {
+        let at_once = 1 + usize::from(names.len() > 3 && seed / 2 % 2 == 0);
+        let nodes: Vec<_> = (0..at_once).map(|next| NodeIdx((turn + turn / 5 + next) % names.len())).collect();
+        for &node in &nodes {
+            let leave = cluster.leave(node);
+            let _ = cluster.wait(leave);
+        }
+        for &node in &nodes {
+            cluster.run_for(millis([0, 30, 300, 1_000][(seed as usize / 4 + turn) % 4]));
+            cluster.restart(node);
+        }
+        cluster.try_converge(REST)?;
+        let stats = cluster.total_stats();
+        if stats.rejoins + stats.address_conflicts > 0 {
+            return Err(format!(
+                "seed {seed}: {} false alarms, {} conflicts in turn {turn}",
+                stats.rejoins, stats.address_conflicts
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// Goal: a process that follows another at its address never reports that it was declared down. Method: rolling restarts.
+#[test]
+fn a_restart_on_the_same_address_raises_no_alarm() {
+    needs(Rule::RestartsRaiseNoAlarm, |rules| (0..4).try_for_each(|seed| restarts_quietly(rules, seed)));
+}
+
+/// Goal and method: the same over more seeds.
+#[test]
+#[ignore = "slow"]
+fn many_restarts_raise_no_alarm() {
+    let alarms: Vec<String> = (4..24).filter_map(|seed| restarts_quietly(Rules::default(), seed).err()).collect();
+    assert_eq!(alarms, [""; 0]);
 }

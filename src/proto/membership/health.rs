@@ -1,12 +1,12 @@
 //! How well this node is itself, as far as it can tell: whoever hears late finds others silent that are not (Lifeguard's
 //! local health, Dadgar et al. 2018).
 //!
-//! May not: know who the others are.
+//! May not: know how the others are.
 
 use std::time::Duration;
 
 use crate::config::Profile;
-use crate::proto::Time;
+use crate::proto::{InstanceId, Time};
 
 /// The worst that a node thinks of itself. What it waits for takes four times as long then, and it is well again some ten
 /// seconds after its last mistake; more would leave its probes to others for a minute.
@@ -31,6 +31,8 @@ const PAUSES_APART: Duration = Duration::from_secs(10);
 pub(crate) struct Health {
     /// Saturates on both sides; 0 is well.
     mistakes: u32,
+    /// The member that this node has wrongly accused last, until it is well again.
+    wronged: Option<InstanceId>,
     /// How late things happen here.
     late: Duration,
     /// When that was noted, and how late the last turn was.
@@ -46,9 +48,17 @@ impl Health {
         self.mistakes = (self.mistakes + 1).min(WORST);
     }
 
+    /// This node has accused a member that lives. If that is the same one again, the member is the likelier cause.
+    pub(crate) fn note_wrong_accusation(&mut self, of: InstanceId) {
+        if self.wronged.replace(of) != Some(of) {
+            self.worsen();
+        }
+    }
+
     /// A sign that it is not: a probe was answered in time.
     pub(crate) fn improve(&mut self) {
         self.mistakes = self.mistakes.saturating_sub(1);
+        self.wronged = self.wronged.filter(|_| self.mistakes > 0);
     }
 
     /// How many times as long as usual it waits before it accuses somebody.
@@ -103,6 +113,16 @@ mod tests {
         assert_eq!(health.factor(), 4);
         (0..3).for_each(|_| health.improve());
         assert_eq!(health, Health::default());
+    }
+
+    #[test]
+    fn accusations_of_one_member_count_once() {
+        let mut health = Health::default();
+        let factors = [1, 1, 1, 2].map(|member| {
+            health.note_wrong_accusation(InstanceId::new(member));
+            health.factor()
+        });
+        assert_eq!(factors, [2, 2, 2, 3]);
     }
 
     /// Goal: a node that is late again and again takes longer for everything, and is as fast as before some seconds after it. Method:

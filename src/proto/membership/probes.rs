@@ -8,7 +8,7 @@ use foca::{Header, Message};
 use super::{Membership, Reach};
 use crate::info::Blocked;
 use crate::proto::stats::nanos;
-use crate::proto::{Identity, Stats, Time};
+use crate::proto::{Identity, InstanceId, Rule, Stats, Time};
 
 /// So many probes are remembered that nobody has answered yet: enough for answers that take some periods.
 const UNANSWERED_MAX: usize = 8;
@@ -21,6 +21,8 @@ pub(crate) struct Probes {
     unanswered: VecDeque<(Identity, u8, Time)>,
     /// The member that did not answer the last probe, and answered another one that was asked to try.
     detour: Option<(Identity, u8)>,
+    /// The last answer: from whom, when it came, and how long it took.
+    answer: Option<(InstanceId, Time, Duration)>,
     rtt: Duration,
     rtt_max: Duration,
 }
@@ -29,7 +31,7 @@ impl Default for Probes {
     fn default() -> Self {
         // With all the room that it ever needs: no packet allocates.
         let unanswered = VecDeque::with_capacity(UNANSWERED_MAX + 1);
-        Probes { last: None, unanswered, detour: None, rtt: Duration::ZERO, rtt_max: Duration::ZERO }
+        Probes { last: None, unanswered, detour: None, answer: None, rtt: Duration::ZERO, rtt_max: Duration::ZERO }
     }
 }
 
@@ -48,6 +50,20 @@ impl Probes {
         let all = self.unanswered.iter().chain(&self.last);
         let sent = all.rev().find(|(probed, sent, _)| *probed == member && *sent == number);
         sent.map(|(_, _, sent)| now.since(*sent))
+    }
+
+    /// How long answers take in general, given one that took so long; `None` if this one does not show that.
+    ///
+    /// A member that was paused answers all that it was asked at once, and a slow one is slow alone. So a delay counts only as far as
+    /// the answer before had it too: that of another member if there is one, which came before this probe was sent.
+    fn confirmed(&mut self, now: Time, member: InstanceId, took: Duration, is_pair: bool) -> Option<Duration> {
+        let earlier = self.answer.replace((member, now, took));
+        let (other, came, before) = earlier?;
+        if now.since(came) < took {
+            self.answer = Some((other, came, before.min(took)));
+            return None;
+        }
+        (other != member || is_pair).then_some(before.min(took))
     }
 
     /// A member answered the probe of this number; whether it was the last one, and the first answer to it. No other
@@ -83,7 +99,12 @@ impl Membership {
         self.reach.heard(header.src.instance);
         match header.message {
             Message::Ack(number) => {
-                if let Some(took) = self.probes.took(now, header.src, number) {
+                let mut took = self.probes.took(now, header.src, number);
+                if !self.rules.lacks(Rule::OneLateMemberIsNoOverload) {
+                    let is_pair = self.active.len() == 1;
+                    took = took.and_then(|took| self.probes.confirmed(now, header.src.instance, took, is_pair));
+                }
+                if let Some(took) = took {
                     self.health.note_lateness(now, now - took / 2);
                 }
                 let is_answer = self.probes.answered(now, header.src, number, stats);
@@ -117,7 +138,24 @@ impl Membership {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::proto::InstanceId;
+
+    /// Goal: only a delay that lasts and is not one member's counts. Method: answers as (millisecond, member, round trip).
+    #[test]
+    fn a_delay_counts_when_a_later_probe_of_another_member_confirms_it() {
+        let longest = |is_pair, answers: &[(u64, u64, u64)]| {
+            let mut probes = Probes::default();
+            let confirmed = answers.iter().filter_map(|&(at, member, took)| {
+                let (now, took) = (Time::from_nanos(at * 1_000_000), Duration::from_millis(took));
+                probes.confirmed(now, InstanceId::new(member), took, is_pair)
+            });
+            confirmed.max().unwrap_or_default().as_millis()
+        };
+        let two_paused = [(0, 3, 1), (7_000, 1, 6_000), (7_000, 2, 5_000), (7_001, 1, 4_000), (8_000, 3, 1)];
+        assert_eq!(longest(false, &two_paused), 1);
+        let one_slow = [(1_000, 1, 800), (2_000, 1, 800), (3_000, 1, 800)];
+        assert_eq!((longest(false, &one_slow), longest(true, &one_slow)), (0, 800));
+        assert_eq!(longest(false, &[(2_000, 1, 1_500), (3_000, 2, 1_500), (4_000, 2, 1_500)]), 1_500);
+    }
 
     /// Goal: an answer counts once, and only for the probe that it answers. Method: answers of another member, of an
     /// earlier number, the right one, and the right one again.

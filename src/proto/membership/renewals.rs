@@ -5,7 +5,8 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use super::Change;
-use crate::proto::Time;
+use crate::config::Profile;
+use crate::proto::{Rule, Rules, Time};
 
 /// Own renewals within [`WINDOW`] that can be explained by false alarms; more means that another live process speaks from this
 /// address.
@@ -20,20 +21,40 @@ const PAUSE_MAX: Duration = Duration::from_secs(60);
 #[derive(Debug, Default)]
 pub(super) struct Renewals {
     recent: VecDeque<Time>,
-    is_accepted: bool,
+    /// When a member first took this process for one.
+    accepted: Option<Time>,
+    /// No silent member is declared down sooner than this.
+    suspicion_min: Duration,
+    /// Whether the next renewal is known to be because of another process at this address.
+    is_for_predecessor: bool,
     muted_until: Option<Time>,
     /// How long this node was muted the last time.
     pause: Duration,
 }
 
 impl Renewals {
+    pub(super) fn new(profile: Profile, rules: Rules) -> Self {
+        let suspicion_min =
+            if rules.lacks(Rule::RestartsRaiseNoAlarm) { Duration::ZERO } else { profile.suspicion_min() };
+        Renewals { suspicion_min, ..Renewals::default() }
+    }
+
     /// Somebody has taken this process for a member. Before that, nobody can have declared it down.
-    pub(super) fn note_accepted(&mut self) {
-        self.is_accepted = true;
+    pub(super) fn note_accepted(&mut self, now: Time) {
+        self.accepted.get_or_insert(now);
+    }
+
+    /// Says whether the renewal that follows is known to be because of another process at this address.
+    pub(super) fn note_cause(&mut self, is_predecessor: bool) {
+        self.is_for_predecessor = is_predecessor;
     }
 
     /// This node has a new identity; says what that means.
     pub(super) fn note(&mut self, now: Time) -> Change {
+        // Members that came later do not remember the earlier process, and accept this one. The others reject it in the same words
+        // as one that was declared down, but sooner than that can have happened.
+        let may_be_down = self.accepted.is_some_and(|accepted| now.since(accepted) >= self.suspicion_min);
+        let is_for_predecessor = std::mem::take(&mut self.is_for_predecessor);
         self.recent.push_back(now);
         while self.recent.front().is_some_and(|first| now.since(*first) > WINDOW) {
             self.recent.pop_front();
@@ -44,7 +65,7 @@ impl Renewals {
             self.pause = if is_same { (self.pause * 2).min(PAUSE_MAX) } else { PAUSE_FIRST };
             self.muted_until = Some(now + self.pause);
             Change::AddressConflict
-        } else if self.is_accepted {
+        } else if may_be_down && !is_for_predecessor {
             Change::Rejoined
         } else {
             Change::Succeeded
@@ -65,9 +86,13 @@ mod tests {
     /// has accepted this one, and too many of them.
     #[test]
     fn the_reason_for_a_new_identity_is_told() {
-        let (mut renewals, at) = (Renewals::default(), |seconds| Time::ZERO + Duration::from_secs(seconds));
+        let mut renewals = Renewals::new(Profile::Lan, Rules::default());
+        let at = |seconds| Time::ZERO + Duration::from_secs(seconds);
         assert!(matches!(renewals.note(at(1)), Change::Succeeded));
-        renewals.note_accepted();
+        renewals.note_accepted(at(1));
+        assert!(matches!(renewals.note(at(2)), Change::Succeeded), "too soon for a death");
+        renewals.note_cause(true);
+        assert!(matches!(renewals.note(at(5)), Change::Succeeded));
         assert!((20..24).all(|second| matches!(renewals.note(at(second)), Change::Rejoined)));
         assert!(matches!((renewals.note(at(24)), renewals.note(at(25))), (Change::Rejoined, Change::AddressConflict)));
         assert!(renewals.is_muted(at(29)) && !renewals.is_muted(at(30)));

@@ -29,7 +29,7 @@ pub(super) mod looks;
 
 /// Watchers of one member. Two have to see a death; the third is for the case that one of them dies in the same moment, is
 /// cut off or stands still. A stream tells both of its ends, so each node is looked after by about six.
-const WATCHERS: usize = 3;
+pub(super) const WATCHERS: usize = 3;
 /// How long after a change of the members watchers are chosen again: once for many changes.
 const CHOICE_PAUSE: Duration = Duration::from_millis(200);
 /// How long after a watcher could not be reached, had no room or was soon lost again, it is tried again; twice as long after

@@ -13,6 +13,7 @@ use rand_core::Rng;
 use crate::proto::context::Alarm;
 use crate::proto::membership::Suspect;
 use crate::proto::node::Node;
+use crate::proto::node::deaths::crashes::WATCHERS;
 use crate::proto::node::deaths::silence::suspicion::{LATE_AFTER, Suspicion};
 use crate::proto::wire::Message;
 use crate::proto::{Identity, InstanceId, Rule, Wakeup};
@@ -41,10 +42,22 @@ impl Node {
         }
     }
 
+    /// This node has a new identity, of which its watchers expect nothing yet. Its next heartbeat may be far off.
+    pub(crate) fn renew_heartbeats(&mut self) {
+        let period = self.cx.membership.stretched(self.cx.config.profile.pulse_period());
+        let next = period * self.choice.watchers.len() as u32;
+        for watcher in self.choice.watchers.clone() {
+            self.send_alone(watcher.addr, &Message::Heartbeat(next.as_millis() as u32));
+        }
+    }
+
     pub(crate) fn take_heartbeat(&mut self, from: Identity, millis: u32) {
         let grace = self.question_period() * GRACE * self.cx.membership.health().factor();
-        let within = Duration::from_millis(millis.into()).min(EXPECTED_WITHIN_MAX);
-        self.suspicions.expect(from.instance, self.cx.now, within + grace);
+        let promised = Duration::from_millis(millis.into()).min(EXPECTED_WITHIN_MAX);
+        // A member that has slowed its heartbeats down is probed in between, unless this node is overloaded as well.
+        let usual = self.cx.config.profile.pulse_period() * WATCHERS as u32 * self.cx.membership.stretch().pow(2);
+        let within = if self.cx.rules.lacks(Rule::HeartbeatsAreExpectedSoon) { promised } else { promised.min(usual) };
+        self.suspicions.expect(from.instance, self.cx.now, within + grace, promised);
     }
 
     pub(crate) fn question_period(&self) -> Duration {
@@ -268,7 +281,7 @@ impl Node {
         }
         if suspicion.is_mine && known.is_some() {
             self.cx.stats.accusations_refuted += 1;
-            self.cx.membership.health().worsen();
+            self.cx.membership.health().note_wrong_accusation(member.instance);
         }
         self.suspicions.remove(member.instance);
         match known {

@@ -128,6 +128,8 @@ struct Expected {
     by: Option<Time>,
     /// How long after the last one.
     within: Duration,
+    /// When the member has promised it. Until then it is not missed, even if the member is probed sooner.
+    promised: Time,
     /// How many have not come since the last one that did, although the member lives.
     missed: u32,
 }
@@ -158,18 +160,19 @@ impl Suspicions {
     }
 
     /// A heartbeat came, and says within which time the next one will. It ends a suspicion that is this node's alone.
-    pub(crate) fn expect(&mut self, instance: InstanceId, now: Time, within: Duration) {
+    pub(crate) fn expect(&mut self, instance: InstanceId, now: Time, within: Duration, promised: Duration) {
         if self.suspicions.get(&instance).is_some_and(|suspicion| suspicion.suspected_at.is_none()) {
             self.suspicions.remove(&instance);
         }
-        self.expected.insert(instance, Expected { by: Some(now + within), within, missed: 0 });
+        self.expected
+            .insert(instance, Expected { by: Some(now + within), within, promised: now + promised, missed: 0 });
     }
 
     /// A member lives whose heartbeat did not come: it may have been lost, and the next one is expected.
     pub(crate) fn expect_again(&mut self, instance: InstanceId, now: Time) {
         if let Some(expected) = self.expected.get_mut(&instance).filter(|expected| expected.by.is_none()) {
             expected.by = Some(now + expected.within);
-            expected.missed += 1;
+            expected.missed += u32::from(now >= expected.promised);
             if expected.missed >= MISSED_MAX {
                 self.expected.remove(&instance);
             }
@@ -295,10 +298,10 @@ mod tests {
         let mut suspicions = Suspicions::default();
         let soon = Time::ZERO + TURN;
         suspicions.insert(Suspicion::new(member(1), 7, Time::ZERO, TURN));
-        suspicions.expect(member(1).instance, Time::ZERO, TURN);
+        suspicions.expect(member(1).instance, Time::ZERO, TURN, TURN);
         assert!(suspicions.get(member(1).instance).is_none());
         suspicions.insert(suspected());
-        suspicions.expect(member(1).instance, Time::ZERO, TURN);
+        suspicions.expect(member(1).instance, Time::ZERO, TURN, TURN);
         assert!(suspicions.get(member(1).instance).is_some());
         assert_eq!(suspicions.next_look(), Some(soon));
         assert_eq!(suspicions.take_overdue(Time::ZERO), []);
@@ -309,7 +312,7 @@ mod tests {
     #[test]
     fn a_lost_sign_of_life_is_followed_by_the_next_until_too_many_are_lost() {
         let mut suspicions = Suspicions::default();
-        suspicions.expect(member(1).instance, Time::ZERO, TURN);
+        suspicions.expect(member(1).instance, Time::ZERO, TURN, TURN);
         let mut missed = 0;
         while let Some(next) = suspicions.next_look() {
             assert_eq!(suspicions.take_overdue(next), [member(1).instance]);

@@ -1,0 +1,53 @@
+//! Taking an identity that wins this node's address: against an earlier process that others remember there, or against its own
+//! identity that was declared down.
+
+use std::net::SocketAddr;
+
+use foca::{Identity as _, Member};
+
+use super::Membership;
+use crate::proto::{Identity, Rule, Stats, Time};
+
+impl Membership {
+    /// Somebody told this node that it is down, and which bump is known at its address there: take an identity that wins.
+    pub(crate) fn handle_you_are_down(&mut self, now: Time, who: Identity, bump: u32, stats: &mut Stats) {
+        let me = self.me();
+        // Only another process can have had a higher bump. foca may have renewed the identity since, but not far enough.
+        let is_predecessor = who.instance == me.instance && bump > me.bump;
+        let is_predecessor = is_predecessor && !self.rules.lacks(Rule::RestartsRaiseNoAlarm);
+        if who != me && !is_predecessor || self.is_muted(now) {
+            return;
+        }
+        if self.rise_above(bump, stats) {
+            self.renewals.note_cause(is_predecessor);
+            self.after_call(now, stats);
+        } else {
+            self.apply(now, std::iter::once(Member::down(who)), stats);
+        }
+    }
+
+    /// A member knows another identity at this node's address. Takes a new one if that identity would win.
+    pub(super) fn overtake(&mut self, other: Identity, stats: &mut Stats) {
+        if self.rules.lacks(Rule::RestartsRaiseNoAlarm) {
+            self.rise_above(other.bump, stats);
+        } else if other.win_addr_conflict(&self.me()) && self.rise_above(other.bump, stats) {
+            self.renewals.note_cause(true);
+        }
+    }
+
+    /// Passes a bump in one step, where foca's doubling would take many and look like a fight of two processes.
+    fn rise_above(&mut self, bump: u32, stats: &mut Stats) -> bool {
+        let me = self.me();
+        let Some(bump) = bump.checked_add(1).filter(|bump| *bump > me.bump) else { return false };
+        let changed = self.foca.change_identity(Identity { bump, ..me }, &mut self.collected).is_ok();
+        stats.swim_errors += u64::from(!changed);
+        self.collected.rejoined |= changed;
+        changed
+    }
+
+    /// The bump of whoever is known at an address.
+    pub(crate) fn bump_at(&self, addr: SocketAddr) -> u32 {
+        let known = self.foca.iter_membership_state().find(|member| member.id().addr == addr);
+        known.map_or(0, |member| member.id().bump)
+    }
+}
