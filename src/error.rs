@@ -282,6 +282,9 @@ pub enum Unavailable {
     /// For half a minute no datagram has come through, though seeds answer by TCP. Open the port for UDP, both ways.
     #[error("no datagram reaches this node or leaves it, so it runs nothing: open its port for UDP, both ways")]
     Unheard,
+    /// For half a minute the seeds have named other nodes only by addresses of the other IP version. Change `bind` or `seeds`.
+    #[error("this node is bound to another IP version than its seeds, so it runs nothing: change bind or seeds")]
+    OtherIpVersion,
 }
 
 /// A `start_child` that was not accepted.

@@ -189,6 +189,7 @@ fn unsettled(standing: &Standing) -> String {
         Standing::Looking => "still looks for its cluster".into(),
         Standing::Refused { by, reason } => format!("is refused by {by}: {reason}"),
         Standing::Unheard { .. } => "gets no datagrams through; open its port for UDP, both ways".into(),
+        Standing::OtherIpVersion { seed } => format!("is bound to another IP version than its seeds, such as {seed}"),
         Standing::Alone | Standing::Member => "does not have the state of the scope yet".into(),
     }
 }
@@ -375,6 +376,12 @@ pub enum Standing {
     Alone,
     /// Another node of the cluster is active.
     Member,
+    /// The seeds name other nodes, but only by IPv4 addresses while this node is bound to IPv6, or the other way round. Children wait,
+    /// and the seeds are resolved again every second. Bind all nodes to the same IP version.
+    OtherIpVersion {
+        /// One of the addresses that this node can't use.
+        seed: SocketAddr,
+    },
 }
 
 impl Standing {
@@ -383,8 +390,14 @@ impl Standing {
         match (self, other) {
             (Standing::Refused { reason, .. }, Standing::Refused { reason: other, .. }) => reason == other,
             (Standing::Unheard { .. }, Standing::Unheard { .. }) => true,
+            (Standing::OtherIpVersion { .. }, Standing::OtherIpVersion { .. }) => true,
             _ => self == other,
         }
+    }
+
+    /// Whether this node runs nothing until somebody changes its configuration or its network.
+    pub(crate) fn is_shut_out(&self) -> bool {
+        matches!(self, Standing::Refused { .. } | Standing::Unheard { .. } | Standing::OtherIpVersion { .. })
     }
 
     /// Whether this node may run children, as soon as it has the state of their scope.

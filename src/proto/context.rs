@@ -213,6 +213,7 @@ impl Context {
         match self.standing {
             Standing::Refused { .. } if is_long => Some(Unavailable::Refused),
             Standing::Unheard { .. } if is_long => Some(Unavailable::Unheard),
+            Standing::OtherIpVersion { .. } if is_long => Some(Unavailable::OtherIpVersion),
             _ => None,
         }
     }

@@ -14,8 +14,10 @@ use super::{ConnId, Identity, InstanceId, Rule, Rules, Time};
 use crate::config::Config;
 use crate::info::Standing;
 
+mod families;
 mod greeting;
 
+use families::Families;
 use greeting::Greeting;
 
 /// Addresses that are visited at once. A name may have hundreds: all have their turn, those first that had none.
@@ -43,6 +45,13 @@ const CALL_WITHIN: Duration = Duration::from_millis(400);
 pub enum Lookup {
     /// These were found.
     Found(Vec<SocketAddr>),
+    /// The same, where some of the other IP version may be this node's own.
+    FoundWithLocal {
+        /// All that were found.
+        addrs: Vec<SocketAddr>,
+        /// Those of the other IP version that belong to this host, have this node's port, and are not used by another process.
+        local: Vec<SocketAddr>,
+    },
     /// The name service says that there is no such name. It may come: names of containers do.
     Missing,
 }
@@ -147,6 +156,7 @@ pub(crate) struct Entry {
     lookups: Vec<Option<Lookup>>,
     visits: BTreeMap<SocketAddr, Visit>,
     greeting: Greeting,
+    families: Families,
     began: Time,
     /// When the first address was known.
     found: Option<Time>,
@@ -169,6 +179,7 @@ impl Entry {
             lookups: vec![None; config.seeds.len()],
             visits: BTreeMap::new(),
             greeting: Greeting::default(),
+            families: Families::new(config.bind, true),
             began: now,
             found: None,
             news: now,
@@ -178,6 +189,11 @@ impl Entry {
             is_unknown: config.seeds.is_empty() && has_any_port,
             has_settled: false,
         }
+    }
+
+    /// The same for a node that advertises this address.
+    pub(crate) fn advertising(self, addr: SocketAddr, rules: Rules) -> Self {
+        Entry { families: Families::new(addr, !rules.lacks(Rule::UnusableSeedsAreAwaited)), ..self }
     }
 
     /// The name service has answered about one seed.
@@ -203,9 +219,9 @@ impl Entry {
         }
     }
 
-    /// The addresses that were found, one seed after the other.
+    /// The addresses that were found and that this node can use, one seed after the other.
     pub(crate) fn found(&self) -> impl Iterator<Item = SocketAddr> {
-        self.lookups.iter().flatten().flat_map(Lookup::addrs).copied()
+        self.lookups.iter().flatten().flat_map(Lookup::addrs).copied().filter(|addr| self.families.is_usable(*addr))
     }
 
     /// Every address that has its turn, some of them twice: those that were found, and those that turn this node away. The name
@@ -470,12 +486,21 @@ impl Entry {
         overdue.filter_map(|visit| visit.who()).next()
     }
 
+    /// An address of another node, if the seeds name other nodes and all of their addresses are of the other IP version.
+    fn unusable(&self, now: Time) -> Option<SocketAddr> {
+        let is_complete = self.lookups.iter().all(Option::is_some) || now.since(self.began) >= LOOKING_MAX;
+        let is_myself = |addr| self.visits.get(&addr).is_some_and(|visit| visit.said == Said::Myself);
+        self.families.only_unusable(self.lookups.iter().flatten(), is_myself).filter(|_| is_complete)
+    }
+
     /// Whether every address of every seed had its turn, or it has taken too long.
     fn has_looked(&self, now: Time) -> bool {
         let is_tried = |lookup: &Option<Lookup>| match lookup {
             None => false,
             Some(Lookup::Missing) => self.is_on_loopback,
-            Some(Lookup::Found(addrs)) => addrs.iter().all(|addr| self.visits.contains_key(addr)),
+            Some(found) => {
+                found.addrs().iter().all(|addr| !self.families.is_usable(*addr) || self.visits.contains_key(addr))
+            }
         };
         now.since(self.began) >= LOOKING_MAX || self.lookups.iter().all(is_tried)
     }
@@ -490,6 +515,9 @@ impl Entry {
         }
         if self.has_settled || self.is_unknown {
             return Standing::Alone;
+        }
+        if let Some(seed) = self.unusable(now) {
+            return Standing::OtherIpVersion { seed };
         }
         if let Some(seed) = self.unheard(now) {
             return Standing::Unheard { seed };
@@ -509,7 +537,7 @@ fn question(number: u64) -> u64 {
 impl Lookup {
     fn addrs(&self) -> &[SocketAddr] {
         match self {
-            Lookup::Found(addrs) => addrs,
+            Lookup::Found(addrs) | Lookup::FoundWithLocal { addrs, .. } => addrs,
             Lookup::Missing => &[],
         }
     }

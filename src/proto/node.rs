@@ -176,7 +176,7 @@ fn context(config: &Config, birth: &Birth, me: Identity, now: Time) -> Result<Co
         fanout: birth.fanout,
         rng,
         membership: Membership::new(me, config, birth.rules, swim_seed, now),
-        entry: Entry::new(now, config),
+        entry: Entry::new(now, config).advertising(birth.addr, birth.rules),
         standing: Standing::Looking,
         shut_out_since: None,
         codec,

@@ -25,7 +25,7 @@ use self::reception::receive;
 use self::station::Station;
 use crate::config::Config;
 use crate::error::StartNodeError;
-use crate::runtime::seeds::{reachable, resolve};
+use crate::runtime::seeds::{local_among, reachable, resolve};
 
 /// How many addresses one check looks at. A cluster that is larger is looked at from several nodes.
 const ADDRS_MAX: usize = 256;
@@ -188,7 +188,12 @@ async fn examine_all(station: &Arc<Station>, seeds: Vec<String>, note: &mut impl
     let mut known = BTreeSet::from([station.addr()]);
     let mut next = BTreeSet::new();
     let lookups: JoinSet<_> = seeds.into_iter().map(|seed| async { (resolve(&seed).await, seed) }).collect();
+    let mut unusable = None;
     for (addrs, seed) in lookups.join_all().await {
+        let found = addrs.as_deref().unwrap_or_default();
+        let local = local_among(station.addr(), found).await;
+        let is_unusable = |addr: &SocketAddr| addr.is_ipv4() != station.addr().is_ipv4() && !local.contains(addr);
+        unusable = unusable.or(found.iter().copied().find(is_unusable));
         match addrs.and_then(|addrs| reachable(station.addr(), addrs)) {
             Ok(addrs) => next.extend(addrs),
             Err(error) => {
@@ -198,7 +203,10 @@ async fn examine_all(station: &Arc<Station>, seeds: Vec<String>, note: &mut impl
         }
     }
     next.remove(&station.addr());
-    if next.is_empty() {
+    if let Some(addr) = unusable.filter(|_| next.is_empty()) {
+        let detail = format!("seeds names other nodes only by another IP version than bind, such as {addr}: use one");
+        note(&Finding::here(Check::Seed, Outcome::Failed, detail));
+    } else if next.is_empty() {
         let detail = "seeds names no node but this one, so there is nothing to examine: list the other nodes";
         note(&Finding::here(Check::Seed, Outcome::Skipped, detail));
     }

@@ -6,8 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use tokio::net::lookup_host;
+use tokio::net::{TcpStream, lookup_host};
 use tokio::sync::mpsc;
+use tokio::time::timeout;
 
 use super::sockets::source_towards;
 use super::streams::Inbound;
@@ -19,18 +20,23 @@ use crate::proto::{Lookup, Time};
 /// How often the operator is told about one seed.
 const WARN_INTERVAL: Duration = Duration::from_secs(60);
 
+/// How long a port of this host has to refuse a connection. Windows takes two seconds.
+const REFUSED_WITHIN: Duration = Duration::from_secs(3);
+
 /// A seed, by its place in the configuration, and its addresses or why it has none.
 #[derive(Debug)]
 pub(super) struct Resolved {
     pub(super) seed: usize,
     pub(super) addrs: Result<Vec<SocketAddr>, String>,
+    /// Those of them that are of the other IP version and may be this node's own.
+    local: Vec<SocketAddr>,
 }
 
 /// The seeds of a node.
 #[derive(Debug)]
 pub(super) struct Seeds {
     seeds: Vec<String>,
-    /// An address of the version that the node's sockets can reach.
+    /// The IP address to which the node's sockets are bound, with the port that it advertises.
     bound: SocketAddr,
     resolving: BTreeSet<usize>,
     /// Those that were found once. What is known of them stays in use while the name service fails.
@@ -43,7 +49,7 @@ pub(super) struct Seeds {
 impl Seeds {
     /// `advertised`: what others are told.
     pub(super) fn new(config: &Config, advertised: SocketAddr) -> Self {
-        let (seeds, bound) = (config.seeds.clone(), config.bind);
+        let (seeds, bound) = (config.seeds.clone(), SocketAddr::new(config.bind.ip(), advertised.port()));
         for read in seeds.iter().filter_map(|seed| seed.parse().ok()).filter(HostPort::is_ambiguous) {
             line!(
                 [read],
@@ -68,24 +74,27 @@ impl Seeds {
     pub(super) fn resolve(&mut self, inbox: &mpsc::Sender<Inbound>) {
         for (seed, name) in self.seeds.iter().enumerate() {
             if self.resolving.insert(seed) {
-                let (name, inbox) = (name.clone(), inbox.clone());
+                let (name, inbox, bound) = (name.clone(), inbox.clone(), self.bound);
                 tokio::spawn(async move {
                     let addrs = resolve(&name).await;
-                    let _ = inbox.send(Inbound::Seed(Resolved { seed, addrs })).await;
+                    let local = local_among(bound, addrs.as_deref().unwrap_or_default()).await;
+                    let _ = inbox.send(Inbound::Seed(Resolved { seed, addrs, local })).await;
                 });
             }
         }
     }
 
     /// What was found; `None` if that changes nothing. A seed that is not found is warned of, at most once a minute.
-    pub(super) fn resolved(&mut self, now: Time, Resolved { seed, addrs }: Resolved) -> Option<Lookup> {
+    pub(super) fn resolved(&mut self, now: Time, Resolved { seed, addrs, local }: Resolved) -> Option<Lookup> {
         self.resolving.remove(&seed);
-        let addrs = addrs.and_then(|addrs| reachable(self.bound, addrs));
         match addrs {
             Ok(addrs) => {
                 self.found.insert(seed);
-                self.compare_sources(&addrs);
-                Some(Lookup::Found(addrs))
+                match reachable(self.bound, addrs.clone()) {
+                    Ok(usable) => self.compare_sources(&usable),
+                    Err(error) => self.warn(now, seed, &error),
+                }
+                Some(Lookup::FoundWithLocal { addrs, local })
             }
             Err(error) => {
                 self.warn(now, seed, &error);
@@ -135,6 +144,21 @@ fn other_source(
     sources.into_iter().find(|(_, source)| *source != advertised && !source.is_loopback())
 }
 
+/// The addresses of the other IP version that may be this node's own: of this host, with its port, and not another process's.
+pub(super) async fn local_among(bound: SocketAddr, addrs: &[SocketAddr]) -> Vec<SocketAddr> {
+    // A socket that is bound to `[::]` may accept IPv4 itself.
+    let takes_both = bound.is_ipv6() && bound.ip().is_unspecified();
+    let mut local = Vec::new();
+    for &addr in addrs.iter().filter(|addr| addr.is_ipv4() != bound.is_ipv4() && addr.port() == bound.port()) {
+        // `localhost` has both versions even where the host has IPv6 switched off.
+        let is_here = addr.ip().is_loopback() || source_towards(addr).is_ok_and(|source| source == addr.ip());
+        if is_here && (takes_both || !matches!(timeout(REFUSED_WITHIN, TcpStream::connect(addr)).await, Ok(Ok(_)))) {
+            local.push(addr);
+        }
+    }
+    local
+}
+
 /// Leaves out addresses of the other version of IP: sockets that are bound to this address can't reach them.
 pub(super) fn reachable(bound: SocketAddr, mut addrs: Vec<SocketAddr>) -> Result<Vec<SocketAddr>, String> {
     let is_known = !addrs.is_empty();
@@ -171,6 +195,18 @@ mod tests {
         assert_eq!(other_source(ip("192.0.2.1"), &seeds, source), Some((seeds[2], ip("10.0.0.1"))));
         assert_eq!(other_source(ip("192.0.2.1"), &seeds[..2], source), None);
         assert_eq!(other_source(ip("192.0.2.1"), &seeds, |_| None), None);
+    }
+
+    /// Goal: an address of this host counts as the node's own only with its port, and while no other process listens there.
+    #[tokio::test]
+    async fn a_neighbour_on_this_host_is_not_this_node() {
+        let neighbour = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let addr = neighbour.local_addr().unwrap();
+        let bound = SocketAddr::from((std::net::Ipv6Addr::LOCALHOST, addr.port()));
+        let addrs = [bound, addr, SocketAddr::new(addr.ip(), addr.port() - 1)];
+        assert_eq!(local_among(bound, &addrs).await, []);
+        drop(neighbour);
+        assert_eq!(local_among(bound, &addrs).await, [addr]);
     }
 
     #[test]

@@ -84,7 +84,8 @@ impl Supervisor {
     /// other calls wait as well. Good for a readiness probe, with a time limit of your own. Once that is so it stays so.
     ///
     /// # Errors
-    /// [`Unavailable::Refused`] or [`Unavailable::Unheard`] after half a minute of that standing; the node goes on trying, so ask
+    /// [`Unavailable::Refused`], [`Unavailable::Unheard`] or [`Unavailable::OtherIpVersion`] after half a minute of that
+    /// standing; the node goes on trying, so ask
     /// again. [`Unavailable::NodeGone`] or [`Unavailable::Leaving`] if it has left or leaves.
     ///
     /// # Example

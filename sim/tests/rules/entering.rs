@@ -1,6 +1,7 @@
 //! The rules that keep a node that is not let in from doing harm.
 
-use haulout::proto::Rule;
+use haulout::proto::{Reply, Rule, Rules};
+use haulout::{Standing, Unavailable};
 use haulout_sim::journal::Run;
 use haulout_sim::{FIRST_RELEASE, Firewall, NameService, NodeOptions, PacketClass};
 
@@ -77,4 +78,39 @@ fn seeds_are_visited_again_while_the_name_service_is_silent() {
         cluster.run_for(secs(30));
         no_overlap(&cluster)
     });
+}
+
+/// Goal: a node whose seeds are all of the other IP version begins no cluster, and says why. Method: its seeds are its own address and
+/// two of IPv6, for longer than it waits for names.
+#[test]
+fn a_node_that_can_use_no_seed_runs_nothing() {
+    needs(Rule::UnusableSeedsAreAwaited, |rules| {
+        let mut cluster = cluster(rules, &["a", "b"]);
+        run_child(&mut cluster, A, spec("seal", ""));
+        let mut options = NodeOptions { children: vec![spec("seal", "")], ..cluster.node_options() };
+        options.config.seeds = ["10.0.0.3:7946", "[fd00::1]:7946", "[fd00::2]:7946"].map(String::from).into();
+        let newcomer = cluster.add_node_with("c", options);
+        cluster.run_for(secs(60));
+        no_overlap(&cluster)?;
+        assert!(matches!(cluster.standing(newcomer), Standing::OtherIpVersion { .. }));
+        let start = cluster.start(newcomer, spec("other", ""));
+        assert!(matches!(cluster.wait(start), Reply::Unavailable(Unavailable::OtherIpVersion)));
+        Ok(())
+    });
+}
+
+/// Goal: addresses of the other version do no harm beside usable ones, even if those come later. Method: the seeds have both, and the
+/// usable name of the other node resolves only after a minute.
+#[test]
+fn a_node_joins_as_soon_as_a_seed_has_a_usable_address() {
+    let mut cluster = cluster(Rules::default(), &["a"]);
+    let mut options = cluster.node_options();
+    options.config.seeds = ["10.0.0.1:7946", "[fd00::1]:7946"].map(String::from).into();
+    let newcomer = cluster.add_node_with("b", options);
+    let missing_until = cluster.now() + secs(60);
+    cluster.set_name_service(newcomer, NameService { missing_until, missing: vec![0], ..NameService::default() });
+    cluster.run_for(secs(59));
+    assert!(matches!(cluster.standing(newcomer), Standing::OtherIpVersion { .. }));
+    cluster.run_for(secs(3));
+    assert_eq!(*cluster.standing(newcomer), Standing::Member);
 }

@@ -221,7 +221,9 @@ impl Node {
         let has_changed = standing != cx.standing;
         if has_changed {
             cx.shut_out_since = match standing {
-                Standing::Refused { .. } | Standing::Unheard { .. } => cx.shut_out_since.or(Some(cx.now)),
+                Standing::Refused { .. } | Standing::Unheard { .. } | Standing::OtherIpVersion { .. } => {
+                    cx.shut_out_since.or(Some(cx.now))
+                }
                 Standing::Looking => cx.shut_out_since,
                 Standing::Alone | Standing::Member => None,
             };
@@ -254,6 +256,15 @@ impl Node {
                     %seed,
                     "a seed answers by TCP, but no datagram comes through, so this node runs no children; open the port for \
                      UDP too, both ways"
+                )
+            ),
+            Standing::OtherIpVersion { seed } => line!(
+                [seed, addr = self.cx.me().addr],
+                warn!(
+                    %seed,
+                    %addr,
+                    "the seeds name other nodes only by addresses of another IP version, so this node runs no children; bind all \
+                     nodes to IPv4 or all to IPv6"
                 )
             ),
             Standing::Alone if !seeds.is_empty() && self.has_had_members => line!(

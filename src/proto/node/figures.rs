@@ -1,7 +1,6 @@
 //! How a node stands: the gauges beside its counters.
 
 use super::Node;
-use crate::info::Standing;
 use crate::proto::{ScopeId, ScopeStats, Stats};
 
 impl Node {
@@ -10,8 +9,7 @@ impl Node {
     pub fn measured(&self) -> Stats {
         let mut stats = self.cx.stats;
         self.cx.membership.measure(&mut stats);
-        let is_shut_out = matches!(self.cx.standing, Standing::Refused { .. } | Standing::Unheard { .. });
-        stats.shut_out = u64::from(is_shut_out);
+        stats.shut_out = u64::from(self.cx.standing.is_shut_out());
         stats.ask_rtt_nanos = crate::proto::stats::nanos(self.cx.round_trip.at(self.cx.now));
         let (accepted, queued_bytes) = self.cx.links.totals();
         stats.streams_accepted = accepted as u64;
