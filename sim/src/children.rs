@@ -219,6 +219,8 @@ pub(crate) struct Life {
     phase: Phase,
     /// When it gets to its next step; `None` if it just runs.
     due: Option<Time>,
+    /// While its `init` waits for a call: how long the rest of it takes.
+    blocked: Option<Duration>,
     end: Option<(Duration, Outcome)>,
     stop_delay: Duration,
     abort_delay: Duration,
@@ -248,10 +250,26 @@ impl Life {
             first = ChildEvent::Exited(Outcome::Error(Arc::from("init took longer than start_timeout")));
         }
         let due = Some(now + start_delay);
-        Life { phase: Phase::Starting(first), due, end, stop_delay, abort_delay: plan.abort_delay }
+        Life { phase: Phase::Starting(first), due, blocked: None, end, stop_delay, abort_delay: plan.abort_delay }
     }
 
     pub(crate) fn due(&self) -> Option<Time> {
+        self.due
+    }
+
+    /// An `init` that would succeed waits for a call first, and fails if that takes longer than this. Says whether it waits.
+    pub(crate) fn block(&mut self, now: Time, within: Duration) -> bool {
+        if matches!(self.phase, Phase::Starting(ChildEvent::Started)) {
+            self.blocked = self.due.replace(now + within).map(|due| due.since(now));
+            self.phase = Phase::Starting(ChildEvent::Exited(Outcome::Error("a call timed out".into())));
+        }
+        self.blocked.is_some()
+    }
+
+    /// The call has returned. When the `init` does, unless it was stopped or has failed.
+    pub(crate) fn unblock(&mut self, now: Time) -> Option<Time> {
+        let rest = self.blocked.take().filter(|_| matches!(self.phase, Phase::Starting(_)) && self.due.is_some())?;
+        (self.phase, self.due) = (Phase::Starting(ChildEvent::Started), Some(now + rest));
         self.due
     }
 

@@ -5,6 +5,7 @@ mod calls;
 mod clock;
 mod contacts;
 mod datagrams;
+mod dependencies;
 mod entering;
 mod faults;
 mod firewall;
@@ -36,6 +37,7 @@ use calls::LOOK;
 pub use calls::Request;
 use clock::Clock;
 use contacts::Contacts;
+pub(crate) use dependencies::InitCall;
 pub use entering::FIRST_RELEASE;
 pub use faults::{Packet, Treatment};
 pub use firewall::Firewall;
@@ -121,6 +123,7 @@ pub struct Cluster {
     asks: Vec<Ask>,
     asks_heard: usize,
     watches: Vec<Watch>,
+    init_calls: Vec<InitCall>,
     children_reply: bool,
     /// The size of every reply, if a script has chosen one.
     reply_bytes: Option<usize>,
@@ -207,6 +210,8 @@ enum Happening {
     Seeds(NodeIdx, u32),
     Late(NodeIdx, u32, Box<Input>),
     Call(NodeIdx, u32, asks::Due),
+    /// The call of an `init` begins, or (`true`) its time is up.
+    InitCall(NodeIdx, u32, usize, bool),
     /// A shared processor is free.
     Turn,
 }
@@ -246,6 +251,7 @@ impl Cluster {
             asks: Vec::new(),
             asks_heard: 0,
             watches: Vec::new(),
+            init_calls: Vec::new(),
             children_reply: false,
             reply_bytes: None,
             replies_of_the_down: Vec::new(),
@@ -393,6 +399,7 @@ impl Cluster {
             Happening::Seeds(node, boot) => self.feed(node, boot, Input::Seeds),
             Happening::Late(node, boot, input) => self.late_input(node, boot, *input),
             Happening::Call(node, boot, due) => self.feed(node, boot, Input::Call(due)),
+            Happening::InitCall(node, boot, number, is_late) => self.feed(node, boot, Input::InitCall(number, is_late)),
             Happening::Turn => self.processor_turns(),
         }
         true
@@ -507,6 +514,7 @@ impl Cluster {
                 }
             }
             Input::Seeds => self.answer_lookups(at),
+            Input::InitCall(number, is_late) => self.init_call_step(number, is_late),
             Input::Call(due) => {
                 // As the runtime does before it sends anything: a node that stood still has to notice that.
                 if process.deadline().is_some_and(|deadline| deadline <= now) {
@@ -591,20 +599,15 @@ impl Cluster {
             }
             Output::StartChild(start) => {
                 self.trace.show(now, at, "start", &(&start.id, start.run, start.epoch));
-                let slot = &mut self.slots[at.0];
-                let timeout = slot.options.config.start_timeout;
-                let life = self.children.begin(at, &start, now, timeout);
-                self.queue.push(life.due().unwrap_or(now), Happening::Child(at, boot, start.run));
-                if let Some(process) = &mut slot.process {
+                let life = self.begin_life(at, boot, &start);
+                if let Some(process) = &mut self.slots[at.0].process {
                     process.begin_child(now, at, start, life, &mut self.journal);
                 }
             }
             Output::PrepareChild(start) => {
                 self.trace.show(now, at, "prepare", &(&start.id, start.run));
-                let slot = &mut self.slots[at.0];
-                let life = self.children.begin(at, &start, now, slot.options.config.start_timeout);
-                self.queue.push(life.due().unwrap_or(now), Happening::Child(at, boot, start.run));
-                if let Some(process) = &mut slot.process {
+                let life = self.begin_life(at, boot, &start);
+                if let Some(process) = &mut self.slots[at.0].process {
                     process.prepare_child(start.run, start.spec.kind.clone(), life);
                 }
             }
@@ -628,6 +631,7 @@ impl Cluster {
                 }
             }
             Output::Reply { request: LOOK, reply } => self.seen = Some(reply),
+            Output::Reply { request, reply } if self.answered_init(request, &reply) => {}
             Output::Reply { request, reply } if self.told_watcher(request, &reply) => {}
             Output::Reply { request, reply } if self.found_child(at, request, &reply) => {}
             Output::Reply { request, reply } => {

@@ -9,6 +9,7 @@ mod asks;
 mod awareness;
 mod calls;
 mod cases;
+mod dependencies;
 mod desired_state;
 mod entering;
 mod facts;

@@ -28,6 +28,10 @@ pub struct Limits {
     /// Children that this node starts at once, or has others stop for it: as many `init`s run, or gaps of moves are open,
     /// and the others wait their turn, scope by scope. Default: 256, so that children whose `init` returns at once are
     /// not held up, and slow ones do not pile up on what they all depend on.
+    ///
+    /// Retries after a backoff get at most three quarters of these slots, and a quarter while other starts wait. Children that a call
+    /// waits for use a reserve beyond them: a quarter of this number (at least 8), and up to eight times that for chains of calls
+    /// from `init`.
     pub starting_max: usize,
 }
 

@@ -49,6 +49,10 @@ pub(crate) enum Alarm {
     Questions,
     /// A start that takes long gives its slot in the budget up.
     Slots,
+    /// The same for a slot of the reserve.
+    Reserve(ScopeId, ChildKey),
+    /// Tell the node of a child that a call still waits for it.
+    Reminder(ScopeId, ChildKey),
     /// Tell of children that are still starting.
     Starts(ScopeId),
     /// The same for stops.

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
-use std::ops::Bound;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -56,6 +55,7 @@ mod reasons;
 mod senders;
 mod sequels;
 mod sizes;
+mod slots;
 mod tables;
 mod transmits;
 
@@ -94,8 +94,8 @@ pub struct Node {
     cx: Context,
     scopes: BTreeMap<ScopeId, Scope>,
     transmits: Transmits,
-    /// The scope whose turn it was last to go on with a child that was held.
-    released: ScopeId,
+    /// The scope whose turn it was last to go on with a child that was held: a first attempt, and a retry.
+    released: [ScopeId; 2],
     /// When the longest start is looked at.
     slots_due: Option<Time>,
     /// A SWIM packet and a datagram while they are put together.
@@ -224,7 +224,7 @@ impl Node {
             cx,
             scopes: BTreeMap::new(),
             transmits: Transmits::default(),
-            released: ScopeId::of(""),
+            released: [ScopeId::of(""); 2],
             slots_due: None,
             scratch: Default::default(),
             opened: Vec::new(),
@@ -594,27 +594,6 @@ impl Node {
             self.scopes.values_mut().for_each(|scope| scope.take_answers(&mut self.cx));
         }
         self.follow_standing();
-    }
-
-    /// Gives free slots of the budget to children that wait for one, one to each scope in turn.
-    fn release_held(&mut self) {
-        if let Some(due) = self.cx.budget.expire(self.cx.now)
-            && self.slots_due.is_none_or(|set| set <= self.cx.now || set > due)
-        {
-            self.slots_due = Some(due);
-            self.cx.set_timer(due.since(self.cx.now), Wakeup::Ask, Alarm::Slots);
-        }
-        while self.cx.budget.is_awaited() && self.cx.budget.has_room() {
-            let holds = |scope: &ScopeId| self.scopes.get(scope).is_some_and(|scope| !scope.held.is_empty());
-            let turn = (Bound::Excluded(self.released), Bound::Unbounded);
-            let later = self.scopes.range(turn).map(|(id, _)| *id).find(holds);
-            let Some(id) = later.or_else(|| self.scopes.keys().copied().find(holds)) else { return };
-            self.released = id;
-            if let Some(scope) = self.scopes.get_mut(&id) {
-                scope.release_held(&mut self.cx);
-                scope.reconcile_dirty(&mut self.cx);
-            }
-        }
     }
 
     /// Takes over what membership noticed.

@@ -13,7 +13,7 @@ use super::group::{Abilities, BucketMap, ChildKey, Claim, Desired, MemberRecord,
 use super::hash::fmix64;
 use super::placement::Candidate;
 use super::wire::{ScopeMessage, Status};
-use super::{Command, Dot, Epoch, Identity, InstanceId, Output, RequestId, Rule, Runs, ScopeId, ScopeSetup, Time};
+use super::{Command, Dot, Epoch, Identity, InstanceId, Output, RequestId, Rule, Runs, ScopeId, ScopeSetup};
 use crate::child::{Kind, Spec};
 use crate::lines::line;
 
@@ -22,6 +22,7 @@ mod calls;
 mod children;
 mod claims;
 mod declines;
+mod demand;
 mod earlier;
 mod early;
 mod exchange;
@@ -30,6 +31,7 @@ mod gaps;
 mod groups;
 mod handover;
 mod heard;
+mod held;
 mod inheritance;
 mod listing;
 mod lists;
@@ -62,12 +64,14 @@ use calls::Find;
 use children::Children;
 pub(crate) use children::{Child, Doing};
 use declines::Declines;
+use demand::Demand;
 use earlier::Departures;
 use early::EarlyRuns;
 use exchange::Exchanges;
 use gaps::Gaps;
 use groups::Groups;
 use handover::AskPace;
+use held::Held;
 use inheritance::Inheritances;
 use lists::Lists;
 pub(crate) use members::member_info;
@@ -148,9 +152,9 @@ pub(crate) struct Scope {
     /// How many rounds ask at once.
     pub(crate) asking: usize,
     ask_pace: AskPace,
-    /// Children that could start, or be asked for where they run, and wait for a slot in the budget of this node: since when,
-    /// the longest first.
-    pub(crate) held: VecDeque<(Time, ChildKey)>,
+    /// Children that could start, or be asked for where they run, and wait for a slot in the budget of this node.
+    pub(crate) held: Held,
+    demand: Demand,
     progress: Progress,
     readings: Readings,
     early: EarlyRuns,
@@ -249,7 +253,8 @@ impl Scope {
             to_ask: VecDeque::new(),
             asking: 0,
             ask_pace: AskPace::default(),
-            held: VecDeque::new(),
+            held: Held::default(),
+            demand: Demand::default(),
             progress: Progress::default(),
             readings: Readings::default(),
             early: EarlyRuns::default(),
@@ -455,6 +460,7 @@ impl Scope {
             ScopeMessage::Absent { record, ago } => self.take_absence(cx, record, ago),
             ScopeMessage::Inquiry(token, key) => self.answer_inquiry(cx, from, token, key),
             ScopeMessage::Report(token, key, report) => self.take_report(cx, from.instance, token, &key, report),
+            ScopeMessage::Wanted(key, level) => self.take_wanted(cx, &key, level),
         }
     }
 
@@ -503,6 +509,7 @@ impl Scope {
                 self.reconcile(cx, &key);
                 self.tell_waiters(cx, &key);
                 self.tell_watchers(cx, &key);
+                self.follow_demand(cx, &key);
             }
             // Whoever has nobody to ask starts at once, or finds that there is nothing to start.
             self.ask_more(cx);
@@ -555,7 +562,7 @@ impl Scope {
 
     /// Marks a child whose claim this node changed, if somebody waits for it.
     pub(crate) fn mark_awaited(&mut self, key: &ChildKey) {
-        if self.waiters.contains_key(key) || self.watches.contains_key(key) {
+        if self.waiters.contains_key(key) || self.watches.contains_key(key) || self.demand.follows(key) {
             self.mark(key);
         }
     }

@@ -207,6 +207,8 @@ figures! {
     start_failures,
     /// Starts and restarts that had to wait for a start slot, because all `limits.starting_max` were taken.
     starts_held,
+    /// Starts that skipped the queue and took a slot of the reserve, because a call was waiting for the child.
+    starts_from_reserve,
     /// Pauses before a child that had failed was started again.
     backoffs,
     /// Children that this node could not run because their arguments did not decode.
@@ -401,7 +403,7 @@ figures! {
     unwell,
     /// How many times longer than usual this node waits for others, because it or they are late: 1 if nobody is, up to 32.
     patience,
-    /// 1 while the cluster refuses this node, or no datagram comes through: it runs no children.
+    /// 1 while the cluster refuses this node, no datagram comes through, or its seeds are of another IP version: it runs no children.
     shut_out,
     /// Incoming TCP streams that are open now.
     streams_accepted also accepted_streams_open,

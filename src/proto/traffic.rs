@@ -64,6 +64,7 @@ impl ScopeMessage {
             | ScopeMessage::State(..)
             | ScopeMessage::StateHeld(..)
             | ScopeMessage::Succeed
+            | ScopeMessage::Wanted(..)
             | ScopeMessage::Absent { .. } => Topic::Handover,
             ScopeMessage::Put(..)
             | ScopeMessage::PutDirect(..)

@@ -341,6 +341,8 @@ pub enum ScopeMessage {
     Inquiry(u64, ChildKey),
     /// The answer.
     Report(u64, ChildKey, Report),
+    /// A call waits for this child: start it from the reserve, at this level. Only to members that have a reserve.
+    Wanted(ChildKey, u8),
 }
 
 /// What a member knows of a child that somebody watches.

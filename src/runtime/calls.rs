@@ -7,6 +7,7 @@
 mod asking;
 mod connections;
 mod detached;
+mod dependencies;
 mod each;
 mod errands;
 mod exchange;

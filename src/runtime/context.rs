@@ -412,6 +412,11 @@ impl ChildContext {
         Access::of_node(&self.inner.home.desk.exchange, self.scope_id()).child(id)
     }
 
+    /// Runs the child's `init`, whose calls count as its dependencies.
+    pub(super) fn in_init<F: Future>(&self, init: F) -> impl Future<Output = F::Output> + use<F> {
+        self.inner.home.desk.exchange.in_init(self.inner.run, init)
+    }
+
     pub(super) fn scope_id(&self) -> ScopeId {
         ScopeId::of(self.scope())
     }

@@ -444,6 +444,7 @@ impl Driver {
             Call::Outrun(to, epoch) => self.node.write().outrun(now, to.scope(), to.id(), epoch),
             Call::CheckCalls(host, conn) => self.node.write().check_calls(now, host, conn),
             Call::ConfirmCalls(caller, token) => self.node.write().confirm_calls(now, caller, token),
+            Call::Dependency(run, to) => self.node.write().note_dependency(now, run, to.scope(), to.id()),
             Call::Stats(reply) => {
                 let _ = reply.send(self.stats());
             }

@@ -53,7 +53,7 @@ where
             drop(spec);
             equip(&mut child);
             drop(equip);
-            child.init(&ctx).await.map_err(Failure::Error)?;
+            ctx.in_init(child.init(&ctx)).await.map_err(Failure::Error)?;
             if !ctx.begins().await {
                 return Ok(());
             }

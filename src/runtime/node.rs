@@ -21,7 +21,7 @@ use crate::error::{LeaveError, SetKeyringError, StartNodeError, Unavailable};
 use crate::info::Standing;
 use crate::key::Key;
 use crate::proto::calls::Target;
-use crate::proto::{self, Command, ConnId, Epoch, InstanceId, Reply, RequestId, Rules, ScopeSetup, Stats};
+use crate::proto::{self, Command, ConnId, Epoch, InstanceId, Reply, RequestId, Rules, RunId, ScopeSetup, Stats};
 
 /// A node of a cluster in this process: one UDP socket and one TCP listener on one port, a thread of its own for the protocol, and two
 /// that bring its users what they can hold up, such as lines of the log. Its first call to a child starts one more, for timeouts. Cheap to clone.
@@ -76,6 +76,8 @@ pub(super) enum Call {
     CheckCalls(InstanceId, ConnId),
     /// The connections of this member are served; the token of its check.
     ConfirmCalls(InstanceId, u64),
+    /// The `init` of a run waits for a child.
+    Dependency(RunId, Target),
 }
 
 /// Makes a [`Node`]; from [`Node::builder`].

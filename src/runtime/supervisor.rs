@@ -401,6 +401,7 @@ impl Supervisor {
     }
 
     async fn until_running(&self, id: ChildId, timeout: Duration) -> Result<Location, WaitError> {
+        self.inner.node.exchange().note_dependency(self.inner.scope, &id);
         let command = Command::WaitUntilRunning { scope: self.inner.scope, id };
         match self.inner.node.call(command, Some(timeout)).await? {
             Reply::Running(result) => result,

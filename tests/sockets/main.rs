@@ -12,6 +12,7 @@ mod chaos;
 mod children;
 mod clients;
 mod crashes;
+mod dependencies;
 mod holding;
 mod kinds;
 mod leaving;

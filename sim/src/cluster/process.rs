@@ -31,6 +31,8 @@ pub(super) enum Input {
     Seeds,
     /// Something that concerns calls to children.
     Call(Due),
+    /// The call of an `init` begins, or (`true`) its time is up.
+    InitCall(usize, bool),
     Command(RequestId, Box<Command>),
     Cancel(RequestId),
 }
@@ -244,6 +246,11 @@ impl Process {
     /// What a run has left of whose end the node hears now.
     pub(super) fn take_left(&mut self, run: RunId) -> Option<Vec<u8>> {
         self.left.remove(&run)
+    }
+
+    /// A run, whether it is only prepared or not.
+    pub(super) fn life_mut(&mut self, run: RunId) -> Option<&mut Life> {
+        self.runs.get_mut(&run).map(|(_, life)| life).or(self.early.get_mut(&run).map(|(_, life)| life))
     }
 
     /// The place of a run in the journal.

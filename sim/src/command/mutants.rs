@@ -134,6 +134,16 @@ const HARMLESS: &[(Rule, &str)] = &[
         Rule::AbsencesAreTold,
         "of two nodes that are restarted at once, the first that is back may start a child of the other one: it moves once more",
     ),
+    (
+        Rule::DependenciesGoFirst,
+        "it takes more called children at once than the reserve holds, which no random run has",
+    ),
+    (Rule::RetriesYield, "a new child waits longer for a start slot"),
+    (Rule::SuccessorsAreOfAnotherVersion, "children move more often in a rollback"),
+    (Rule::OneLateMemberIsNoOverload, "a second pause is noticed later, within the bound for healing"),
+    (Rule::HeartbeatsAreExpectedSoon, "the same"),
+    (Rule::UnusableSeedsAreAwaited, "it takes a seed with an IPv6 address, which no random run has"),
+    (Rule::RestartsRaiseNoAlarm, "a new process logs a warning that is not true"),
     (Rule::MembersAreAwaited, "the first nodes run everything until the others have come, and nothing runs twice"),
     (
         Rule::MostLiveToReplace,

@@ -1,8 +1,9 @@
 //! Every invariant that is checked from the evidence of a run: its name, its statement and its check.
 
 use super::{
-    Checked, Evidence, Invariant, asks, desired_state, entering, failing, groups, handover, healing, lists, membership,
-    order, pauses, placement, reasons, resources, sets, stages, states, supervision, waiting, watches,
+    Checked, Evidence, Invariant, asks, dependencies, desired_state, entering, failing, groups, handover, healing,
+    lists, membership, order, pauses, placement, reasons, resources, sets, stages, states, supervision, waiting,
+    watches,
 };
 use crate::verdict::Class::{Liveness, Safety};
 
@@ -412,5 +413,13 @@ pub(super) const ROWS: &[Row] = &[
         "watches-tell-the-truth",
         watches::watches_tell_the_truth,
         "whoever watches a child is told only of runs and outcomes that there were, and at rest knows the present run",
+    ),
+    row!(
+        Safety,
+        "calls to children",
+        "called-children-start",
+        dependencies::called_children_start,
+        "a child that an init waits for begins to start within 3 s, however many others wait for a start slot, unless a fault, \
+         a backoff or its absent node holds it up",
     ),
 ];

@@ -209,10 +209,11 @@ pub const ALL: &[FaultKind] = &[
     fault("stages", Family::Child, "nodes that leave give some children away before the others, and some after them"),
     fault("asks", Family::User, "users ask children something and wait for replies"),
     fault("node-wait", Family::Child, "some children wait for their node when it is gone (any number but 0)"),
+    fault("dependencies", Family::Child, "the init of some children calls another child, in chains (any number but 0)"),
 ];
 
 /// So many of them fill up the faults of a seed that has few. Those behind came later: without them, seeds keep what they had.
-pub(super) const FILLING: usize = ALL.len() - 15;
+pub(super) const FILLING: usize = ALL.len() - 16;
 
 /// The fault with this name.
 pub fn named(name: &str) -> Option<FaultKind> {

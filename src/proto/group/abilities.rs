@@ -36,11 +36,13 @@ pub enum Ability {
     ExactValues,
     /// Says on request whether its connections for calls are being served, and when a request has been taken.
     CallChecks,
+    /// Starts children that a call waits for from a reserve of start slots.
+    StartReserve,
 }
 
 impl Ability {
     /// The last one.
-    const LAST: Ability = Ability::CallChecks;
+    const LAST: Ability = Ability::StartReserve;
     /// Those of 0.1.1, each with the value of its label, which never changes.
     const LABELLED: [(Ability, &str); 2] =
         [(Ability::NamedArguments, "named-arguments"), (Ability::FollowedLists, "followed-lists")];

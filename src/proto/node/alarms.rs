@@ -19,6 +19,8 @@ impl Node {
             Alarm::Questions => cx.questions.begin_turn(),
             // What is to be done is done after every input.
             Alarm::Slots => {}
+            Alarm::Reserve(scope, key) => in_scope(&mut self.scopes, scope, |scope| scope.expire_reserve(cx, &key)),
+            Alarm::Reminder(scope, key) => in_scope(&mut self.scopes, scope, |scope| scope.remind(cx, &key)),
             Alarm::Starts(scope) => in_scope(&mut self.scopes, scope, |scope| scope.tell_starts(cx)),
             Alarm::Stops(scope) => in_scope(&mut self.scopes, scope, |scope| scope.tell_stops(cx)),
             Alarm::Parcel(scope, last) => in_scope(&mut self.scopes, scope, |scope| scope.repeat_parcel(cx, last)),

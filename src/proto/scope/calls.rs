@@ -331,5 +331,6 @@ impl Scope {
             self.make_known(cx, &key);
         }
         self.tell_waiters(cx, &key);
+        self.begin_reminders(cx, &key);
     }
 }

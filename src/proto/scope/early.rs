@@ -78,6 +78,12 @@ impl EarlyRuns {
 impl Scope {
     /// Whether a child that belongs here has to be prepared before whoever runs it is asked. If so, it is, or will be.
     pub(super) fn prepares(&mut self, cx: &mut Context, key: &ChildKey, life: Dot, spec: &Spec) -> bool {
+        // Without a run to replace it starts like any other child, and need not wait for those that are being prepared.
+        if self.early.children.get(key).is_some_and(|early| early.stage == Stage::Queued)
+            && self.up_elsewhere(key).is_none()
+        {
+            self.early.remove(key);
+        }
         if let Some(early) = self.early.children.get(key) {
             return !matches!(early.stage, Stage::Ready(_));
         }

@@ -16,7 +16,7 @@ impl Scope {
             children_unplaced: self.children.unplaced() as u64,
             children_waiting: count(Doing::Waiting),
             children_held: self.held.len() as u64,
-            held_nanos_max: lasted(self.held.front().map(|(since, _)| *since)),
+            held_nanos_max: lasted(self.held.since()),
             children_starting: count(Doing::Starting),
             children_running: count(Doing::Running) + count(Doing::Challenging),
             children_stopping: count(Doing::Stopping),

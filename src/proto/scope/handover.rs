@@ -13,6 +13,7 @@ use super::Scope;
 use super::children::{Asker, Local, Phase, Round, Slot};
 use super::strain::asking_max;
 use crate::info::{Event, SilentMember};
+use crate::proto::budget::Attempt;
 use crate::proto::context::{Alarm, Context};
 use crate::proto::few::Few;
 use crate::proto::group::{ChildKey, Owned, OwnedKey, Record};
@@ -54,7 +55,7 @@ fn ask_tick(cx: &Context) -> Duration {
 }
 
 /// A bulk in which most children waited leaves a queue that is far too large.
-fn give_back_room<T>(queue: &mut VecDeque<T>) {
+pub(super) fn give_back_room<T>(queue: &mut VecDeque<T>) {
     const ROOM_KEPT: usize = 1_024;
     if queue.capacity() > ROOM_KEPT && queue.len() < queue.capacity() / 4 {
         queue.shrink_to(2 * queue.len());
@@ -84,7 +85,7 @@ impl Scope {
         if is_unclaimed {
             self.gaps.begin(&mut round.gap, cx.now);
         }
-        let may_ask = round.is_counted || matches!(round.slot, Slot::Taken { .. });
+        let may_ask = round.is_counted || matches!(round.slot, Slot::Taken { .. } | Slot::Reserved);
         self.children.wait(key, round);
         if cx.rules.lacks(Rule::Ask) {
             self.start_run(cx, key);
@@ -206,17 +207,20 @@ impl Scope {
 
     /// A child waits for a slot in the budget.
     pub(crate) fn hold(&mut self, cx: &mut Context, key: &ChildKey) {
-        let was_held = if let Some(round) = self.children.round_mut(key) {
-            std::mem::replace(&mut round.slot, Slot::Awaited) == Slot::Awaited
+        let (was_held, attempt) = if let Some(round) = self.children.round_mut(key) {
+            (std::mem::replace(&mut round.slot, Slot::Awaited) == Slot::Awaited, Attempt::First)
         } else if let Some(run) = self.children.run_mut(key) {
-            std::mem::replace(&mut run.is_held, true)
+            (std::mem::replace(&mut run.is_held, true), run.attempt)
         } else {
             return;
         };
         if !was_held {
-            self.held.push_back((cx.now, key.clone()));
-            cx.budget.queue();
+            self.held.push(cx.now, key.clone(), attempt);
+            cx.budget.queue(attempt);
             cx.stats.starts_held += 1;
+            if self.demand.follows(key) {
+                self.mark(key);
+            }
         }
     }
 
@@ -226,10 +230,9 @@ impl Scope {
     }
 
     /// A slot is free: goes on with the child that has waited longest.
-    pub(crate) fn release_held(&mut self, cx: &mut Context) {
-        let Some((_, key)) = self.held.pop_front() else { return };
-        give_back_room(&mut self.held);
-        cx.budget.grant();
+    pub(crate) fn release_held(&mut self, cx: &mut Context, attempt: Attempt) {
+        let Some(key) = self.held.pop(attempt) else { return };
+        cx.budget.grant(attempt);
         // It may have gone and come back since, and wait elsewhere in the queue or not at all.
         if let Some(round) = self.children.round_mut(&key).filter(|round| round.slot == Slot::Awaited) {
             round.slot = Slot::Unneeded;

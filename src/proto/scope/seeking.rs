@@ -54,6 +54,7 @@ impl Scope {
         self.waiters.get_or_insert_with(key, Vec::new).push(request);
         self.waits.insert(request, key.clone());
         self.tell_seekers(cx, key);
+        self.begin_reminders(cx, key);
     }
 
     /// Answers those who seek a child that has changed.

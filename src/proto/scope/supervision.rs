@@ -15,6 +15,7 @@ use super::{Child, Scope};
 use crate::child::{Restart, Spec};
 use crate::info::{Event, Outcome};
 use crate::lines::line;
+use crate::proto::budget::Attempt;
 use crate::proto::context::{Alarm, Context};
 use crate::proto::group::{ChildKey, Claim, ClaimState, Desired, Owned, OwnedKey, Record};
 use crate::proto::stats::nanos;
@@ -195,6 +196,10 @@ impl Scope {
         }
         self.runs.insert(start.run, key.clone());
         self.children.enter(key, Phase::Starting, &mut cx.budget);
+        if self.demand.is_admitted(key) {
+            // It holds a slot of the reserve instead.
+            cx.budget.started(cx.now, start.run);
+        }
         cx.stats.starts += 1;
         cx.outputs.push_back(if early.is_some() { Output::PermitChild(start) } else { Output::StartChild(start) });
         self.write_claim(cx, key, ClaimState::Starting);
@@ -388,13 +393,18 @@ impl Scope {
             return;
         }
         run.troubles().recent.push_back(now);
+        run.attempt = Attempt::First;
         self.launch_again(cx, key);
     }
 
     /// Restarts a child in place, or has it wait for its turn.
     fn launch_again(&mut self, cx: &mut Context, key: &ChildKey) {
         let Some(run) = self.children.run_mut(key) else { return };
-        if cx.budget.may_take() {
+        let has_slot = match run.attempt {
+            Attempt::First => cx.budget.may_take(),
+            Attempt::Retry => cx.budget.may_retry(!self.to_ask.is_empty()),
+        };
+        if has_slot || self.demand.is_admitted(key) {
             run.restarts += 1;
             cx.stats.restarts += 1;
             let last_exit = run.troubles.as_ref().and_then(|troubles| troubles.last_exit.clone());
@@ -427,6 +437,7 @@ impl Scope {
         // Between three quarters and five quarters, so that children that failed together do not return together.
         let delay = doubled.mul_f64(0.75 + fraction / 2.0);
         *backoffs = backoffs.saturating_add(1);
+        run.attempt = if cx.rules.lacks(Rule::RetriesYield) { Attempt::First } else { Attempt::Retry };
         let id = run.run;
         cx.stats.backoffs += 1;
         self.children.enter(key, Phase::Backoff, &mut cx.budget);
@@ -516,6 +527,7 @@ impl Scope {
         }
         self.shorten_some(cx);
         self.forget_old_inheritances();
+        self.demand.forget_old(cx.now);
         self.try_more();
         self.reconcile_dirty(cx);
         self.audit(cx);

@@ -136,6 +136,10 @@ impl ChildRef {
     }
 
     fn ask(&self, name: &str, body: Result<Bytes, String>, wants_reply: bool) -> Asked {
+        // Here and not when it is awaited, which may be in another task.
+        if let Ok(held) = &self.held {
+            held.access.exchange.note_dependency(held.to.scope(), held.to.id());
+        }
         let request = ask(name, body, wants_reply);
         Asked { held: self.held.clone(), request, within: WITHIN }
     }

@@ -197,6 +197,12 @@ fn unusual(name: &str, at: Duration, ids: &Ids<'_>, nodes: &Nodes, random: &mut 
     }
 }
 
+/// The number of the child that the `init` of a child calls. Two in three have one, and its number is lower: there are no cycles.
+fn needed_by(id: &str) -> Option<usize> {
+    let number: usize = id.strip_prefix("child-")?.parse().ok()?;
+    (!number.is_multiple_of(3)).then_some(number / 4)
+}
+
 fn one_of(random: &mut Random, names: &[&str]) -> String {
     (*random.pick(names).unwrap_or(&"node-0")).to_owned()
 }
@@ -239,6 +245,10 @@ impl Ids<'_> {
         if has("stages") && stage < 3 {
             node_selector.insert(LEAVE_STAGE.into(), ["-2", "-1", "1"][stage as usize].into());
         }
-        SpecPlan { kind: kind.into(), args: variant.to_string(), bytes: 0, restart, shutdown, node_selector }
+        let args = match needed_by(id).filter(|_| has("dependencies")) {
+            Some(needed) => format!("{variant} needs:child-{needed} "),
+            None => variant.to_string(),
+        };
+        SpecPlan { kind: kind.into(), args, bytes: 0, restart, shutdown, node_selector }
     }
 }

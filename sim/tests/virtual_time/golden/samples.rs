@@ -232,6 +232,7 @@ fn of_scopes() -> Vec<(&'static str, ScopeMessage)> {
         ("ScopeMessage::Absent", ScopeMessage::Absent { record: member_record(), ago: Duration::from_millis(1_500) }),
         ("ScopeMessage::Inquiry", ScopeMessage::Inquiry(9, key())),
         ("ScopeMessage::Report", ScopeMessage::Report(9, key(), Report::Unknown)),
+        ("ScopeMessage::Wanted", ScopeMessage::Wanted(key(), 2)),
     ]
 }
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use super::round::Round;
 use crate::child::Spec;
 use crate::info::Outcome;
-use crate::proto::budget::Budget;
+use crate::proto::budget::{Attempt, Budget};
 use crate::proto::group::ClaimState;
 use crate::proto::scope::gaps::Gap;
 use crate::proto::{Dot, Epoch, Identity, InstanceId, RunId, Time};
@@ -95,6 +95,8 @@ pub(crate) struct Run {
     pub(crate) gap: Gap,
     /// Whether it waits for a slot in the budget.
     pub(crate) is_held: bool,
+    /// What its present or next start counts as there.
+    pub(crate) attempt: Attempt,
 }
 
 /// What went wrong with a child while this node had it.
@@ -135,6 +137,7 @@ impl Run {
             predecessor: None,
             gap: Gap::default(),
             is_held: false,
+            attempt: Attempt::First,
         }
     }
 
@@ -166,7 +169,7 @@ impl Run {
         }
         let was_starting = std::mem::replace(&mut self.phase, phase) == Phase::Starting;
         match (was_starting, phase == Phase::Starting) {
-            (false, true) => budget.start(self.started, self.run),
+            (false, true) => budget.start(self.started, self.run, self.attempt),
             (true, false) => budget.started(self.started, self.run),
             (true, true) | (false, false) => {}
         }

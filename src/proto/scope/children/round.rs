@@ -27,12 +27,14 @@ pub(crate) enum Slot {
     },
     /// It had one, and gave it back because those that claim the child take long to stop.
     GivenBack,
+    /// A call waits for the child, so it was given a slot of the reserve.
+    Reserved,
 }
 
 impl Slot {
     /// Whether the child may start, and those that claim it be asked to stop, without waiting for a slot.
     pub(crate) fn was_granted(self) -> bool {
-        matches!(self, Slot::Taken { .. } | Slot::GivenBack)
+        matches!(self, Slot::Taken { .. } | Slot::GivenBack | Slot::Reserved)
     }
 }
 
