@@ -22,9 +22,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::error::SpecError;
 
-pub(crate) use forms::Forms;
-#[cfg(feature = "runtime")]
-pub(crate) use forms::{TRAILER_BYTES, trailer};
+pub(crate) use forms::{Encoding, Forms};
 pub use group::GROUP_CHILDREN_MAX;
 pub(crate) use group::misfit;
 pub use node_wait::NODE_WAIT_MAX;
@@ -399,7 +397,7 @@ impl fmt::Debug for ChildSpec {
 /// By what users see of it.
 impl PartialEq for ChildSpec {
     fn eq(&self, other: &Self) -> bool {
-        (&self.id, &self.spec) == (&other.id, &other.spec)
+        self.id == other.id && self.spec.without_order() == other.spec.without_order()
     }
 }
 

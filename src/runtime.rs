@@ -34,6 +34,7 @@ mod streams;
 mod supervisor;
 mod talk;
 mod tasks;
+mod values;
 mod writing;
 
 pub use apply::Apply;

@@ -1,24 +1,42 @@
 //! The two forms of typed arguments in one string of bytes: postcard, then the same value with the names of its fields, then a trailer.
 //! Which types there are and how they are read is for the runtime. Here the string is only taken apart, compared and shortened.
 //!
+//! Maps are sorted in the named form. If their order is part of the value, it follows that form, with a trailer of its own. Nodes of
+//! 0.1.1 take it for the end of the named form, where their reader ignores it.
+//!
 //! Nodes of the first release know postcard alone, and refuse bytes behind it. For them the end is cut off.
+
+use std::borrow::Cow;
 
 use bytes::Bytes;
 use twox_hash::XxHash3_64;
 
 use super::{ChildId, ChildSpec, Spec};
+use crate::proto::values::EXTENDED;
 
 /// The bytes at the end that say where postcard ends.
-pub(crate) const TRAILER_BYTES: usize = 8;
+const TRAILER_BYTES: usize = 8;
 
 /// Another one than anybody takes who hashes the same bytes.
 const SEED: u64 = 0x6861_756c_6f75_7431;
 
 /// The trailer behind both forms: two bytes with the length of the first one, and six of a hash over everything before. So bytes of
 /// users that only look like this are not to be expected: it takes 2⁴⁸ children to meet one.
-pub(crate) fn trailer(postcard_bytes: u16, forms: &[u8]) -> [u8; TRAILER_BYTES] {
+fn trailer(postcard_bytes: u16, forms: &[u8]) -> [u8; TRAILER_BYTES] {
     let hash = XxHash3_64::oneshot_with_seed(SEED ^ u64::from(postcard_bytes), forms);
     (hash << 16 | u64::from(postcard_bytes)).to_le_bytes()
+}
+
+/// The most that a node reads of arguments.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Encoding {
+    /// Postcard: haulout 0.1.0.
+    #[default]
+    Plain,
+    /// Also the named form: haulout 0.1.1.
+    Named,
+    /// Also the order of maps, and an extended named form.
+    Exact,
 }
 
 /// The arguments of a child as they can be read. At least one form is there.
@@ -27,20 +45,83 @@ pub(crate) struct Forms<'a> {
     /// In postcard, or the bytes that a user gave it. `None` for a type that postcard can't bring back.
     pub(crate) plain: Option<&'a [u8]>,
     /// With the names of fields.
+    ///
+    /// If it is extended, one more byte follows the value: 1 if there is a `HashMap` in it.
     pub(crate) named: Option<&'a [u8]>,
+    /// The order of the maps in the named form, if it counts.
+    pub(crate) order: Option<&'a [u8]>,
 }
 
 impl<'a> Forms<'a> {
     /// Takes arguments apart. Costs a hash over them.
     pub(crate) fn of(args: &'a [u8]) -> Self {
-        let raw = Forms { plain: Some(args), named: None };
+        let raw = Forms { plain: Some(args), named: None, order: None };
         let Some((forms, told)) = args.split_last_chunk::<TRAILER_BYTES>() else { return raw };
         let postcard_bytes = u16::from_le_bytes([told[0], told[1]]);
         if usize::from(postcard_bytes) >= forms.len() || trailer(postcard_bytes, forms) != *told {
             return raw;
         }
         let (plain, named) = forms.split_at(postcard_bytes.into());
-        Forms { plain: Some(plain).filter(|plain| !plain.is_empty()), named: Some(named) }
+        Forms::of_parts(plain, named)
+    }
+
+    fn of_parts(plain: &'a [u8], named: &'a [u8]) -> Self {
+        let split = named.split_last_chunk::<TRAILER_BYTES>().and_then(|(both, told)| {
+            let order_bytes = u16::from_le_bytes([told[0], told[1]]);
+            let (named, order) = both.split_at(both.len().checked_sub(order_bytes.into())?);
+            (trailer(order_bytes, order) == *told).then_some((named, Some(order)))
+        });
+        let (named, order) = split.unwrap_or((named, None));
+        Forms { plain: Some(plain).filter(|plain| !plain.is_empty()), named: Some(named), order }
+    }
+
+    /// The length of [`joined`](Self::joined).
+    pub(crate) fn joined_len(self) -> usize {
+        let with_trailer = |part: Option<&[u8]>| part.map_or(0, |part| part.len() + TRAILER_BYTES);
+        self.plain.map_or(0, <[u8]>::len) + with_trailer(self.named) + with_trailer(self.order)
+    }
+
+    /// The string that [`of`](Self::of) takes apart, if it is no longer than arguments may be.
+    pub(crate) fn joined(self) -> Vec<u8> {
+        let (mut args, plain) = (Vec::with_capacity(self.joined_len()), self.plain.unwrap_or_default());
+        args.extend_from_slice(plain);
+        let Some(named) = self.named else { return args };
+        args.extend_from_slice(named);
+        if let Some(order) = self.order {
+            args.extend_from_slice(order);
+            args.extend(trailer(order.len() as u16, order));
+        }
+        args.extend(trailer(plain.len() as u16, &args));
+        args
+    }
+
+    /// Whether the named form is one that no released node reads.
+    pub(crate) fn is_extended(self) -> bool {
+        self.named.is_some_and(|named| named.starts_with(&EXTENDED))
+    }
+
+    /// The named form, if start-up children and sets are identified by it. In the place of an extended one, released nodes have only the
+    /// plain form. That identifies them then, unless it differs from process to process.
+    pub(crate) fn identifying(self) -> Option<&'a [u8]> {
+        self.named.filter(|named| !self.is_extended() || self.plain.is_none() || named.ends_with(&[1]))
+    }
+
+    /// What a node that knows only this encoding writes for the same value. If it would refuse the value, the forms stay as they are.
+    pub(crate) fn reduced(self, to: Encoding) -> Self {
+        match to {
+            Encoding::Exact => self,
+            _ if self.plain.is_some() && (to == Encoding::Plain || self.is_extended()) => {
+                Forms { named: None, order: None, ..self }
+            }
+            _ if self.is_extended() => self,
+            _ => Forms { order: None, ..self },
+        }
+    }
+
+    /// Whether these forms have a part that those of the same arguments lack.
+    pub(crate) fn adds_to(self, held: Forms<'_>) -> bool {
+        let adds_order = self.order.is_some() && held.order.is_none() && self.plain == held.plain;
+        adds_order || self.named.is_some() && held.named.is_none()
     }
 
     /// Whether they are the same arguments: one form is enough, since a map may have another order in each writing of the other.
@@ -74,15 +155,25 @@ impl Spec {
         are_same(self, || Forms::of(&self.args), other)
     }
 
-    /// The same for nodes that read no names; `None` if they can read this one, or no other form is there.
-    pub(crate) fn without_names(&self) -> Option<Spec> {
-        let args = Bytes::copy_from_slice(Forms::of(&self.args).shortened()?);
-        Some(Spec { args, ..self.clone() })
+    /// The same for nodes that know only this encoding; `None` if that changes nothing.
+    pub(crate) fn reduced(&self, to: Encoding) -> Option<Spec> {
+        let forms = Forms::of(&self.args);
+        let reduced = Some(forms.reduced(to)).filter(|reduced| *reduced != forms)?;
+        Some(Spec { args: reduced.joined().into(), ..self.clone() })
     }
 
-    /// As users see it, who get what nodes of the first release would show them.
+    /// The same without the order of maps in the named form.
+    pub(crate) fn without_order(&self) -> Cow<'_, Spec> {
+        match Forms::of(&self.args) {
+            Forms { order: None, .. } => Cow::Borrowed(self),
+            forms => Cow::Owned(Spec { args: Forms { order: None, ..forms }.joined().into(), ..self.clone() }),
+        }
+    }
+
+    /// As users see it: with the plain form alone, if there is one.
     pub(crate) fn shown(&self) -> Spec {
-        self.without_names().unwrap_or_else(|| self.clone())
+        let args = Forms::of(&self.args).shortened().map_or_else(|| self.args.clone(), Bytes::copy_from_slice);
+        Spec { args, ..self.clone() }
     }
 }
 
@@ -107,34 +198,35 @@ impl ChildSpec {
     /// Its arguments in both forms, if there are two.
     pub(crate) fn forms(&self) -> Forms<'_> {
         match self.names.split_last_chunk::<TRAILER_BYTES>() {
-            Some((named, _)) => Forms { plain: Some(&self.spec.args), named: Some(named) },
+            Some((named, _)) => Forms::of_parts(&self.spec.args, named),
             None => Forms::of(&self.spec.args),
         }
     }
 
     /// The same as [`desired`](Self::desired) of a clone, without the copies that this would throw away.
-    pub(crate) fn to_desired(&self, with_names: bool) -> Spec {
-        if !with_names || self.names.is_empty() {
-            return self.spec.clone();
-        }
+    pub(crate) fn to_desired(&self, encoding: Encoding) -> Spec {
+        let args = match encoding {
+            Encoding::Exact if self.names.is_empty() => return self.spec.clone(),
+            Encoding::Exact => [&self.spec.args, &*self.names].concat(),
+            _ => self.forms().reduced(encoding).joined(),
+        };
         let (kind, node_selector) = (self.spec.kind.clone(), self.spec.node_selector.clone());
-        Spec { kind, args: [&self.spec.args, &*self.names].concat().into(), node_selector, ..self.spec }
+        Spec { kind, args: args.into(), node_selector, ..self.spec }
     }
 
-    /// What is replicated of it: with the names of fields, if everybody can read them.
-    pub(crate) fn desired(self, with_names: bool) -> Spec {
-        if !with_names || self.names.is_empty() {
+    /// What is replicated of it among nodes that all know this encoding.
+    pub(crate) fn desired(self, encoding: Encoding) -> Spec {
+        if encoding == Encoding::Exact && self.names.is_empty() {
             return self.spec;
         }
-        self.to_desired(true)
+        self.to_desired(encoding)
     }
 }
 
 /// Arguments in two forms.
 #[cfg(test)]
 pub(crate) fn both(plain: &[u8], named: &[u8]) -> Vec<u8> {
-    let forms = [plain, named].concat();
-    [&forms[..], &trailer(plain.len() as u16, &forms)].concat()
+    Forms { plain: Some(plain), named: Some(named), order: None }.joined()
 }
 
 #[cfg(test)]
@@ -151,8 +243,8 @@ mod tests {
     #[test]
     fn only_whole_forms_are_taken_apart() {
         let args = both(b"plain", b"named");
-        assert_eq!(Forms::of(&args), Forms { plain: Some(b"plain"), named: Some(b"named") });
-        assert_eq!(Forms::of(&both(b"", b"named")), Forms { plain: None, named: Some(b"named") });
+        assert_eq!(Forms::of(&args), Forms { plain: Some(b"plain"), named: Some(b"named"), order: None });
+        assert_eq!(Forms::of(&both(b"", b"named")), Forms { plain: None, named: Some(b"named"), order: None });
         let mut others = vec![args[1..].to_vec(), args[..args.len() - 1].to_vec(), [&args[..], b"x"].concat(), vec![]];
         others.extend((0..args.len()).map(|changed| {
             let mut args = args.clone();
@@ -160,7 +252,7 @@ mod tests {
             args
         }));
         for raw in others {
-            assert_eq!(Forms::of(&raw), Forms { plain: Some(&raw), named: None });
+            assert_eq!(Forms::of(&raw), Forms { plain: Some(&raw), named: None, order: None });
         }
     }
 
@@ -193,11 +285,14 @@ mod tests {
         let shown = ChildSpec::of_desired(ChildId::new("id").unwrap(), &desired);
         assert_eq!(shown.spec().args, b"plain"[..]);
         assert!(shown.asks_for(&desired) && shown.asks_for(&spec("plain")));
-        assert_eq!(shown.clone().desired(true), desired);
-        assert_eq!(shown.desired(false), spec("plain"));
+        assert_eq!(shown.clone().desired(Encoding::Exact), desired);
+        assert_eq!(shown.desired(Encoding::Plain), spec("plain"));
 
         let only_named = spec(both(b"", b"named"));
-        assert_eq!(only_named.without_names(), None);
-        assert_eq!(ChildSpec::of_desired(ChildId::new("id").unwrap(), &only_named).desired(true), only_named);
+        assert_eq!(only_named.reduced(Encoding::Plain), None);
+        assert_eq!(
+            ChildSpec::of_desired(ChildId::new("id").unwrap(), &only_named).desired(Encoding::Exact),
+            only_named
+        );
     }
 }

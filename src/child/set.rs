@@ -95,7 +95,7 @@ fn digest(child: &ChildSpec, scratch: &mut Vec<u8>) -> u64 {
     let spec = &child.spec;
     let policies = (&spec.kind, spec.restart, spec.shutdown, spec.max_restarts, spec.max_restart_window);
     let forms = child.forms();
-    let args = forms.named.or(forms.plain).unwrap_or_default();
+    let args = forms.identifying().or(forms.plain).unwrap_or_default();
     scratch.clear();
     let encoded = postcard::to_io(&(&child.id, policies, &spec.node_selector, args), &mut *scratch);
     debug_assert!(encoded.is_ok(), "a spec can't fail to be encoded");

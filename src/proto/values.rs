@@ -17,6 +17,10 @@ pub(crate) const MARK: u8 = 0xc1;
 /// `None` and `()` in MessagePack.
 pub(crate) const NIL: u8 = 0xc0;
 
+/// Arrays and maps are nested less deeply than this, which is the limit of rmp-serde.
+#[cfg(feature = "runtime")]
+pub(crate) const DEPTH_MAX: usize = 1_024;
+
 /// What MessagePack doesn't say about the value that follows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Mark {

@@ -3,6 +3,7 @@
 //! How both stand in one string of bytes is in `src/child/forms.rs`.
 
 mod digest;
+mod named;
 mod sorted;
 mod tail;
 #[cfg(test)]
@@ -15,9 +16,10 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use bytes::Bytes;
 
 use self::digest::{Digested, digest};
+use self::named::Named;
 use super::context::Child;
 use super::kinds::panic_text;
-use crate::child::{ARGS_BYTES_MAX, ChildId, ChildSpec, Forms, TRAILER_BYTES, trailer};
+use crate::child::{ARGS_BYTES_MAX, ChildId, ChildSpec, Forms};
 use crate::error::SpecError;
 
 impl ChildSpec {
@@ -55,25 +57,29 @@ impl ChildSpec {
         C: Child,
     {
         let digested = digest(child);
-        // Both forms are written into one place, from which each part is copied once.
-        let mut forms = Vec::with_capacity(USUAL_BYTES);
-        let plain = Form::Plain.add_to(&mut forms, child, digested);
-        if plain.is_ok() && forms.is_empty() {
+        let plain = write_plain(child, digested);
+        if plain.as_ref().is_some_and(|(plain, _)| plain.is_empty()) {
             return ChildSpec::raw(id, C::KIND, Bytes::new());
         }
-        let plain_bytes = forms.len();
-        let named = Form::Named.add_to(&mut forms, child, digested);
-        if plain.is_err() {
-            named?;
+        let (plain, Named { bytes: named, order, .. }) = match (plain, named::write(child, digested)) {
+            // A type that tidies up does so in both forms. So postcard was misread, and a set had another order the second time.
+            (Some((_, Fidelity::Tidied)), Ok(named)) if named.fidelity == Fidelity::Same => (Vec::new(), named),
+            (plain, Ok(named)) => (plain.map(|(plain, _)| plain).unwrap_or_default(), named),
+            (Some((plain, _)), Err(_)) => return ChildSpec::raw(id, C::KIND, plain),
+            (None, Err(error)) => return Err(error),
+        };
+        let order = Some(&order[..]).filter(|order| !order.is_empty());
+        let mut forms = Forms { plain: Some(&plain), named: Some(&named), order };
+        if plain.is_empty() {
+            return ChildSpec::raw(id, C::KIND, forms.joined());
         }
-        if forms.len() > plain_bytes && (plain_bytes == 0 || forms.len() + TRAILER_BYTES <= ARGS_BYTES_MAX) {
-            forms.extend(trailer(plain_bytes as u16, &forms));
-        } else {
-            forms.truncate(plain_bytes);
+        // The plain form has the order of maps, too.
+        if forms.joined_len() > ARGS_BYTES_MAX && !forms.is_extended() {
+            forms.order = None;
         }
-        // Without a plain form, what follows it is all that there is.
-        let (args, names) = forms.split_at(if plain_bytes > 0 { plain_bytes } else { forms.len() });
-        Ok(ChildSpec { names: names.into(), ..ChildSpec::raw(id, C::KIND, Bytes::copy_from_slice(args))? })
+        let names =
+            if forms.joined_len() <= ARGS_BYTES_MAX { forms.joined()[plain.len()..].into() } else { Box::default() };
+        Ok(ChildSpec { names, ..ChildSpec::raw(id, C::KIND, Bytes::copy_from_slice(&plain))? })
     }
 
     /// The child with the arguments of this spec, as [`new`](Self::new) took it. Fields that serde skips have their defaults.
@@ -104,87 +110,38 @@ impl ChildSpec {
     }
 }
 
-/// Room for most arguments in both forms, so that what is written need not move.
-const USUAL_BYTES: usize = 256;
+/// Room for most arguments in one form, so that what is written need not move.
+const USUAL_BYTES: usize = 128;
 
-/// A way to write arguments.
-#[derive(Clone, Copy)]
-enum Form {
-    /// Postcard: short, and the only one that nodes of the first release read. It has neither names nor types, so what is read has to be
-    /// what was written.
-    Plain,
-    /// MessagePack with the names of fields and variants. A type may change, and may leave out what it likes.
-    Named,
+/// How arguments came back.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Fidelity {
+    Same,
+    /// Their type tidies up what it reads, by trimming a text for instance. Then the value is written in another way, and comes back as it
+    /// is. Where a field was left out and the next ones were read in its place, the same bytes are written again, or nothing comes back.
+    Tidied,
 }
 
-impl Form {
-    /// Adds the bytes of a child to others, if they lead to the same value again; otherwise nothing.
-    fn add_to<C: Child>(self, forms: &mut Vec<u8>, child: &C, digested: Option<Digested>) -> Result<(), SpecError> {
-        let start = forms.len();
-        let added = self.try_to_add(forms, child, digested);
-        if added.is_err() {
-            forms.truncate(start);
-        }
-        added
+/// The arguments in postcard, if they come back. It is short, and the only form that nodes of the first release read. It has neither
+/// names nor types, so what is read has to be what was written.
+fn write_plain<C: Child>(child: &C, digested: Option<Digested>) -> Option<(Vec<u8>, Fidelity)> {
+    let write = |child: &C| postcard::to_extend(child, Vec::with_capacity(USUAL_BYTES)).ok();
+    let written = write(child)?;
+    let back = read_plain::<C>(&written).ok()?;
+    let back_digested = digest(&back);
+    if Digested::is_same(digested, back_digested) {
+        return Some((written, Fidelity::Same));
     }
+    let again = write(&back).filter(|again| *again != written)?;
+    Digested::is_same(back_digested, digest(&read_plain::<C>(&again).ok()?)).then_some((written, Fidelity::Tidied))
+}
 
-    fn try_to_add<C: Child>(self, forms: &mut Vec<u8>, child: &C, digested: Option<Digested>) -> Result<(), SpecError> {
-        let has_map = digested.is_some_and(|digested| digested.has_map);
-        let start = forms.len();
-        let written = self.write(forms, child, has_map);
-        written.map_err(|error| SpecError::Serialize(format!("{error} (type {})", type_name::<C>())))?;
-        let written = &forms[start..];
-        let is_back = self.read::<C>(written).map(|read| {
-            let is_equal = digested == digest(&read);
-            is_equal || self.is_tidied(&read, has_map, written)
-        });
-        let reason = match is_back {
-            Ok(true) => return Ok(()),
-            Ok(false) => "another value is read than was written".into(),
-            Err(reason) => reason,
-        };
-        Err(SpecError::NotReadBack { type_name: type_name::<C>(), reason })
-    }
-
-    /// Writes a child behind what is there.
-    fn write<C: Child>(self, forms: &mut Vec<u8>, child: &C, has_map: bool) -> Result<(), String> {
-        match self {
-            Form::Plain => {
-                *forms = postcard::to_extend(child, std::mem::take(forms)).map_err(|error| error.to_string())?;
-            }
-            Form::Named => {
-                let start = forms.len();
-                rmp_serde::encode::write_named(forms, child).map_err(|error| error.to_string())?;
-                // Another order would make another spec of the same map.
-                if has_map {
-                    let sorted = sorted::sorted(&forms[start..]).ok_or("it is no MessagePack")?;
-                    forms.truncate(start);
-                    forms.extend(sorted);
-                }
-            }
-        }
-        Ok(())
-    }
-
-    fn read<C: Child>(self, bytes: &[u8]) -> Result<C, String> {
-        match self {
-            Form::Plain => guarded::<C, _>(|| match postcard::take_from_bytes::<C>(bytes) {
-                Ok((child, [])) => Ok(child),
-                Ok((_, rest)) => Err(format!("{} bytes too many", rest.len())),
-                Err(error) => Err(error.to_string()),
-            }),
-            Form::Named => guarded::<C, _>(|| rmp_serde::from_slice(bytes)),
-        }
-    }
-
-    /// Whether a value differs from what was written only because its type tidies up what it reads, by trimming a text for
-    /// instance. Then the value is written in another way, and comes back as it is. Where a field was left out and the next ones
-    /// were read in its place, the same bytes are written again, or nothing comes back.
-    fn is_tidied<C: Child>(self, tidy: &C, has_map: bool, written: &[u8]) -> bool {
-        let mut again = Vec::new();
-        let is_written = self.write(&mut again, tidy, has_map).is_ok();
-        is_written && again != written && self.read::<C>(&again).is_ok_and(|same| digest(tidy) == digest(&same))
-    }
+fn read_plain<C: Child>(bytes: &[u8]) -> Result<C, String> {
+    guarded::<C, _>(|| match postcard::take_from_bytes::<C>(bytes) {
+        Ok((child, [])) => Ok(child),
+        Ok((_, rest)) => Err(format!("{} bytes too many", rest.len())),
+        Err(error) => Err(error.to_string()),
+    })
 }
 
 /// A panic in somebody's `Deserialize` means what an error does.
@@ -200,12 +157,23 @@ fn guarded<C: Child, E: Display>(read: impl FnOnce() -> Result<C, E>) -> Result<
 /// Reads arguments, which another version of the service may have written: by the names of fields, where they are there.
 pub(super) fn read<C: Child>(forms: Forms<'_>) -> Result<C, String> {
     let read = match (forms.named, forms.plain) {
-        (Some(named), _) => Form::Named.read(named),
+        (Some(named), _) => named::read(named, forms.order).map(|child| in_plain_order(forms, &child).unwrap_or(child)),
         (None, plain) => {
             let plain = plain.unwrap_or_default();
             let grown = |error| guarded::<C, _>(|| tail::read(plain)).map_err(|_| error);
-            Form::Plain.read(plain).or_else(grown)
+            read_plain(plain).or_else(grown)
         }
     };
     read.map_err(|error| format!("{error}; give new fields #[serde(default)], or replace the child with or_update"))
+}
+
+/// The same child with its maps in the order of the plain form. That is the only place where a released node keeps the order, and it can
+/// be read as long as the type has not changed.
+fn in_plain_order<C: Child>(forms: Forms<'_>, sorted: &C) -> Option<C> {
+    let plain = forms.plain.filter(|_| forms.order.is_none())?;
+    let read = || {
+        digest(sorted).filter(|sorted| sorted.order != 0)?;
+        read_plain(plain).ok().filter(|child| named::is_of(forms, child))
+    };
+    catch_unwind(AssertUnwindSafe(read)).ok().flatten()
 }

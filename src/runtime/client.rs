@@ -84,7 +84,7 @@ impl Client {
     /// # Errors
     /// [`ClientError::AlreadyStarted`] if the id is live with another spec; any other [`ClientError`] within 5 s.
     pub async fn start_child(&self, spec: ChildSpec) -> Result<Started, ClientError> {
-        let is_new = self.change(Change::Start(spec.id().clone(), spec.desired(true))).await?;
+        let is_new = self.change(Change::Start(spec.id().clone(), spec.into())).await?;
         Ok(if is_new { Started::New } else { Started::Existing })
     }
 
@@ -93,7 +93,7 @@ impl Client {
     /// # Errors
     /// [`ClientError::NotFound`] if there is no such child; any other [`ClientError`] within 5 s.
     pub async fn update_child(&self, spec: ChildSpec) -> Result<(), ClientError> {
-        self.change(Change::Update(spec.id().clone(), spec.desired(true))).await.map(drop)
+        self.change(Change::Update(spec.id().clone(), spec.into())).await.map(drop)
     }
 
     /// Terminates a child, as [`Supervisor::terminate_child`](crate::Supervisor::terminate_child).

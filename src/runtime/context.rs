@@ -16,7 +16,7 @@ use tracing::{Span, error_span};
 
 use super::calls::{Access, ChildRef, Exchange, Inbox, Seat};
 use super::clock::Clock;
-use super::hand_over;
+use super::hand_over::{self, StateType};
 use super::orders::{Notice, Order, Orders, Unread, Unwoken};
 use super::polls::Polls;
 use super::writing::NodeSpan;
@@ -119,6 +119,8 @@ struct Inner {
     epoch: Epoch,
     run: RunId,
     orders: Orders,
+    /// As what the run has first read its state.
+    state_type: OnceLock<&'static StateType>,
     home: Arc<Home>,
 }
 
@@ -166,7 +168,9 @@ pub(super) struct Desk {
 impl ChildContext {
     pub(super) fn new(start: &StartChild, home: Arc<Home>) -> Self {
         let (id, epoch, run) = (start.id.clone(), start.epoch, start.run);
-        ChildContext { inner: Arc::new(Inner { id, epoch, run, orders: Orders::new(), home }) }
+        ChildContext {
+            inner: Arc::new(Inner { id, epoch, run, orders: Orders::new(), state_type: OnceLock::new(), home }),
+        }
     }
 
     /// Makes the span for what the child logs. `None` where nobody listens, which then costs no more than this pointer.
@@ -314,7 +318,8 @@ impl ChildContext {
     /// }
     /// ```
     pub fn hand_over<S: Serialize + ?Sized>(&self, state: &S) -> Result<(), StateError> {
-        self.inner.orders.leave(hand_over::write(state, self.inner.home.desk.state_bytes_max)?);
+        let read_as = self.inner.state_type.get().copied();
+        self.inner.orders.leave(hand_over::write(state, read_as, self.inner.home.desk.state_bytes_max)?);
         Ok(())
     }
 
@@ -327,6 +332,7 @@ impl ChildContext {
     /// [`StateError::Deserialize`] if it is something else than `S`. The type may change between versions of the service as
     /// [arguments may](Child#how-arguments-may-change).
     pub fn inherited<S: DeserializeOwned>(&self) -> Result<Option<S>, StateError> {
+        self.inner.state_type.get_or_init(StateType::of::<S>);
         let home = &self.inner.home;
         let inherited = home.permitted().map_or(&home.inherited, |permission| &permission.inherited);
         inherited.as_deref().map(hand_over::read).transpose()

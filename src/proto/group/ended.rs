@@ -32,11 +32,11 @@ impl EntryName {
             debug_assert!(encoded.is_ok(), "a spec can't fail to be encoded");
             XxHash3_64::oneshot(&encoded.unwrap_or_default())
         };
-        let named = child.forms().named.map(|named| {
+        let named = child.forms().identifying().map(|named| {
             let spec = Spec { args: Bytes::copy_from_slice(named), ..child.spec().clone() };
             hash(&spec)
         });
-        EntryName { plain: hash(child.spec()), named }
+        EntryName { plain: hash(&child.spec().without_order()), named }
     }
 
     /// The same on every node that lists the entry.

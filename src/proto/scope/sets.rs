@@ -299,7 +299,7 @@ impl Scope {
         new.sort_by_cached_key(|(key, spec)| self.find_owner(key, spec.spec(), self.desired.next_dot()));
         let (mut written, mut refusal) = (Vec::with_capacity(new.len()), None);
         'all: for alike in new.chunk_by(|(_, one), (_, other)| one.is_like(other)) {
-            let mut spec = Arc::new(alike[0].1.to_desired(self.can_all_read_names()));
+            let mut spec = Arc::new(alike[0].1.to_desired(self.encoding()));
             self.children.share(&mut spec);
             for (key, _) in alike {
                 refusal = self.refusal_of_new(cx);

@@ -1,5 +1,6 @@
 //! A hash of what a value serializes to, by which two values can be compared whose type has no `PartialEq`.
 
+use std::any::type_name;
 use std::fmt::Error;
 
 use serde::Serialize;
@@ -18,12 +19,25 @@ pub(super) struct Digested {
     hash: u64,
     /// Whether there is a map in it whose entries could have another order.
     pub(super) has_map: bool,
+    /// Whether one of those is a `HashMap`, whose order differs from process to process.
+    pub(super) has_hash_map: bool,
+    /// A hash of the order of the keys in all maps that may keep the order in which they are read; 0 if there is none.
+    pub(super) order: u64,
+}
+
+impl Digested {
+    /// Whether both values serialize and are equal, apart from the order of maps and sequences.
+    pub(super) fn is_same(one: Option<Digested>, other: Option<Digested>) -> bool {
+        one.zip(other).is_some_and(|(one, other)| one.hash == other.hash)
+    }
 }
 
 /// Looks at a value. `None` if it does not serialize.
 pub(super) fn digest<T: Serialize>(value: &T) -> Option<Digested> {
     let mut digest = Digest::new();
-    value.serialize(&mut digest).ok().map(|()| Digested { hash: digest.hash, has_map: digest.has_map })
+    value.serialize(&mut digest).ok()?;
+    let Digest { hash, has_map, has_hash_map, order } = digest;
+    Some(Digested { hash, has_map, has_hash_map, order })
 }
 
 /// Odd, so that multiplying by it loses nothing.
@@ -32,11 +46,13 @@ const FACTOR: u64 = 0x9e37_79b9_7f4a_7c15;
 struct Digest {
     hash: u64,
     has_map: bool,
+    has_hash_map: bool,
+    order: u64,
 }
 
 impl Digest {
     fn new() -> Self {
-        Digest { hash: FACTOR, has_map: false } // from 0, leading zeros would lead nowhere
+        Digest { hash: FACTOR, has_map: false, has_hash_map: false, order: 0 } // from 0, leading zeros would lead nowhere
     }
 
     /// One multiplication is enough here: two different values must only be unlikely to agree in all 64 bits.
@@ -62,7 +78,7 @@ impl Digest {
     }
 
     fn unordered(&mut self) -> Unordered<'_> {
-        Unordered { digest: self, sum: 0, count: 0, item: Digest::new() }
+        Unordered { digest: self, sum: 0, count: 0, item: Digest::new(), keys: Some(FACTOR) }
     }
 }
 
@@ -72,6 +88,8 @@ struct Unordered<'a> {
     sum: u64,
     count: u64,
     item: Digest,
+    /// A hash of the keys in their order, unless the map is known to choose its own.
+    keys: Option<u64>,
 }
 
 impl Unordered<'_> {
@@ -79,11 +97,13 @@ impl Unordered<'_> {
         // Mixed well, or the sums of 1 and 4 and of 2 and 3 might agree.
         self.sum = self.sum.wrapping_add(fmix64(self.item.hash));
         self.count += 1;
-        self.item = Digest { has_map: self.item.has_map, ..Digest::new() };
+        self.item.hash = Digest::new().hash;
     }
 
     fn end_all(self) -> Result<(), Error> {
         self.digest.has_map |= self.item.has_map;
+        self.digest.has_hash_map |= self.item.has_hash_map;
+        self.digest.order = self.digest.order.wrapping_add(self.item.order);
         self.digest.add(self.sum)?;
         self.digest.add(self.count)
     }
@@ -203,6 +223,17 @@ impl<'a> Serializer for &'a mut Digest {
         Ok(self.unordered())
     }
 
+    fn collect_map<K: Serialize, V: Serialize, I: IntoIterator<Item = (K, V)>>(self, entries: I) -> Result<(), Error> {
+        // A map that is not recognised only has its order stored without need.
+        let name = type_name::<I>().split('<').next().unwrap_or_default();
+        let is_hashed = name.ends_with("::HashMap");
+        let mut map = self.unordered();
+        map.keys.take_if(|_| is_hashed || name.ends_with("::BTreeMap"));
+        entries.into_iter().try_for_each(|(key, value)| map.serialize_entry(&key, &value))?;
+        map.digest.has_hash_map |= is_hashed && map.count > 1;
+        SerializeMap::end(map)
+    }
+
     fn serialize_struct(self, _name: &'static str, len: usize) -> Result<Self, Error> {
         self.ordered(len)
     }
@@ -244,7 +275,9 @@ impl SerializeMap for Unordered<'_> {
     type Error = Error;
 
     fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Result<(), Error> {
-        key.serialize(&mut self.item)
+        key.serialize(&mut self.item)?;
+        self.keys = self.keys.map(|keys| fmix64(keys ^ self.item.hash));
+        Ok(())
     }
 
     fn serialize_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
@@ -255,6 +288,8 @@ impl SerializeMap for Unordered<'_> {
 
     fn end(self) -> Result<(), Error> {
         self.digest.has_map |= self.count > 1;
+        let keys = self.keys.filter(|_| self.count > 1);
+        self.digest.order = self.digest.order.wrapping_add(keys.unwrap_or(0));
         self.end_all()
     }
 }

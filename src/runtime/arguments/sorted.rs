@@ -1,68 +1,96 @@
-//! Puts the entries of maps in order in MessagePack, since a `HashMap` is written in another order each time.
+//! Sorts the entries of maps in MessagePack, since a `HashMap` is written in another order each time, and restores their order.
 //!
-//! Structs are maps there, too. Their fields are put in order with the rest, which readers do not notice.
+//! Structs are maps there, too, so their fields are sorted as well.
+//!
+//! An order has a number for each entry of each map with more than one, as they were written: its rank among the sorted entries. The
+//! number takes one byte, or two in a map of more than 256 entries. Arguments are too short for a map of more than 65,536.
 
-/// The same value with every map in order; `None` if this is no MessagePack that a value was written to.
-pub(super) fn sorted(mut from: &[u8]) -> Option<Vec<u8>> {
-    let mut to = Vec::with_capacity(from.len());
-    copy(&mut from, &mut to)?;
+use crate::proto::values::{DEPTH_MAX, Mark, Token, take_token, take_value};
+
+/// Variants and marks add levels that [`DEPTH_MAX`] doesn't count.
+const LEVELS_MAX: usize = 2 * DEPTH_MAX;
+
+/// A value with every map sorted.
+pub(super) struct Sorted {
+    pub(super) bytes: Vec<u8>,
+    /// What [`restored`] needs.
+    pub(super) order: Vec<u8>,
+}
+
+/// `None` if this is not one well-formed value.
+pub(super) fn sorted(mut from: &[u8]) -> Option<Sorted> {
+    let mut to = Sorted { bytes: Vec::with_capacity(from.len()), order: Vec::new() };
+    sort(&mut from, &mut to, 0)?;
     from.is_empty().then_some(to)
 }
 
-/// Copies one value.
-fn copy(from: &mut &[u8], to: &mut Vec<u8>) -> Option<()> {
-    let marker = *from.first()?;
-    match marker {
-        0x80..=0x8f => copy_map(from, to, 1, usize::from(marker & 0x0f)),
-        0xde => copy_map(from, to, 3, length(from, 2)?),
-        0xdf => copy_map(from, to, 5, length(from, 4)?),
-        0x90..=0x9f => copy_array(from, to, 1, usize::from(marker & 0x0f)),
-        0xdc => copy_array(from, to, 3, length(from, 2)?),
-        0xdd => copy_array(from, to, 5, length(from, 4)?),
-        0xa0..=0xbf => copy_bytes(from, to, 1 + usize::from(marker & 0x1f)),
-        0x00..=0x7f | 0xc0..=0xc3 | 0xe0..=0xff => copy_bytes(from, to, 1),
-        0xcc | 0xd0 => copy_bytes(from, to, 2),
-        0xcd | 0xd1 => copy_bytes(from, to, 3),
-        0xca | 0xce | 0xd2 => copy_bytes(from, to, 5),
-        0xcb | 0xcf | 0xd3 => copy_bytes(from, to, 9),
-        0xd4..=0xd8 => copy_bytes(from, to, 2 + (1 << (marker - 0xd4))),
-        0xc4 | 0xd9 => copy_bytes(from, to, 2 + length(from, 1)?),
-        0xc5 | 0xda => copy_bytes(from, to, 3 + length(from, 2)?),
-        0xc6 | 0xdb => copy_bytes(from, to, 5 + length(from, 4)?),
-        0xc7 => copy_bytes(from, to, 3 + length(from, 1)?),
-        0xc8 => copy_bytes(from, to, 4 + length(from, 2)?),
-        0xc9 => copy_bytes(from, to, 6 + length(from, 4)?),
+/// The first value in the bytes as it was before it was sorted; `None` if the order does not fit it.
+pub(super) fn restored(mut from: &[u8], mut order: &[u8]) -> Option<Vec<u8>> {
+    let mut to = Vec::with_capacity(from.len());
+    restore(&mut from, &mut order, &mut to, 0)?;
+    order.is_empty().then_some(to)
+}
+
+/// How many values follow a token, unless it begins a map that has an order.
+fn values_in(token: Token) -> Result<usize, usize> {
+    match token {
+        Token::Scalar => Ok(0),
+        Token::Array(count) => Ok(count),
+        Token::Map(count @ (0 | 1)) => Ok(2 * count),
+        Token::Map(count) => Err(count),
+        Token::Mark(Mark::Some | Mark::Wide) => Ok(1),
+        Token::Mark(Mark::TwoForms) => Ok(2),
     }
 }
 
-/// The length that follows a marker in so many bytes.
-fn length(from: &[u8], bytes: usize) -> Option<usize> {
-    Some(from.get(1..=bytes)?.iter().fold(0, |length, byte| length << 8 | usize::from(*byte)))
+fn rank_bytes(entries: usize) -> usize {
+    if entries <= 256 { 1 } else { 2 }
 }
 
-fn copy_bytes(from: &mut &[u8], to: &mut Vec<u8>, count: usize) -> Option<()> {
-    to.extend_from_slice(from.split_off(..count)?);
+fn sort(from: &mut &[u8], to: &mut Sorted, level: usize) -> Option<()> {
+    let (token, head) = take_token(from).filter(|_| level < LEVELS_MAX)?;
+    to.bytes.extend_from_slice(head);
+    let count = match values_in(token) {
+        Ok(values) => return (0..values).try_for_each(|_| sort(from, to, level + 1)),
+        Err(count) => Some(count).filter(|count| *count <= from.len())?,
+    };
+    let (first, ranks, width) = (to.bytes.len(), to.order.len(), rank_bytes(count));
+    to.order.resize(ranks + count * width, 0);
+    let mut entries = Vec::with_capacity(count);
+    for index in 0..count {
+        let entry = to.bytes.len() - first;
+        sort(from, to, level + 1)?;
+        let value = to.bytes.len() - first;
+        sort(from, to, level + 1)?;
+        entries.push((index, entry, value, to.bytes.len() - first));
+    }
+    let unsorted = to.bytes.split_off(first);
+    entries.sort_by_key(|&(_, entry, value, _)| &unsorted[entry..value]);
+    for (rank, (index, entry, _, end)) in entries.into_iter().enumerate() {
+        to.bytes.extend_from_slice(&unsorted[entry..end]);
+        to.order[ranks + index * width..][..width].copy_from_slice(&rank.to_le_bytes()[..width]);
+    }
     Some(())
 }
 
-fn copy_array(from: &mut &[u8], to: &mut Vec<u8>, head: usize, count: usize) -> Option<()> {
-    copy_bytes(from, to, head)?;
-    (0..count).try_for_each(|_| copy(from, to))
-}
-
-fn copy_map(from: &mut &[u8], to: &mut Vec<u8>, head: usize, count: usize) -> Option<()> {
-    copy_bytes(from, to, head)?;
-    let first = to.len();
-    let mut entries = Vec::new();
+fn restore(from: &mut &[u8], order: &mut &[u8], to: &mut Vec<u8>, level: usize) -> Option<()> {
+    let (token, head) = take_token(from).filter(|_| level < LEVELS_MAX)?;
+    to.extend_from_slice(head);
+    let count = match values_in(token) {
+        Ok(values) => return (0..values).try_for_each(|_| restore(from, order, to, level + 1)),
+        Err(count) => count,
+    };
+    let ranks = order.split_off(..count.checked_mul(rank_bytes(count))?)?;
+    let mut entries = Vec::with_capacity(count);
     for _ in 0..count {
-        let entry = to.len() - first;
-        copy(from, to)?;
-        let value = to.len() - first;
-        copy(from, to)?;
-        entries.push((entry, value, to.len() - first));
+        entries.push(Some([take_value(from)?, take_value(from)?]));
     }
-    let unsorted = to.split_off(first);
-    entries.sort_by_key(|&(entry, value, _)| &unsorted[entry..value]);
-    entries.into_iter().for_each(|(entry, _, end)| to.extend_from_slice(&unsorted[entry..end]));
+    for rank in ranks.chunks(rank_bytes(count)) {
+        let rank = rank.iter().rev().fold(0, |rank, byte| rank << 8 | usize::from(*byte));
+        // Each entry is used once, so the result is no longer than the input.
+        for mut part in entries.get_mut(rank)?.take()? {
+            restore(&mut part, order, to, level + 1)?;
+        }
+    }
     Some(())
 }

@@ -8,6 +8,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize};
 
 use super::*;
+use crate::child::Encoding;
 use crate::runtime::{BoxError, ChildContext};
 
 /// A child with any arguments.
@@ -82,7 +83,7 @@ fn forms<T: Serialize + DeserializeOwned + Send + 'static>(value: T) -> (bool, b
     let forms = spec.forms();
     for args in [forms.plain, Some(&[&*spec.spec.args, &spec.names].concat())].into_iter().flatten() {
         let read: With<T> = read(Forms::of(args)).unwrap();
-        assert_eq!(digest(&read.0), digested);
+        assert!(Digested::is_same(digest(&read.0), digested));
     }
     (forms.plain.is_some(), forms.named.is_some())
 }
@@ -135,11 +136,12 @@ fn every_kind_of_value_comes_back_in_both_forms() {
         forms((IpAddr::from([127, 0, 0, 1]), Duration::from_nanos(1))),
         forms((u128::MAX, i128::MIN, u64::MAX, i64::MIN, i8::MIN)),
         forms((Unit, (), [1_u16; 3], Some(Unit))),
+        forms(Some(None::<u8>)),
         forms(Raw(vec![0, 200])),
         forms(Skipping { first: 1, second: 300 }),
         forms(Skipped { name: "a".into(), _desk: None }),
     ];
-    assert_eq!(both, [(true, true); 12]);
+    assert_eq!(both, [(true, true); 13]);
     assert!(spec(Trimmed(" seal ".into())).unwrap().forms().named.is_some());
 }
 
@@ -155,7 +157,6 @@ fn a_form_that_does_not_bring_a_value_back_is_not_used() {
         forms(Flat { first: 1, rest: BTreeMap::from([("a".into(), 1)]) }),
     ];
     assert_eq!(only_named, [(false, true); 6]);
-    assert_eq!(forms(Some(None::<u8>)), (true, false), "MessagePack has one kind of nothing");
     assert_eq!(forms(Unit), (true, false), "there is nothing to name");
     let large = |bytes| forms("a".repeat(bytes));
     assert_eq!((large(30_000), large(40_000)), ((true, true), (true, false)), "both would be too long");
@@ -183,8 +184,8 @@ fn the_order_of_a_map_does_not_count() {
     let outer = || Outer { zone: 1, inner: (0..20).map(|number| (number.to_string(), inner())).collect() };
     let (one, other) = (spec(outer()).unwrap(), spec(outer()).unwrap());
     assert_ne!(one.spec.args, other.spec.args);
-    assert!(one.asks_for(&other.clone().desired(true)));
-    assert!(!one.asks_for(&other.desired(false)), "without names nobody can tell");
+    assert!(one.asks_for(&other.clone().desired(Encoding::Exact)));
+    assert!(!one.asks_for(&other.desired(Encoding::Plain)), "without names nobody can tell");
 }
 
 /// A type of an earlier or later version of a service.
@@ -224,7 +225,7 @@ where
 {
     let spec = spec(old).unwrap();
     let read = |args: &[u8]| read::<With<U>>(Forms::of(args)).map(|With(value)| value);
-    (read(&spec.clone().desired(true).args), read(&spec.desired(false).args))
+    (read(&spec.clone().desired(Encoding::Exact).args), read(&spec.desired(Encoding::Plain).args))
 }
 
 fn old() -> Old {

@@ -157,8 +157,8 @@ fn checked(id: ChildId, spec: Spec) -> Result<ChildSpec, Failure> {
 async fn change(exchange: &Exchange, scope: ScopeId, change: Change) -> Result<Changed, Failure> {
     let command = match change {
         // A client outlives its node, and so should what it was told.
-        Change::Start(id, spec) => Command::Start { scope, spec: checked(id, spec)?, replicated: 1 },
-        Change::Update(id, spec) => Command::Update { scope, spec: checked(id, spec)?, replicated: 0 },
+        Change::Start(id, spec) => Command::Start { scope, spec: checked(id, spec.into())?, replicated: 1 },
+        Change::Update(id, spec) => Command::Update { scope, spec: checked(id, spec.into())?, replicated: 0 },
         Change::Terminate(id) => Command::Terminate { scope, id, replicated: 0 },
     };
     match exchange.command(command, None).await? {

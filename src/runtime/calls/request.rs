@@ -1,10 +1,11 @@
 //! What can be asked of a child.
 
-use std::fmt::Display;
-
 use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+
+use crate::runtime::values;
+pub(super) use crate::runtime::values::read;
 
 /// Something that can be asked of a child, by [`ChildRef::call`](crate::ChildRef::call).
 ///
@@ -31,20 +32,7 @@ pub trait Request: Serialize + DeserializeOwned + Send + 'static {
     type Reply: Serialize + DeserializeOwned + Send + 'static;
 }
 
-/// A value as it travels: with the names of its fields.
-pub(super) fn write<T: Serialize + ?Sized>(value: &T) -> Result<Bytes, String> {
-    /// Most fit, so that their memory need not grow step by step.
-    const FIRST_BYTES: usize = 128;
-    let mut bytes = Vec::with_capacity(FIRST_BYTES);
-    rmp_serde::encode::write_named(&mut bytes, value).map_err(text)?;
-    Ok(bytes.into())
-}
-
-/// The value that was written, maybe by another version of the service.
-pub(super) fn read<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
-    rmp_serde::from_slice(bytes).map_err(text)
-}
-
-fn text(error: impl Display) -> String {
-    error.to_string()
+/// Encodes a request or a reply.
+pub(super) fn write<T: Serialize + DeserializeOwned>(value: &T) -> Result<Bytes, String> {
+    values::write(value).map(Bytes::from)
 }

@@ -2,9 +2,11 @@ use std::time::Duration;
 
 use super::TURN;
 use crate::child::forms::both;
-use crate::child::{ChildSpec, Restart, Spec};
+use crate::child::{ChildSpec, Forms, Restart, Spec};
 use crate::info::{Event, Which};
+use crate::proto::group::records::LABELS_MAX;
 use crate::proto::testing::{Nodes, SCOPE, spec};
+use crate::proto::values::EXTENDED;
 use crate::proto::{Command, Reply, ScopeId};
 
 /// A child with arguments in both forms.
@@ -82,4 +84,44 @@ fn calls_compare_arguments_in_both_forms() {
     assert!(matches!(nodes.start(1, named("one", "ba")), Some(Reply::Started(Ok(false)))));
     assert!(matches!(nodes.call(1, update(named("one", "ba"))), Some(Reply::Updated(Ok(false)))));
     assert_eq!(nodes.runs_of("one"), runs);
+}
+
+/// Goal: after a rollback to 0.1.1 every record is what that release writes, and nothing restarts; an equal start brings the rest back
+/// afterwards. Method: an order with and without a plain form, and an extended form; a node that announces only the abilities of 0.1.1.
+#[test]
+fn a_node_of_0_1_1_gets_the_arguments_that_it_writes_itself() {
+    let extended = [&EXTENDED[..], b"named"].concat();
+    let forms =
+        |plain: &[u8], named: &[u8]| Forms { plain: Some(plain), named: Some(named), order: Some(b"order") }.joined();
+    let exact = [forms(b"plain", b"named"), forms(b"", b"named"), forms(b"plain", &extended)];
+    let released = [both(b"plain", b"named"), both(b"", b"named"), b"plain".to_vec()];
+    let start_all = |nodes: &mut Nodes| {
+        for (id, args) in ["0", "1", "2"].into_iter().zip(&exact) {
+            nodes.start(0, ChildSpec::of_desired(spec(id).id, &Spec { args: args.clone().into(), ..spec(id).spec }));
+        }
+        nodes.run_for(Duration::from_secs(1));
+    };
+    let held = |nodes: &Nodes, node: usize| {
+        let mut listed = nodes.nodes[node].specs(ScopeId::of(SCOPE), Which::Global, None, usize::MAX).unwrap().children;
+        listed.sort_by(|one, other| one.id.cmp(&other.id));
+        listed.iter().map(|spec| spec.forms().joined()).collect::<Vec<_>>()
+    };
+    let mut nodes = Nodes::settled(2);
+    start_all(&mut nodes);
+    assert_eq!(held(&nodes, 1), exact);
+    let running = nodes.running.clone();
+
+    let labels = (2..LABELS_MAX).map(|label| (label.to_string(), String::new()));
+    nodes.nodes.push(Nodes::labelled(2, "haulout", nodes.now, labels.collect()));
+    nodes.run_until(|nodes| nodes.nodes[2].is_quiet());
+    nodes.run_for(Duration::from_secs(1));
+    start_all(&mut nodes);
+    assert!((0..3).all(|node| held(&nodes, node) == released));
+
+    nodes.call(2, Command::Leave { timeout: Duration::from_secs(5) });
+    nodes.run_until(|nodes| nodes.nodes[0].active().len() == 1);
+    nodes.run_for(Duration::from_secs(1));
+    start_all(&mut nodes);
+    assert_eq!(held(&nodes, 1), exact);
+    assert_eq!(nodes.running, running);
 }
