@@ -221,7 +221,7 @@ pub enum SpecError {
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum StateError {
-    /// It can't be serialized.
+    /// It can't be serialized, or the type that the run gave to `inherited` could not read it back. The reason names the field.
     #[error("state of type {type_name} can't be serialized: {reason}")]
     Serialize {
         /// The name of its type.

@@ -67,7 +67,7 @@ pub enum Undelivered {
     /// The child has refused it, for this reason.
     #[error("the child has refused: {0}")]
     Refused(Arc<str>),
-    /// The request does not serialize.
+    /// The request does not serialize, or its own type could not read it back. The text names the field.
     #[error("the request does not serialize: {0}")]
     Unwritable(Arc<str>),
     /// The request is larger than 16 MiB, or than `NodeBuilder::call_bytes_max` allows. Send it in parts.

@@ -28,4 +28,5 @@ mod states;
 mod support;
 mod termination;
 mod told;
+mod values;
 mod watches;

@@ -18,6 +18,7 @@ use crate::child::ChildId;
 use crate::error::{CallError, InDoubt, SpecError, Unavailable, Undelivered};
 use crate::proto::ScopeId;
 use crate::proto::calls::{self, CallNo, RequestName, Target};
+use crate::proto::values::for_released;
 use crate::runtime::supervisor::BoxCall;
 
 /// How long a call waits for its reply if nothing is said.
@@ -128,11 +129,12 @@ impl ChildRef {
     }
 
     /// Asks a child something in bytes of your own, for children that read them by [`Received::into_raw`](crate::Received::into_raw).
+    /// A typed reply comes back as MessagePack with field names.
     ///
     /// # Errors
     /// As for [`call`](Self::call), and [`Undelivered::Name`] if the name can't be one.
     pub async fn call_raw(&self, name: &str, body: impl Into<Bytes>, within: Duration) -> Result<Bytes, CallError> {
-        Asked { within, ..self.ask(name, Ok(body.into()), true) }.run().await
+        Asked { within, ..self.ask(name, Ok(body.into()), true) }.run().await.map(for_released)
     }
 
     fn ask(&self, name: &str, body: Result<Bytes, String>, wants_reply: bool) -> Asked {

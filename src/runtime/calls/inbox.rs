@@ -15,6 +15,7 @@ use super::exchange::Exchange;
 use super::request::{self, Request};
 use crate::proto::Time;
 use crate::proto::calls::{Back, Ended, RunMark, Taken, Target};
+use crate::proto::values::for_released;
 use crate::runtime::context::ChildContext;
 
 /// How long a child may take one request after the other before it yields. tokio's budget counts operations, and 128 slow requests would
@@ -160,11 +161,11 @@ impl Received {
         name.and_then(|name| std::str::from_utf8(name).ok()).unwrap_or_default()
     }
 
-    /// The request as bytes, for a child that reads them itself; `None` if it was read.
+    /// The request as bytes, for a child that reads them itself; `None` if it was read. A typed request is MessagePack with field names.
     pub fn into_raw(mut self) -> Option<(Bytes, ReplyTo<()>)> {
         let taken = self.taken.take()?;
         let back = self.answer(&taken);
-        Some((taken.request.body, ReplyTo { back, reply: PhantomData }))
+        Some((for_released(taken.request.body), ReplyTo { back, reply: PhantomData }))
     }
 
     /// Gives the request back: whoever called learns this reason, and that nothing was done.

@@ -10,7 +10,7 @@ pub(super) use crate::runtime::values::read;
 /// Something that can be asked of a child, by [`ChildRef::call`](crate::ChildRef::call).
 ///
 /// The value travels to the node of the child, and the reply back. Both may change between versions of the service as the arguments of a
-/// child [may](crate::Child#how-arguments-may-change). Each can have 16 MiB.
+/// child [may](crate::Child#how-arguments-may-change). Each can have 16 MiB, and [arrives as it was written](crate::Child#what-can-travel).
 ///
 /// # Example
 /// ```

@@ -122,19 +122,27 @@ pub(crate) struct Sample {
     pub(crate) reversed: Value,
     /// False if it has a 128-bit number where serde buffers.
     pub(crate) can_travel: bool,
+    /// Whether it has a `HashSet`, which makes another spec each time.
+    pub(crate) has_set: bool,
 }
 
 /// The sample of a seed.
 pub(crate) fn sample(seed: u64) -> Sample {
     let [mut one, mut other] =
-        [false, true].map(|is_reversed| Generator { state: seed, is_reversed, can_travel: true });
-    Sample { value: one.value(3, false), reversed: other.value(3, false), can_travel: one.can_travel }
+        [false, true].map(|is_reversed| Generator { state: seed, is_reversed, can_travel: true, has_set: false });
+    Sample {
+        value: one.value(3, false),
+        reversed: other.value(3, false),
+        can_travel: one.can_travel,
+        has_set: one.has_set,
+    }
 }
 
 struct Generator {
     state: u64,
     is_reversed: bool,
     can_travel: bool,
+    has_set: bool,
 }
 
 impl Generator {
@@ -197,7 +205,10 @@ impl Generator {
                     if len < 32 { serde_json::Value::Null } else { serde_json::json!({ "b": [null, -1], "aa": 0.5 }) };
                 Value::Json(self.maybe(|_| json))
             }
-            8 => Value::Set((0..len.min(17) as u16).collect()),
+            8 => {
+                self.has_set = true;
+                Value::Set((0..len.min(17) as u16).collect())
+            }
             _ => Value::Addresses(self.maybe(Self::ip), (self.ip(), self.edge() as u16).into()),
         }
     }

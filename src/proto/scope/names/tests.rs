@@ -97,7 +97,8 @@ fn a_node_of_0_1_1_gets_the_arguments_that_it_writes_itself() {
     let released = [both(b"plain", b"named"), both(b"", b"named"), b"plain".to_vec()];
     let start_all = |nodes: &mut Nodes| {
         for (id, args) in ["0", "1", "2"].into_iter().zip(&exact) {
-            nodes.start(0, ChildSpec::of_desired(spec(id).id, &Spec { args: args.clone().into(), ..spec(id).spec }));
+            let spec = ChildSpec::of_desired(spec(id).id, &Spec { args: args.clone().into(), ..spec(id).spec });
+            nodes.start(0, spec.restart(Restart::Temporary));
         }
         nodes.run_for(Duration::from_secs(1));
     };
