@@ -11,7 +11,7 @@ use haulout::{BoxError, Child, ChildContext, ChildSpec, Config, Node};
 use serde::{Deserialize, Serialize};
 use tokio::signal::unix::{SignalKind, signal};
 
-/// Where the probes ask, on the address of the node.
+/// Where the probes ask, on the interfaces that the node listens on.
 const PROBES_PORT: u16 = 8080;
 
 /// A protocol loop that is later than this is stuck.
@@ -40,16 +40,27 @@ pub(crate) async fn main() -> Result<(), BoxError> {
     tracing_subscriber::fmt().with_ansi(false).with_writer(io::stderr).init();
     // First of all: the first process of a container ignores the signal until somebody listens to it.
     let mut terminate = signal(SignalKind::terminate())?;
-    let node = Node::builder(Config::from_env()?).start().await?;
-    answer_probes(TcpListener::bind((node.addr().ip(), PROBES_PORT))?, node.clone());
+    let config = Config::from_env()?;
+    let probes = TcpListener::bind((config.bind.ip(), PROBES_PORT))?;
+    let node = Node::builder(config).start().await?;
+    answer_probes(probes, node.clone());
 
     let jobs = (1..=12).map(|number| ChildSpec::new(format!("job-{number}"), &Job)).collect::<Result<Vec<_>, _>>()?;
     // No job runs before two pods have found each other. Never ask for more than you always start.
     let scope = node.scope("jobs").kind::<Job>().children(jobs).members_min(2).version(version());
     let _supervisor = scope.join().await?;
 
-    terminate.recv().await;
-    Ok(node.leave().await?) // hands the jobs over first
+    run_until(terminate.recv(), &node).await
+}
+
+/// Leaves when told to terminate. Fails if the node dies first, so that the process exits and is restarted.
+pub(crate) async fn run_until(terminated: impl Future, node: &Node) -> Result<(), BoxError> {
+    let mut standing = node.standing();
+    let died = async { while standing.changed().await.is_ok() {} }; // it closes when the node is gone
+    tokio::select! {
+        _ = terminated => Ok(node.leave().await?), // hands the jobs over first
+        () = died => Err("the node has died".into()),
+    }
 }
 
 /// Another one with every deployment, so that each job moves once. Whoever runs this says it.

@@ -38,7 +38,9 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.labels['controller-revision-hash']
-            - name: HAULOUT_BIND
+            - name: HAULOUT_BIND # also 127.0.0.1, which kubectl port-forward dials
+              value: 0.0.0.0:7946
+            - name: HAULOUT_ADVERTISE
               value: $(POD_IP):7946
             - name: HAULOUT_SEEDS
               value: jobs:7946

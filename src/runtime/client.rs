@@ -2,6 +2,7 @@
 
 mod dialler;
 mod handshake;
+mod lookup;
 
 use std::fmt;
 use std::sync::Arc;
@@ -53,7 +54,8 @@ impl Client {
     /// the nodes will do. Its tasks run on the tokio runtime on which this is called.
     ///
     /// # Errors
-    /// [`ConnectError`] when every seed was tried once; one that is silent takes 3 s, beside the others.
+    /// [`ConnectError`] when every seed was tried once; one that is silent takes 3 s and a name that does not resolve up to 6 s, beside
+    /// the others.
     pub async fn connect(config: Config, scope: impl AsRef<str>) -> Result<Client, ConnectError> {
         let scope: Arc<str> = scope.as_ref().into();
         Ok(Client { gateway: dialler::connect(config, ScopeId::of(&scope)).await?, scope })

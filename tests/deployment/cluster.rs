@@ -27,6 +27,8 @@ pub(crate) struct Cluster {
     pub(crate) records: Records,
     pub(crate) pods: Vec<Pod>,
     pub(crate) journal: Journal,
+    /// Whether pods listen on every interface, as the manifest says. They share one network here, so only a single pod can.
+    pub(crate) binds_all: bool,
     folder: PathBuf,
     started: u8,
     /// How often it was deployed.
@@ -42,6 +44,7 @@ impl Cluster {
             records,
             pods: Vec::new(),
             journal: Journal(folder.join("journal")),
+            binds_all: false,
             folder,
             started: 0,
             revision: 1,
@@ -74,7 +77,10 @@ impl Cluster {
                 .expect("there are many numbers"),
         };
         let container = workload.spec.template.spec.container();
-        let environment = container.environment(&name, &addr.to_string(), self.revision, &self.folder);
+        let mut environment = container.environment(&name, &addr.to_string(), self.revision, &self.folder);
+        if !self.binds_all {
+            environment.insert("HAULOUT_BIND".into(), environment["HAULOUT_ADVERTISE"].clone());
+        }
         self.pods.push(Pod::start(name, addr, environment, &self.journal, &self.folder));
         self.publish();
     }
@@ -192,7 +198,7 @@ impl Cluster {
 }
 
 /// Waits until a condition holds; what kept it from holding is in the panic of a test that waited in vain.
-async fn until(what: &str, mut look: impl AsyncFnMut() -> Result<(), String>) {
+pub(crate) async fn until(what: &str, mut look: impl AsyncFnMut() -> Result<(), String>) {
     let mut obstacle = String::new();
     let watch = async {
         while let Err(why) = look().await {

@@ -83,8 +83,9 @@ fn the_manifests_fit_the_library_and_each_other() {
 
         let config = configuration(&container.environment("jobs-0", "10.42.0.7", 1, Path::new("/volumes")));
         assert_eq!(config.name.as_deref(), Some("jobs-0"));
-        assert_eq!(config.bind.ip().to_string(), "10.42.0.7");
+        assert!(config.bind.ip().is_unspecified(), "kubectl port-forward dials 127.0.0.1");
         let port = config.bind.port();
+        assert_eq!(config.advertise, Some(([10, 42, 0, 7], port).into()));
         assert_eq!(config.seeds, [format!("{}:{port}", service.metadata.name)]);
         assert!(service.spec.cluster_ip == "None" && service.spec.publish_not_ready_addresses);
         for ports in [&service.spec.ports, &container.ports] {
@@ -137,23 +138,41 @@ fn the_compose_file_fits_the_library() {
     assert!(text(dockerfile).contains("--example jobs"), "{dockerfile} builds something else");
 }
 
-/// Goal: the same for systemd. Method: as above; `%H` and `%d` stand for a host and for the folder of the credentials.
+/// Goal: the same for systemd. Method: as above; `%H` stands for a host, and `ExecStart` has the folder of the credentials.
 #[test]
 fn the_unit_fits_the_library() {
     let unit = text("docs/deploy/jobs.service");
     let all = |name: &str| -> Vec<&str> {
         unit.lines().filter_map(|line| line.strip_prefix(name)?.strip_prefix('=')).collect()
     };
-    let variables = all("Environment").into_iter().map(|variable| {
+    assert!(!unit.contains("%d"), "it needs systemd 251");
+    let passed = all("ExecStart")[0].strip_prefix("/usr/bin/env ").expect("it sets variables").split(' ');
+    let passed = passed.filter(|word| word.contains('='));
+    let variables = all("Environment").into_iter().chain(passed).map(|variable| {
         let (name, value) = variable.split_once('=').expect("a variable has a value");
-        (name.to_owned(), value.replace("%H", "host-1").replace("%d", "/credentials"))
+        (name.to_owned(), value.replace("%H", "host-1").replace("${CREDENTIALS_DIRECTORY}", "/credentials"))
     });
     let config = configuration(&variables.collect());
     assert_eq!(config.name.as_deref(), Some("host-1"));
     assert!(config.seeds.iter().all(|seed| seed.ends_with(&format!(":{}", config.bind.port()))), "{:?}", config.seeds);
     assert_enough(humantime::parse_duration(all("TimeoutStopSec")[0]).expect("a duration"), &config);
+    assert_eq!((all("Restart"), all("StartLimitIntervalSec")), (vec!["always"], vec!["0"]), "systemd would give up");
+    assert!(humantime::parse_duration(all("RestartSec")[0]).expect("a duration") >= Duration::from_secs(1));
     let (credential, _) = all("LoadCredential")[0].split_once(':').expect("it has a path");
     assert_keyring(&config, &format!("/credentials/{credential}"));
+}
+
+/// Goal: the example exits with an error when its node is gone, so that it is restarted. Method: the node goes, and no signal comes.
+#[tokio::test]
+async fn the_example_fails_when_its_node_is_gone() {
+    let node = haulout::Node::builder(Config::default()).start().await.expect("it starts");
+    let running =
+        tokio::time::timeout(Duration::from_secs(60), crate::jobs::run_until(std::future::pending::<()>(), &node));
+    let (ended, left) = tokio::join!(running, node.leave());
+    assert_eq!(
+        (ended.expect("it ends").expect_err("it fails").to_string(), left),
+        ("the node has died".into(), Ok(()))
+    );
 }
 
 /// Goal: the pages show what is there. Method: each line of Rust is in the example, each `setting: value` in a manifest, and each

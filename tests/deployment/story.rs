@@ -2,9 +2,9 @@
 
 use std::path::PathBuf;
 
-use haulout::Key;
+use haulout::{Client, Config, Key, Node, Security};
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, until};
 use crate::manifests::Manifests;
 use crate::names::Answers;
 use crate::stage;
@@ -86,5 +86,50 @@ fn a_pod_with_a_wrong_key_is_not_ready_before_it_is_the_last() {
         cluster.scale(2).await;
         cluster.every_job_once("the one with the other key, and a second one").await;
         cluster.scale(0).await;
+    });
+}
+
+/// Goal: a client gets in by `kubectl port-forward`, which dials 127.0.0.1 in the network of the pod. Method: one pod with the environment of
+/// the manifest, and a node of the test as the second member that it waits for.
+#[test]
+fn a_client_reaches_a_pod_on_loopback() {
+    stage::play("story::a_client_reaches_a_pod_on_loopback", |folder| async move {
+        let mut cluster = Cluster::new(Manifests::with("docs/deploy/deployment.yaml"), folder).await;
+        let key = Key::new([1; 32]);
+        cluster.records.answer_with(Answers::All);
+        cluster.set_keys(&key.to_base64());
+        cluster.binds_all = true;
+        cluster.scale(1).await;
+        cluster.ready().await;
+
+        let config = |seed: &str| Config {
+            seeds: vec![seed.into()],
+            security: Security::Keyring { keys: vec![key.clone()], file: None, env: None },
+            ..Config::default()
+        };
+        let second = Config { bind: ([10, 42, 0, 1], 0).into(), ..config("jobs:7946") };
+        let second = Node::builder(second).start().await.expect("it starts");
+        let _supervisor = second.scope("jobs").members_min(2).join().await.expect("it joins");
+        cluster.every_job_once("one pod on every interface").await;
+        until("a client lists the jobs", async || {
+            let client = Client::connect(config("127.0.0.1:7946"), "jobs").await.map_err(|error| error.to_string())?;
+            let jobs = client.which_children().await.map_err(|error| error.to_string())?;
+            if jobs.len() == 12 { Ok(()) } else { Err(format!("{jobs:?}")) }
+        })
+        .await;
+    });
+}
+
+/// Goal: a client gives up a name that does not resolve, however patient the resolver is. Method: a name server that never answers, for
+/// which the resolver would wait for minutes.
+#[test]
+fn a_client_gives_up_a_silent_name_service() {
+    stage::play("story::a_client_gives_up_a_silent_name_service", |folder| async move {
+        let _silent = std::net::UdpSocket::bind("127.0.0.1:53").expect("the port is free here");
+        std::fs::write(folder.join("resolv.conf"), "nameserver 127.0.0.1\noptions timeout:30 attempts:5\n")
+            .expect("it is ours");
+        let config = Config { seeds: vec!["jobs:7946".into()], ..Config::default() };
+        let error = Client::connect(config, "jobs").await.expect_err("nobody answers").to_string();
+        assert!(error.contains("jobs:7946: the name service has not answered within 6s"), "{error}");
     });
 }

@@ -12,13 +12,14 @@ use tokio::time::{sleep, timeout};
 use twox_hash::XxHash3_64;
 
 use super::handshake::{Caller, Opened};
+use super::lookup;
 use crate::config::{Config, ConfigError, Security};
 use crate::error::{ConnectError, SetKeyringError, StartNodeError};
 use crate::key::{KEYS_MAX, Key};
 use crate::proto::{Command, ConnId, InstanceId, Reply, ScopeId};
 use crate::runtime::calls::{Exchange, Gateway, Handover};
 use crate::runtime::node::Call;
-use crate::runtime::{keys, launch, seeds};
+use crate::runtime::{keys, launch};
 
 /// How long a node may take to let a client in.
 const HANDSHAKE_MAX: Duration = Duration::from_secs(3);
@@ -142,7 +143,7 @@ impl Dialler {
 }
 
 async fn resolve(seed: String) -> Result<Step, String> {
-    seeds::resolve(&seed).await.map(Step::Resolved).map_err(|why| format!("{seed}: {why}"))
+    lookup::resolve(&seed).await.map(Step::Resolved).map_err(|why| format!("{seed}: {why}"))
 }
 
 async fn open(caller: Caller, addr: SocketAddr) -> Result<Step, String> {

@@ -1,0 +1,31 @@
+//! A client's name lookup, which has a time limit because a caller waits for it.
+
+use std::net::{SocketAddr, ToSocketAddrs};
+use std::thread;
+use std::time::Duration;
+
+use tokio::sync::oneshot;
+use tokio::time::timeout;
+
+use crate::host_port::{HostPort, HostPortError};
+
+/// Long enough for a second name server to answer, which the usual resolvers ask after 5 s.
+const LOOKUP_MAX: Duration = Duration::from_secs(6);
+
+/// The addresses of a seed.
+#[allow(clippy::disallowed_methods, reason = "a lookup blocks, and can't be cancelled")]
+pub(super) async fn resolve(seed: &str) -> Result<Vec<SocketAddr>, String> {
+    let place: HostPort = seed.parse().map_err(|error: HostPortError| error.to_string())?;
+    if let Ok(ip) = place.host().parse() {
+        return Ok(vec![SocketAddr::new(ip, place.port())]);
+    }
+    // Not tokio's blocking pool: a runtime waits for that when it shuts down, so a script could not exit.
+    let (sender, found) = oneshot::channel();
+    let look_up = move || drop(sender.send((place.host(), place.port()).to_socket_addrs()));
+    let spawned = thread::Builder::new().name("haulout-lookup".into()).spawn(look_up);
+    spawned.map_err(|error| format!("no thread to look it up: {error}"))?;
+    match timeout(LOOKUP_MAX, found).await {
+        Ok(Ok(found)) => found.map(Iterator::collect).map_err(|error| error.to_string()),
+        _ => Err(format!("the name service has not answered within {LOOKUP_MAX:?}")),
+    }
+}
