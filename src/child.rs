@@ -4,6 +4,7 @@
 
 pub(crate) mod forms;
 mod group;
+mod keep_state;
 mod node_wait;
 mod options;
 mod order;
@@ -25,6 +26,7 @@ use crate::error::SpecError;
 pub(crate) use forms::{Encoding, Forms};
 pub use group::GROUP_CHILDREN_MAX;
 pub(crate) use group::misfit;
+pub(crate) use keep_state::KEEP_STATE;
 pub use node_wait::NODE_WAIT_MAX;
 pub(crate) use order::sort_by_id;
 pub use set::{Applied, ChildSet, Revision};

@@ -503,4 +503,14 @@ pub enum LeaveError {
     /// The node is gone already.
     #[error(transparent)]
     Unavailable(#[from] Unavailable),
+    /// `leave_timeout` was over while the states of these children were still being transferred. The node has left, and the children run
+    /// elsewhere without them. Raise `leave_timeout` to the time that all states of a node take on your network.
+    #[error(
+        "leave_timeout was over in the middle of a state transfer, so the node has left and {} states are lost: raise leave_timeout",
+        children.len()
+    )]
+    StatesLost {
+        /// Which children, of all scopes.
+        children: Vec<ChildId>,
+    },
 }

@@ -191,7 +191,7 @@ pub use info::{
 };
 pub use key::{Key, KeyError};
 pub use proto::{Epoch, Figure, FigureKind, InstanceId, ScopeStats, Stats};
-pub use reason::{StartReason, StopReason};
+pub use reason::{StartReason, StateStatus, StopReason};
 #[cfg(feature = "doctor")]
 pub use runtime::doctor;
 #[cfg(feature = "runtime")]

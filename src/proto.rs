@@ -43,6 +43,7 @@ mod throttle;
 mod time;
 mod timer;
 mod traffic;
+pub mod transfer;
 pub mod values;
 pub mod wire;
 

@@ -43,6 +43,23 @@ pub enum StartReason {
     Unknown,
 }
 
+/// What became of the state of a child's previous run. `ChildContext::state_status` returns it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum StateStatus {
+    /// The previous run handed over a state, and `ChildContext::inherited` returns it.
+    Inherited,
+    /// There was no state: the child is new, its previous run handed over nothing, or it was updated without
+    /// [`keep_state`](crate::ChildSpec::keep_state).
+    NoState,
+    /// The previous run handed over a state, and it was lost: it did not arrive in time, its node died or left during the transfer, or
+    /// an earlier start could not decode it. A node has logged and counted the loss.
+    Lost,
+    /// The node of the previous run crashed, did not answer, or may be of a version that reports no losses. Whatever that run had in
+    /// memory is gone, so a child that keeps state should act as for [`Lost`](Self::Lost).
+    Unknown,
+}
+
 impl fmt::Display for StartReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

@@ -72,6 +72,18 @@ impl Plan {
 /// What a node says of arguments that it does not know.
 const MISREAD: &str = "arguments of another version do not decode";
 
+/// What a run says of a state that it can't decode.
+const MISREAD_STATE: &str = "the state of another version does not decode";
+
+/// The state of the run at a place of the journal: that place, then a value for each KiB, so that a misplaced chunk shows.
+pub(crate) fn state(entry: usize, bytes: usize) -> Vec<u8> {
+    let place = (entry as u64).to_le_bytes();
+    let mut state = vec![0; bytes.max(place.len())];
+    state.chunks_mut(1_024).enumerate().for_each(|(at, part)| part.fill(((at + entry) % 251) as u8));
+    state[..place.len()].copy_from_slice(&place);
+    state
+}
+
 /// A function that plans runs, for what tables can't say; `None` leaves it to the tables.
 pub type Planner = Box<dyn FnMut(NodeIdx, &StartChild, &mut Random) -> Option<Plan>>;
 
@@ -91,6 +103,10 @@ pub struct Children {
     abort_delay_max: Duration,
     /// Whether runs leave a state to the next ones.
     hand_over: bool,
+    /// The size of every state; `None`: several sizes.
+    state_bytes: Option<usize>,
+    /// Nodes on which `init` fails if it is given a state.
+    misreading_states: BTreeSet<NodeIdx>,
 }
 
 impl Children {
@@ -105,6 +121,8 @@ impl Children {
             misread: BTreeSet::new(),
             abort_delay_max: Duration::ZERO,
             hand_over: false,
+            state_bytes: None,
+            misreading_states: BTreeSet::new(),
         }
     }
 
@@ -113,10 +131,35 @@ impl Children {
         self.hand_over = true;
     }
 
-    /// What the run at this place of the journal leaves. One in five leaves more than a datagram holds.
+    /// As [`hand_over`](Self::hand_over), and every state has this many bytes, at least 8.
+    pub fn hand_over_bytes(&mut self, bytes: usize) {
+        (self.hand_over, self.state_bytes) = (true, Some(bytes));
+    }
+
+    /// States do not decode on a node: an `init` that is given one fails there.
+    pub fn misread_states(&mut self, node: NodeIdx) {
+        self.misreading_states.insert(node);
+    }
+
+    /// What a run reports of the state that it was given, before `event`.
+    pub(crate) fn state_report(&self, event: &ChildEvent) -> Option<ChildEvent> {
+        match event {
+            ChildEvent::Started if self.hand_over => Some(ChildEvent::UsesState),
+            ChildEvent::Exited(Outcome::Error(error)) if **error == *MISREAD_STATE => {
+                Some(ChildEvent::StateUnreadable(error.clone()))
+            }
+            _ => None,
+        }
+    }
+
+    /// What the run at this place of the journal leaves. By default one in five leaves several chunks, and one in 25 several windows.
     pub(crate) fn state_of(&self, entry: usize) -> Option<Vec<u8>> {
-        let filling = if entry.is_multiple_of(5) { 20_000 } else { 0 };
-        self.hand_over.then(|| [&entry.to_le_bytes()[..], &vec![7; filling]].concat())
+        let bytes = self.state_bytes.unwrap_or(match entry % 25 {
+            15 => 300_000,
+            0 | 5 | 10 | 20 => 20_000,
+            _ => 0,
+        });
+        self.hand_over.then(|| state(entry, bytes))
     }
 
     /// The longest that any run so far may go on after an abort.
@@ -185,6 +228,8 @@ impl Children {
     pub(crate) fn begin(&mut self, node: NodeIdx, start: &StartChild, now: Time, timeout: Duration) -> Life {
         let lacking = self.lacking.contains(&node).then(|| Plan::failing("the host lacks something"));
         let lacking = lacking.or_else(|| self.is_misread(node, &start.spec).then(|| Plan::declining(MISREAD)));
+        let misreads_state = start.inherited.is_some() && self.misreading_states.contains(&node);
+        let lacking = lacking.or_else(|| misreads_state.then(|| Plan::failing(MISREAD_STATE)));
         let planned =
             lacking.or_else(|| self.planner.as_mut().and_then(|planner| planner(node, start, &mut self.random)));
         let plan = planned.as_ref().unwrap_or_else(|| {
@@ -402,6 +447,7 @@ mod tests {
                 epoch: Epoch::default(),
                 reason: haulout::StartReason::FirstKnown,
                 inherited: None,
+                state_status: haulout::StateStatus::NoState,
             };
             let mut life = children.begin(NodeIdx(node), &start, Time::ZERO, TIMEOUT);
             format!("{:?}", life.step(ms(1)))

@@ -504,6 +504,9 @@ impl Cluster {
             }
             Input::Report(run, event) => {
                 self.trace.show(now, at, "child", &(run, &event));
+                if let Some(report) = self.children.state_report(&event) {
+                    process.node.handle_child(local, run, report);
+                }
                 if let Some(state) = process.take_left(run) {
                     process.node.handle_child(local, run, ChildEvent::Leaves(state.into()));
                 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use haulout::proto::{Epoch, InstanceId, ScopeId, Time};
-use haulout::{ChildId, Kind, Outcome, Restart, Shutdown, Spec, StartReason};
+use haulout::{ChildId, Kind, Outcome, Restart, Shutdown, Spec, StartReason, StateStatus};
 
 use crate::NodeIdx;
 
@@ -97,6 +97,8 @@ pub struct Journal {
     left: BTreeSet<usize>,
     /// Whose state a run was given, by their places.
     inherited: BTreeMap<usize, usize>,
+    /// What runs were told of the state before them, by their places, unless that there was none.
+    state_statuses: BTreeMap<usize, StateStatus>,
     /// Kinds of which a child could not be prepared on a node, where it never ran.
     unprepared: BTreeSet<(InstanceId, Kind)>,
     /// When runs were told to stop because their node leaves, by their places.
@@ -176,6 +178,18 @@ impl Journal {
     /// A run was given the state of an earlier one.
     pub(crate) fn inherit(&mut self, entry: usize, from: usize) {
         self.inherited.insert(entry, from);
+    }
+
+    /// A run is told what became of the state before it.
+    pub(crate) fn note_state_status(&mut self, entry: usize, status: StateStatus) {
+        if status != StateStatus::NoState {
+            self.state_statuses.insert(entry, status);
+        }
+    }
+
+    /// What the run at this place was told of the state before it.
+    pub fn state_status(&self, entry: usize) -> StateStatus {
+        self.state_statuses.get(&entry).copied().unwrap_or(StateStatus::NoState)
     }
 
     /// Whether runs leave states to the next ones.

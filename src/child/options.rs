@@ -2,6 +2,8 @@
 //!
 //! Members have no such labels, so those nodes run no child with an option, and pass its record on as it is.
 
+use std::collections::BTreeSet;
+
 use super::node_wait::node_wait_error;
 use super::stage::stage_error;
 use super::{ChildSpec, NodeSelector, Spec, selector_error};
@@ -18,8 +20,11 @@ pub(super) const INIT_FIRST: &str = "haulout:init-first";
 /// For how many milliseconds the child waits for its node when that is gone.
 pub(super) const NODE_WAIT: &str = "haulout:node-wait";
 
-/// Every option that this revision knows. What it does not know is a label for it, which no member has.
-const ALL: [&str; 5] = [GROUP, LEAVE_STAGE, STAYS, INIT_FIRST, NODE_WAIT];
+/// All options after 0.1.1, in order and separated by commas, because released nodes allow only 8 pairs.
+const SHARED: &str = "haulout:options";
+
+/// Every reserved pair that this revision knows. What it does not know is a label for it, which no member has.
+const ALL: [&str; 6] = [GROUP, LEAVE_STAGE, STAYS, INIT_FIRST, NODE_WAIT, SHARED];
 
 type Pair = (Box<str>, Box<str>);
 
@@ -37,6 +42,11 @@ impl Spec {
     /// Whether it has options that nodes of the first release do not know.
     pub(crate) fn has_options(&self) -> bool {
         self.node_selector.iter().any(|pair| !is_label(&pair))
+    }
+
+    /// Its options that came after 0.1.1. A later revision may have written some that this one does not know.
+    pub(crate) fn shared_options(&self) -> impl Iterator<Item = &str> {
+        option_in(&self.node_selector, SHARED).into_iter().flat_map(|options| options.split(','))
     }
 
     /// Whether the child stays where it runs, whoever joins: see [`ChildSpec::staying`].
@@ -117,6 +127,13 @@ impl ChildSpec {
         selector.sort_unstable();
         self.spec.node_selector = selector.into();
         self.checked()
+    }
+
+    /// Sets one of the options that share a pair.
+    pub(super) fn with_shared_option(self, option: &str) -> Result<Self, SpecError> {
+        let options: BTreeSet<&str> = self.spec.shared_options().chain([option]).collect();
+        let value = Vec::from_iter(options).join(",");
+        self.with_option(SHARED, Some(&value))
     }
 
     /// Checks what its node selector holds.

@@ -12,7 +12,7 @@ use smallvec::SmallVec;
 use super::budget::Budget;
 use super::entry::Entry;
 use super::fanout::Fanout;
-use super::group::ChildKey;
+use super::group::{Abilities, ChildKey};
 use super::links::Links;
 use super::membership::Membership;
 use super::outbox::{Gossip, Outbox};
@@ -103,6 +103,8 @@ pub(crate) enum Alarm {
     Absence(ScopeId),
     /// Take the names of fields out of the next records.
     Names(ScopeId),
+    /// Check the transfers of state.
+    Transfers(ScopeId),
     /// Look whether this node may leave.
     Leave,
     /// Forget writers that are long dead.
@@ -189,7 +191,7 @@ pub(crate) struct Context {
     pub(crate) draining: bool,
     /// While this node leaves, it gives away children up to this stage.
     pub(crate) leave_stage: i8,
-    /// For how long a start elsewhere waits for what a run has left here.
+    /// For how long a transfer of state may make no progress.
     pub(crate) state_timeout: Duration,
     /// Members whose process has ended as far as this node can see, until scopes are told that they are gone.
     pub(crate) crashed: BTreeSet<InstanceId>,
@@ -388,6 +390,17 @@ impl Context {
     /// Whether this node writes and reads sequels. All do but those that stand for the first release in a simulation.
     pub(crate) fn knows_sequels(&self) -> bool {
         !self.rules.lacks(Rule::ListsAreFollowed)
+    }
+
+    /// What this node can do: everything, unless it stands for a released revision in a simulation.
+    pub(crate) fn abilities(&self) -> Abilities {
+        if self.rules.lacks(Rule::ListsAreFollowed) {
+            Abilities::default()
+        } else if self.rules.lacks(Rule::StateIsChunked) {
+            Abilities::V0_1_1
+        } else {
+            Abilities::ALL
+        }
     }
 
     /// A fraction in [0, 1) for jitter.

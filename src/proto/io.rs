@@ -15,7 +15,7 @@ use crate::info::{ChildInfo, ChildStatus, Event, Location, Outcome, Standing, Wh
 use crate::key::Key;
 use crate::proto::calls::Seals;
 use crate::proto::{Epoch, InstanceId, ScopeId};
-use crate::reason::{StartReason, StopReason};
+use crate::reason::{StartReason, StateStatus, StopReason};
 
 /// The largest frame on a stream, in bytes, without its length.
 ///
@@ -30,10 +30,13 @@ pub const MAX_FRAME_BYTES: usize = (1 << 20) + (64 << 10);
 /// costs a node no more than this.
 pub const HELLO_BYTES_MAX: usize = 2_048;
 
-/// The most that a run can leave to the next one of its child, in bytes. It fits into one frame.
-pub const STATE_BYTES_MAX: usize = 1 << 20;
+/// The most that a run can leave to the next one of its child, in bytes.
+pub const STATE_BYTES_MAX: usize = 64 << 20;
 
-/// For how long the next run waits for it, unless the node that holds it is told otherwise.
+/// The default limit for it. This much fits into one frame, and is all that nodes of 0.1.1 take.
+pub const STATE_BYTES_DEFAULT: usize = 1 << 20;
+
+/// For how long its transfer may make no progress, by default.
 pub const STATE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A stream, named by whoever opened it: the state machine names those that it dials, the caller those that it
@@ -93,6 +96,10 @@ pub enum ChildEvent {
     Declined(Arc<str>),
     /// It leaves this to the next run of the child, at most [`STATE_BYTES_MAX`]. Its end follows.
     Leaves(Bytes),
+    /// It has asked for the state of the previous run.
+    UsesState,
+    /// It has failed, and could not decode that state, with this error. Its end follows.
+    StateUnreadable(Arc<str>),
     /// Its arguments decode: the answer to [`Output::ReadArguments`] if it is not `Declined`.
     Readable,
     /// It ended, before or after it had started. No code of it runs any more.
@@ -404,6 +411,8 @@ pub struct StartChild {
     pub reason: StartReason,
     /// What that has left to this one.
     pub inherited: Option<Bytes>,
+    /// What became of that.
+    pub state_status: StateStatus,
 }
 
 /// Why the state machine wants to be called at its deadline.

@@ -12,6 +12,7 @@ use super::context::Context;
 use super::group::{Abilities, BucketMap, ChildKey, Claim, Desired, MemberRecord, Owned, OwnedKey, Record, Replica};
 use super::hash::fmix64;
 use super::placement::Candidate;
+use super::transfer::Receipt;
 use super::wire::{ScopeMessage, Status};
 use super::{Command, Dot, Epoch, Identity, InstanceId, Output, RequestId, Rule, Runs, ScopeId, ScopeSetup};
 use crate::child::{Kind, Spec};
@@ -32,7 +33,6 @@ mod groups;
 mod handover;
 mod heard;
 mod held;
-mod inheritance;
 mod listing;
 mod lists;
 mod members;
@@ -50,6 +50,7 @@ mod seeking;
 mod sets;
 mod settling;
 mod stages;
+mod state;
 mod staying;
 mod strain;
 mod succession;
@@ -72,7 +73,6 @@ use gaps::Gaps;
 use groups::Groups;
 use handover::AskPace;
 use held::Held;
-use inheritance::Inheritances;
 use lists::Lists;
 pub(crate) use members::member_info;
 use names::Shortening;
@@ -85,6 +85,7 @@ use removals::Removals;
 use rivals::Rivals;
 use sets::Sets;
 use settling::Settling;
+use state::States;
 use succession::Succession;
 use telling::Direct;
 use unheard::Unheard;
@@ -158,7 +159,7 @@ pub(crate) struct Scope {
     progress: Progress,
     readings: Readings,
     early: EarlyRuns,
-    inheritances: Inheritances,
+    states: States,
     untold: Untold,
     /// The claims that say that their member declined.
     declined: BTreeSet<OwnedKey>,
@@ -220,9 +221,7 @@ impl Scope {
             left: false,
         };
         let lists = Lists::new(id, setup.children);
-        let lacks_lists = cx.rules.lacks(Rule::ListsAreFollowed);
-        let abilities = if lacks_lists { Abilities::default() } else { Abilities::ALL };
-        if !record.add_abilities(abilities, lists.hash()) {
+        if !record.add_abilities(cx.abilities(), lists.hash()) {
             line!(
                 [scope = id],
                 warn!(
@@ -258,7 +257,7 @@ impl Scope {
             progress: Progress::default(),
             readings: Readings::default(),
             early: EarlyRuns::default(),
-            inheritances: Inheritances::default(),
+            states: States::default(),
             untold: Untold::default(),
             declined: BTreeSet::new(),
             declines: Declines::default(),
@@ -386,6 +385,7 @@ impl Scope {
         for &instance in gone {
             self.forget_member(cx, instance);
             self.peer_lost(cx, instance);
+            self.end_transfers_with(cx, instance);
         }
         for key in self.children.waiting() {
             self.void_round_unless_free(cx, &key, gone);
@@ -454,8 +454,16 @@ impl Scope {
             ScopeMessage::Find(token, key) => self.answer_find(cx, from, token, key),
             ScopeMessage::Found(token, key, record) => self.handle_found(cx, from, token, key, record),
             ScopeMessage::Exchange(step) => self.handle_exchange(cx, from, step),
-            ScopeMessage::State(key, epoch, state) => self.take_left(cx, from, key, epoch, state),
-            ScopeMessage::StateHeld(key, epoch) => self.note_inherited(cx, from.instance, &key, epoch),
+            ScopeMessage::State(key, epoch, state) => self.handle_whole_state(cx, from, (key, epoch), state),
+            ScopeMessage::StateHeld(key, epoch) => {
+                self.handle_receipt(cx, from.instance, (&key, epoch), Receipt::Complete)
+            }
+            ScopeMessage::StateChunk { key, life, epoch, chunk } => {
+                self.handle_chunk(cx, from, (key, life, epoch), chunk)
+            }
+            ScopeMessage::StateReceipt(key, epoch, receipt) => {
+                self.handle_receipt(cx, from.instance, (&key, epoch), receipt)
+            }
             ScopeMessage::Succeed => self.succeed(cx, from),
             ScopeMessage::Absent { record, ago } => self.take_absence(cx, record, ago),
             ScopeMessage::Inquiry(token, key) => self.answer_inquiry(cx, from, token, key),

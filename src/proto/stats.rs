@@ -215,8 +215,7 @@ figures! {
     declines,
     /// States of children (`ctx.hand_over`) that this node gave to the node on which the next run starts.
     states_handed_over,
-    /// States of children that got lost here: the node on which the next run starts did not take them within 2 s, or there was no
-    /// room.
+    /// Handed-over states that no run got. Each is counted once in the cluster, usually by the node that starts the next run, and logged as a warning.
     states_lost,
     /// Children that this node left to another one because they, or all of their kind, could not be started here.
     failing_declined,

@@ -63,6 +63,8 @@ impl ScopeMessage {
             | ScopeMessage::Answer(_)
             | ScopeMessage::State(..)
             | ScopeMessage::StateHeld(..)
+            | ScopeMessage::StateChunk { .. }
+            | ScopeMessage::StateReceipt(..)
             | ScopeMessage::Succeed
             | ScopeMessage::Wanted(..)
             | ScopeMessage::Absent { .. } => Topic::Handover,

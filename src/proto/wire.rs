@@ -20,6 +20,7 @@ use super::packet::StreamNonce;
 pub use super::packet::{WIRE_VERSION, WIRE_VERSION_MIN};
 use super::sequel::SEQUEL_TAG;
 pub use super::sequel::Sequel;
+use super::transfer::{Chunk, Receipt};
 use super::{Dot, Epoch, Identity, InstanceId, ScopeId};
 use crate::child::Spec;
 use crate::info::Outcome;
@@ -323,8 +324,8 @@ pub enum ScopeMessage {
     Found(u64, ChildKey, Option<Record<Desired>>),
     /// A step of an exchange; on streams only.
     Exchange(Exchange),
-    /// What the last run of a child has left, the one with this epoch, to whoever wants to start it. Only to members that say that
-    /// they can take it.
+    /// What the last run of a child has left, the one with this epoch, to whoever wants to start it. Only to and from members of
+    /// 0.1.1.
     State(ChildKey, Epoch, Bytes),
     /// It is here.
     StateHeld(ChildKey, Epoch),
@@ -343,6 +344,19 @@ pub enum ScopeMessage {
     Report(u64, ChildKey, Report),
     /// A call waits for this child: start it from the reserve, at this level. Only to members that have a reserve.
     Wanted(ChildKey, u8),
+    /// A part of the state that a run has handed over. Only to members with the ability `StateTransfer`.
+    StateChunk {
+        /// Of which child.
+        key: ChildKey,
+        /// The child's record at the sender.
+        life: Dot,
+        /// The last run that had the state.
+        epoch: Epoch,
+        /// The part.
+        chunk: Chunk,
+    },
+    /// The reply.
+    StateReceipt(ChildKey, Epoch, Receipt),
 }
 
 /// What a member knows of a child that somebody watches.

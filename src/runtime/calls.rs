@@ -6,8 +6,8 @@
 
 mod asking;
 mod connections;
-mod detached;
 mod dependencies;
+mod detached;
 mod each;
 mod errands;
 mod exchange;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::config::ConfigError;
 use crate::proto::calls::BODY_BYTES_MAX;
-use crate::proto::{Rules, STATE_BYTES_MAX, STATE_TIMEOUT};
+use crate::proto::{Rules, STATE_BYTES_DEFAULT, STATE_BYTES_MAX, STATE_TIMEOUT};
 
 const STATE_TIMEOUT_MAX: Duration = Duration::from_secs(60);
 
@@ -22,7 +22,7 @@ impl Default for Choices {
         Choices {
             rules: Rules::default(),
             call_bytes_max: BODY_BYTES_MAX,
-            state_bytes_max: STATE_BYTES_MAX,
+            state_bytes_max: STATE_BYTES_DEFAULT,
             state_timeout: STATE_TIMEOUT,
         }
     }

@@ -17,14 +17,15 @@ use tracing::{Span, error_span};
 use super::calls::{Access, ChildRef, Exchange, Inbox, Seat};
 use super::clock::Clock;
 use super::hand_over::{self, StateType};
-use super::orders::{Notice, Order, Orders, Unread, Unwoken};
+use super::orders::{Notice, Order, Orders, Reading, Unread, Unwoken};
 use super::polls::Polls;
+use super::tasks::shortened;
 use super::writing::NodeSpan;
 use crate::child::ChildId;
 use crate::error::{SpecError, StateError};
 use crate::proto::calls::{Back, Ended, RunMark, Target};
 use crate::proto::{ChildEvent, Epoch, RunId, ScopeId, StartChild};
-use crate::reason::{StartReason, StopReason};
+use crate::reason::{StartReason, StateStatus, StopReason};
 
 /// Any error that a child may end with; its text is shown in listings and events, shortened to 256 bytes.
 pub type BoxError = Box<dyn std::error::Error + Send + Sync>;
@@ -131,6 +132,7 @@ pub(super) struct Home {
     pub(super) reason: StartReason,
     /// What the run before has left. Such a run shares this with no other.
     pub(super) inherited: Option<Bytes>,
+    pub(super) state_status: StateStatus,
     /// Whether the run waits for a permission after its `init`. Nor does such a run share this.
     pub(super) permission: Option<OnceLock<Permission>>,
     pub(super) desk: Arc<Desk>,
@@ -142,6 +144,7 @@ pub(super) struct Permission {
     pub(super) epoch: Epoch,
     pub(super) reason: StartReason,
     pub(super) inherited: Option<Bytes>,
+    pub(super) state_status: StateStatus,
 }
 
 impl Home {
@@ -285,16 +288,17 @@ impl ChildContext {
     /// Leaves state to the next run of this child, wherever that starts: [`inherited`](Self::inherited) gives it there.
     ///
     /// Call it when the child [is to end](Self::stopping), as the last thing that it does. A later call replaces what an earlier one has
-    /// left. When the child moves, the next run starts as soon as its node has the state, or after 2 s without; nobody waits where
-    /// nothing was left. State of 10 kB takes about as long as a round trip.
+    /// left. When the child moves, the next run starts as soon as its node has the state; nobody waits where nothing was left. State of
+    /// 10 kB takes about as long as a round trip. A leaving node stays until the next run has it.
     ///
-    /// It is kept in memory only. The next run begins without it if one of the two nodes dies, if no node can take the child before this
-    /// one is gone, if the child is updated, or if a node of version 0.1.0 runs it next. So write to disk what must not be lost, and hand
-    /// over what is merely costly to make again: a cache, a position, a list of open requests.
+    /// It is kept in memory only. The next run begins without it if one of the two nodes dies, if the transfer makes no progress for
+    /// [`state_timeout`](crate::NodeBuilder::state_timeout) or outlasts `leave_timeout`, or if no other node can take it. The loss is
+    /// logged and counted, and [`state_status`](Self::state_status) tells the next run. An update drops the state unless the spec says
+    /// [`keep_state`](crate::ChildSpec::keep_state). So write to disk what must survive a crash.
     ///
     /// # Errors
-    /// [`StateError`] if the state does not serialize or takes more than 1 MiB, or than
-    /// [`state_bytes_max`](crate::NodeBuilder::state_bytes_max).
+    /// [`StateError`] if the state does not serialize or takes more than
+    /// [`state_bytes_max`](crate::NodeBuilder::state_bytes_max), 1 MiB by default.
     ///
     /// # Example
     /// ```
@@ -324,9 +328,10 @@ impl ChildContext {
     }
 
     /// What the run right before this one has [left](Self::hand_over); `None` if that was nothing, or it got lost. Known from the
-    /// beginning of `init`, and the same each time.
+    /// beginning of `init`, and the same each time. [`state_status`](Self::state_status) says why there is none.
     ///
-    /// If this run ends before its `init` has returned, the next one gets the same state.
+    /// If this run ends before its `init` has returned, the next one gets the same state. But if it fails and no call of this method could
+    /// decode the state, that is dropped with a warning, and the child starts again without it.
     ///
     /// # Errors
     /// [`StateError::Deserialize`] if it is something else than `S`. The type may change between versions of the service as
@@ -335,7 +340,37 @@ impl ChildContext {
         self.inner.state_type.get_or_init(StateType::of::<S>);
         let home = &self.inner.home;
         let inherited = home.permitted().map_or(&home.inherited, |permission| &permission.inherited);
-        inherited.as_deref().map(hand_over::read).transpose()
+        let state = inherited.as_deref().map(hand_over::read).transpose();
+        let reading = match &state {
+            Ok(None) => Reading::Absent,
+            Ok(Some(_)) => Reading::Decoded,
+            Err(error) => Reading::Failed(shortened(&error.to_string())),
+        };
+        if self.inner.orders.note_reading(reading) {
+            let _ = home.desk.reports.send((self.inner.run, ChildEvent::UsesState));
+        }
+        state
+    }
+
+    /// Whether this run has [inherited](Self::inherited) a state, and if not, whether there was none or it was lost. Known from the
+    /// beginning of `init`; with [`init_first`](crate::ChildSpec::init_first) it is [`StateStatus::Unknown`] until `init` has returned.
+    ///
+    /// # Example
+    /// ```
+    /// # use haulout::{BoxError, ChildContext, StateStatus};
+    /// # async fn rebuild_from_database() -> Result<Vec<String>, BoxError> { Ok(Vec::new()) }
+    /// async fn history(ctx: &ChildContext) -> Result<Vec<String>, BoxError> {
+    ///     match ctx.inherited()? {
+    ///         Some(history) => Ok(history),
+    ///         None if ctx.state_status() == StateStatus::NoState => Ok(Vec::new()),
+    ///         None => rebuild_from_database().await,
+    ///     }
+    /// }
+    /// ```
+    #[doc(alias = "state_lost")]
+    pub fn state_status(&self) -> StateStatus {
+        let home = &self.inner.home;
+        home.permitted().map_or(home.state_status, |permission| permission.state_status)
     }
 
     pub(super) fn order(&self) -> Order {
@@ -479,6 +514,10 @@ impl ChildContext {
             self.end_inbox(self.order() == Order::GiveUp);
             if let Some(state) = self.inner.orders.take_left() {
                 let _ = reports.send((self.inner.run, ChildEvent::Leaves(state)));
+            } else if let Some(error) = self.inner.orders.decode_error()
+                && matches!(&event, ChildEvent::Exited(outcome) if outcome.error().is_some())
+            {
+                let _ = reports.send((self.inner.run, ChildEvent::StateUnreadable(error)));
             }
         }
         let _ = reports.send((self.inner.run, event));

@@ -160,16 +160,16 @@ struct Exit {
     /// Whether the state machine waits to hear that the calls are drained.
     drains_calls: bool,
     left: bool,
-    farewells: Vec<oneshot::Sender<Reply>>,
+    farewells: Vec<(oneshot::Sender<Reply>, Reply)>,
 }
 
 /// Calls to `leave` that are answered when the sockets are closed.
-pub(super) struct Farewells(Vec<oneshot::Sender<Reply>>);
+pub(super) struct Farewells(Vec<(oneshot::Sender<Reply>, Reply)>);
 
 impl Farewells {
     pub(super) fn send(self) {
-        for reply in self.0 {
-            let _ = reply.send(Reply::Left(Ok(())));
+        for (caller, reply) in self.0 {
+            let _ = caller.send(reply);
         }
     }
 }
@@ -673,9 +673,9 @@ impl Driver {
     fn on_reply(&mut self, request: RequestId, reply: Reply) {
         let Some(pending) = self.forget(request) else { return };
         match (&reply, pending.joining) {
-            (Reply::Left(Ok(())), _) => {
+            (Reply::Left(Ok(()) | Err(LeaveError::StatesLost { .. })), _) => {
                 self.exit.left = true;
-                return self.exit.farewells.push(pending.reply);
+                return self.exit.farewells.push((pending.reply, reply));
             }
             (Reply::Joined(Ok(_)), _) | (_, None) => {}
             (_, Some(scope)) => {
@@ -695,7 +695,7 @@ impl Driver {
 
     fn on_own_leave(&mut self, now: Time, reply: Reply) {
         match reply {
-            Reply::Left(Ok(())) => return self.exit.left = true,
+            Reply::Left(Ok(()) | Err(LeaveError::StatesLost { .. })) => return self.exit.left = true,
             Reply::Left(Err(LeaveError::StillRunning { children })) => {
                 line!(
                     [children],

@@ -109,16 +109,19 @@ impl NodeBuilder {
         self
     }
 
-    /// Sets the largest state that a child of this node can [hand over](crate::ChildContext::hand_over), in bytes: 1 to 1 MiB. Default:
-    /// 1 MiB, which is as much as any node takes.
+    /// Sets the largest state that a child of this node can [hand over](crate::ChildContext::hand_over), in bytes: 1 to 64 MiB. Default:
+    /// 1 MiB. A child is down while its state is transferred, and its next run keeps the serialized state in memory.
+    ///
+    /// Nodes take states of any allowed size, whatever their own setting. Those of version 0.1.1 take at most 1 MiB.
     pub fn state_bytes_max(mut self, bytes: usize) -> Self {
         self.choices.state_bytes_max = bytes;
         self
     }
 
-    /// Sets for how long this node holds up the next run of a child while the state that it has handed over is on its way: at most a
-    /// minute. After that the child starts without it; with zero, always. Default: 2 s, which is enough for a megabyte on a slow
-    /// network. Time in which the next node is not ready to start the child counts only in part.
+    /// Sets for how long a transfer of state from this node may make no progress: at most a minute. After that the child starts without
+    /// its state; with zero, always. Default: 2 s.
+    ///
+    /// It does not limit how long a transfer takes. Progress is every 16 KiB that the receiving node acknowledges, of any state.
     ///
     /// # Example
     /// ```
@@ -263,15 +266,18 @@ impl Node {
 
     /// Leaves the cluster: hands every child over, then goes. It resolves when the sockets are closed.
     ///
-    /// Children that nobody takes over within the configured `leave_timeout` are stopped by their shutdown policies.
-    /// Calls in flight, those of clients too, get their own time within `leave_timeout`. Every call after it fails with [`Unavailable::NodeGone`].
+    /// The node stays until the next runs of its children have the states that they [handed over](crate::ChildContext::hand_over).
+    /// Children that nobody takes over within the configured `leave_timeout` are stopped by their shutdown policies, and their states get
+    /// one more second. Calls in flight, those of clients too, get their own time within `leave_timeout`. Every call after it fails with
+    /// [`Unavailable::NodeGone`].
     ///
     /// Those that others need can go last: see [`ChildSpec::leave_stage`](crate::ChildSpec::leave_stage).
     /// [`Event::LeaveUnderWay`](crate::Event::LeaveUnderWay) and the log tell how far it is.
     ///
     /// # Errors
     /// [`LeaveError::StillRunning`] if children did not end although they were aborted; the node is then still there,
-    /// draining.
+    /// draining. [`LeaveError::StatesLost`] if the time ran out in the middle of a state transfer; the node has then left. A state that
+    /// has no successor or times out is logged and counted as lost, and is not an error.
     pub async fn leave(&self) -> Result<(), LeaveError> {
         match self.call(Command::Leave { timeout: self.inner.leave_timeout }, None).await? {
             Reply::Left(result) => result,

@@ -4,7 +4,7 @@
 use std::future::Future;
 use std::pin::{Pin, pin};
 use std::sync::atomic::{AtomicU8, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 
 use bytes::Bytes;
@@ -47,7 +47,22 @@ struct Ending {
     notice: Option<Notice>,
     /// What the run leaves to the next one.
     left: Option<Bytes>,
+    reading: Reading,
     inbox: Seats,
+}
+
+/// What a run has done with the state of the previous one.
+#[derive(Debug, Default)]
+pub(super) enum Reading {
+    /// It has not asked for it.
+    #[default]
+    Never,
+    /// It has asked, and there was none.
+    Absent,
+    /// Every attempt to decode it has failed, the last one with this error.
+    Failed(Arc<str>),
+    /// It has decoded it.
+    Decoded,
 }
 
 /// Who reads the inbox of a run.
@@ -167,6 +182,21 @@ impl Orders {
         self.inside().ending.as_mut()?.left.take()
     }
 
+    /// The run has asked for its state. Returns whether for the first time.
+    pub(super) fn note_reading(&self, result: Reading) -> bool {
+        let mut inside = self.inside();
+        let reading = &mut inside.ending.get_or_insert_default().reading;
+        !matches!(reading, Reading::Decoded) && matches!(std::mem::replace(reading, result), Reading::Never)
+    }
+
+    /// Why the run could not decode its state, if it never could.
+    pub(super) fn decode_error(&self) -> Option<Arc<str>> {
+        match &self.inside().ending.as_ref()?.reading {
+            Reading::Failed(error) => Some(error.clone()),
+            Reading::Never | Reading::Absent | Reading::Decoded => None,
+        }
+    }
+
     /// Whoever reads the inbox from now on, in place of who did so before; `None` if it is closed.
     pub(super) fn take_seat(&self, to: Target, run: RunMark) -> Option<Seat> {
         let mut inside = self.inside();
@@ -284,7 +314,6 @@ impl Drop for Stopping<'_> {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
     use std::sync::atomic::AtomicUsize;
     use std::task::Wake;
 

@@ -11,7 +11,6 @@ use std::sync::{Arc, OnceLock};
 use std::task::Poll;
 use std::time::Duration;
 
-use bytes::Bytes;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use tracing::{Span, warn};
@@ -84,22 +83,29 @@ impl Tasks {
 
     /// Runs a child of the scope of this name.
     pub(super) fn start(&mut self, now: Time, start: StartChild, runner: &Runner, scope: &Arc<str>) {
-        let home = self.home(scope, &start.reason, start.inherited.clone());
+        let home = self.home(scope, &start);
         self.begin(now, start, runner, home);
     }
 
     /// Runs the `init` of a child, which then waits until it is permitted to go on.
     pub(super) fn prepare(&mut self, now: Time, start: StartChild, runner: &Runner, scope: &Arc<str>) {
         let (scope, reason, desk) = (scope.clone(), start.reason.clone(), self.desk.clone());
-        let home = Home { scope, reason, inherited: None, permission: Some(OnceLock::new()), desk };
+        let home = Home {
+            scope,
+            reason,
+            inherited: None,
+            state_status: start.state_status,
+            permission: Some(OnceLock::new()),
+            desk,
+        };
         self.begin(now, start, runner, Arc::new(home));
     }
 
     /// Permits a run that was prepared.
     pub(super) fn permit(&self, start: StartChild) {
         if let Some(run) = self.runs.get(start.run) {
-            let StartChild { epoch, reason, inherited, .. } = start;
-            run.ctx.permit(Permission { epoch, reason, inherited });
+            let StartChild { epoch, reason, inherited, state_status, .. } = start;
+            run.ctx.permit(Permission { epoch, reason, inherited, state_status });
         }
     }
 
@@ -118,18 +124,17 @@ impl Tasks {
     }
 
     /// What a run shares with others of its scope that were started for the same reason. Nearly all of them are.
-    fn home(&mut self, scope: &Arc<str>, reason: &StartReason, inherited: Option<Bytes>) -> Arc<Home> {
-        if inherited.is_some() {
-            let (scope, reason, desk) = (scope.clone(), reason.clone(), self.desk.clone());
-            return Arc::new(Home { scope, reason, inherited, permission: None, desk });
-        }
-        if let Some(home) = self.homes.iter().find(|home| home.reason == *reason && home.scope == *scope) {
+    fn home(&mut self, scope: &Arc<str>, start: &StartChild) -> Arc<Home> {
+        let (reason, state_status) = (&start.reason, start.state_status);
+        let is_same =
+            |home: &&Arc<Home>| home.reason == *reason && home.state_status == state_status && home.scope == *scope;
+        if let Some(home) = self.homes.iter().find(is_same).filter(|_| start.inherited.is_none()) {
             return home.clone();
         }
-        let (scope, desk) = (scope.clone(), self.desk.clone());
-        let home = Arc::new(Home { scope, reason: reason.clone(), inherited, permission: None, desk });
+        let (scope, inherited, desk) = (scope.clone(), start.inherited.clone(), self.desk.clone());
+        let home = Arc::new(Home { scope, reason: reason.clone(), inherited, state_status, permission: None, desk });
         // Errors differ from child to child.
-        if !matches!(reason, StartReason::Restarted { .. }) {
+        if start.inherited.is_none() && !matches!(reason, StartReason::Restarted { .. }) {
             if self.homes.len() >= HOMES_MAX {
                 self.homes.retain(|home| Arc::strong_count(home) > 1);
                 self.homes.truncate(HOMES_MAX / 2);
@@ -187,7 +192,7 @@ impl Tasks {
     /// Takes note of a report before it is passed on.
     pub(super) fn observe(&mut self, run: RunId, event: &ChildEvent) {
         match event {
-            ChildEvent::Readable | ChildEvent::Leaves(_) => {}
+            ChildEvent::Readable | ChildEvent::Leaves(_) | ChildEvent::UsesState | ChildEvent::StateUnreadable(_) => {}
             // Whoever it waits for may take as long as that one's shutdown policy allows.
             ChildEvent::Prepared => {
                 let deadline = self.runs.get_mut(run).and_then(|prepared| prepared.deadline.take());
@@ -368,7 +373,7 @@ impl Drop for Report {
 }
 
 /// The text of an error, cut to what is kept of it.
-fn shortened(text: &str) -> Arc<str> {
+pub(super) fn shortened(text: &str) -> Arc<str> {
     let mut end = text.len().min(ERROR_BYTES_MAX);
     while !text.is_char_boundary(end) {
         end -= 1;

@@ -250,7 +250,7 @@ async fn a_node_keeps_to_the_limits_of_its_builder() {
     let outcome = soon("it ends", supervisor.child("h").ended()).await.unwrap().unwrap();
     assert!(outcome.error().is_some_and(|error| error.contains("at most 3 ")), "{outcome:?}");
 
-    let wrong = Node::builder(config()).call_bytes_max(0).state_bytes_max(2 << 20).state_timeout(Duration::MAX);
+    let wrong = Node::builder(config()).call_bytes_max(0).state_bytes_max(65 << 20).state_timeout(Duration::MAX);
     let error = wrong.start().await.unwrap_err().to_string();
     assert!(
         ["call_bytes_max is 0", "state_bytes_max is", "state_timeout is"].iter().all(|name| error.contains(name)),

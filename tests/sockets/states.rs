@@ -4,10 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use haulout::{BoxError, ChildContext, ChildSpec, Node};
+use haulout::{BoxError, Child, ChildContext, ChildSpec, Config, Node, StateStatus};
+use serde::{Deserialize, Serialize};
+use tokio::sync::mpsc;
 
 use crate::support::cluster::{SCOPE, ids};
-use crate::support::{Cluster, Member, Worker, require, soon, until};
+use crate::support::{Cluster, DEADLINE, Member, Worker, config, require, soon, until};
 
 /// The nodes on which each child has run, as its last run was told by those before.
 type Ways = Arc<Mutex<BTreeMap<String, Vec<String>>>>;
@@ -71,4 +73,107 @@ async fn a_child_moves_without_its_state_if_that_has_no_time() {
     soon("it leaves", cluster.take("n0").node.leave()).await.unwrap();
     let way = until("it has moved", async || ways.lock().unwrap().remove("w").ok_or_else(String::new)).await;
     assert_eq!(way, ["n1"]);
+    assert_eq!(cluster[0].node.stats().await.unwrap().states_lost, 1);
+}
+
+/// Goal: a state can have 64 MiB, also if the next node keeps the default limit. Method: a node with such a child leaves.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
+async fn the_largest_state_arrives() {
+    /// With the five bytes that say its length, it has 64 MiB.
+    fn state() -> String {
+        "0123456789a".repeat((64 << 20) / 11 + 1)[..(64 << 20) - 5].to_owned()
+    }
+    let mut cluster = Cluster::empty();
+    cluster.config.leave_timeout = DEADLINE;
+    let node = Node::builder(cluster.config_of(0)).state_bytes_max(64 << 20).start().await.unwrap();
+    let give = |ctx: ChildContext, _| async move {
+        let state = state();
+        assert!(ctx.hand_over(&format!("{state}!")).is_err());
+        ctx.hand_over(&state)?;
+        ctx.stopping().await;
+        Ok(())
+    };
+    let supervisor = node.scope(SCOPE).kind_fn("heavy", give).join().await.unwrap();
+    cluster.members.push(Member { node, supervisor });
+    cluster[0].start_running(ChildSpec::raw("h", "heavy", "").unwrap()).await;
+    let (results, mut result) = mpsc::unbounded_channel();
+    let take = move |ctx: ChildContext, _| {
+        let results = results.clone();
+        async move {
+            results.send(ctx.inherited()? == Some(state()))?;
+            ctx.stopping().await;
+            Ok(())
+        }
+    };
+    let config = cluster.config_of(1);
+    cluster.members.push(Member::start(config, |scope| scope.kind_fn("heavy", take)).await);
+    cluster.know_each_other().await;
+    soon("it leaves", cluster.take("n0").node.leave()).await.unwrap();
+    assert_eq!(soon("it has moved", result.recv()).await, Some(true));
+}
+
+/// What a version of [`Reader`] does with the state of the one before, which is a text.
+#[derive(Clone, Copy, PartialEq, Serialize, Deserialize)]
+enum Reads {
+    Text,
+    NumberInInit,
+    NumberInRun,
+    /// Tries a number, falls back to a text, and fails its first start for another reason.
+    BothAndFailsOnce,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Reader {
+    reads: Reads,
+    #[serde(skip)]
+    statuses: Option<mpsc::UnboundedSender<StateStatus>>,
+}
+
+impl Child for Reader {
+    const KIND: &'static str = "reader";
+
+    async fn init(&mut self, ctx: &ChildContext) -> Result<(), BoxError> {
+        self.statuses.as_ref().ok_or("not equipped")?.send(ctx.state_status())?;
+        if self.reads == Reads::NumberInInit {
+            ctx.inherited::<u64>()?;
+        } else if self.reads == Reads::BothAndFailsOnce && ctx.epoch().run == 1 {
+            assert!(ctx.inherited::<u64>().is_err() && ctx.inherited::<String>().is_ok());
+            return Err("the database is down".into());
+        }
+        Ok(())
+    }
+
+    async fn run(self, ctx: ChildContext) -> Result<(), BoxError> {
+        if self.reads == Reads::NumberInRun {
+            ctx.inherited::<u64>()?;
+        }
+        ctx.stopping().await;
+        Ok(ctx.hand_over("text")?)
+    }
+}
+
+/// Goal: a state that a new version can't decode is dropped and counted once, and one that it can decode is kept. Method: updates with
+/// `keep_state` from a version that hands over a text; each run reports what it is told.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_unreadable_state_is_dropped_and_a_readable_one_kept() {
+    use StateStatus::{Inherited, Lost, NoState};
+    let (sender, mut statuses) = mpsc::unbounded_channel();
+    let equip = move |reader: &mut Reader| reader.statuses = Some(sender.clone());
+    let config = Config { backoff_min: Duration::from_millis(10), ..config() };
+    let member = Member::start(config, |scope| scope.kind_with(equip)).await;
+    for (reads, expected, lost) in [
+        (Reads::Text, &[NoState][..], 0),
+        (Reads::BothAndFailsOnce, &[Inherited, Inherited], 0),
+        (Reads::NumberInInit, &[Inherited, Lost], 1),
+        (Reads::NumberInRun, &[Inherited, Lost], 2),
+    ] {
+        let spec = ChildSpec::new("r", &Reader { reads, statuses: None }).unwrap().keep_state().unwrap();
+        member.supervisor.start_child(spec).or_update().await.unwrap();
+        for status in expected {
+            assert_eq!(soon("a run starts", statuses.recv()).await, Some(*status));
+        }
+        member.lists("r", |state| *state == haulout::ChildState::Running).await;
+        assert_eq!(member.node.stats().await.unwrap().states_lost, lost);
+    }
 }

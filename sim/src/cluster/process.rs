@@ -11,7 +11,7 @@ use haulout::{Kind, Outcome, Shutdown, StopReason};
 use super::Clock;
 use super::asks::{Desk, Due};
 use crate::NodeIdx;
-use crate::children::{Children, Life};
+use crate::children::{self, Children, Life};
 use crate::journal::{Ending, Journal, Run};
 use crate::streams::Heard;
 use crate::trace::At;
@@ -168,8 +168,12 @@ impl Process {
             ended: None,
             ending: None,
         });
-        let from = start.inherited.as_deref().and_then(|state| state.first_chunk());
-        from.into_iter().for_each(|from| journal.inherit(entry, usize::from_le_bytes(*from)));
+        journal.note_state_status(entry, start.state_status);
+        if let Some(inherited) = &start.inherited {
+            let from = inherited.first_chunk().map_or(usize::MAX, |from| u64::from_le_bytes(*from) as usize);
+            assert!(*inherited == children::state(from, inherited.len()), "{at} gave a run a damaged state");
+            journal.inherit(entry, from);
+        }
         let earlier = self.runs.insert(start.run, (entry, life));
         assert!(earlier.is_none(), "{at} used {:?} twice", start.run);
     }
@@ -226,9 +230,6 @@ impl Process {
                 journal.started(entry, now);
                 return Some(event);
             }
-            ChildEvent::Declined(_) | ChildEvent::Readable | ChildEvent::Prepared | ChildEvent::Leaves(_) => {
-                Ending::Declined
-            }
             ChildEvent::Exited(outcome) => {
                 let was_up = journal.runs()[entry].started.is_some() && *outcome != Outcome::Aborted;
                 if let Some(state) = children.state_of(entry).filter(|_| was_up) {
@@ -237,6 +238,7 @@ impl Process {
                 }
                 Ending::Exited(outcome.clone())
             }
+            _ => Ending::Declined,
         };
         journal.end(entry, now, ending);
         self.runs.remove(&run);

@@ -174,9 +174,7 @@ const TOGETHER: &[(Rule, Rule, &str)] = &[
 const RARE: &[(Rule, &str)] = &[
     (Rule::KnownSeedsAreVisited, include_str!("../../regressions/name-service-falls-silent.toml")),
     (Rule::WhoSpeaksIsProbed, include_str!("../../regressions/heard-at-the-end-of-a-crash-check.toml")),
-    (Rule::StateIsOfferedAgain, include_str!("../../regressions/state-after-failed-start.toml")),
     (Rule::IndirectRemovalsCount, include_str!("../../regressions/start-after-indirect-removal.toml")),
-    (Rule::StateTimeoutNeedsAsks, include_str!("../../regressions/state-while-the-owner-waits.toml")),
     (Rule::WinnerCountsOn, include_str!("../../regressions/concurrent-starts-with-one-birth.toml")),
     (Rule::RelistAfterSync, include_str!("../../regressions/terminate-during-a-stalled-pull.toml")),
     (Rule::RefusalExpires, include_str!("../../regressions/stale-refusal.toml")),

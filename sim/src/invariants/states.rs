@@ -2,10 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use haulout::{ChildId, StartReason};
+use haulout::proto::{Command, Time};
+use haulout::{ChildId, StartReason, StateStatus};
 
 use super::facts::Facts;
 use super::{Cases, Checked, Evidence};
+use crate::history::LifeEnd;
 use crate::journal::{Journal, Run};
 use crate::verdict::Violation;
 
@@ -18,7 +20,8 @@ pub(super) fn states_go_along(evidence: &Evidence<'_>) -> Checked {
 }
 
 /// A run that is given a state is given that of the last run that was up before it, as far as its node can know; and one that begins
-/// because its child has moved is given one, unless a fault touched the two nodes.
+/// because its child has moved is given one, unless a fault touched the two nodes. If the earlier node could not wait, the run is told
+/// that the state is lost.
 fn states_are_of_the_run_before(facts: &Facts<'_>, journal: &Journal, is_here: impl Fn(&Run) -> bool) -> Checked {
     let mut cases = Cases::default();
     if !journal.hands_over() {
@@ -47,26 +50,45 @@ fn what_is_wrong(
     (last_place, last): (usize, &Run),
     cases: &mut Cases,
 ) -> Option<String> {
-    let (from, to) = (last.began - facts.bounds.reach, run.began);
-    let is_touched = || [last.node, run.node].iter().any(|&node| facts.touched(node, from, to));
-    let has_moved = matches!(run.reason, StartReason::Moved { .. }) && last.instance != run.instance;
-    let has_left = journal.has_left(last_place) && last.ended.is_some_and(|ended| ended <= run.began);
-    let inherited = journal.inherited(place);
+    let is_touched = |from: Time| {
+        [last.node, run.node].iter().any(|&node| facts.touched(node, from - facts.bounds.reach, run.began))
+    };
+    if let Some(inherited) = journal.inherited(place) {
+        // Of runs at once, as after a split, either may have left what counts.
+        let is_last = inherited == last_place || journal.runs()[inherited].ended.is_none_or(|ended| ended > last.began);
+        let is_wrong =
+            cases.judges(is_touched(last.ended.map_or(last.began, |ended| ended.min(run.began)))) && !is_last;
+        return is_wrong.then(|| format!("began {} with a state older than that of {}", run.epoch, last.epoch));
+    }
+    let ended = last.ended.filter(|ended| journal.has_left(last_place) && *ended <= run.began)?;
     // Nodes of the first release neither take nor give any.
-    let is_due = has_moved && has_left && ![last, run].iter().any(|run| facts.is_first_release(run.instance));
-    if inherited.is_none() && !is_due || !cases.judges(is_touched()) {
+    let is_first_release = [last, run].iter().any(|run| facts.is_first_release(run.instance));
+    let has_moved = matches!(run.reason, StartReason::Moved { .. }) && last.instance != run.instance;
+    if is_first_release || !has_moved || !cases.judges(is_touched(ended)) {
         return None;
     }
-    match inherited {
-        Some(inherited) if inherited == last_place => None,
-        // Of runs at once, as after a split, either may have left what counts.
-        Some(inherited) if journal.runs()[inherited].ended.is_none_or(|ended| ended > last.began) => None,
-        Some(_) => Some(format!("began {} with a state older than that of {}", run.epoch, last.epoch)),
-        None => {
-            let lives = facts.life(last.instance).is_some_and(|life| life.to.is_none_or(|to| to > run.began));
-            lives.then(|| format!("began {} without the state of {}", run.epoch, last.epoch))
-        }
+    if has_waited_for(facts, last, run) {
+        return Some(format!("began {} without the state of {}", run.epoch, last.epoch));
     }
+    let is_silent = journal.state_status(place) == StateStatus::NoState && !facts.disturbed(ended, run.began);
+    is_silent.then(|| format!("began {} and was told that {} had left no state", run.epoch, last.epoch))
+}
+
+/// Whether the node of the last run had to keep the state for this one. One that leaves has to if this run's node was a member then, until
+/// its timeout. If it was gone before this run began, a third node may have had the state, so any fault excuses a loss.
+fn has_waited_for(facts: &Facts<'_>, last: &Run, run: &Run) -> bool {
+    let Some(life) = facts.life(last.instance) else { return false };
+    let gone = life.to.filter(|to| *to <= run.began);
+    let mut calls =
+        facts.history.calls.iter().filter(|call| call.instance == Some(last.instance) && call.called <= run.began);
+    let leave = calls.find_map(|call| match call.command {
+        Command::Leave { timeout } => Some((call.called, call.called + timeout)),
+        _ => None,
+    });
+    let Some((began, deadline)) = leave else { return gone.is_none() };
+    gone.unwrap_or(run.began) < deadline
+        && facts.counts_throughout(last.instance, run.instance, began, began)
+        && (gone.is_none() || life.end == Some(LifeEnd::Left) && !facts.disturbed(began, run.began))
 }
 
 #[cfg(test)]

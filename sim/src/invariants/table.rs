@@ -91,8 +91,8 @@ pub(super) const ROWS: &[Row] = &[
         "supervision",
         "states-go-along",
         states::states_go_along,
-        "a child that moves begins with the state that its last run has left, and never with an older one, unless a fault \
-         touched one of the two nodes",
+        "a child that moves begins with the state that its last run has left, and never with an older one, and is not \
+         told that there was none, unless a fault touched one of the two nodes",
     ),
     row!(
         Safety,

@@ -96,7 +96,7 @@ impl Link {
             damage: 1.0 - (1.0 - self.corrupt) * (1.0 - self.truncate),
             reset: self.reset,
             delay_max: self.delay.max + tail,
-            bandwidth: self.bandwidth,
+            bandwidth: self.bandwidth.filter(|bandwidth| *bandwidth < ORDINARY_BANDWIDTH),
             mtu: self.mtu,
         }
     }
@@ -115,12 +115,14 @@ pub struct Severity {
     pub reset: f64,
     /// The longest delay, without a queue.
     pub delay_max: Duration,
-    /// How many bytes a second get through.
+    /// How many bytes a second get through, if that is less than 10 Mbit/s. A faster link excuses nothing.
     pub bandwidth: Option<u64>,
     /// The largest datagram that gets through.
     pub mtu: Option<usize>,
 }
 
+/// 10 Mbit/s, in bytes.
+const ORDINARY_BANDWIDTH: u64 = 1_250_000;
 /// Of the tries to ask something and to hear the answer one in four succeeds.
 const HEAVY_LOSS: f64 = 0.5;
 /// A round trip takes as long as `confirm_timeout` is by default.

@@ -292,6 +292,8 @@ impl Draw {
             return Link::default();
         }
         let slowest = if self.profile == Profile::Rest { Link::default().delay.max } else { slowest };
+        // 10 or 100 Mbit/s, which only states are large enough to fill.
+        let ordinary = random.pick(&[1_250_000, 12_500_000]).copied().filter(|_| faults.contains_key("hand-over"));
         Link {
             delay: Range::new(Duration::from_micros(300), round(slowest)),
             tail: get("tail"),
@@ -306,7 +308,7 @@ impl Draw {
             corrupt: get("corrupt"),
             truncate: get("truncate"),
             reset: get("reset"),
-            bandwidth: faults.get("bandwidth").map(|&bytes| bytes as u64),
+            bandwidth: faults.get("bandwidth").map(|&bytes| bytes as u64).or(ordinary),
             mtu: faults.get("mtu").map(|&bytes| bytes as usize),
             ..Link::default()
         }

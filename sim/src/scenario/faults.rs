@@ -194,7 +194,7 @@ pub const ALL: &[FaultKind] = &[
         Family::User,
         "users of several nodes apply revisions of one set of children, higher and lower ones at once",
     ),
-    fault("hand-over", Family::Child, "children leave state to their next runs"),
+    fault("hand-over", Family::Child, "children hand over states of up to 300 kB, on links of 10 or 100 Mbit/s"),
     fault(
         "groups",
         Family::User,

@@ -1,7 +1,8 @@
 //! Why what a run has left goes before the permission to start the next one, and to no later one.
 
+use haulout::proto::wire::{ScopeMessage, Verdict};
 use haulout::proto::{Rule, Rules};
-use haulout::{Config, Outcome};
+use haulout::{Config, Outcome, Profile, StateStatus};
 use haulout_sim::{Cluster, Options, PacketClass, Plan, Range};
 
 use crate::support::*;
@@ -75,6 +76,9 @@ fn a_state_that_does_not_arrive_holds_nobody_up_for_long() {
     assert!(!cluster.run_until(millis(1_900), |cluster| runs_on(cluster, &id, b)), "it did not wait");
     cluster.expect(millis(400), "it runs without", |cluster| runs_on(cluster, &id, b));
     assert_eq!(inherited(&cluster), [None, None]);
+    assert_eq!(cluster.journal().state_status(1), StateStatus::Lost);
+    cluster.run_for(secs(10));
+    assert_eq!([A, b].map(|node| cluster.stats(node).states_lost), [0, 1]);
 }
 
 /// Goal: a state is kept until a run that had it is up, and no update gets it. Method: a child fails, fails to start, and lives; then it is
@@ -98,16 +102,216 @@ fn a_state_outlasts_failed_starts() {
     assert_eq!(inherited(&cluster), [None, Some(0), Some(0), None]);
 }
 
-/// Goal: a state reaches a node that was already given it once, before a start that failed.
+/// Goal: a state reaches a node that was already given it once, before a start that failed. Method: updates send a child to b, which is
+/// kept from starting it, then back to a, where it fails, and to b again.
 #[test]
-#[ignore = "slow"]
 fn a_state_is_sent_again_after_a_failed_start() {
-    scenario_needs(Rule::StateIsOfferedAgain, "state-after-failed-start");
+    needs(Rule::StateIsOfferedAgain, |rules| {
+        let mut cluster = Cluster::new(Options { sabotage: rules, ..Options::default() });
+        for name in ["a", "b"] {
+            let mut options = cluster.node_options();
+            options.labels = [("node".into(), name.into())].into();
+            cluster.add_node_with(name, options);
+        }
+        cluster.converge(REST);
+        cluster.children().hand_over();
+        let on = |node: &str| spec("child", "").keep_state().and_then(|it| it.node_selector([("node", node)])).unwrap();
+        run_child(&mut cluster, A, on("a"));
+        cluster.children().lack(A, true);
+        let is_free =
+            |message: &ScopeMessage| matches!(message, ScopeMessage::Answer(it) if it.verdict == Verdict::Free);
+        cluster.drop_if(move |packet| packet.from == A && says(packet, is_free));
+        for node in ["b", "a", "b"] {
+            let update = cluster.update(A, on(node));
+            accepted(&mut cluster, update);
+            cluster.run_for(millis(50));
+        }
+        cluster.no_hook();
+        runs_once(&mut cluster, "child", "")?;
+        match inherited(&cluster)[..] {
+            [None, Some(0), Some(0)] => Ok(()),
+            ref other => Err(format!("the runs were given the states of {other:?}")),
+        }
+    });
 }
 
-/// Goal: the timeout for a state does not run out while nobody asks for it.
+/// Goal: the timeout for a state does not run out while nobody asks for it. Method: both nodes are paused for three seconds, which
+/// the profile allows, and TCP works only a little later.
 #[test]
-#[ignore = "slow"]
 fn a_state_waits_for_an_owner_that_does_not_ask() {
-    scenario_needs(Rule::StateTimeoutNeedsAsks, "state-while-the-owner-waits");
+    needs(Rule::StateTimeoutNeedsAsks, |rules| {
+        let config = Config { profile: Profile::Wan, ..Options::default().config };
+        let mut cluster = cluster_with(Options { sabotage: rules, config, ..Options::default() }, &["a", "b"]);
+        cluster.children().hand_over();
+        let id = id_owned(&["a", "b"], &[(2, "a")]);
+        run_child(&mut cluster, A, spec(&id, "1"));
+        cluster.cut_class(A, B, PacketClass::Streams);
+        let _ = cluster.leave(A);
+        cluster.run_for(millis(200));
+        [A, B].into_iter().for_each(|node| cluster.pause(node));
+        cluster.run_for(secs(3));
+        [A, B].into_iter().for_each(|node| cluster.resume(node));
+        cluster.run_for(millis(300));
+        cluster.heal();
+        runs_once(&mut cluster, &id, "1")?;
+        each_inherits(&cluster)
+    });
+}
+
+/// Goal: a state that the next version can't decode costs that state, and nothing else. Method: five children move to a node on which
+/// an `init` with a state fails.
+#[test]
+fn an_unreadable_state_is_dropped() {
+    needs(Rule::UnreadableStateIsDropped, |rules| {
+        let mut cluster = cluster(rules, &["a"]);
+        cluster.children().hand_over();
+        cluster.children().misread_states(B);
+        let ids = ids_owned(&["a", "b"], "b", 5);
+        ids.iter().for_each(|id| run_child(&mut cluster, A, spec(id, "1")));
+        cluster.add_node("b");
+        if !cluster.run_until(SOON, |cluster| ids.iter().all(|id| runs_on(cluster, id, B))) {
+            return Err("they do not run on the new node".into());
+        }
+        cluster.run_for(secs(10));
+        let journal = cluster.journal();
+        let mut up = journal.runs().iter().enumerate().filter(|(_, run)| run.is_running());
+        assert!(up.all(|(place, _)| journal.state_status(place) == StateStatus::Lost));
+        assert_eq!((journal.runs().len(), cluster.total_stats().states_lost), (15, 5));
+        Ok(())
+    });
+}
+
+/// Goal: a start-up child keeps its state through a deploy that changes its arguments, and through the rollback. Method: two nodes
+/// restart with each list.
+#[test]
+fn a_start_up_child_keeps_its_state_in_both_directions() {
+    needs(Rule::StateFollowsRecord, |rules| {
+        let mut cluster = Cluster::new(Options { sabotage: rules, ..Options::default() });
+        cluster.children().hand_over();
+        for name in ["a", "b"] {
+            let mut options = cluster.node_options();
+            options.children = vec![spec("boot", "1")];
+            cluster.add_node_with(name, options);
+        }
+        for args in ["2", "1", "2", "1"] {
+            for node in [A, B] {
+                cluster.converge(REST);
+                let leave = cluster.leave(node);
+                cluster.wait(leave);
+                cluster.relist(node, vec![spec("boot", args)]);
+                cluster.restart(node);
+            }
+            runs_once(&mut cluster, "boot", args)?;
+        }
+        each_inherits(&cluster)
+    });
+}
+
+/// Each run but the first was given the state of the one before it.
+fn each_inherits(cluster: &Cluster) -> Promise {
+    let inherited = inherited(cluster);
+    let is_right =
+        inherited.len() > 1 && inherited.iter().enumerate().all(|(place, from)| *from == place.checked_sub(1));
+    is_right.then_some(()).ok_or_else(|| format!("the runs were given the states of {inherited:?}"))
+}
+
+/// Goal: `keep_state` carries a state across updates, also to another node and back to a spec without the option, but not across a
+/// terminate. Method: the second spec asks for a label that only the other node has.
+#[test]
+fn an_update_keeps_the_state_if_a_spec_says_so() {
+    let mut cluster = cluster(Rules::default(), &["a"]);
+    let mut options = cluster.node_options();
+    options.labels = [("zone".into(), "b".into())].into();
+    cluster.add_node_with("b", options);
+    cluster.converge(REST);
+    cluster.children().hand_over_bytes(50_000);
+    cluster.children().plan(stopping_in(millis(100)));
+    let id = id_owned(&["a", "b"], &[(2, "a")]);
+    let keeping = |args| spec(&id, args).keep_state().unwrap();
+    run_child(&mut cluster, A, spec(&id, "1"));
+    for (spec, node) in
+        [(keeping("2").node_selector([("zone", "b")]).unwrap(), B), (spec(&id, "1"), A), (keeping("3"), A)]
+    {
+        let update = cluster.update(A, spec);
+        accepted(&mut cluster, update);
+        cluster.run_for(SOON);
+        assert!(runs_on(&cluster, &id, node));
+    }
+    each_inherits(&cluster).unwrap();
+
+    let _ = cluster.terminate(A, &id);
+    cluster.run_for(millis(10));
+    let _ = cluster.start(A, keeping("3"));
+    runs_once(&mut cluster, &id, "3").unwrap();
+    assert_eq!((&inherited(&cluster)[4..], cluster.total_stats().states_lost), (&[None][..], 0));
+}
+
+/// Goal: a child that two nodes have started at once keeps its state when it moves. Method: the start that wins has a higher birth, and
+/// arrives when the other one runs.
+#[test]
+fn a_state_outlasts_an_equal_start_that_wins() {
+    needs(Rule::StateFollowsRecord, |rules| {
+        let mut cluster = cluster(rules, &["a", "b"]);
+        cluster.children().hand_over();
+        let id = id_owned(&["a", "b"], &[(2, "a")]);
+        cluster.clog(A, B);
+        cluster.clog(B, A);
+        let _ = cluster.start(A, spec(&id, "1"));
+        cluster.expect(secs(2), "it runs", |cluster| runs_on(cluster, &id, A));
+        let _ = cluster.start(B, spec("earlier", ""));
+        let _ = cluster.terminate(B, "earlier");
+        let _ = cluster.start(B, spec(&id, "1"));
+        cluster.run_for(millis(10));
+        cluster.heal();
+        runs_once(&mut cluster, &id, "1")?;
+        let _ = cluster.leave(A);
+        runs_once(&mut cluster, &id, "1")?;
+        let inherited = inherited(&cluster);
+        if inherited.last() == Some(&Some(0)) {
+            Ok(())
+        } else {
+            Err(format!("the runs were given the states of {inherited:?}"))
+        }
+    });
+}
+
+/// Goal: a run keeps its state although a duplicate with a higher epoch has come and gone. Method: the other side of a split starts the
+/// child, and is still in `init` when the split heals.
+#[test]
+fn a_run_that_outlives_a_duplicate_keeps_its_state() {
+    needs(Rule::SurvivorHasNewestState, |rules| {
+        let mut cluster = cluster(rules, &["a", "b"]);
+        cluster.children().hand_over();
+        let id = id_owned(&["a", "b"], &[(2, "a")]);
+        run_child(&mut cluster, A, spec(&id, "1"));
+        cluster.run_for(SOON);
+        cluster.children().plan(Plan { start_delay: Range::fixed(secs(25)), ..Plan::default() });
+        cluster.cut(A, B);
+        cluster.expect(secs(20), "there are two", |cluster| runs(cluster, &id).len() == 2);
+        cluster.children().plan(Plan::default());
+        cluster.heal();
+        runs_once(&mut cluster, &id, "1")?;
+        let _ = cluster.leave(A);
+        runs_once(&mut cluster, &id, "1")?;
+        match inherited(&cluster)[..] {
+            [None, None, Some(0)] => Ok(()),
+            ref other => Err(format!("the runs were given the states of {other:?}")),
+        }
+    });
+}
+
+/// Goal: a state waits for a node that has declined the child and takes that back. Method: a child with `init_first` can't be prepared on
+/// the only other node, so it runs until `leave_timeout`.
+#[test]
+fn a_state_reaches_a_node_that_takes_back_its_decline() {
+    let mut cluster = cluster(Rules::default(), &["a", "b"]);
+    cluster.children().hand_over();
+    let id = id_owned(&["a", "b"], &[(2, "a")]);
+    run_child(&mut cluster, A, spec(&id, "1").init_first().unwrap());
+    cluster.children().lack(B, true);
+    let _ = cluster.leave(A);
+    cluster.run_for(SOON);
+    cluster.children().lack(B, false);
+    cluster.expect(secs(15), "it has moved", |cluster| runs_on(cluster, &id, B));
+    assert_eq!((inherited(&cluster).pop(), cluster.total_stats().states_lost), (Some(Some(0)), 0));
 }

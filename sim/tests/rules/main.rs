@@ -25,6 +25,7 @@ mod sets;
 mod slips;
 mod stages;
 mod state;
+mod state_transfer;
 mod succession;
 mod support;
 mod watches;

@@ -68,6 +68,9 @@ fn children_return_with_their_nodes() {
         for id in &waits {
             assert_eq!((runs(&cluster, id).len(), places(&cluster, id)), (2, 1), "seed {seed}: {id}");
         }
+        let journal = cluster.journal();
+        let with_state = (0..journal.runs().len()).filter(|place| journal.inherited(*place).is_some()).count();
+        assert_eq!(with_state, journal.runs().len() - waits.len() - moves.len(), "seed {seed}");
         assert!(moves.iter().any(|id| places(&cluster, id) > 1));
         assert_no_overlap(&cluster);
         assert_rests(&mut cluster, secs(60));

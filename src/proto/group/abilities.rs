@@ -4,6 +4,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::records::{LABELS_MAX, MemberRecord, RECORD_BYTES_MAX, record_bytes};
+use crate::child::{KEEP_STATE, Spec};
 
 /// Labels whose names begin like this are haulout's own. Users neither see them nor ask for them.
 const RESERVED: &str = "haulout:";
@@ -73,6 +74,12 @@ impl Abilities {
     /// release as the lists and users have need of the labels.
     pub const fn knows_options(self) -> bool {
         self.has(Ability::FollowedLists)
+    }
+
+    /// Whether the member can run a child with the options of this spec. Nobody can with one that this revision does not know.
+    pub(crate) fn knows_options_of(self, spec: &Spec) -> bool {
+        let knows = |option| option == KEEP_STATE && self.has(Ability::StateTransfer);
+        !spec.has_options() || self.knows_options() && spec.shared_options().all(knows)
     }
 
     /// Whether it takes what a run has left to the next one, which has no label either.

@@ -45,6 +45,7 @@ impl Node {
             }
             Alarm::Sets(scope) => in_scope(&mut self.scopes, scope, |scope| scope.go_on_applying(cx)),
             Alarm::Names(scope) => in_scope(&mut self.scopes, scope, |scope| scope.shorten_all(cx)),
+            Alarm::Transfers(scope) => in_scope(&mut self.scopes, scope, |scope| scope.check_transfers(cx)),
             Alarm::Watch => self.choose_watchers(),
             Alarm::Look(number) => self.look_on(number),
             Alarm::Hold(number) => self.probe_for_hold(number),

@@ -13,7 +13,7 @@ use super::Node;
 use crate::child::ChildId;
 use crate::error::LeaveError;
 use crate::lines::line;
-use crate::proto::context::Alarm;
+use crate::proto::context::{Alarm, Context};
 use crate::proto::group::{ChildKey, ClaimState};
 use crate::proto::scope::Scope;
 use crate::proto::wire::{Message, Roots};
@@ -154,26 +154,24 @@ impl Node {
             return;
         }
         self.tell_leave();
+        let holds_states = self.in_any_scope(Scope::pass_states_on);
         let now = self.cx.now;
         let Some(leaving) = &mut self.leaving else { return };
         let (scopes, are_awaited) = (&self.scopes, leaving.stages.are_left());
         leaving.handing_over.retain(|(scope, key), ran| {
             scopes.get(scope).is_some_and(|scope| !scope.is_handed_over(now, key, ran.epoch, are_awaited))
         });
-        let (is_late, is_handed_over) = (now >= leaving.deadline, leaving.handing_over.is_empty());
+        let (is_late, is_handed_over) = (now >= leaving.deadline, leaving.handing_over.is_empty() && !holds_states);
         let awaits_heir = !is_late && leaving.stopped.is_none() && self.awaits_heir();
         if ((is_late || is_handed_over) && !awaits_heir && !self.runs_anything())
             || self.cx.rules.lacks(Rule::LeaveWaitsForChildren)
         {
-            match (self.have_all_been_told(), self.drains_calls(is_late)) {
-                (true, false) => self.farewell(),
-                _ => self.look_again(),
-            }
-            return;
+            return if self.drains_calls(is_late) { self.look_again() } else { self.finish() };
         }
         if !is_late {
             self.follow_stages(awaits_heir);
         }
+        let runs_anything = self.runs_anything();
         let Some(leaving) = &mut self.leaving else { return };
         leaving.done = None;
         let is_over = is_late
@@ -190,7 +188,7 @@ impl Node {
                 leaving.handing_over.clear();
                 self.end_stages();
             }
-            Some((since, longest)) if now.since(since) >= longest.saturating_add(STUCK_AFTER) => {
+            Some((since, longest)) if runs_anything && now.since(since) >= longest.saturating_add(STUCK_AFTER) => {
                 let running: Vec<ChildId> = self.scopes.values().flat_map(|scope| scope.holding_here()).collect();
                 line!(
                     [running],
@@ -207,6 +205,23 @@ impl Node {
         }
         self.tell_heirs();
         self.look_again();
+    }
+
+    /// Takes a step in every scope. Returns whether it is true of any.
+    fn in_any_scope(&mut self, step: impl Fn(&mut Scope, &mut Context) -> bool) -> bool {
+        self.scopes.values_mut().map(|scope| usize::from(step(scope, &mut self.cx))).sum::<usize>() > 0
+    }
+
+    /// Nothing runs here any more: the node goes when the others have what it wrote last and the last states, or after [`TELLING_MAX`].
+    fn finish(&mut self) {
+        let are_told = self.have_all_been_told();
+        let done = self.leaving.as_ref().and_then(|leaving| leaving.done.as_ref());
+        let waited = done.map_or(TELLING_MAX, |(since, _)| self.cx.now.since(*since));
+        if self.in_any_scope(|scope, cx| scope.finish_transfers(cx, waited < TELLING_MAX / 2)) && waited < TELLING_MAX {
+            self.look_again();
+        } else if are_told {
+            self.farewell();
+        }
     }
 
     /// Whether children that only this node knows may still find another one: somebody is taking over the state of their scope, or may be
@@ -271,7 +286,9 @@ impl Node {
 
     fn farewell(&mut self) {
         let Some(leaving) = self.leaving.take() else { return };
+        let mut interrupted = Vec::new();
         for scope in self.scopes.values_mut() {
+            interrupted.extend(scope.abandon_states(&mut self.cx));
             let children = scope.last_copies();
             if children > 0 {
                 line!(
@@ -302,8 +319,10 @@ impl Node {
         self.flush();
         self.cx.membership.leave(now, &mut self.cx.stats);
         self.has_left = true;
+        let result =
+            if interrupted.is_empty() { Ok(()) } else { Err(LeaveError::StatesLost { children: interrupted }) };
         for request in leaving.requests {
-            self.cx.reply(request, Reply::Left(Ok(())));
+            self.cx.reply(request, Reply::Left(result.clone()));
         }
         self.cx.outputs.push_back(Output::Left);
         line!([], info!("left"));
@@ -312,7 +331,7 @@ impl Node {
 
 impl Scope {
     /// Whether another member has not settled yet, and is there to stay.
-    fn is_anybody_settling(&self) -> bool {
+    pub(crate) fn is_anybody_settling(&self) -> bool {
         self.members.values().map(|member| &member.record).any(|it| !it.settled && !it.draining && !it.left)
     }
 

@@ -160,7 +160,7 @@ impl Scope {
         let wait = spec.node_wait()?;
         let owner = self.members.get(&self.owner(key)?)?;
         let is_first = |record: &MemberRecord, home: &Candidate| {
-            record.abilities().knows_options()
+            record.abilities().knows_options_of(spec)
                 && record.kinds.binary_search(&spec.kind).is_ok()
                 && spec.selects(&record.labels)
                 && placement::beats(key.hash(), home, &owner.home)
@@ -248,11 +248,9 @@ impl Scope {
         }
     }
 
-    /// Whether a child that ran here, on a node that leaves, will wait for this node, and everything is where it has to be for that.
+    /// Whether a child that ran here, on a node that leaves, will wait for this node, and has ended.
     pub(crate) fn is_left_waiting(&self, now: Time, key: &ChildKey) -> bool {
-        matches!(self.children.local(key), Local::Idle(_))
-            && self.inheritances.is_given(key)
-            && self.awaited_by(now, key).is_some()
+        matches!(self.children.local(key), Local::Idle(_)) && self.awaited_by(now, key).is_some()
     }
 
     /// Tells a newcomer, which gets the state of the scope from this node, who is gone: it may own children that wait for them.

@@ -14,7 +14,7 @@ use crate::lines::line;
 use crate::proto::context::Context;
 use crate::proto::group::{BucketMap, ChildKey, ClaimState};
 use crate::proto::{ChildEvent, Dot, Epoch, InstanceId, Output, Rule, RunId, StartChild};
-use crate::reason::{StartReason, StopReason};
+use crate::reason::{StartReason, StateStatus, StopReason};
 
 /// How far a child is that is to be prepared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -119,8 +119,16 @@ impl Scope {
                     self.early.set(&key, Early { life, stage: Stage::Init(run) });
                     let epoch = Epoch { birth, run: heard.saturating_add(1) };
                     let reason = StartReason::Moved { from: self.shown_name(runner) };
-                    let start =
-                        StartChild { scope: self.id, run, id: key.id().clone(), spec, epoch, reason, inherited: None };
+                    let start = StartChild {
+                        scope: self.id,
+                        run,
+                        id: key.id().clone(),
+                        spec,
+                        epoch,
+                        reason,
+                        inherited: None,
+                        state_status: StateStatus::Unknown,
+                    };
                     cx.outputs.push_back(Output::PrepareChild(start));
                 }
                 // Nobody is interrupted by its start any more.
@@ -148,7 +156,10 @@ impl Scope {
                 outcome.error().cloned().unwrap_or_else(silent)
             }
             ChildEvent::Declined(error) => error.clone(),
-            ChildEvent::Started | ChildEvent::Readable | ChildEvent::Leaves(_) => return true,
+            ChildEvent::Started | ChildEvent::Readable | ChildEvent::Leaves(_) | ChildEvent::StateUnreadable(_) => {
+                return true;
+            }
+            ChildEvent::UsesState => return false,
         };
         self.runs.remove(run);
         self.early.remove(key);

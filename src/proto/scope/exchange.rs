@@ -379,6 +379,7 @@ impl Scope {
 
     /// The stream to a member broke.
     pub(crate) fn stream_lost(&mut self, cx: &mut Context, instance: InstanceId) {
+        self.retry_transfers(instance);
         self.exchanges.served.retain(|(other, _), _| *other != instance);
         if self.exchanges.pull.as_ref().is_some_and(|pull| pull.from == instance) {
             self.abort_pull(cx);

@@ -88,7 +88,7 @@ impl Scope {
         let may_ask = round.is_counted || matches!(round.slot, Slot::Taken { .. } | Slot::Reserved);
         self.children.wait(key, round);
         if cx.rules.lacks(Rule::Ask) {
-            self.start_run(cx, key);
+            self.start_run(cx, key, false);
         } else if may_ask {
             // Whoever has a slot must not wait behind those that wait for one.
             if !self.sets_back(cx, key) {
@@ -143,9 +143,17 @@ impl Scope {
     /// If more rounds ask than may by now, this one waits until others are over, before those that have not begun. Says whether it does.
     fn sets_back(&mut self, cx: &mut Context, key: &ChildKey) -> bool {
         let is_crowded = self.asking > asking_max(cx);
-        let Some(round) = self.children.round_mut(key).filter(|round| is_crowded && round.is_counted) else {
-            return false;
-        };
+        let is_set_back = is_crowded && self.children.round(key).is_some_and(|round| round.is_counted);
+        if is_set_back {
+            self.set_round_aside(cx, key);
+            self.to_ask.push_front(key.clone());
+        }
+        is_set_back
+    }
+
+    /// A round asks no more until it is queued again.
+    pub(super) fn set_round_aside(&mut self, cx: &mut Context, key: &ChildKey) {
+        let Some(round) = self.children.round_mut(key) else { return };
         round.is_set_back = true;
         // It holds no slot meanwhile: the others may be waiting for that one.
         if matches!(round.slot, Slot::Taken { .. }) {
@@ -153,8 +161,6 @@ impl Scope {
             cx.budget.give_back();
         }
         self.stop_counting(key);
-        self.to_ask.push_front(key.clone());
-        true
     }
 
     /// A round is over, or waits for something else than an answer that is on its way.
@@ -266,7 +272,7 @@ impl Scope {
         if is_waiting {
             // Whoever was silent before is asked for this child all the same, and may answer by now.
             let has_asked = self.children.any_round_mut(key).is_some_and(|round| round.attempt > 0);
-            if self.try_to_start(cx, key, has_asked) || self.is_held(key) {
+            if self.try_to_start(cx, key, has_asked) || self.is_held(key) || self.parks_round(cx, key) {
                 return;
             }
         } else if !self.is_claimed_elsewhere(key) {
@@ -453,7 +459,7 @@ impl Scope {
             self.hold(cx, key);
             return false;
         }
-        self.start_run(cx, key);
+        self.start_run(cx, key, !silent.is_empty());
         self.tell_unconfirmed(cx, key, &silent);
         true
     }
@@ -474,7 +480,7 @@ impl Scope {
         cx.event(self.id, event);
     }
 
-    /// Members that answer nothing at all for `confirm_timeout` do not hold up a child that they do not claim.
+    /// Members that answer nothing at all for `confirm_timeout` do not hold up a child that they neither claim nor have a state of.
     fn are_excused(&self, cx: &Context, key: &ChildKey, silent: &[InstanceId]) -> bool {
         let Some(timeout) = cx.config.confirm_timeout else { return false };
         // Where everything is late, answers may lie unread for longer than that, here or there.
@@ -484,6 +490,7 @@ impl Scope {
             let since = cx.peers.get(instance).and_then(|peer| peer.unanswered_since);
             since.is_some_and(|since| cx.now.since(since) >= timeout)
                 && !self.foreign_claims(key).any(|(claimer, _)| claimer == *instance)
+                && !self.awaits_state_from(cx, key, *instance)
         })
     }
 
@@ -538,9 +545,12 @@ impl Scope {
             }
             Phase::Starting | Phase::Running if is_owner && may_move => {
                 run.asker = Some(Box::new(asker.clone()));
+                let runs_there = self.foreign_claims(key).any(|(claimer, _)| claimer == asker.instance);
+                if !runs_there && self.defers_stop(cx, key, asker.instance) {
+                    return Verdict::Busy;
+                }
                 cx.stats.stops_for_move += 1;
                 let to = self.shown_name(asker.instance);
-                let runs_there = self.foreign_claims(key).any(|(claimer, _)| claimer == asker.instance);
                 let reason = match (runs_there, cx.draining) {
                     (true, _) => StopReason::Superseded { by: Some(to) },
                     (false, true) => StopReason::Leaving { to: (!returns).then_some(to) },
@@ -571,7 +581,7 @@ impl Scope {
     /// Answers an Ask, now or when the child that it waited for has stopped.
     pub(crate) fn answer(&mut self, cx: &mut Context, key: &ChildKey, asker: &Asker, verdict: Verdict) {
         let Some(to) = cx.membership.identity_of(asker.instance) else { return };
-        let must_wait = verdict == Verdict::Free && self.must_give_first(cx, key, asker);
+        let must_wait = verdict == Verdict::Free && self.withholds_for_state(cx, key, asker);
         let verdict = if must_wait { Verdict::Busy } else { verdict };
         let held = self.children.record(key);
         let is_same = held.is_some_and(|record| record.dot == asker.asked);
@@ -735,6 +745,7 @@ impl Scope {
         if let Some(mut round) = self.children.stop_waiting(key) {
             self.end_gap(cx, key, &mut round.gap);
         }
+        self.follow_runner(cx, key);
     }
 }
 

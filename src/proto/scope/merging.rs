@@ -94,6 +94,7 @@ impl Scope {
     /// The record of a child changed or went; `displaced` is what was held before.
     pub(crate) fn desired_changed(&mut self, cx: &mut Context, key: ChildKey, displaced: Option<Record<Desired>>) {
         self.carry_run(cx, &key, displaced.as_ref());
+        self.follow_record_with_state(&key, displaced.as_ref());
         self.follow_direct(cx, &key);
         self.follow_node_wait(&key, displaced.as_ref());
         let held = self.children.record(&key);
@@ -241,6 +242,7 @@ impl Scope {
             || self.may_leave_any() && self.owner(child) == Some(self.me)
             || self.left_alone.contains(child)
             || self.absences.keeps(child)
+            || self.states.contains(child)
         {
             self.dirty.push(child.clone());
         }

@@ -47,7 +47,7 @@ impl ScopeMember {
     }
 
     fn is_selected(&self, spec: &Spec) -> bool {
-        spec.selects(&self.record.labels) && (!spec.has_options() || self.abilities.knows_options())
+        spec.selects(&self.record.labels) && self.abilities.knows_options_of(spec)
     }
 
     fn knows(&self, spec: &Spec) -> bool {

@@ -46,6 +46,8 @@ impl Rival {
 impl Scope {
     /// Brings what this node does with a child in line with what is desired and who should run it.
     pub(crate) fn reconcile(&mut self, cx: &mut Context, key: &ChildKey) {
+        self.drop_outdated_state(cx, key);
+        self.follow_runner(cx, key);
         let life = self.life(key);
         let is_kept = self.keeps_back(cx, key);
         let Some(child) = self.children.get(key) else { return };
@@ -116,7 +118,7 @@ impl Scope {
             return;
         }
         if run.life != dot {
-            run.life = dot;
+            (run.life, run.discards_state) = (dot, false);
             let state = run.phase().claim_state();
             self.write_claim(cx, key, state);
             self.mark(key);
@@ -153,8 +155,8 @@ impl Scope {
         }
     }
 
-    /// Every permission is there: runs the child.
-    pub(crate) fn start_run(&mut self, cx: &mut Context, key: &ChildKey) {
+    /// Every permission is there, or with `is_unconfirmed` all but those of silent members: runs the child.
+    pub(crate) fn start_run(&mut self, cx: &mut Context, key: &ChildKey, is_unconfirmed: bool) {
         let Some((life, birth, spec, run)) = self.life(key) else { return };
         if spec.restart == Restart::Temporary && run > 0 {
             cx.stats.temporaries_ended += 1;
@@ -171,7 +173,7 @@ impl Scope {
         self.gaps.begin(&mut gap, cx.now);
         let epoch = Epoch { birth, run };
         let mut run = Run::new(spec, life, epoch, cx.now);
-        (run.predecessor, run.gap) = (predecessor, gap);
+        (run.predecessor, run.gap, run.may_lack_state) = (predecessor, gap, is_unconfirmed);
         self.children.hold_run(key, run);
         self.launch(cx, key, reason);
     }
@@ -185,12 +187,13 @@ impl Scope {
         run.run = early.unwrap_or_else(|| cx.next_run());
         run.life = life;
         run.started = cx.now;
+        run.troubles.iter_mut().for_each(|troubles| troubles.outlived_run = None);
         // Two starts of one birth may have crossed: nothing was heard of the runs of the life that has won.
         let heard = if run.epoch.birth == birth { heard.max(run.epoch.run) } else { heard };
         run.epoch = Epoch { birth, run: heard.saturating_add(u32::from(rises || run.restarts == 0)) };
         let (id, spec, epoch, run) = (key.id().clone(), run.spec.clone(), run.epoch, run.run);
-        let inherited = self.take_inheritance(cx, key, Epoch { birth, run: heard }, epoch);
-        let start = StartChild { scope: self.id, run, id, spec, epoch, reason, inherited };
+        let (inherited, state_status) = self.state_for_run(cx, key, epoch, &reason);
+        let start = StartChild { scope: self.id, run, id, spec, epoch, reason, inherited, state_status };
         if let Some(value) = self.children.value_mut(key) {
             value.run = start.epoch.run;
         }
@@ -207,6 +210,7 @@ impl Scope {
 
     /// Tells a run to stop, unless it was told so before; one that only waits for its next start is over at once.
     pub(crate) fn stop_run(&mut self, cx: &mut Context, key: &ChildKey, reason: StopReason) {
+        self.note_survivor(cx, key);
         let Some(run) = self.children.run_mut(key) else { return };
         match run.phase() {
             Phase::Stopping => {}
@@ -238,6 +242,7 @@ impl Scope {
         let is_waiting = !matches!(self.children.local(key), Local::Idle(_));
         if let Some(asker) = run.asker.filter(|_| !is_waiting) {
             self.answer(cx, key, &asker, Verdict::Free);
+            self.stop_next(cx, key, &run.spec.kind, asker.instance);
         }
     }
 
@@ -255,7 +260,9 @@ impl Scope {
         match event {
             event if self.note_read(cx, &key, run, &event) || self.note_early(cx, &key, run, &event) => {}
             ChildEvent::Readable | ChildEvent::Prepared => {}
-            ChildEvent::Leaves(state) => self.note_left(cx, &key, state),
+            ChildEvent::Leaves(state) => self.hold_state(cx, &key, state),
+            ChildEvent::UsesState => self.note_stateful(&key),
+            ChildEvent::StateUnreadable(error) => self.drop_unreadable_state(cx, &key, error),
             ChildEvent::Started => self.run_started(cx, &key),
             ChildEvent::Declined(error) => {
                 self.runs.remove(run);
@@ -271,6 +278,9 @@ impl Scope {
 
     fn run_started(&mut self, cx: &mut Context, key: &ChildKey) {
         let Some(run) = self.children.run_mut(key) else { return };
+        // Also if it was told to stop meanwhile: it has run, so the state that it was given is outdated.
+        run.may_lack_state = false;
+        self.states.forget(key);
         if run.phase() != Phase::Starting {
             return;
         }
@@ -280,7 +290,6 @@ impl Scope {
             troubles.failed_starts = 0;
         }
         self.children.enter(key, Phase::Running, &mut cx.budget);
-        self.inheritances.forget(key);
         cx.event(self.id, Event::ChildStarted { id: key.id().clone(), epoch });
         self.write_claim(cx, key, ClaimState::Running);
         self.note_up(cx, &spec.kind);
@@ -324,6 +333,7 @@ impl Scope {
         if let Some(error) = outcome.error() {
             run.troubles().last_error = Some(error.clone());
         }
+        let has_dropped_state = run.troubles.as_mut().is_some_and(|it| std::mem::take(&mut it.has_dropped_state));
         let is_done = match restart {
             _ if cx.rules.lacks(Rule::CompletedIsDone) => false,
             Restart::Permanent => false,
@@ -349,7 +359,11 @@ impl Scope {
             Phase::Stopping if !(is_done && outcome == Outcome::Success) => self.end_run(cx, key),
             Phase::Starting if restart != Restart::Temporary => {
                 cx.stats.start_failures += 1;
-                if !self.declines_failed(cx, key) {
+                // That says nothing about this node or the next start.
+                if has_dropped_state && !self.is_resyncing() {
+                    self.children.enter(key, Phase::Backoff, &mut cx.budget);
+                    self.launch_again(cx, key);
+                } else if !self.declines_failed(cx, key) {
                     self.back_off(cx, key);
                 }
             }
@@ -526,8 +540,8 @@ impl Scope {
             self.mark(&key);
         }
         self.shorten_some(cx);
-        self.forget_old_inheritances();
         self.demand.forget_old(cx.now);
+        self.drop_outdated_states(cx);
         self.try_more();
         self.reconcile_dirty(cx);
         self.audit(cx);

@@ -264,6 +264,28 @@ pub enum Rule {
     UnusableSeedsAreAwaited,
     /// A new identity that only overtakes an earlier process at this address is not reported as a rejoin.
     RestartsRaiseNoAlarm,
+    /// A node announces the abilities that came after 0.1.1, and transfers state in chunks.
+    StateIsChunked,
+    /// Only a window of state is unacknowledged on the way to a member.
+    StateHasWindow,
+    /// The timeout of a state transfer counts only time without progress.
+    ProgressResetsStateTimeout,
+    /// Children are stopped for a move only as fast as their states can be sent.
+    StopsArePaced,
+    /// A member that sends states is asked for only a few running children at a time.
+    AsksArePaced,
+    /// A leaving node stays until the next runs have the states that it holds.
+    LeaveWaitsForStates,
+    /// The next owner is told of a state before it is sent, so that it can report a loss.
+    StateIsAnnounced,
+    /// A start waits for a silent member that has begun to send the child's state.
+    StateSenderIsAwaited,
+    /// A state that a failed start could not decode is dropped.
+    UnreadableStateIsDropped,
+    /// A state outlasts a new record of its child that continues the old one.
+    StateFollowsRecord,
+    /// The state of a run that has outlived a duplicate with a higher epoch counts as the newest.
+    SurvivorHasNewestState,
 }
 }
 

@@ -111,6 +111,7 @@ impl Bench {
             epoch: Epoch::default(),
             reason: StartReason::FirstKnown,
             inherited: None,
+            state_status: crate::StateStatus::NoState,
         };
         self.tasks.start(Time::ZERO, start, &runner, &"scope".into());
     }

@@ -8,6 +8,7 @@ use haulout::proto::group::comparison::SeenStep;
 use haulout::proto::group::replica::{Record, Span};
 use haulout::proto::group::trie::Sums;
 use haulout::proto::group::{Abilities, ChildKey, Claim, ClaimState, Desired, MemberRecord, Owned, OwnedKey, Ranges};
+use haulout::proto::transfer::{Chunk, Receipt};
 use haulout::proto::wire::{
     Answer, Ask, Exchange, Fate, Hello, Members, Message, Opening, Purpose, Refusal, Report, ScopeMessage, Sequel,
     Snap, Status, Step, TableEntry, TableState, Turn, Verdict, Welcome,
@@ -233,7 +234,19 @@ fn of_scopes() -> Vec<(&'static str, ScopeMessage)> {
         ("ScopeMessage::Inquiry", ScopeMessage::Inquiry(9, key())),
         ("ScopeMessage::Report", ScopeMessage::Report(9, key(), Report::Unknown)),
         ("ScopeMessage::Wanted", ScopeMessage::Wanted(key(), 2)),
+        ("ScopeMessage::StateChunk", chunk(Chunk::Bytes { len: 300, offset: 200, bytes: vec![1, 2].into() })),
+        ("Chunk::Lost", chunk(Chunk::Lost { is_counted: true })),
+        ("ScopeMessage::StateReceipt", receipt(Receipt::Partial(200))),
+        ("Receipt::Complete", receipt(Receipt::Complete)),
     ]
+}
+
+fn chunk(chunk: Chunk) -> ScopeMessage {
+    ScopeMessage::StateChunk { key: key(), life: plain().dot, epoch: Epoch { birth: 3, run: 2 }, chunk }
+}
+
+fn receipt(receipt: Receipt) -> ScopeMessage {
+    ScopeMessage::StateReceipt(key(), Epoch { birth: 3, run: 2 }, receipt)
 }
 
 fn of_values() -> Vec<(&'static str, ScopeMessage)> {

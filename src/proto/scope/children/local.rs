@@ -97,6 +97,10 @@ pub(crate) struct Run {
     pub(crate) is_held: bool,
     /// What its present or next start counts as there.
     pub(crate) attempt: Attempt,
+    /// Whether the child was terminated or updated, so that no run is to get the state of this one.
+    pub(crate) discards_state: bool,
+    /// Whether a node that could not be asked may have had a state for it. It holds until a run is up.
+    pub(crate) may_lack_state: bool,
 }
 
 /// What went wrong with a child while this node had it.
@@ -109,6 +113,10 @@ pub(crate) struct Troubles {
     pub(crate) backoffs: u32,
     /// Starts in a row that have failed.
     pub(crate) failed_starts: u32,
+    /// Whether the present start fails because of a state that has been dropped since.
+    pub(crate) has_dropped_state: bool,
+    /// The number of a later run that has ended while this one went on.
+    pub(crate) outlived_run: Option<u32>,
     /// How the last run that was not told to stop has ended.
     pub(crate) last_exit: Option<Outcome>,
     /// How often in a row it returned `Ok`.
@@ -138,6 +146,8 @@ impl Run {
             gap: Gap::default(),
             is_held: false,
             attempt: Attempt::First,
+            discards_state: false,
+            may_lack_state: false,
         }
     }
 

@@ -1,0 +1,257 @@
+//! The state that a run hands over to the next run of its child: who holds it, for how long, and who counts its loss.
+//!
+//! Every member is asked before a start. One that holds a state answers Free only when the asker has it, or the transfer has timed
+//! out. It keeps the state until it hears of the next run, because another node may start the child after all.
+//!
+//! A node that knows of a state and can't get it holds [`Content::Lost`] instead, which travels in the same way. The node that starts
+//! the next run counts the loss. If no other node has learnt of the state, the one on which it was handed over does.
+//!
+//! May not: look into a state. It belongs to the child.
+
+mod admission;
+mod leaving;
+mod pacing;
+mod receiving;
+mod sending;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use self::admission::Senders;
+use self::pacing::Sizes;
+use self::receiving::Partials;
+use self::sending::Routes;
+use super::Scope;
+use super::children::Phase;
+use super::lists::has_run;
+use crate::child::Restart;
+use crate::lines::line;
+use crate::proto::context::Context;
+use crate::proto::group::{Ability, ChildKey, Desired, Record};
+use crate::proto::transfer::Content;
+use crate::proto::{Epoch, InstanceId, Rule};
+use crate::reason::{StartReason, StateStatus};
+
+/// A state that this node holds.
+#[derive(Debug)]
+struct HeldState {
+    /// The last run that had it. A later run has made a newer state, or had none.
+    epoch: Epoch,
+    content: Content,
+    /// The member that sent it; `None` if it is from here.
+    source: Option<InstanceId>,
+    /// Whether another member has learnt of it.
+    is_known_elsewhere: bool,
+}
+
+impl HeldState {
+    /// Whether it is up to this node to count the loss, if no run gets it.
+    fn counts_here(&self) -> bool {
+        self.source.is_none() && !self.is_known_elsewhere && self.content != Content::Lost { is_counted: true }
+    }
+}
+
+/// See the module. Empty unless children use state.
+#[derive(Debug, Default)]
+pub(super) struct States {
+    held: BTreeMap<ChildKey, HeldState>,
+    partials: Partials,
+    senders: Senders,
+    routes: Routes,
+    sizes: Sizes,
+}
+
+impl States {
+    /// Whether this node has any of a child's state.
+    pub(super) fn contains(&self, key: &ChildKey) -> bool {
+        self.held.contains_key(key) || self.partials.contains_key(key)
+    }
+
+    fn hold(&mut self, key: &ChildKey, epoch: Epoch, content: Content, source: Option<InstanceId>) {
+        self.routes.cancel(key);
+        self.held.insert(key.clone(), HeldState { epoch, content, source, is_known_elsewhere: false });
+    }
+
+    /// Drops everything of a child's state.
+    pub(super) fn forget(&mut self, key: &ChildKey) {
+        self.partials.remove(key);
+        self.drop_held(key);
+    }
+
+    fn drop_held(&mut self, key: &ChildKey) -> Option<HeldState> {
+        let held = self.held.remove(key)?;
+        self.routes.cancel(key);
+        Some(held)
+    }
+}
+
+/// Whether the state of a child outlasts this change of its record.
+fn keeps_state(old: &Record<Desired>, new: &Record<Desired>) -> bool {
+    let (old_spec, new_spec) = (&old.value.spec, &new.value.spec);
+    let is_listed = old.birth == 0 && new.birth == 0;
+    let is_kept_update = new.over.is_some() && (old_spec.keeps_state() || new_spec.keeps_state());
+    is_listed || is_kept_update || new_spec.is_same(old_spec)
+}
+
+fn count_loss(cx: &mut Context, key: &ChildKey, reason: &'static str) {
+    cx.stats.states_lost += 1;
+    line!(
+        [id = key.id().clone(), reason],
+        warn!(child = %id, reason, "the state that a child handed over is lost; see the reason")
+    );
+}
+
+impl Scope {
+    /// Whether no run of a child is known after this one. A new record numbers its runs anew, so it has to have had none.
+    fn is_last_run(&self, cx: &Context, key: &ChildKey, epoch: Epoch) -> bool {
+        let Some(record) = self.children.live(key) else { return false };
+        let is_same_birth = record.birth == epoch.birth;
+        let is_renumbered = (!is_same_birth || record.birth == 0) && !cx.rules.lacks(Rule::StateFollowsRecord);
+        let is_last = is_same_birth && record.value.run <= epoch.run || is_renumbered && !has_run(record);
+        is_last || cx.rules.lacks(Rule::LastRunLeaves)
+    }
+
+    /// A state proves that its run has happened, so the next one is numbered above it. Not for a Temporary child, which would count as
+    /// done: the run may be of the spec before.
+    fn count_run(&mut self, key: &ChildKey, epoch: Epoch) {
+        let counts =
+            |record: &Record<Desired>| record.birth == epoch.birth && record.value.spec.restart != Restart::Temporary;
+        if self.children.live(key).is_some_and(counts)
+            && let Some(value) = self.children.value_mut(key)
+        {
+            value.run = value.run.max(epoch.run);
+        }
+    }
+
+    /// A run is about to stop or end. If a duplicate with a higher epoch has come and gone meanwhile, this one still has the newest state.
+    pub(super) fn note_survivor(&mut self, cx: &Context, key: &ChildKey) {
+        let (Some(run), Some(record)) = (self.children.run(key), self.children.live(key)) else { return };
+        let last = record.value.run;
+        let is_only =
+            run.phase() == Phase::Running && run.duplicate_since().is_none() && !self.is_claimed_elsewhere(key);
+        if is_only
+            && (record.dot, record.birth) == (run.life, run.epoch.birth)
+            && !self.is_last_run(cx, key, run.epoch)
+            && !cx.rules.lacks(Rule::SurvivorHasNewestState)
+            && let Some(run) = self.children.run_mut(key)
+        {
+            run.troubles().outlived_run = Some(last);
+        }
+    }
+
+    /// A run on this node hands over a state, in place of the one that it was given. Its end follows.
+    pub(super) fn hold_state(&mut self, cx: &mut Context, key: &ChildKey, state: Bytes) {
+        self.note_survivor(cx, key);
+        let Some(run) = self.children.run(key) else { return };
+        self.states.sizes.note(&run.spec.kind, state.len());
+        self.states.routes.release(key);
+        if !run.discards_state {
+            // Above the runs that it has outlived, whose states may still be held somewhere.
+            let outlived = run.troubles.as_ref().and_then(|troubles| troubles.outlived_run);
+            let epoch = Epoch { run: outlived.map_or(run.epoch.run, |last| last.saturating_add(1)), ..run.epoch };
+            self.states.hold(key, epoch, Content::State(state), None);
+            self.count_run(key, epoch);
+            self.drop_outdated_state(cx, key);
+        }
+    }
+
+    /// A run fails after it could not decode its state. Its end follows.
+    pub(super) fn drop_unreadable_state(&mut self, cx: &mut Context, key: &ChildKey, error: Arc<str>) {
+        let Some(run) = self.children.run_mut(key) else { return };
+        if run.discards_state || cx.rules.lacks(Rule::UnreadableStateIsDropped) {
+            return;
+        }
+        // Only a state that is dropped now earns a free retry, so a child can't loop on it.
+        let had_state = self.states.held.get(key).is_some_and(|held| matches!(held.content, Content::State(_)));
+        run.troubles().has_dropped_state = had_state && run.phase() == Phase::Starting;
+        self.states.hold(key, run.epoch, Content::Lost { is_counted: true }, None);
+        cx.stats.states_lost += 1;
+        line!(
+            [id = key.id().clone(), error],
+            warn!(child = %id, %error, "a child can't decode its state, so it starts again without it; see the error")
+        );
+    }
+
+    /// The state for the run `epoch`, which begins now and which the child's record does not count yet. It stays here until that run
+    /// is up, so that a failed start passes it on.
+    pub(super) fn state_for_run(
+        &mut self,
+        cx: &mut Context,
+        key: &ChildKey,
+        epoch: Epoch,
+        reason: &StartReason,
+    ) -> (Option<Bytes>, StateStatus) {
+        self.drop_outdated_state(cx, key);
+        self.give_up_receiving(key);
+        let Some(held) = self.states.held.get_mut(key) else { return (None, self.status_without_state(key, reason)) };
+        (held.epoch, held.source, held.is_known_elsewhere) = (epoch, None, false);
+        // Copies on other nodes have the earlier epoch, and will be dropped as outdated.
+        if !cx.rules.lacks(Rule::StateIsOfferedAgain) {
+            self.states.routes.cancel(key);
+        }
+        match &mut held.content {
+            Content::State(state) => (Some(state.clone()), StateStatus::Inherited),
+            Content::Lost { is_counted } => {
+                if !std::mem::replace(is_counted, true) {
+                    count_loss(cx, key, "it did not arrive from the node of the previous run");
+                }
+                (None, StateStatus::Lost)
+            }
+        }
+    }
+
+    /// There was no state only if every node that could have one has answered, and would have reported it.
+    fn status_without_state(&mut self, key: &ChildKey, reason: &StartReason) -> StateStatus {
+        let is_unknown = match reason {
+            StartReason::TakenOver { .. } | StartReason::Unknown => true,
+            StartReason::Moved { .. } => !self.abilities.has(Ability::StateTransfer),
+            StartReason::FirstKnown => return StateStatus::NoState,
+            StartReason::Restarted { .. } | StartReason::Updated => false,
+        };
+        let Some(run) = self.children.run_mut(key) else { return StateStatus::Unknown };
+        run.may_lack_state |= is_unknown;
+        if run.may_lack_state { StateStatus::Unknown } else { StateStatus::NoState }
+    }
+
+    /// The record of a child has changed: its state ends with a terminate, and with most updates.
+    pub(super) fn follow_record_with_state(&mut self, key: &ChildKey, displaced: Option<&Record<Desired>>) {
+        let Some(old) = displaced else { return };
+        if !self.children.live(key).is_some_and(|new| keeps_state(old, new)) {
+            self.states.forget(key);
+            if let Some(run) = self.children.run_mut(key) {
+                run.discards_state = true;
+            }
+        }
+    }
+
+    /// Drops what this node has of a child's state if there has been a later run.
+    pub(super) fn drop_outdated_state(&mut self, cx: &mut Context, key: &ChildKey) {
+        if !self.states.contains(key) {
+            return;
+        }
+        self.drop_outdated_partials(cx, key);
+        let Some(held) = self.states.held.get(key) else { return };
+        if !self.is_last_run(cx, key, held.epoch) {
+            let is_desired = self.children.live(key).is_some();
+            if self.states.drop_held(key).is_some_and(|held| held.counts_here()) && is_desired {
+                count_loss(cx, key, "the child has started on another node without it");
+            }
+        }
+    }
+
+    /// The same for all children. A run may be heard of without its claim.
+    pub(super) fn drop_outdated_states(&mut self, cx: &mut Context) {
+        let keys: Vec<ChildKey> = self.states.held.keys().chain(self.states.partials.keys()).cloned().collect();
+        keys.iter().for_each(|key| self.drop_outdated_state(cx, key));
+        self.states.routes.drop_idle(cx.now);
+        self.states.senders.drop_idle(cx.now);
+    }
+
+    /// A member is gone, with the states that it was sending or receiving.
+    pub(super) fn end_transfers_with(&mut self, cx: &Context, member: InstanceId) {
+        self.states.routes.remove(member);
+        self.give_up_receiving_from(cx, member);
+    }
+}

@@ -1,0 +1,138 @@
+//! What a leaving node does with the states that it holds. It sends each to the child's owner, asked or not, and stays until the next
+//! run has it. What it can't pass on, it reports to a node that stays.
+
+use super::sending::Format;
+use crate::child::ChildId;
+use crate::lines::line;
+use crate::proto::context::Context;
+use crate::proto::group::{ChildKey, Desired, Record};
+use crate::proto::scope::Scope;
+use crate::proto::scope::children::Local;
+use crate::proto::transfer::{Content, Stage};
+use crate::proto::{InstanceId, Rule};
+
+/// How many children a log line names.
+const NAMED_MAX: usize = 8;
+
+impl Scope {
+    /// The children that have ended here and whose states this node holds.
+    fn idle_with_state(&self) -> Vec<ChildKey> {
+        let is_idle = |key: &&ChildKey| matches!(self.children.local(key), Local::Idle(_));
+        self.states.held.keys().filter(is_idle).cloned().collect()
+    }
+
+    fn is_staying(&self, member: InstanceId) -> bool {
+        self.members.get(&member).is_some_and(|it| it.record.settled && !it.record.draining && !it.record.left)
+    }
+
+    /// How far the transfer of a child's state to a member is. On a stalled route it counts as abandoned, unless the member is
+    /// suspected: then it may soon be replaced by another successor.
+    fn stage_to(&self, cx: &Context, key: &ChildKey, member: InstanceId) -> Option<Stage> {
+        let route = self.states.routes.get(member)?;
+        let identity = cx.membership.identity_of(member)?;
+        let is_suspected = cx.membership.incarnation_of(identity).is_some_and(|(_, is_suspected)| is_suspected);
+        let stage = route.outgoing.stage(key)?;
+        Some(if stage == Stage::Sending && route.is_stalled(cx) && !is_suspected { Stage::Abandoned } else { stage })
+    }
+
+    /// Whether a node that stays has what this one holds of a child's state.
+    fn is_safe_elsewhere(&self, key: &ChildKey) -> bool {
+        let Some(held) = self.states.held.get(key) else { return true };
+        let receivers =
+            self.states.routes.iter().filter(|(_, route)| route.outgoing.stage(key) == Some(Stage::Arrived));
+        receivers.map(|(member, _)| member).chain(held.source).any(|member| self.is_staying(member))
+    }
+
+    /// Sends the held states to the owners of their children. Returns whether there is one to wait for.
+    pub(crate) fn pass_states_on(&mut self, cx: &mut Context) -> bool {
+        if cx.rules.lacks(Rule::LeaveWaitsForStates) {
+            return false;
+        }
+        self.drop_outdated_states(cx);
+        let mut waits = false;
+        for key in self.idle_with_state() {
+            let is_state = matches!(self.states.held[&key].content, Content::State(_));
+            let Some(owner) = self.owner(&key) else {
+                waits |= is_state && self.is_anybody_settling();
+                continue;
+            };
+            let format = self.format_for(&key, owner);
+            if format == Some(Format::Chunks) {
+                self.offer_state(cx, &key, owner);
+            }
+            // A child that waits for this node to come back has no next run yet.
+            let will_start = is_state && self.awaited_by(cx.now, &key).is_none();
+            waits |= match self.stage_to(cx, &key, owner) {
+                Some(Stage::Sending) => true,
+                Some(Stage::Abandoned) => false,
+                Some(Stage::Arrived) | None => will_start && format.is_some(),
+            };
+        }
+        waits
+    }
+
+    /// The node is about to go: reports the states that have no successor to a node that stays. Returns whether there is still
+    /// something to wait for. While it `is_patient`, that includes members that have declined a child: they may take that back now that
+    /// it runs nowhere.
+    pub(crate) fn finish_transfers(&mut self, cx: &mut Context, is_patient: bool) -> bool {
+        if cx.rules.lacks(Rule::LeaveWaitsForStates) {
+            return false;
+        }
+        // Every node picks the same one, which counts each loss once.
+        let witness =
+            self.members.keys().copied().find(|member| self.is_staying(*member) && self.takes_chunks(*member));
+        let (mut waits, mut lost) = (false, Vec::new());
+        for key in self.idle_with_state() {
+            let owner = self.owner(&key);
+            let is_declined = |record: &Record<Desired>| self.others_eligible(&record.value.spec).next().is_some();
+            if is_patient && owner.is_none() && self.children.live(&key).is_some_and(is_declined) {
+                waits = true;
+                continue;
+            }
+            if let Some(witness) = witness.filter(|_| owner.is_none() && !self.is_safe_elsewhere(&key)) {
+                let held = &self.states.held[&key];
+                if let (Content::State(_), epoch, source) = (&held.content, held.epoch, held.source) {
+                    self.states.hold(&key, epoch, Content::Lost { is_counted: false }, source);
+                    lost.push(key.id().clone());
+                }
+                self.offer_state(cx, &key, witness);
+            }
+            let stage = owner.or(witness).and_then(|to| self.stage_to(cx, &key, to));
+            waits |= stage == Some(Stage::Sending);
+        }
+        self.warn_of_lost(lost);
+        waits
+    }
+
+    /// The node goes now. Returns the children whose states are lost only because it has no more time.
+    pub(crate) fn abandon_states(&mut self, cx: &mut Context) -> Vec<ChildId> {
+        self.drop_outdated_states(cx);
+        let (mut lost, mut interrupted) = (Vec::new(), Vec::new());
+        for (key, held) in self.states.held.iter().filter(|(key, _)| !self.is_safe_elsewhere(key)) {
+            cx.stats.states_lost += u64::from(held.counts_here());
+            if matches!(held.content, Content::State(_)) {
+                lost.push(key.id().clone());
+                let is_sending = |owner| self.stage_to(cx, key, owner) == Some(Stage::Sending);
+                interrupted.extend(self.owner(key).is_some_and(is_sending).then(|| key.id().clone()));
+            }
+        }
+        self.warn_of_lost(lost);
+        interrupted
+    }
+
+    fn warn_of_lost(&self, mut children: Vec<ChildId>) {
+        let states = children.len();
+        children.truncate(NAMED_MAX);
+        if states > 0 {
+            line!(
+                [scope = self.name.clone(), states, children],
+                warn!(
+                    scope = &*scope,
+                    states,
+                    ?children,
+                    "this node leaves with states that no other node has taken, so they are lost; start its successor first"
+                )
+            );
+        }
+    }
+}

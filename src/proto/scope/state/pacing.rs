@@ -1,0 +1,134 @@
+//! Stops children for a move only as fast as their states can be sent. A child is down from its stop until its state has arrived, so
+//! it is better for it to wait for the link while it still runs.
+//!
+//! The size of a state is known only after the stop. Until then it is estimated from the earlier ones of its kind. Kinds that never
+//! use state are not held up.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::sending::Route;
+use crate::child::Kind;
+use crate::proto::context::Context;
+use crate::proto::group::ChildKey;
+use crate::proto::scope::Scope;
+use crate::proto::scope::children::Phase;
+use crate::proto::wire::Verdict;
+use crate::proto::{InstanceId, Rule, Time};
+
+/// How many windows of state may wait for one member. A window takes about 50 ms.
+const WINDOWS: usize = 2;
+/// For how long a stopping child reserves room. Children that are slow to stop are then stopped at about the rate of the link, instead
+/// of a few at a time.
+const RESERVED_FOR: Duration = Duration::from_millis(100);
+/// The estimate for a kind whose first state has not been seen, in bytes: four are stopped at once.
+const FIRST_GUESS: usize = 32 << 10;
+
+/// The expected size of a state, for each kind that uses state on this node; `None` until one was seen.
+#[derive(Debug, Default)]
+pub(super) struct Sizes(BTreeMap<Kind, Option<usize>>);
+
+impl Sizes {
+    /// Keeps a moving average.
+    pub(super) fn note(&mut self, kind: &Kind, bytes: usize) {
+        let expected = self.0.entry(kind.clone()).or_default();
+        *expected = Some(expected.map_or(bytes, |before| (7 * before + bytes) / 8));
+    }
+
+    fn expected(&self, kind: &Kind) -> Option<usize> {
+        self.0.get(kind).map(|expected| expected.unwrap_or(FIRST_GUESS))
+    }
+}
+
+/// The stops of children that move to one member.
+#[derive(Debug, Default)]
+pub(super) struct Stops {
+    /// Children that keep running for now, with the time of the last ask for each.
+    deferred: BTreeMap<ChildKey, Time>,
+    /// Children that are stopping, since when, and the room for their states.
+    reserved: BTreeMap<ChildKey, (Time, usize)>,
+    reserved_bytes: usize,
+}
+
+impl Stops {
+    pub(super) fn is_empty(&self) -> bool {
+        self.deferred.is_empty() && self.reserved.is_empty()
+    }
+
+    fn reserve(&mut self, now: Time, key: &ChildKey, bytes: usize) {
+        self.release(key);
+        self.deferred.remove(key);
+        self.reserved.insert(key.clone(), (now, bytes));
+        self.reserved_bytes += bytes;
+    }
+
+    /// Returns whether the child had reserved room.
+    pub(super) fn release(&mut self, key: &ChildKey) -> bool {
+        self.reserved.remove(key).map(|(_, bytes)| self.reserved_bytes -= bytes).is_some()
+    }
+
+    pub(super) fn expire(&mut self, now: Time) {
+        self.reserved.retain(|_, (since, _)| now.since(*since) < RESERVED_FOR);
+        self.reserved_bytes = self.reserved.values().map(|(_, bytes)| bytes).sum();
+    }
+}
+
+impl Route {
+    /// On a stalled route the children would time out a few at a time, so all of them stop.
+    fn has_room(&self, cx: &Context) -> bool {
+        self.outgoing.backlog() + self.stops.reserved_bytes < WINDOWS * self.outgoing.window() || self.is_stalled(cx)
+    }
+}
+
+impl Scope {
+    /// A run has asked for its state, so children of its kind are likely to hand one over.
+    pub(in crate::proto::scope) fn note_stateful(&mut self, key: &ChildKey) {
+        if let Some(record) = self.children.live(key) {
+            self.states.sizes.0.entry(record.value.spec.kind.clone()).or_default();
+        }
+    }
+
+    /// Whether a child that is to move to a member keeps running for now. If not, room is reserved for its state.
+    pub(in crate::proto::scope) fn defers_stop(&mut self, cx: &mut Context, key: &ChildKey, to: InstanceId) -> bool {
+        let expected = self.children.run(key).and_then(|run| self.states.sizes.expected(&run.spec.kind));
+        let Some(bytes) = expected.filter(|_| !cx.rules.lacks(Rule::StopsArePaced)) else { return false };
+        let route = self.states.routes.to(cx, to);
+        let has_room = route.has_room(cx);
+        if has_room {
+            route.stops.reserve(cx.now, key, bytes);
+        } else {
+            route.stops.deferred.insert(key.clone(), cx.now);
+        }
+        self.set_transfer_timer(cx);
+        !has_room
+    }
+
+    /// A child that was stopped for a member has ended, with or without a state.
+    pub(in crate::proto::scope) fn stop_next(&mut self, cx: &mut Context, key: &ChildKey, kind: &Kind, to: InstanceId) {
+        if self.states.routes.release(key) {
+            self.states.sizes.note(kind, 0);
+        }
+        if self.states.routes.get(to).is_some() {
+            self.resume_stops(cx, to);
+        }
+    }
+
+    /// Stops deferred children while there is room, if the member still asks for them.
+    pub(super) fn resume_stops(&mut self, cx: &mut Context, to: InstanceId) {
+        loop {
+            let route = self.states.routes.to(cx, to);
+            let Some((key, asked)) = route.has_room(cx).then(|| route.stops.deferred.pop_first()).flatten() else {
+                return;
+            };
+            let is_wanted = cx.now.since(asked) < cx.config.profile.ask_ttl() && self.owner(&key) == Some(to);
+            let run = self
+                .children
+                .run(&key)
+                .filter(|run| is_wanted && matches!(run.phase(), Phase::Starting | Phase::Running));
+            if let Some(asker) = run.and_then(|run| run.asker.clone()).filter(|asker| asker.instance == to) {
+                let verdict = self.yield_run(cx, &key, &asker, true);
+                debug_assert!(verdict == Verdict::Busy || cx.rules.lacks(Rule::FreeOnlyWhenStopped));
+            }
+        }
+    }
+}

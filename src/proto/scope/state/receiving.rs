@@ -1,0 +1,147 @@
+//! Receives states from other members. A node takes them only for children that it knows, one from each member for each child.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+
+use super::count_loss;
+use crate::proto::context::Context;
+use crate::proto::group::ChildKey;
+use crate::proto::scope::Scope;
+use crate::proto::scope::children::Local;
+use crate::proto::transfer::{Chunk, Content, Incoming, Receipt};
+use crate::proto::wire::ScopeMessage;
+use crate::proto::{Dot, Epoch, Identity, InstanceId, Rule, Time};
+
+/// A state that a member has announced, with what has arrived of it.
+#[derive(Debug)]
+pub(super) struct Partial {
+    epoch: Epoch,
+    incoming: Incoming,
+    /// When the last chunk arrived.
+    heard: Time,
+}
+
+/// By child and sender. After a partition two members may have different states of one epoch, so their chunks are not mixed.
+pub(super) type Partials = BTreeMap<ChildKey, BTreeMap<InstanceId, Partial>>;
+
+impl Scope {
+    /// A member sends a chunk of the state that the run `epoch` had. `life` is the record for which it holds that state.
+    pub(in crate::proto::scope) fn handle_chunk(
+        &mut self,
+        cx: &mut Context,
+        from: Identity,
+        (key, life, epoch): (ChildKey, Dot, Epoch),
+        chunk: Chunk,
+    ) {
+        if !chunk.is_valid() {
+            cx.stats.refused_limit += 1;
+            return;
+        }
+        // Otherwise one of the two has to catch up first, and the sender tries again.
+        let is_same_life = |dot: Dot, birth: u64| dot == life || birth == epoch.birth;
+        let is_wanted = self.children.live(&key).is_some_and(|record| is_same_life(record.dot, record.birth));
+        if is_wanted && self.is_last_run(cx, &key, epoch) {
+            self.states.senders.note_chunk(cx.now, from.instance);
+            let receipt = self.add_chunk(cx, from.instance, &key, epoch, chunk);
+            cx.send_scoped(from, self.id, ScopeMessage::StateReceipt(key, epoch, receipt));
+        }
+    }
+
+    fn add_chunk(&mut self, cx: &mut Context, from: InstanceId, key: &ChildKey, epoch: Epoch, chunk: Chunk) -> Receipt {
+        if !self.is_news(key, epoch, matches!(chunk, Chunk::Bytes { .. })) {
+            return Receipt::Complete;
+        }
+        self.count_run(key, epoch);
+        let new = || Partial { epoch, incoming: Incoming::default(), heard: cx.now };
+        let partial = self.states.partials.entry(key.clone()).or_default().entry(from).or_insert_with(new);
+        if partial.epoch != epoch {
+            *partial = new();
+        }
+        partial.heard = cx.now;
+        let Some(mut content) = partial.incoming.add(chunk) else { return partial.incoming.receipt() };
+        // No run will start that could count it.
+        if content == (Content::Lost { is_counted: false }) && self.owner(key).is_none() {
+            content = Content::Lost { is_counted: true };
+            count_loss(cx, key, "its node has left, and no other one can run the child");
+        }
+        let is_state = matches!(content, Content::State(_));
+        self.retain_partials(key, |sender, other| other.epoch > epoch || !is_state && sender != from);
+        self.states.hold(key, epoch, content, Some(from));
+        Receipt::Complete
+    }
+
+    /// Whether a state, or the news of its loss, is better than what this node holds.
+    fn is_news(&self, key: &ChildKey, epoch: Epoch, is_state: bool) -> bool {
+        let held = self.states.held.get(key);
+        held.is_none_or(|held| (epoch, is_state) > (held.epoch, matches!(held.content, Content::State(_))))
+    }
+
+    /// A member of 0.1.1 sends a whole state. It gives its permission for any reply, and is not told of one that is not wanted.
+    pub(in crate::proto::scope) fn handle_whole_state(
+        &mut self,
+        cx: &mut Context,
+        from: Identity,
+        (key, epoch): (ChildKey, Epoch),
+        state: Bytes,
+    ) {
+        let is_same_birth = self.children.live(&key).is_some_and(|record| record.birth == epoch.birth);
+        match self.children.local(&key) {
+            Local::Idle(_) => return,
+            Local::Waiting(_) if is_same_birth && self.is_last_run(cx, &key, epoch) => {
+                let chunk = Chunk::Bytes { len: state.len() as u32, offset: 0, bytes: state };
+                self.add_chunk(cx, from.instance, &key, epoch, chunk);
+            }
+            Local::Waiting(_) | Local::Active(_) => {}
+        }
+        cx.send_scoped(from, self.id, ScopeMessage::StateHeld(key, epoch));
+    }
+
+    /// Whether a start has to wait for a silent member, because a state was on its way from there within `state_timeout`.
+    pub(in crate::proto::scope) fn awaits_state_from(&self, cx: &Context, key: &ChildKey, member: InstanceId) -> bool {
+        let partial = self.states.partials.get(key).and_then(|partials| partials.get(&member));
+        partial.is_some_and(|partial| cx.now.since(partial.heard) < cx.state_timeout)
+            && !cx.rules.lacks(Rule::StateSenderIsAwaited)
+    }
+
+    /// The child starts now: a state that is still incomplete is lost.
+    pub(super) fn give_up_receiving(&mut self, key: &ChildKey) {
+        let partials = self.states.partials.remove(key).unwrap_or_default();
+        if let Some(epoch) = partials.values().map(|partial| partial.epoch).max() {
+            self.hold_loss(key, epoch);
+        }
+    }
+
+    /// A member is gone: the states that it has not sent in full are lost, unless another one has them too.
+    pub(super) fn give_up_receiving_from(&mut self, cx: &Context, member: InstanceId) {
+        let all = self.states.partials.iter();
+        let lost = all.filter_map(|(key, partials)| Some((key.clone(), partials.get(&member)?.epoch)));
+        for (key, epoch) in lost.collect::<Vec<_>>() {
+            self.retain_partials(&key, |sender, _| sender != member);
+            if self.is_last_run(cx, &key, epoch) {
+                self.hold_loss(&key, epoch);
+            }
+        }
+    }
+
+    fn hold_loss(&mut self, key: &ChildKey, epoch: Epoch) {
+        if self.is_news(key, epoch, false) {
+            self.states.hold(key, epoch, Content::Lost { is_counted: false }, None);
+        }
+    }
+
+    pub(super) fn drop_outdated_partials(&mut self, cx: &Context, key: &ChildKey) {
+        let Some(partials) = self.states.partials.get(key) else { return };
+        let epochs = partials.values().map(|partial| partial.epoch);
+        let last = epochs.max().filter(|epoch| self.is_last_run(cx, key, *epoch));
+        self.retain_partials(key, |_, partial| Some(partial.epoch) == last);
+    }
+
+    fn retain_partials(&mut self, key: &ChildKey, stays: impl Fn(InstanceId, &Partial) -> bool) {
+        let Some(partials) = self.states.partials.get_mut(key) else { return };
+        partials.retain(|sender, partial| stays(*sender, partial));
+        if partials.is_empty() {
+            self.states.partials.remove(key);
+        }
+    }
+}

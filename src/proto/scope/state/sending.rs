@@ -1,0 +1,279 @@
+//! Sends held states to the members that want to start their children, and withholds the permission until they have arrived.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::pacing::Stops;
+use crate::lines::line;
+use crate::proto::context::{Alarm, Context};
+use crate::proto::group::{Ability, ChildKey};
+use crate::proto::scope::Scope;
+use crate::proto::scope::children::{Asker, Local};
+use crate::proto::transfer::{Chunk, Content, Outgoing, Receipt, Stage, Window};
+use crate::proto::values::for_released;
+use crate::proto::wire::{ScopeMessage, Verdict};
+use crate::proto::{Epoch, InstanceId, Rule, STATE_BYTES_DEFAULT, Time, Wakeup};
+
+/// How often transfers are checked while there are any.
+const TICK: Duration = Duration::from_millis(50);
+/// The most that a gap between two asks, or between two ticks, adds to a timeout. In a longer gap one of the two nodes was paused, or
+/// the owner had to wait for something else.
+const GAP_MAX: Duration = Duration::from_millis(400);
+/// How long the window to a member is remembered after its last use.
+const IDLE_MAX: Duration = Duration::from_secs(5);
+
+/// A member that waits for a state before it may start the child.
+#[derive(Debug)]
+struct Waiting {
+    asker: Asker,
+    asked: Time,
+    /// For how long it has asked without progress.
+    waited: Duration,
+}
+
+/// Everything about the states that go to one member.
+#[derive(Debug)]
+pub(super) struct Route {
+    pub(super) outgoing: Outgoing,
+    waiting: BTreeMap<ChildKey, Waiting>,
+    pub(super) stops: Stops,
+    used: Time,
+}
+
+impl Route {
+    fn is_busy(&self) -> bool {
+        self.outgoing.backlog() > 0 || !self.stops.is_empty()
+    }
+
+    /// Whether the member has acknowledged nothing for `state_timeout`.
+    pub(super) fn is_stalled(&self, cx: &Context) -> bool {
+        self.outgoing.stalled_for() >= cx.state_timeout
+    }
+
+    /// Notes an ask for a child. Returns whether its transfer has timed out.
+    fn note_ask(&mut self, cx: &Context, key: &ChildKey, asker: &Asker) -> bool {
+        let first = || Waiting { asker: asker.clone(), asked: cx.now, waited: Duration::ZERO };
+        let waiting = self.waiting.entry(key.clone()).or_insert_with(first);
+        let progress = self.outgoing.last_progress();
+        if progress > waiting.asked && !cx.rules.lacks(Rule::ProgressResetsStateTimeout) {
+            (waiting.asked, waiting.waited) = (progress, Duration::ZERO);
+        }
+        let gap = cx.now.since(std::mem::replace(&mut waiting.asked, cx.now));
+        waiting.waited += if cx.rules.lacks(Rule::StateTimeoutNeedsAsks) { gap } else { gap.min(GAP_MAX) };
+        waiting.asker = asker.clone();
+        waiting.waited >= cx.state_timeout
+    }
+}
+
+/// The routes to all members.
+#[derive(Debug, Default)]
+pub(super) struct Routes {
+    routes: BTreeMap<InstanceId, Route>,
+    /// When the timer was set, if it is.
+    ticking_since: Option<Time>,
+}
+
+impl Routes {
+    pub(super) fn get(&self, member: InstanceId) -> Option<&Route> {
+        self.routes.get(&member)
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = (InstanceId, &Route)> {
+        self.routes.iter().map(|(member, route)| (*member, route))
+    }
+
+    pub(super) fn to(&mut self, cx: &Context, member: InstanceId) -> &mut Route {
+        let route = self.routes.entry(member).or_insert_with(|| {
+            let window = match cx.rules.lacks(Rule::StateHasWindow) {
+                true => Window::unlimited(),
+                false => Window::new(cx.config.profile, cx.config.limits.stream_backlog_bytes_max),
+            };
+            Route { outgoing: Outgoing::new(window), waiting: BTreeMap::new(), stops: Stops::default(), used: cx.now }
+        });
+        route.used = cx.now;
+        route
+    }
+
+    /// Ends all transfers of a child's state.
+    pub(super) fn cancel(&mut self, key: &ChildKey) {
+        for route in self.routes.values_mut() {
+            route.outgoing.remove(key);
+            route.waiting.remove(key);
+        }
+    }
+
+    /// Frees the room that was reserved for a child's state. Returns whether there was any.
+    pub(super) fn release(&mut self, key: &ChildKey) -> bool {
+        self.routes.values_mut().any(|route| route.stops.release(key))
+    }
+
+    pub(super) fn remove(&mut self, member: InstanceId) {
+        self.routes.remove(&member);
+    }
+
+    pub(super) fn drop_idle(&mut self, now: Time) {
+        self.routes
+            .retain(|_, route| route.is_busy() || !route.outgoing.is_empty() || now.since(route.used) < IDLE_MAX);
+    }
+}
+
+/// How a member takes a state.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Format {
+    /// In chunks, asked for or not.
+    Chunks,
+    /// As 0.1.1 does: up to 1 MiB in one message, while it waits to start the child.
+    Whole,
+}
+
+impl Scope {
+    /// Whether both this node and a member have announced that they transfer state in chunks.
+    pub(super) fn takes_chunks(&self, member: InstanceId) -> bool {
+        let is_able = |member| self.members.get(&member).is_some_and(|it| it.abilities.has(Ability::StateTransfer));
+        is_able(member) && is_able(self.me)
+    }
+
+    fn format_of(&self, member: InstanceId) -> Option<Format> {
+        let takes_whole = self.members.get(&member)?.abilities.can_inherit();
+        if self.takes_chunks(member) { Some(Format::Chunks) } else { takes_whole.then_some(Format::Whole) }
+    }
+
+    /// How a member takes what this node holds of a child's state; `None` if it can't.
+    pub(super) fn format_for(&self, key: &ChildKey, member: InstanceId) -> Option<Format> {
+        let content = &self.states.held.get(key)?.content;
+        let fits = matches!(content, Content::State(state) if state.len() <= STATE_BYTES_DEFAULT);
+        self.format_of(member).filter(|format| *format == Format::Chunks || fits)
+    }
+
+    /// The epoch under which a state travels. 0.1.1 takes it only as that of the last run in the child's present record.
+    fn epoch_in_transit(&self, key: &ChildKey, format: Format) -> Option<Epoch> {
+        let (held, record) = (self.states.held.get(key)?, self.children.live(key)?);
+        Some(if format == Format::Chunks { held.epoch } else { Epoch { birth: record.birth, run: record.value.run } })
+    }
+
+    /// Whether the permission to start a child has to wait for its state. If so, the state is on its way.
+    pub(in crate::proto::scope) fn withholds_for_state(
+        &mut self,
+        cx: &mut Context,
+        key: &ChildKey,
+        asker: &Asker,
+    ) -> bool {
+        self.drop_outdated_state(cx, key);
+        let Some(stage) = self.offer_state(cx, key, asker.instance) else { return false };
+        if stage != Stage::Sending {
+            return false;
+        }
+        let route = self.states.routes.to(cx, asker.instance);
+        if !route.note_ask(cx, key, asker) {
+            return !cx.rules.lacks(Rule::StateGoesFirst);
+        }
+        route.outgoing.abandon(key);
+        line!(
+            [id = key.id().clone(), to = self.shown_name(asker.instance)],
+            warn!(child = %id, %to, "a state transfer made no progress for state_timeout; check TCP between the nodes")
+        );
+        false
+    }
+
+    /// Begins to send a child's state to a member, unless that was done. Returns how far it is; `None` if there is nothing that the
+    /// member can take.
+    pub(super) fn offer_state(&mut self, cx: &mut Context, key: &ChildKey, to: InstanceId) -> Option<Stage> {
+        let format = self.format_for(key, to)?;
+        let content = &self.states.held.get(key)?.content;
+        let outgoing = &mut self.states.routes.to(cx, to).outgoing;
+        if outgoing.stage(key).is_none() {
+            outgoing.add(cx.now, key, content.clone(), format == Format::Whole);
+            if cx.state_timeout.is_zero() {
+                outgoing.abandon(key);
+            }
+            // A small state that is sent at once needs no announcement.
+            if self.send_chunks(cx, to).is_some_and(|(last, chunk)| last == *key && !chunk.needs_order()) {
+                return Some(Stage::Sending);
+            }
+        }
+        let outgoing = &self.states.routes.get(to)?.outgoing;
+        let stage = outgoing.stage(key);
+        if let Some(announcement) = outgoing.announcement(key).filter(|_| !cx.rules.lacks(Rule::StateIsAnnounced)) {
+            self.send_chunk(cx, to, key, announcement);
+        }
+        stage
+    }
+
+    /// Fills the window to a member. Returns the last chunk that was sent.
+    fn send_chunks(&mut self, cx: &mut Context, to: InstanceId) -> Option<(ChildKey, Chunk)> {
+        let mut chunks = self.states.routes.to(cx, to).outgoing.poll_chunks(cx.now);
+        for (key, chunk) in &chunks {
+            self.send_chunk(cx, to, key, chunk.clone());
+        }
+        self.set_transfer_timer(cx);
+        chunks.pop()
+    }
+
+    fn send_chunk(&self, cx: &mut Context, to: InstanceId, key: &ChildKey, chunk: Chunk) -> Option<()> {
+        let (format, to) = (self.format_of(to)?, cx.membership.identity_of(to)?);
+        let (epoch, life) = (self.epoch_in_transit(key, format)?, self.children.live(key)?.dot);
+        let (key, needs_order) = (key.clone(), chunk.needs_order());
+        let message = match (format, chunk) {
+            (Format::Chunks, chunk) => ScopeMessage::StateChunk { key, life, epoch, chunk },
+            (Format::Whole, Chunk::Bytes { bytes, .. }) => ScopeMessage::State(key, epoch, for_released(bytes)),
+            (Format::Whole, Chunk::Lost { .. }) => return None,
+        };
+        match needs_order {
+            true => cx.send_on_stream(to, self.id, message),
+            false => cx.send_scoped(to, self.id, message),
+        }
+        Some(())
+    }
+
+    /// A member says how much it has of a state. When that is all, it may start the child.
+    pub(in crate::proto::scope) fn handle_receipt(
+        &mut self,
+        cx: &mut Context,
+        from: InstanceId,
+        (key, epoch): (&ChildKey, Epoch),
+        receipt: Receipt,
+    ) {
+        let is_sent = self.states.routes.get(from).is_some_and(|route| route.outgoing.stage(key).is_some());
+        let sent_as = self.format_of(from).and_then(|format| self.epoch_in_transit(key, format));
+        let Some(held) = self.states.held.get_mut(key).filter(|_| is_sent && sent_as == Some(epoch)) else { return };
+        held.is_known_elsewhere = true;
+        let route = self.states.routes.to(cx, from);
+        if route.outgoing.acknowledge(cx.now, key, receipt) {
+            cx.stats.states_handed_over += u64::from(matches!(held.content, Content::State(_)));
+            let waiting = route.waiting.remove(key);
+            if let Some(waiting) = waiting.filter(|_| matches!(self.children.local(key), Local::Idle(_))) {
+                self.answer(cx, key, &waiting.asker, Verdict::Free);
+            }
+        }
+        self.send_chunks(cx, from);
+        self.resume_stops(cx, from);
+    }
+
+    pub(super) fn set_transfer_timer(&mut self, cx: &mut Context) {
+        let routes = &mut self.states.routes;
+        if routes.ticking_since.is_none() && routes.routes.values().any(Route::is_busy) {
+            routes.ticking_since = Some(cx.now);
+            cx.set_timer(TICK, Wakeup::Stream, Alarm::Transfers(self.id));
+        }
+    }
+
+    /// Sends again what is overdue, and stops the children for which there is room by now.
+    pub(crate) fn check_transfers(&mut self, cx: &mut Context) {
+        let Some(since) = self.states.routes.ticking_since.take() else { return };
+        let busy = self.states.routes.iter().filter(|(_, route)| route.is_busy());
+        for member in busy.map(|(member, _)| member).collect::<Vec<_>>() {
+            let route = self.states.routes.to(cx, member);
+            route.outgoing.handle_tick(cx.now, cx.now.since(since).min(GAP_MAX));
+            route.stops.expire(cx.now);
+            self.resume_stops(cx, member);
+            self.send_chunks(cx, member);
+        }
+    }
+
+    /// The connection to a member has ended.
+    pub(in crate::proto::scope) fn retry_transfers(&mut self, member: InstanceId) {
+        if let Some(route) = self.states.routes.routes.get_mut(&member) {
+            route.outgoing.connection_lost();
+        }
+    }
+}

@@ -1,0 +1,10 @@
+//! A chat service whose rooms exist only in memory goes through rolling deploys on real processes, under calls.
+
+mod callers;
+#[path = "../sockets/ports.rs"]
+mod ports;
+mod process;
+mod room;
+mod story;
+#[path = "../accounts/waiting.rs"]
+mod waiting;
