@@ -22,7 +22,7 @@ const PATIENCE: Duration = Duration::from_secs(1);
 
 /// The work.
 #[derive(Serialize, Deserialize)]
-struct Job;
+struct Job {}
 
 impl Child for Job {
     const KIND: &'static str = "job";
@@ -45,7 +45,8 @@ pub(crate) async fn main() -> Result<(), BoxError> {
     let node = Node::builder(config).start().await?;
     answer_probes(probes, node.clone());
 
-    let jobs = (1..=12).map(|number| ChildSpec::new(format!("job-{number}"), &Job)).collect::<Result<Vec<_>, _>>()?;
+    let jobs =
+        (1..=12).map(|number| ChildSpec::new(format!("job-{number}"), &Job {})).collect::<Result<Vec<_>, _>>()?;
     // No job runs before two pods have found each other. Never ask for more than you always start.
     let scope = node.scope("jobs").kind::<Job>().children(jobs).members_min(2).version(version());
     let _supervisor = scope.join().await?;

@@ -53,7 +53,7 @@ impl Child for ServiceMonitor {
                     result = &mut next_check => break Some(result),
                     // Questions do not interrupt the check.
                     received = inbox.next() => match received {
-                        Some(mut received) => if let Some((LastCheck, reply)) = received.read() {
+                        Some(mut received) => if let Some((LastCheck {}, reply)) = received.read() {
                             reply.send(Checked { node: ctx.node().to_owned(), result: last.clone() });
                         },
                         None => break None, // it is to stop
@@ -71,7 +71,7 @@ impl Child for ServiceMonitor {
 
 /// What any node can ask a monitor: what did the last check say?
 #[derive(Serialize, Deserialize)]
-struct LastCheck;
+struct LastCheck {}
 
 impl Question for LastCheck {
     const NAME: &'static str = "last-check";
@@ -143,7 +143,7 @@ async fn serve(monitors: &Supervisor, options: &NodeOptions, request: Request) -
             monitors.terminate_child(id).await?;
             Ok(Answer::Done)
         }
-        Request::Ask { id } => Ok(Answer::Checked(monitors.child(id).call(LastCheck).await?)),
+        Request::Ask { id } => Ok(Answer::Checked(monitors.child(id).call(LastCheck {}).await?)),
         Request::List => {
             let children = monitors.which_children(Which::Global).await?;
             let listed = children.into_iter().map(|child| Listed {

@@ -15,10 +15,10 @@ use crate::info::NotRunning;
 /// # Example
 /// ```no_run
 /// # use haulout::{CallError, Request};
-/// # #[derive(serde::Serialize, serde::Deserialize)] struct Deposit(u64);
+/// # #[derive(serde::Serialize, serde::Deserialize)] struct Deposit { amount: u64 }
 /// # impl Request for Deposit { const NAME: &'static str = "deposit"; type Reply = u64; }
 /// # async fn example(account: haulout::ChildRef) {
-/// match account.call(Deposit(5)).await {
+/// match account.call(Deposit { amount: 5 }).await {
 ///     Ok(balance) => println!("{balance} now"),
 ///     Err(CallError::Undelivered(why)) => println!("nothing was done, so try again: {why}"),
 ///     Err(CallError::InDoubt(why)) => println!("look whether it was done: {why}"),

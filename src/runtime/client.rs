@@ -28,7 +28,7 @@ const LISTINGS_MAX: usize = 3;
 ///
 /// # Example
 /// ```no_run
-/// # #[derive(serde::Serialize, serde::Deserialize)] struct Deposit(u64);
+/// # #[derive(serde::Serialize, serde::Deserialize)] struct Deposit { amount: u64 }
 /// # impl haulout::Request for Deposit { const NAME: &'static str = "deposit"; type Reply = u64; }
 /// # async fn example() -> Result<(), haulout::BoxError> {
 /// use haulout::{ChildSpec, Client, Config};
@@ -36,7 +36,7 @@ const LISTINGS_MAX: usize = 3;
 /// let config = Config { seeds: vec!["127.0.0.1:7946".into()], ..Config::default() };
 /// let bank = Client::connect(config, "bank").await?;
 /// bank.start_child(ChildSpec::raw("account-7", "account", "")?).await?;
-/// let balance = bank.child("account-7").call(Deposit(5)).await?;
+/// let balance = bank.child("account-7").call(Deposit { amount: 5 }).await?;
 /// for child in bank.which_children().await? {
 ///     bank.terminate_child(child.id).await?;
 /// }

@@ -79,7 +79,7 @@ pub trait Child: Serialize + DeserializeOwned + Send + 'static {
     /// ```
     /// # use haulout::{BoxError, Child, ChildContext};
     /// # #[derive(serde::Serialize, serde::Deserialize)]
-    /// # struct Monitor;
+    /// # struct Monitor {}
     /// impl Child for Monitor {
     ///     const KIND: &'static str = "monitor";
     ///     const FORMER_KINDS: &'static [&'static str] = &["watcher"]; // until version 1.4
@@ -305,18 +305,21 @@ impl ChildContext {
     /// # use haulout::{BoxError, Child, ChildContext};
     /// # use serde::{Deserialize, Serialize};
     /// #[derive(Serialize, Deserialize)]
-    /// struct Counter;
+    /// struct Counter {}
+    ///
+    /// #[derive(Default, Serialize, Deserialize)]
+    /// struct Progress { count: u64 }
     ///
     /// impl Child for Counter {
     ///     const KIND: &'static str = "counter";
     ///
     ///     async fn run(self, ctx: ChildContext) -> Result<(), BoxError> {
-    ///         let mut count: u64 = ctx.inherited()?.unwrap_or_default();
+    ///         let mut progress: Progress = ctx.inherited()?.unwrap_or_default();
     ///         while !ctx.is_stopping() {
-    ///             count += 1;
+    ///             progress.count += 1;
     /// #           tokio::task::yield_now().await;
     ///         }
-    ///         ctx.hand_over(&count)?;
+    ///         ctx.hand_over(&progress)?;
     ///         Ok(())
     ///     }
     /// }
@@ -400,11 +403,14 @@ impl ChildContext {
     /// use serde::{Deserialize, Serialize};
     ///
     /// #[derive(Serialize, Deserialize)]
-    /// struct Deposit(u64);
+    /// struct Deposit { amount: u64 }
+    ///
+    /// #[derive(Serialize, Deserialize)]
+    /// struct Receipt { balance: u64 }
     ///
     /// impl Request for Deposit {
     ///     const NAME: &'static str = "deposit";
-    ///     type Reply = u64;
+    ///     type Reply = Receipt;
     /// }
     ///
     /// #[derive(Serialize, Deserialize)]
@@ -418,9 +424,9 @@ impl ChildContext {
     ///     async fn run(mut self, ctx: ChildContext) -> Result<(), BoxError> {
     ///         let mut inbox = ctx.inbox();
     ///         while let Some(mut received) = inbox.next().await {
-    ///             if let Some((Deposit(amount), reply)) = received.read() {
+    ///             if let Some((Deposit { amount }, reply)) = received.read() {
     ///                 self.balance += amount;
-    ///                 reply.send(self.balance);
+    ///                 reply.send(Receipt { balance: self.balance });
     ///             }
     ///         }
     ///         Ok(())
@@ -439,10 +445,10 @@ impl ChildContext {
     /// # Example
     /// ```
     /// # use haulout::{BoxError, ChildContext, Request};
-    /// # #[derive(serde::Serialize, serde::Deserialize)] struct Deposit(u64);
+    /// # #[derive(serde::Serialize, serde::Deserialize)] struct Deposit { amount: u64 }
     /// # impl Request for Deposit { const NAME: &'static str = "deposit"; type Reply = u64; }
     /// async fn pay(ctx: &ChildContext, amount: u64) -> Result<u64, BoxError> {
-    ///     Ok(ctx.child("account-7").call(Deposit(amount)).await?)
+    ///     Ok(ctx.child("account-7").call(Deposit { amount }).await?)
     /// }
     /// ```
     pub fn child<I>(&self, id: I) -> ChildRef

@@ -308,10 +308,10 @@ impl Supervisor {
     /// # Example
     /// ```no_run
     /// # use haulout::Request;
-    /// # #[derive(serde::Serialize, serde::Deserialize)] struct Deposit(u64);
+    /// # #[derive(serde::Serialize, serde::Deserialize)] struct Deposit { amount: u64 }
     /// # impl Request for Deposit { const NAME: &'static str = "deposit"; type Reply = u64; }
     /// # async fn example(supervisor: haulout::Supervisor) -> Result<(), haulout::CallError> {
-    /// let balance = supervisor.child("account-7").call(Deposit(5)).await?;
+    /// let balance = supervisor.child("account-7").call(Deposit { amount: 5 }).await?;
     /// # Ok(())
     /// # }
     /// ```
@@ -331,10 +331,10 @@ impl Supervisor {
     ///
     /// # Example
     /// ```no_run
-    /// # #[derive(serde::Serialize, serde::Deserialize)] struct Balance;
+    /// # #[derive(serde::Serialize, serde::Deserialize)] struct Balance {}
     /// # impl haulout::Request for Balance { const NAME: &'static str = "balance"; type Reply = u64; }
     /// # async fn example(supervisor: haulout::Supervisor) -> Result<(), haulout::BoxError> {
-    /// let mut replies = supervisor.call_each(Balance).of_kind("account").at_once(16).await?;
+    /// let mut replies = supervisor.call_each(Balance {}).of_kind("account").at_once(16).await?;
     /// while let Some((id, balance)) = replies.next().await {
     ///     println!("{id} has {}", balance?);
     /// }

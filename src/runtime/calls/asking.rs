@@ -101,11 +101,11 @@ impl ChildRef {
     /// ```no_run
     /// # use std::time::Duration;
     /// # use haulout::Request;
-    /// # #[derive(serde::Serialize, serde::Deserialize)] struct Deposit(u64);
+    /// # #[derive(serde::Serialize, serde::Deserialize)] struct Deposit { amount: u64 }
     /// # impl Request for Deposit { const NAME: &'static str = "deposit"; type Reply = u64; }
     /// # async fn example(supervisor: haulout::Supervisor) -> Result<(), haulout::CallError> {
     /// let account = supervisor.child("account-7");
-    /// let balance = account.call(Deposit(5)).within(Duration::from_secs(1)).await?;
+    /// let balance = account.call(Deposit { amount: 5 }).within(Duration::from_secs(1)).await?;
     /// # Ok(())
     /// # }
     /// ```

@@ -11,6 +11,7 @@ pub(super) use crate::runtime::values::read;
 ///
 /// The value travels to the node of the child, and the reply back. Both may change between versions of the service as the arguments of a
 /// child [may](crate::Child#how-arguments-may-change). Each can have 16 MiB, and [arrives as it was written](crate::Child#what-can-travel).
+/// Use named fields: [other shapes can't grow](crate::Child#which-shapes-can-grow).
 ///
 /// # Example
 /// ```
@@ -18,11 +19,14 @@ pub(super) use crate::runtime::values::read;
 /// use serde::{Deserialize, Serialize};
 ///
 /// #[derive(Serialize, Deserialize)]
-/// struct Deposit(u64);
+/// struct Deposit { amount: u64 }
+///
+/// #[derive(Serialize, Deserialize)]
+/// struct Receipt { balance: u64 }
 ///
 /// impl Request for Deposit {
 ///     const NAME: &'static str = "deposit";
-///     type Reply = u64; // the new balance
+///     type Reply = Receipt;
 /// }
 /// ```
 pub trait Request: Serialize + DeserializeOwned + Send + 'static {
