@@ -49,14 +49,15 @@ pub enum StartReason {
 pub enum StateStatus {
     /// The previous run handed over a state, and `ChildContext::inherited` returns it.
     Inherited,
-    /// There was no state: the child is new, its previous run handed over nothing, or it was updated without
+    /// There was no state: the child is new, its previous run chose to hand over nothing, or it was updated without
     /// [`keep_state`](crate::ChildSpec::keep_state).
     NoState,
-    /// The previous run handed over a state, and it was lost: it did not arrive in time, its node died or left during the transfer, or
-    /// an earlier start could not decode it. A node has logged and counted the loss.
+    /// The previous run handed over a state, and it was lost: it was too large, it did not arrive in time, its node died or left during
+    /// the transfer, or an earlier start could not decode it. A node has logged and counted the loss.
     Lost,
-    /// The node of the previous run crashed, did not answer, or may be of a version that reports no losses. Whatever that run had in
-    /// memory is gone, so a child that keeps state should act as for [`Lost`](Self::Lost).
+    /// The previous run had no chance to hand over a state, or nothing is known of it. It had called `inherited` and then failed or was
+    /// aborted; or its node crashed, did not answer, or may be of a version that reports no losses. Whatever that run had in memory is
+    /// gone, so a child that keeps state should act as for [`Lost`](Self::Lost).
     Unknown,
 }
 

@@ -30,6 +30,7 @@ mod scope;
 mod seeds;
 mod sockets;
 mod state;
+mod state_use;
 mod streams;
 mod supervisor;
 mod talk;

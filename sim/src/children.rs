@@ -145,6 +145,7 @@ impl Children {
     pub(crate) fn state_report(&self, event: &ChildEvent) -> Option<ChildEvent> {
         match event {
             ChildEvent::Started if self.hand_over => Some(ChildEvent::UsesState),
+            ChildEvent::Exited(Outcome::Aborted) if self.hand_over => Some(ChildEvent::StateUnsaved),
             ChildEvent::Exited(Outcome::Error(error)) if **error == *MISREAD_STATE => {
                 Some(ChildEvent::StateUnreadable(error.clone()))
             }

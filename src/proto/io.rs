@@ -100,6 +100,10 @@ pub enum ChildEvent {
     UsesState,
     /// It has failed, and could not decode that state, with this error. Its end follows.
     StateUnreadable(Arc<str>),
+    /// It has tried to hand over a state, and that was refused. Its end follows.
+    StateRefused,
+    /// It uses state, and has failed or was aborted without handing one over. Its end follows.
+    StateUnsaved,
     /// Its arguments decode: the answer to [`Output::ReadArguments`] if it is not `Declined`.
     Readable,
     /// It ended, before or after it had started. No code of it runs any more.

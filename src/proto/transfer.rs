@@ -22,19 +22,27 @@ const CHUNK_BYTES: usize = 16 << 10;
 pub(crate) enum Content {
     /// The state.
     State(Bytes),
-    /// Only the knowledge that there was one.
-    Lost {
-        /// Whether a node has counted this loss.
-        is_counted: bool,
-    },
+    /// Only the reason why there is none.
+    Missing(Missing),
+}
+
+/// Why the next run of a child that uses state gets none.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Missing {
+    /// It is lost, and no node has counted that yet.
+    Lost,
+    /// It is lost, and a node has counted that.
+    Counted,
+    /// The run failed or was aborted before it handed one over.
+    Unsaved,
 }
 
 impl Content {
-    /// The size of the state, or 0 if it is lost.
+    /// The size of the state, or 0 if it is missing.
     pub(crate) fn len(&self) -> usize {
         match self {
             Content::State(state) => state.len(),
-            Content::Lost { .. } => 0,
+            Content::Missing(_) => 0,
         }
     }
 }
@@ -51,11 +59,8 @@ pub enum Chunk {
         /// The bytes.
         bytes: Bytes,
     },
-    /// There was a state, and it is lost.
-    Lost {
-        /// Whether a node has counted this loss.
-        is_counted: bool,
-    },
+    /// There is no state.
+    Missing(Missing),
 }
 
 impl Chunk {
@@ -65,7 +70,7 @@ impl Chunk {
             Chunk::Bytes { len, offset, bytes } => {
                 *len as usize <= STATE_BYTES_MAX && u64::from(*offset) + bytes.len() as u64 <= u64::from(*len)
             }
-            Chunk::Lost { .. } => true,
+            Chunk::Missing(_) => true,
         }
     }
 
@@ -92,7 +97,7 @@ impl Incoming {
     /// Adds a valid chunk if it is the next one, and returns the content when it is complete.
     pub(crate) fn add(&mut self, chunk: Chunk) -> Option<Content> {
         let (len, offset, bytes) = match chunk {
-            Chunk::Lost { is_counted } => return Some(Content::Lost { is_counted }),
+            Chunk::Missing(missing) => return Some(Content::Missing(missing)),
             Chunk::Bytes { len, bytes, .. } if bytes.len() == len as usize => return Some(Content::State(bytes)),
             Chunk::Bytes { len, offset, bytes } => (len as usize, offset as usize, bytes),
         };

@@ -17,8 +17,9 @@ use tracing::{Span, error_span};
 use super::calls::{Access, ChildRef, Exchange, Inbox, Seat};
 use super::clock::Clock;
 use super::hand_over::{self, StateType};
-use super::orders::{Notice, Order, Orders, Reading, Unread, Unwoken};
+use super::orders::{Notice, Order, Orders, Unread, Unwoken};
 use super::polls::Polls;
+use super::state_use::{Reading, StateUse};
 use super::tasks::shortened;
 use super::writing::NodeSpan;
 use crate::child::ChildId;
@@ -298,7 +299,8 @@ impl ChildContext {
     ///
     /// # Errors
     /// [`StateError`] if the state does not serialize or takes more than
-    /// [`state_bytes_max`](crate::NodeBuilder::state_bytes_max), 1 MiB by default.
+    /// [`state_bytes_max`](crate::NodeBuilder::state_bytes_max), 1 MiB by default. If the run then ends without having handed over
+    /// another one, that counts as a lost state.
     ///
     /// # Example
     /// ```
@@ -326,7 +328,9 @@ impl ChildContext {
     /// ```
     pub fn hand_over<S: Serialize + ?Sized>(&self, state: &S) -> Result<(), StateError> {
         let read_as = self.inner.state_type.get().copied();
-        self.inner.orders.leave(hand_over::write(state, read_as, self.inner.home.desk.state_bytes_max)?);
+        let written = hand_over::write(state, read_as, self.inner.home.desk.state_bytes_max);
+        let written = written.inspect_err(|_| self.inner.orders.use_state(StateUse::note_refusal))?;
+        self.inner.orders.use_state(|state| state.hand_over(written));
         Ok(())
     }
 
@@ -349,7 +353,7 @@ impl ChildContext {
             Ok(Some(_)) => Reading::Decoded,
             Err(error) => Reading::Failed(shortened(&error.to_string())),
         };
-        if self.inner.orders.note_reading(reading) {
+        if self.inner.orders.use_state(|state| state.note_reading(reading)) {
             let _ = home.desk.reports.send((self.inner.run, ChildEvent::UsesState));
         }
         state
@@ -512,19 +516,19 @@ impl ChildContext {
         &self.inner.home.desk.exchange
     }
 
+    /// Reports what this run, which ends now, leaves to the next one.
+    pub(super) fn report_state(&self, has_failed: bool) {
+        if let Some(event) = self.inner.orders.take_state_use().and_then(|state| state.into_event(has_failed)) {
+            let _ = self.inner.home.desk.reports.send((self.inner.run, event));
+        }
+    }
+
     /// Reports what happened to this run. Fails only if the node has gone, which nobody needs to hear then.
     pub(super) fn report(&self, event: ChildEvent) {
         let reports = &self.inner.home.desk.reports;
         if !matches!(event, ChildEvent::Started | ChildEvent::Prepared) {
             // Before anybody hears of the end: the next run may be on this node.
             self.end_inbox(self.order() == Order::GiveUp);
-            if let Some(state) = self.inner.orders.take_left() {
-                let _ = reports.send((self.inner.run, ChildEvent::Leaves(state)));
-            } else if let Some(error) = self.inner.orders.decode_error()
-                && matches!(&event, ChildEvent::Exited(outcome) if outcome.error().is_some())
-            {
-                let _ = reports.send((self.inner.run, ChildEvent::StateUnreadable(error)));
-            }
         }
         let _ = reports.send((self.inner.run, event));
     }

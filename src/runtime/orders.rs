@@ -4,15 +4,15 @@
 use std::future::Future;
 use std::pin::{Pin, pin};
 use std::sync::atomic::{AtomicU8, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 
-use bytes::Bytes;
 use smallvec::SmallVec;
 use tokio::task::AbortHandle;
 use tokio::task::coop::consume_budget;
 
 use super::calls::Seat;
+use super::state_use::StateUse;
 use crate::proto::Time;
 use crate::proto::calls::{Back, Ended, RunMark, Target};
 use crate::reason::StopReason;
@@ -45,24 +45,8 @@ pub(super) struct Notice {
 #[derive(Debug, Default)]
 struct Ending {
     notice: Option<Notice>,
-    /// What the run leaves to the next one.
-    left: Option<Bytes>,
-    reading: Reading,
+    state: StateUse,
     inbox: Seats,
-}
-
-/// What a run has done with the state of the previous one.
-#[derive(Debug, Default)]
-pub(super) enum Reading {
-    /// It has not asked for it.
-    #[default]
-    Never,
-    /// It has asked, and there was none.
-    Absent,
-    /// Every attempt to decode it has failed, the last one with this error.
-    Failed(Arc<str>),
-    /// It has decoded it.
-    Decoded,
 }
 
 /// Who reads the inbox of a run.
@@ -170,31 +154,14 @@ impl Orders {
         self.inside().ending.as_ref()?.notice.clone()
     }
 
-    /// The run leaves this to the next one, in place of what it left before.
-    pub(super) fn leave(&self, state: Bytes) {
-        let before = self.inside().ending.get_or_insert_default().left.replace(state);
-        // Not under the lock: it may be large.
-        drop(before);
+    /// Notes what the run does with state. What `note` returns is dropped without the lock, so it may be large.
+    pub(super) fn use_state<T>(&self, note: impl FnOnce(&mut StateUse) -> T) -> T {
+        note(&mut self.inside().ending.get_or_insert_default().state)
     }
 
-    /// What the run has left, which ends now.
-    pub(super) fn take_left(&self) -> Option<Bytes> {
-        self.inside().ending.as_mut()?.left.take()
-    }
-
-    /// The run has asked for its state. Returns whether for the first time.
-    pub(super) fn note_reading(&self, result: Reading) -> bool {
-        let mut inside = self.inside();
-        let reading = &mut inside.ending.get_or_insert_default().reading;
-        !matches!(reading, Reading::Decoded) && matches!(std::mem::replace(reading, result), Reading::Never)
-    }
-
-    /// Why the run could not decode its state, if it never could.
-    pub(super) fn decode_error(&self) -> Option<Arc<str>> {
-        match &self.inside().ending.as_ref()?.reading {
-            Reading::Failed(error) => Some(error.clone()),
-            Reading::Never | Reading::Absent | Reading::Decoded => None,
-        }
+    /// What the run, which ends now, has done with state.
+    pub(super) fn take_state_use(&self) -> Option<StateUse> {
+        Some(std::mem::take(&mut self.inside().ending.as_mut()?.state))
     }
 
     /// Whoever reads the inbox from now on, in place of who did so before; `None` if it is closed.
@@ -314,6 +281,7 @@ impl Drop for Stopping<'_> {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
     use std::sync::atomic::AtomicUsize;
     use std::task::Wake;
 

@@ -192,7 +192,12 @@ impl Tasks {
     /// Takes note of a report before it is passed on.
     pub(super) fn observe(&mut self, run: RunId, event: &ChildEvent) {
         match event {
-            ChildEvent::Readable | ChildEvent::Leaves(_) | ChildEvent::UsesState | ChildEvent::StateUnreadable(_) => {}
+            ChildEvent::Readable
+            | ChildEvent::Leaves(_)
+            | ChildEvent::UsesState
+            | ChildEvent::StateUnreadable(_)
+            | ChildEvent::StateRefused
+            | ChildEvent::StateUnsaved => {}
             // Whoever it waits for may take as long as that one's shutdown policy allows.
             ChildEvent::Prepared => {
                 let deadline = self.runs.get_mut(run).and_then(|prepared| prepared.deadline.take());
@@ -325,9 +330,10 @@ impl Report {
     }
 
     fn end(&mut self, ended: Result<Result<(), Failure>, String>) {
-        self.ctx.end_inbox(!matches!(ended, Ok(Ok(()))));
+        let has_failed = !matches!(ended, Ok(Ok(())));
+        self.ctx.end_inbox(has_failed);
         let event = self.event_of(ended);
-        self.send(event);
+        self.send(event, has_failed);
     }
 
     fn event_of(&self, ended: Result<Result<(), Failure>, String>) -> ChildEvent {
@@ -354,8 +360,9 @@ impl Report {
         Outcome::Error(format!("init did not return within {limit}").into())
     }
 
-    fn send(&mut self, event: ChildEvent) {
+    fn send(&mut self, event: ChildEvent, has_failed: bool) {
         self.is_sent = true;
+        self.ctx.report_state(has_failed);
         self.ctx.report(event);
     }
 }
@@ -367,7 +374,7 @@ impl Drop for Report {
                 Order::GiveUp => self.not_started(),
                 Order::Run | Order::Stop | Order::Abort => Outcome::Aborted,
             };
-            self.send(ChildEvent::Exited(outcome));
+            self.send(ChildEvent::Exited(outcome), true);
         }
     }
 }

@@ -177,3 +177,34 @@ async fn an_unreadable_state_is_dropped_and_a_readable_one_kept() {
         assert_eq!(member.node.stats().await.unwrap().states_lost, lost);
     }
 }
+
+/// Goal: a run is told "no state" only if the one before chose to hand over none. Method: a child ends in another way each time, on
+/// a node that allows 16 bytes.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_run_learns_why_it_has_no_state() {
+    use StateStatus::{Inherited, Lost, NoState, Unknown};
+    let (sender, mut statuses) = mpsc::unbounded_channel();
+    let run = move |ctx: ChildContext, _| {
+        let sender = sender.clone();
+        async move {
+            ctx.inherited::<String>()?;
+            sender.send(ctx.state_status())?;
+            match ctx.epoch().run {
+                1 => ctx.hand_over("short")?,
+                2 => return Err("it fails".into()),
+                3 => assert!(ctx.hand_over("this is more than sixteen bytes").is_err()),
+                4 => {}
+                _ => ctx.stopping().await,
+            }
+            Ok(())
+        }
+    };
+    let config = Config { backoff_min: Duration::from_millis(10), ..config() };
+    let node = Node::builder(config).state_bytes_max(16).start().await.unwrap();
+    let supervisor = node.scope(SCOPE).kind_fn("ending", run).join().await.unwrap();
+    supervisor.start_child(ChildSpec::raw("e", "ending", "").unwrap()).await.unwrap();
+    for status in [NoState, Inherited, Unknown, Lost, NoState] {
+        assert_eq!(soon("a run starts", statuses.recv()).await, Some(status));
+    }
+    assert_eq!(node.stats().await.unwrap().states_lost, 1);
+}

@@ -235,6 +235,18 @@ fn a_crash_makes_states_lost_or_unknown() {
     assert_eq!(cluster.total_stats().states_lost, stopped as u64);
 }
 
+/// Goal: the next run is not told "no state" if the previous one had no chance to hand it over. Method: a child ignores its stop until it
+/// is aborted.
+#[test]
+fn the_state_of_an_aborted_run_is_unknown() {
+    let mut cluster = cluster(Rules::default(), &["a", "b"]);
+    cluster.children().hand_over();
+    cluster.children().plan(stopping_in(secs(60)));
+    run_child(&mut cluster, A, spec(&id_owned(&["a", "b"], &[(2, "a")]), ""));
+    assert_eq!(leave(&mut cluster, A), Ok(()));
+    assert_eq!((told(&cluster, StateStatus::Unknown), cluster.total_stats().states_lost), (1, 0));
+}
+
 /// Goal: nodes of 0.1.1 get and give states up to 1 MiB, and no message that they do not know. A larger state is counted as lost.
 /// Method: a child moves to such a node and back.
 #[test]

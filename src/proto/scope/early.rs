@@ -156,7 +156,12 @@ impl Scope {
                 outcome.error().cloned().unwrap_or_else(silent)
             }
             ChildEvent::Declined(error) => error.clone(),
-            ChildEvent::Started | ChildEvent::Readable | ChildEvent::Leaves(_) | ChildEvent::StateUnreadable(_) => {
+            ChildEvent::Started
+            | ChildEvent::Readable
+            | ChildEvent::Leaves(_)
+            | ChildEvent::StateUnreadable(_)
+            | ChildEvent::StateRefused
+            | ChildEvent::StateUnsaved => {
                 return true;
             }
             ChildEvent::UsesState => return false,

@@ -3,7 +3,7 @@
 //! Every member is asked before a start. One that holds a state answers Free only when the asker has it, or the transfer has timed
 //! out. It keeps the state until it hears of the next run, because another node may start the child after all.
 //!
-//! A node that knows of a state and can't get it holds [`Content::Lost`] instead, which travels in the same way. The node that starts
+//! A node that knows of a state and can't get it holds [`Content::Missing`] instead, which travels in the same way. The node that starts
 //! the next run counts the loss. If no other node has learnt of the state, the one on which it was handed over does.
 //!
 //! May not: look into a state. It belongs to the child.
@@ -30,7 +30,7 @@ use crate::child::Restart;
 use crate::lines::line;
 use crate::proto::context::Context;
 use crate::proto::group::{Ability, ChildKey, Desired, Record};
-use crate::proto::transfer::Content;
+use crate::proto::transfer::{Content, Missing};
 use crate::proto::{Epoch, InstanceId, Rule};
 use crate::reason::{StartReason, StateStatus};
 
@@ -49,7 +49,9 @@ struct HeldState {
 impl HeldState {
     /// Whether it is up to this node to count the loss, if no run gets it.
     fn counts_here(&self) -> bool {
-        self.source.is_none() && !self.is_known_elsewhere && self.content != Content::Lost { is_counted: true }
+        self.source.is_none()
+            && !self.is_known_elsewhere
+            && matches!(self.content, Content::State(_) | Content::Missing(Missing::Lost))
     }
 }
 
@@ -67,6 +69,11 @@ impl States {
     /// Whether this node has any of a child's state.
     pub(super) fn contains(&self, key: &ChildKey) -> bool {
         self.held.contains_key(key) || self.partials.contains_key(key)
+    }
+
+    /// The member from which this node has a child's state.
+    pub(super) fn source(&self, key: &ChildKey) -> Option<InstanceId> {
+        self.held.get(key)?.source
     }
 
     fn hold(&mut self, key: &ChildKey, epoch: Epoch, content: Content, source: Option<InstanceId>) {
@@ -157,6 +164,15 @@ impl Scope {
         }
     }
 
+    /// A run ends without the state that it should have handed over. A start that fails passes on what it was given.
+    pub(super) fn hold_missing_state(&mut self, key: &ChildKey, missing: Missing) {
+        if let Some(run) = self.children.run(key).filter(|run| run.phase() != Phase::Starting && !run.discards_state)
+            && !self.states.held.contains_key(key)
+        {
+            self.states.hold(key, run.epoch, Content::Missing(missing), None);
+        }
+    }
+
     /// A run fails after it could not decode its state. Its end follows.
     pub(super) fn drop_unreadable_state(&mut self, cx: &mut Context, key: &ChildKey, error: Arc<str>) {
         let Some(run) = self.children.run_mut(key) else { return };
@@ -166,7 +182,7 @@ impl Scope {
         // Only a state that is dropped now earns a free retry, so a child can't loop on it.
         let had_state = self.states.held.get(key).is_some_and(|held| matches!(held.content, Content::State(_)));
         run.troubles().has_dropped_state = had_state && run.phase() == Phase::Starting;
-        self.states.hold(key, run.epoch, Content::Lost { is_counted: true }, None);
+        self.states.hold(key, run.epoch, Content::Missing(Missing::Counted), None);
         cx.stats.states_lost += 1;
         line!(
             [id = key.id().clone(), error],
@@ -193,9 +209,10 @@ impl Scope {
         }
         match &mut held.content {
             Content::State(state) => (Some(state.clone()), StateStatus::Inherited),
-            Content::Lost { is_counted } => {
-                if !std::mem::replace(is_counted, true) {
-                    count_loss(cx, key, "it did not arrive from the node of the previous run");
+            Content::Missing(Missing::Unsaved) => (None, StateStatus::Unknown),
+            Content::Missing(missing) => {
+                if std::mem::replace(missing, Missing::Counted) == Missing::Lost {
+                    count_loss(cx, key, "the previous run could not hand it over, or it did not arrive from there");
                 }
                 (None, StateStatus::Lost)
             }

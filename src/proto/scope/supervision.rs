@@ -19,6 +19,7 @@ use crate::proto::budget::Attempt;
 use crate::proto::context::{Alarm, Context};
 use crate::proto::group::{ChildKey, Claim, ClaimState, Desired, Owned, OwnedKey, Record};
 use crate::proto::stats::nanos;
+use crate::proto::transfer::Missing;
 use crate::proto::wire::{ScopeMessage, Verdict};
 use crate::proto::{ChildEvent, Dot, Epoch, Output, Rule, RunId, StartChild, Time, Wakeup};
 use crate::reason::{StartReason, StopReason};
@@ -171,6 +172,8 @@ impl Scope {
             None => Default::default(),
         };
         self.gaps.begin(&mut gap, cx.now);
+        // A node that leaves waits to hear of the run that has its state.
+        let predecessor = predecessor.or_else(|| self.states.source(key));
         let epoch = Epoch { birth, run };
         let mut run = Run::new(spec, life, epoch, cx.now);
         (run.predecessor, run.gap, run.may_lack_state) = (predecessor, gap, is_unconfirmed);
@@ -261,6 +264,8 @@ impl Scope {
             event if self.note_read(cx, &key, run, &event) || self.note_early(cx, &key, run, &event) => {}
             ChildEvent::Readable | ChildEvent::Prepared => {}
             ChildEvent::Leaves(state) => self.hold_state(cx, &key, state),
+            ChildEvent::StateRefused => self.hold_missing_state(&key, Missing::Lost),
+            ChildEvent::StateUnsaved => self.hold_missing_state(&key, Missing::Unsaved),
             ChildEvent::UsesState => self.note_stateful(&key),
             ChildEvent::StateUnreadable(error) => self.drop_unreadable_state(cx, &key, error),
             ChildEvent::Started => self.run_started(cx, &key),

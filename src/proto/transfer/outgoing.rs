@@ -79,7 +79,7 @@ impl Transfer {
                 let bytes = if from == to { Bytes::new() } else { state.slice(from..to) };
                 Chunk::Bytes { len: state.len() as u32, offset: from as u32, bytes }
             }
-            Content::Lost { is_counted } => Chunk::Lost { is_counted: *is_counted },
+            Content::Missing(missing) => Chunk::Missing(*missing),
         }
     }
 }

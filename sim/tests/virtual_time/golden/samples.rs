@@ -8,7 +8,7 @@ use haulout::proto::group::comparison::SeenStep;
 use haulout::proto::group::replica::{Record, Span};
 use haulout::proto::group::trie::Sums;
 use haulout::proto::group::{Abilities, ChildKey, Claim, ClaimState, Desired, MemberRecord, Owned, OwnedKey, Ranges};
-use haulout::proto::transfer::{Chunk, Receipt};
+use haulout::proto::transfer::{Chunk, Missing, Receipt};
 use haulout::proto::wire::{
     Answer, Ask, Exchange, Fate, Hello, Members, Message, Opening, Purpose, Refusal, Report, ScopeMessage, Sequel,
     Snap, Status, Step, TableEntry, TableState, Turn, Verdict, Welcome,
@@ -235,7 +235,9 @@ fn of_scopes() -> Vec<(&'static str, ScopeMessage)> {
         ("ScopeMessage::Report", ScopeMessage::Report(9, key(), Report::Unknown)),
         ("ScopeMessage::Wanted", ScopeMessage::Wanted(key(), 2)),
         ("ScopeMessage::StateChunk", chunk(Chunk::Bytes { len: 300, offset: 200, bytes: vec![1, 2].into() })),
-        ("Chunk::Lost", chunk(Chunk::Lost { is_counted: true })),
+        ("Chunk::Missing", chunk(Chunk::Missing(Missing::Lost))),
+        ("Missing::Counted", chunk(Chunk::Missing(Missing::Counted))),
+        ("Missing::Unsaved", chunk(Chunk::Missing(Missing::Unsaved))),
         ("ScopeMessage::StateReceipt", receipt(Receipt::Partial(200))),
         ("Receipt::Complete", receipt(Receipt::Complete)),
     ]

@@ -8,7 +8,7 @@ use crate::proto::context::Context;
 use crate::proto::group::{ChildKey, Desired, Record};
 use crate::proto::scope::Scope;
 use crate::proto::scope::children::Local;
-use crate::proto::transfer::{Content, Stage};
+use crate::proto::transfer::{Content, Missing, Stage};
 use crate::proto::{InstanceId, Rule};
 
 /// How many children a log line names.
@@ -92,7 +92,7 @@ impl Scope {
             if let Some(witness) = witness.filter(|_| owner.is_none() && !self.is_safe_elsewhere(&key)) {
                 let held = &self.states.held[&key];
                 if let (Content::State(_), epoch, source) = (&held.content, held.epoch, held.source) {
-                    self.states.hold(&key, epoch, Content::Lost { is_counted: false }, source);
+                    self.states.hold(&key, epoch, Content::Missing(Missing::Lost), source);
                     lost.push(key.id().clone());
                 }
                 self.offer_state(cx, &key, witness);

@@ -9,7 +9,7 @@ use crate::proto::context::Context;
 use crate::proto::group::ChildKey;
 use crate::proto::scope::Scope;
 use crate::proto::scope::children::Local;
-use crate::proto::transfer::{Chunk, Content, Incoming, Receipt};
+use crate::proto::transfer::{Chunk, Content, Incoming, Missing, Receipt};
 use crate::proto::wire::ScopeMessage;
 use crate::proto::{Dot, Epoch, Identity, InstanceId, Rule, Time};
 
@@ -61,8 +61,8 @@ impl Scope {
         partial.heard = cx.now;
         let Some(mut content) = partial.incoming.add(chunk) else { return partial.incoming.receipt() };
         // No run will start that could count it.
-        if content == (Content::Lost { is_counted: false }) && self.owner(key).is_none() {
-            content = Content::Lost { is_counted: true };
+        if content == Content::Missing(Missing::Lost) && self.owner(key).is_none() {
+            content = Content::Missing(Missing::Counted);
             count_loss(cx, key, "its node has left, and no other one can run the child");
         }
         let is_state = matches!(content, Content::State(_));
@@ -126,7 +126,7 @@ impl Scope {
 
     fn hold_loss(&mut self, key: &ChildKey, epoch: Epoch) {
         if self.is_news(key, epoch, false) {
-            self.states.hold(key, epoch, Content::Lost { is_counted: false }, None);
+            self.states.hold(key, epoch, Content::Missing(Missing::Lost), None);
         }
     }
 

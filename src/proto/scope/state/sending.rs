@@ -216,7 +216,7 @@ impl Scope {
         let message = match (format, chunk) {
             (Format::Chunks, chunk) => ScopeMessage::StateChunk { key, life, epoch, chunk },
             (Format::Whole, Chunk::Bytes { bytes, .. }) => ScopeMessage::State(key, epoch, for_released(bytes)),
-            (Format::Whole, Chunk::Lost { .. }) => return None,
+            (Format::Whole, Chunk::Missing(_)) => return None,
         };
         match needs_order {
             true => cx.send_on_stream(to, self.id, message),
