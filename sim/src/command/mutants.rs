@@ -193,6 +193,7 @@ const RARE: &[(Rule, &str)] = &[
     (Rule::WinnerCountsOn, include_str!("../../regressions/concurrent-starts-with-one-birth.toml")),
     (Rule::RelistAfterSync, include_str!("../../regressions/terminate-during-a-stalled-pull.toml")),
     (Rule::RefusalExpires, include_str!("../../regressions/stale-refusal.toml")),
+    (Rule::CalledChildrenStart, include_str!("../../regressions/init-calls-a-sibling.toml")),
 ];
 
 /// Rules that a few seeds find.

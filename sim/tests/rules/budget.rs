@@ -127,3 +127,9 @@ fn retries_leave_slots_to_first_attempts() {
         all_run_within(&mut cluster, 21, secs(10))
     });
 }
+
+/// Goal: the checker notices a called child that gets no start slot.
+#[test]
+fn a_sibling_that_gets_no_slot_breaks_an_invariant() {
+    scenario_needs(Rule::CalledChildrenStart, "init-calls-a-sibling");
+}
