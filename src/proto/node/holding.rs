@@ -11,7 +11,7 @@ use crate::proto::{Identity, InstanceId, Rule, Time, Wakeup};
 
 /// How many members are probed at once. One alone may be silent, or may have been paused too.
 const PROBED_MAX: usize = 3;
-/// Set in the numbers of these probes, and in those of no others.
+/// Set in the numbers of these probes. Other probes have random numbers, half of which have it too.
 const PROBE_BIT: u64 = 1 << 63;
 
 /// A wait for the others' verdict. A member that has declared this node down answers a probe with that, and any other with an echo.
@@ -67,11 +67,10 @@ impl Node {
 
     /// Takes an echo. Says whether it answers such a probe.
     pub(super) fn take_echo_for_hold(&mut self, from: Identity, number: u64) -> bool {
-        if let Some(hold) = self.calls.hold.as_mut().filter(|hold| hold.number == number) {
-            hold.is_answered = true;
-            hold.unanswered.remove(&from.instance);
-            self.calls.hold.take_if(|hold| hold.unanswered.is_empty());
-        }
-        number & PROBE_BIT != 0
+        let Some(hold) = self.calls.hold.as_mut().filter(|hold| hold.number == number) else { return false };
+        hold.is_answered = true;
+        hold.unanswered.remove(&from.instance);
+        self.calls.hold.take_if(|hold| hold.unanswered.is_empty());
+        true
     }
 }
