@@ -373,7 +373,11 @@ impl Lone {
             | Output::Standing(_)
             | Output::Calls { .. }
             | Output::CallFrame { .. }
-            | Output::NoCalls { .. } => {}
+            | Output::NoCalls { .. }
+            | Output::MemberDown { .. }
+            | Output::DrainCalls
+            | Output::CheckCalls { .. }
+            | Output::CallsServed { .. } => {}
         }
     }
 

@@ -149,7 +149,7 @@ impl<C, W> Calls<C, W> {
         to: &Target,
         request: Request,
         caller: C,
-        is_over: IsOver<'_>,
+        check_mark: CheckMark<'_>,
     ) -> CallNo {
         if self.is_draining {
             self.outputs.push_back(CallOutput::Ended { caller, result: Err(Unavailable::NodeGone.into()) });
@@ -157,7 +157,7 @@ impl<C, W> Calls<C, W> {
             return 0;
         }
         let no = self.lanes.call(now, (to, request, until), Some(caller), &mut self.lines, &mut self.outputs);
-        self.settle(now, is_over);
+        self.settle(now, check_mark);
         no
     }
 
@@ -184,10 +184,10 @@ impl<C, W> Calls<C, W> {
     }
 
     /// The answer to [`CallOutput::Seek`]: the node that runs the child, or why calls end that wait for it.
-    pub fn found(&mut self, now: Time, to: &Target, found: Result<InstanceId, Undelivered>, is_over: IsOver<'_>) {
-        self.lanes.drop_unknown_mark(to, is_over);
+    pub fn found(&mut self, now: Time, to: &Target, found: Result<InstanceId, Undelivered>, check_mark: CheckMark<'_>) {
+        self.lanes.drop_unknown_mark(to, check_mark);
         self.lanes.found(now, to, found, &mut self.lines, &mut self.outputs);
-        self.settle(now, is_over);
+        self.settle(now, check_mark);
     }
 
     /// It was not found out for long where a child runs. It is sought again if anybody still waits.
@@ -248,12 +248,12 @@ impl<C, W> Calls<C, W> {
     }
 
     /// Somebody asks a child of this node.
-    pub fn handle_question(&mut self, now: Time, conn: ConnId, question: Question, is_over: IsOver<'_>) {
-        self.take_question(now, conn, question, is_over);
-        self.settle(now, is_over);
+    pub fn handle_question(&mut self, now: Time, conn: ConnId, question: Question, check_mark: CheckMark<'_>) {
+        self.take_question(now, conn, question, check_mark);
+        self.settle(now, check_mark);
     }
 
-    fn take_question(&mut self, now: Time, conn: ConnId, question: Question, is_over: IsOver<'_>) {
+    fn take_question(&mut self, now: Time, conn: ConnId, question: Question, check_mark: CheckMark<'_>) {
         let is_parting = match self.lines.open.get_mut(&conn) {
             Some(line) => {
                 line.unanswered += usize::from(matches!(question, Question::Ask { .. }));
@@ -269,10 +269,10 @@ impl<C, W> Calls<C, W> {
             }
             Question::Anew => return self.forget_others(conn),
             Question::Ping => return self.lines.answer(conn, Answer::Pong),
-            _ if self.relays.has(conn) => return self.relay(now, conn, question, is_over),
+            _ if self.relays.has(conn) => return self.relay(now, conn, question, check_mark),
             _ => {}
         }
-        match self.inboxes.handle(now, conn, question, is_over, &mut self.lines) {
+        match self.inboxes.handle(now, conn, question, check_mark, &mut self.lines) {
             Some(Happened::Wake(waker)) => self.outputs.push_back(CallOutput::Wake(waker)),
             Some(Happened::Outrun { to, epoch }) => self.outputs.push_back(CallOutput::Outrun { to, epoch }),
             None => {}
@@ -390,11 +390,11 @@ impl<C, W> Calls<C, W> {
     }
 
     /// Brings what the two sides of this node have said to each other, and collects who is to be woken.
-    fn settle(&mut self, now: Time, is_over: IsOver<'_>) {
+    fn settle(&mut self, now: Time, check_mark: CheckMark<'_>) {
         loop {
             if let Some(message) = self.lines.inside.pop_front() {
                 match message {
-                    Inside::Question(question) => self.take_question(now, ConnId::LOCAL, question, is_over),
+                    Inside::Question(question) => self.take_question(now, ConnId::LOCAL, question, check_mark),
                     Inside::Answer(answer) => {
                         self.lanes.handle(now, ConnId::LOCAL, answer, &mut self.lines, &mut self.outputs);
                     }
@@ -415,7 +415,7 @@ impl<C, W> Calls<C, W> {
 }
 
 /// Looks up what the node knows about a run.
-pub type IsOver<'a> = &'a dyn Fn(&Target, &RunMark) -> MarkState;
+pub type CheckMark<'a> = &'a dyn Fn(&Target, &RunMark) -> MarkState;
 
 /// For inputs that bring no request to an inbox.
 fn unsure(_: &Target, _: &RunMark) -> MarkState {

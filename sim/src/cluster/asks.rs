@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use haulout::proto::calls::{
-    Answer, Back, CallNo, CallOutput, Calls, Ended, Incoming, IsOver, LINGER, MarkState, Question, Request,
+    Answer, Back, CallNo, CallOutput, Calls, CheckMark, Ended, Incoming, LINGER, MarkState, Question, Request,
     RequestName, RunMark, Seals, Taken, Target,
 };
 use haulout::proto::{
@@ -130,7 +130,7 @@ impl Desk {
 
 /// Looks into the state of a node.
 fn knows(node: &Node) -> impl Fn(&Target, &RunMark) -> MarkState + '_ {
-    |to, run| node.is_over(to.scope(), to.id(), run)
+    |to, run| node.check_mark(to.scope(), to.id(), run)
 }
 
 fn request(number: usize) -> Request {
@@ -182,7 +182,7 @@ impl Cluster {
     }
 
     /// Has the calls of a process do something, and does what they want.
-    fn with_calls(&mut self, at: NodeIdx, act: impl FnOnce(&mut Desk, Time, IsOver<'_>)) {
+    fn with_calls(&mut self, at: NodeIdx, act: impl FnOnce(&mut Desk, Time, CheckMark<'_>)) {
         let Some(process) = self.slots[at.0].process.as_mut() else { return };
         let local = process.local(self.now);
         let Some(desk) = &mut process.desk else { return };
@@ -318,7 +318,7 @@ impl Cluster {
 
     fn hear_calls(&mut self, at: NodeIdx, boot: u32, conn: ConnId, frame: &[u8]) {
         let mut is_broken = false;
-        self.with_calls(at, |desk, local, is_over| {
+        self.with_calls(at, |desk, local, check_mark| {
             let Some((seals, incoming)) = desk.lines.get_mut(&conn) else { return };
             let (mut opened, mut questions, mut answers) = (Vec::new(), Vec::new(), Vec::new());
             let read = seals.hearing.open(frame, &mut opened).and_then(|()| match conn.is_accepted() {
@@ -326,7 +326,7 @@ impl Cluster {
                 false => incoming.read(&opened, |answer: Answer| answers.push(answer)),
             });
             is_broken = read.is_err();
-            questions.into_iter().for_each(|question| desk.calls.handle_question(local, conn, question, is_over));
+            questions.into_iter().for_each(|question| desk.calls.handle_question(local, conn, question, check_mark));
             answers.into_iter().for_each(|answer| desk.calls.handle_answer(local, conn, answer));
         });
         if is_broken {
@@ -378,12 +378,12 @@ impl Cluster {
                 self.asks_heard += 1;
                 self.asks[number].heard = self.asks_heard;
                 self.trace.show(self.now, at, "ask", &(number, &to));
-                self.with_calls(at, |desk, local, is_over| {
+                self.with_calls(at, |desk, local, check_mark| {
                     let to = Target::new(to.0, to.1);
                     if desk.held.insert(to.clone()) {
                         desk.calls.hold(&to);
                     }
-                    let call = desk.calls.call((local, local + left), &to, request(number), number, is_over);
+                    let call = desk.calls.call((local, local + left), &to, request(number), number, check_mark);
                     desk.numbers.insert(number, call);
                 });
             }
@@ -436,7 +436,7 @@ impl Cluster {
     fn seek_child(&mut self, at: NodeIdx, boot: u32, to: Target, not: Option<Epoch>) {
         let Some(process) = self.slots[at.0].process.as_mut() else { return };
         if let Some(found) = process.node.host_of(to.scope(), to.id(), not) {
-            return self.with_calls(at, |desk, local, is_over| desk.calls.found(local, &to, found, is_over));
+            return self.with_calls(at, |desk, local, check_mark| desk.calls.found(local, &to, found, check_mark));
         }
         let local = process.local(self.now);
         let Some(desk) = &mut process.desk else { return };
@@ -458,9 +458,9 @@ impl Cluster {
             Reply::Unavailable(why) => Err((*why).into()),
             _ => Err(Undelivered::from(Unavailable::NodeGone)),
         };
-        self.with_calls(at, |desk, local, is_over| {
+        self.with_calls(at, |desk, local, check_mark| {
             if let Some(to) = desk.seeks.remove(&request) {
-                desk.calls.found(local, &to, found, is_over);
+                desk.calls.found(local, &to, found, check_mark);
             }
         });
         true

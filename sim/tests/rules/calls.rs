@@ -265,3 +265,19 @@ fn a_node_that_leaves_waits_for_its_calls() {
         if answered == 300 { Ok(()) } else { Err(format!("{answered} of 300 calls were answered")) }
     });
 }
+
+/// Goal: a call to a child that waits for its node to come back does not keep that node from leaving. Method: the node itself calls it
+/// while it stops.
+#[test]
+fn a_call_that_needs_the_node_gone_does_not_delay_its_leave() {
+    let (mut cluster, id) = with_planned(Rules::default(), &["a", "b", "c"], stopping_in(millis(100)));
+    let update = cluster.update(A, spec(&id.to_string(), "").wait_for_node(secs(60)).expect("an option"));
+    accepted(&mut cluster, update);
+    cluster.run_for(secs(5));
+    let (began, leave) = (cluster.now(), cluster.leave(B));
+    cluster.run_for(millis(50));
+    ask(&mut cluster, B, &id, secs(9));
+    cluster.wait(leave);
+    assert!(cluster.now().since(began) < SOON, "{:?}", cluster.now().since(began));
+    assert_eq!(results(&cluster), [Some(Err(haulout::Unavailable::NodeGone.into()))]);
+}

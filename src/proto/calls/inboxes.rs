@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use super::messages::{Answer, CallNo, Ended, MarkState, Question, Request, Returned, RunMark, Target};
-use super::{Happened, IsOver, Lines, REQUESTS_MAX, WAITING_BYTES_MAX};
+use super::{CheckMark, Happened, Lines, REQUESTS_MAX, WAITING_BYTES_MAX};
 use crate::proto::group::BucketMap;
 use crate::proto::{ConnId, Rule, Rules, Time};
 
@@ -176,14 +176,14 @@ impl<W> Inboxes<W> {
         now: Time,
         conn: ConnId,
         question: Question,
-        is_over: IsOver<'_>,
+        check_mark: CheckMark<'_>,
         lines: &mut Lines<W>,
     ) -> Option<Happened<W>> {
         match question {
             Question::Ask { call, to, left_ms, seen, request } => {
                 let until = now + Duration::from_millis(left_ms.into());
                 let waiting = Waiting { conn, call, until, request, is_tracked: false };
-                return self.take_in(to, waiting, seen, is_over, lines);
+                return self.take_in(to, waiting, seen, check_mark, lines);
             }
             Question::Withdraw { call, to } => {
                 let inbox = self.open.get_mut(&to)?;
@@ -223,7 +223,7 @@ impl<W> Inboxes<W> {
         to: Target,
         waiting: Waiting,
         seen: Option<RunMark>,
-        is_over: IsOver<'_>,
+        check_mark: CheckMark<'_>,
         lines: &mut Lines<W>,
     ) -> Option<Happened<W>> {
         let (conn, call) = (waiting.conn, waiting.call);
@@ -240,7 +240,7 @@ impl<W> Inboxes<W> {
         {
             let is_same_life = seen.is_of_life_of(&inbox.run);
             let is_older = is_same_life && inbox.run.epoch.run < seen.epoch.run;
-            if is_older || !is_same_life && is_over(&to, &seen) != MarkState::Over {
+            if is_older || !is_same_life && check_mark(&to, &seen) != MarkState::Over {
                 self.give_back_one(conn, call, &to, Returned::Behind, lines);
                 return is_older.then_some(Happened::Outrun { to, epoch: seen.epoch });
             }

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use smallvec::SmallVec;
 
 use super::messages::{Answer, CallNo, MarkState, Question, Request, Returned, RunMark, Target};
-use super::{CallOutput, IsOver, Lines, Outputs};
+use super::{CallOutput, CheckMark, Lines, Outputs};
 use crate::error::{CallError, InDoubt, Unavailable, Undelivered};
 use crate::proto::group::BucketMap;
 use crate::proto::{ConnId, Dot, Epoch, InstanceId, Rule, Rules, Time};
@@ -281,9 +281,9 @@ impl<C> Lanes<C> {
     }
 
     /// Forgets a run whose life has died with all nodes that knew of it. No node will ever say that it is over.
-    pub(super) fn drop_unknown_mark(&mut self, to: &Target, is_over: IsOver<'_>) {
+    pub(super) fn drop_unknown_mark(&mut self, to: &Target, check_mark: CheckMark<'_>) {
         if let Some(lane) = self.lanes.get_mut(to).filter(|lane| lane.tries >= UNKNOWN_MARK_TRIES) {
-            lane.seen.take_if(|seen| seen.epoch.birth != 0 && is_over(to, seen) == MarkState::Unknown);
+            lane.seen.take_if(|seen| seen.epoch.birth != 0 && check_mark(to, seen) == MarkState::Unknown);
         }
     }
 

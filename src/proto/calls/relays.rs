@@ -12,7 +12,7 @@ use std::time::Duration;
 use super::inboxes::RETURNING_MAX;
 use super::lanes::Relayed;
 use super::messages::{Answer, CallNo, MarkState, Question, Returned, RunMark, Target};
-use super::{CallOutput, Calls, IsOver, Lines, REQUESTS_MAX, WAITING_BYTES_MAX};
+use super::{CallOutput, Calls, CheckMark, Lines, REQUESTS_MAX, WAITING_BYTES_MAX};
 use crate::error::{CallError, Undelivered};
 use crate::proto::{ConnId, Rule, Rules, Time};
 
@@ -50,6 +50,8 @@ struct Relay {
 #[derive(Debug, Default)]
 struct Client {
     connected: Time,
+    /// Whether it has had a mark that this node does not know.
+    has_foreign_marks: bool,
     /// Its numbers of calls, with those of this node.
     numbers: BTreeMap<CallNo, CallNo>,
     load: usize,
@@ -154,7 +156,7 @@ impl Relays {
 
 impl<C, W> Calls<C, W> {
     /// Takes a question of a client.
-    pub(super) fn relay(&mut self, now: Time, conn: ConnId, question: Question, is_over: IsOver<'_>) {
+    pub(super) fn relay(&mut self, now: Time, conn: ConnId, question: Question, check_mark: CheckMark<'_>) {
         let Calls { lanes, relays, lines, outputs, .. } = self;
         let Some(client) = relays.clients.get_mut(&conn) else { return };
         if client.returning.len() + client.crowded_out.len() > RETURNING_MAX {
@@ -167,14 +169,18 @@ impl<C, W> Calls<C, W> {
                     return lines.answer(conn, Answer::Returned { call, why });
                 }
                 // The lane is shared with other callers, so it takes only marks that this node can confirm.
-                let unchecked = seen.filter(|seen| !lanes.has_seen(&to, seen));
-                let waived = match unchecked.map(|seen| is_over(&to, &seen)) {
+                let state = seen.filter(|seen| !lanes.has_seen(&to, seen)).map(|seen| check_mark(&to, &seen));
+                let is_new = now.since(client.connected) < UNKNOWN_MARK_WAIT;
+                client.has_foreign_marks |= state == Some(MarkState::Unknown);
+                let waived = match state {
                     None | Some(MarkState::Over) => None,
                     Some(MarkState::Live(seen)) => {
                         lanes.note_seen(&to, seen);
                         None
                     }
-                    Some(MarkState::Unknown) if now.since(client.connected) >= UNKNOWN_MARK_WAIT => seen,
+                    Some(MarkState::Unknown) if !is_new => seen,
+                    // A busy protocol loop must not delay calls. The client itself refuses the reply of an older run.
+                    Some(MarkState::Unsure) if !is_new && !client.has_foreign_marks => None,
                     Some(MarkState::Unknown | MarkState::Unsure) => {
                         client.returning.insert(to);
                         return lines.answer(conn, Answer::Returned { call, why: Returned::Behind });

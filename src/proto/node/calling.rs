@@ -54,6 +54,7 @@ impl Node {
             self.calls.drain = Drain::Begun;
             self.cx.outputs.push_back(Output::DrainCalls);
         }
+        self.scopes.values_mut().for_each(|scope| scope.refuse_seekers_of_waiting(&mut self.cx));
         self.calls.drain == Drain::Begun
     }
 
@@ -121,9 +122,9 @@ impl Node {
     }
 
     /// What this node knows about a run that has replied to a caller.
-    pub fn is_over(&self, scope: ScopeId, id: &ChildId, run: &RunMark) -> MarkState {
+    pub fn check_mark(&self, scope: ScopeId, id: &ChildId, run: &RunMark) -> MarkState {
         match self.scopes.get(&scope).map(|_| self.open_scope(scope)) {
-            Some(Some(scope)) => scope.is_over(&ChildKey::new(id.clone()), run),
+            Some(Some(scope)) => scope.check_mark(&ChildKey::new(id.clone()), run),
             Some(None) => MarkState::Unsure,
             None => MarkState::Unknown,
         }

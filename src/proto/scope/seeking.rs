@@ -2,7 +2,7 @@
 
 use super::Scope;
 use crate::child::Restart;
-use crate::error::Undelivered;
+use crate::error::{Unavailable, Undelivered};
 use crate::info::NotRunning;
 use crate::proto::calls::{MarkState, RunMark};
 use crate::proto::context::Context;
@@ -103,7 +103,7 @@ impl Scope {
     }
 
     /// What is known here about a run that has replied to a caller.
-    pub(crate) fn is_over(&self, key: &ChildKey, run: &RunMark) -> MarkState {
+    pub(crate) fn check_mark(&self, key: &ChildKey, run: &RunMark) -> MarkState {
         let is_seen = self.desired.seen().contains(run.life);
         match self.children.live(key) {
             // A start-up child has the same life in every cluster that lists it, so only the number of a run can be foreign.
@@ -116,6 +116,16 @@ impl Scope {
                 MarkState::Live(RunMark { life: record.dot, ..*run })
             }
             _ => MarkState::Over,
+        }
+    }
+
+    /// This node is about to leave. Calls for children that will wait for its return must not delay that.
+    pub(crate) fn refuse_seekers_of_waiting(&mut self, cx: &mut Context) {
+        let is_waiting =
+            |request: &&RequestId| self.waits.get(request).is_some_and(|key| self.is_left_waiting(cx.now, key));
+        for request in self.sought.keys().filter(is_waiting).copied().collect::<Vec<_>>() {
+            self.cancel(request);
+            cx.reply(request, Reply::Unavailable(Unavailable::NodeGone));
         }
     }
 

@@ -185,8 +185,8 @@ impl Asked {
             return Err(Undelivered::TooLarge { bytes: request.body.len(), max: exchange.body_bytes_max }.into());
         }
         let (caller, reply) = oneshot::channel();
-        let call =
-            exchange.with(|calls, now| calls.call((now, now + within), &held.to, request, caller, &exchange.is_over()));
+        let call = exchange
+            .with(|calls, now| calls.call((now, now + within), &held.to, request, caller, &exchange.check_mark()));
         Ok(InFlight { held, call, reply, within, has_ended: false })
     }
 }

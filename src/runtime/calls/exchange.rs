@@ -199,7 +199,7 @@ impl Exchange {
     }
 
     fn found(self: &Arc<Self>, to: &Target, found: Result<InstanceId, Undelivered>) {
-        self.with(|calls, now| calls.found(now, to, found, &self.is_over()));
+        self.with(|calls, now| calls.found(now, to, found, &self.check_mark()));
     }
 
     /// Has the protocol loop say it when it is known; `None` if that takes too long.
@@ -233,8 +233,8 @@ impl Exchange {
     }
 
     /// Says what the node knows about a run, as far as that can be looked up at once.
-    pub(super) fn is_over(&self) -> impl Fn(&Target, &RunMark) -> MarkState + '_ {
-        |to, run| self.view.peek(|node| node.is_over(to.scope(), to.id(), run)).unwrap_or(MarkState::Unsure)
+    pub(super) fn check_mark(&self) -> impl Fn(&Target, &RunMark) -> MarkState + '_ {
+        |to, run| self.view.peek(|node| node.check_mark(to.scope(), to.id(), run)).unwrap_or(MarkState::Unsure)
     }
 
     /// Says why a child was not reached, if it does not run.

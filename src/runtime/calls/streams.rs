@@ -96,11 +96,11 @@ async fn serve(
     let reader = Reader { reader, decoder, hearing, incoming, early, is_crowded, has_heard };
     if conn.is_accepted() {
         let mut reception = client_of.map(|scope| Reception::new(exchange.clone(), *conn, scope, signals.drains));
-        let is_over = exchange.is_over();
+        let check_mark = exchange.check_mark();
         let hear = |question: &mut Vec<Question>, read| {
             reception.iter_mut().for_each(|reception| reception.take_errands(question));
             exchange.with(|calls, now| {
-                question.drain(..).for_each(|question| calls.handle_question(now, *conn, question, &is_over));
+                question.drain(..).for_each(|question| calls.handle_question(now, *conn, question, &check_mark));
                 calls.note_progress(now, *conn, read);
             });
         };
