@@ -89,6 +89,8 @@ const MAY_BE_MISSING: &[(&str, &str)] = &[
     ("wakeups_late_50ms", "the same"),
     ("wakeups_late_500ms", "the same"),
     ("blocks_noticed", "simulated children have no threads"),
+    ("call_connections_dead", "simulated connections for calls send no keepalives"),
+    ("detached_sends_failed", "simulated users wait for every call"),
     ("refused_serial", "every life has an instance of its own, and nobody forges records"),
 ];
 
