@@ -225,7 +225,7 @@ fn restarts_quietly(rules: Rules, seed: u64) -> Promise {
     }
     let mut cluster = cluster_with(options, names);
     for turn in 0..12 {
-        let at_once = 1 + usize::from(names.len() > 3 && seed / 2 % 2 == 0);
+        let at_once = 1 + usize::from(names.len() > 3 && (seed / 2).is_multiple_of(2));
         let nodes: Vec<_> = (0..at_once).map(|next| NodeIdx((turn + turn / 5 + next) % names.len())).collect();
         for &node in &nodes {
             let leave = cluster.leave(node);
