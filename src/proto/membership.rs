@@ -470,7 +470,7 @@ impl Membership {
         if self.withholds_judgement(now) {
             let later = match &timer {
                 Timer::ProbeRandomMember(_) => Some(self.profile.probe_period()),
-                Timer::ChangeSuspectToDown { .. } => Some(self.suspicion_max()),
+                Timer::ChangeSuspectToDown { .. } => Some(self.stretched(self.suspicion_max())),
                 _ => None,
             };
             if let Some(later) = later {
@@ -509,7 +509,7 @@ impl Membership {
     }
 
     /// The clock jumped: this node was paused. Suspicions raised before count from now, because those suspected had
-    /// no chance to be heard.
+    /// no chance to be heard. Under overload they stay stretched, or each pause would shorten them.
     pub(crate) fn handle_pause(&mut self, now: Time) {
         self.health.note_pause(now);
         self.hearing.restart(now);
@@ -519,7 +519,7 @@ impl Membership {
                 Tick::Swim(timer @ Timer::ChangeSuspectToDown { .. })
                     if !self.rules.lacks(Rule::PauseRenewsSuspicions) =>
                 {
-                    kept.set(now + self.suspicion_max(), Wakeup::Swim, Tick::Swim(timer));
+                    kept.set(now + self.stretched(self.suspicion_max()), Wakeup::Swim, Tick::Swim(timer));
                 }
                 Tick::Swim(timer @ Timer::RemoveDown(_)) => {
                     kept.set(now + REMOVE_DOWN_AFTER, Wakeup::Swim, Tick::Swim(timer));
