@@ -500,8 +500,15 @@ impl Driver {
             Inbound::HandedOver(conn, stream, rest) => {
                 self.streams.ended(conn);
                 if let Some(handover) = self.handovers.remove(&conn) {
+                    let is_closing = handover.is_closing;
                     handover.complete(conn, stream, rest, &self.exchange);
+                    if is_closing {
+                        self.exchange.drain(conn);
+                    }
                 }
+            }
+            Inbound::Frame(conn, bytes) if self.handovers.get(&conn).is_some_and(|handover| handover.is_closing) => {
+                self.handovers.entry(conn).and_modify(|handover| handover.early.push(bytes));
             }
             Inbound::Frame(conn, bytes) if self.streams.is_open(conn) => {
                 self.node.write().handle_stream(now, conn, StreamEvent::Frame(&bytes));
@@ -577,13 +584,18 @@ impl Driver {
         match output {
             Output::Connect { conn, to } => self.streams.connect(conn, to),
             Output::Frame { conn, bytes } => self.streams.send(conn, bytes),
+            // The caller may have sent requests already, so the connection is drained once it is served.
+            Output::Close { conn } if conn.is_accepted() && self.handovers.contains_key(&conn) => {
+                self.handovers.entry(conn).and_modify(|handover| handover.is_closing = true);
+            }
             Output::Close { conn } => {
                 self.handover_failed(conn);
                 self.streams.close(conn);
                 self.exchange.drain(conn);
             }
             Output::Calls { conn, peer, abilities, seals, client_of } => {
-                self.handovers.insert(conn, Handover { peer, abilities, seals, client_of, early: Vec::new() });
+                self.handovers
+                    .insert(conn, Handover { peer, abilities, seals, client_of, early: Vec::new(), is_closing: false });
                 self.streams.hand_over(conn);
             }
             Output::CallFrame { conn, bytes } => {

@@ -122,6 +122,7 @@ impl NodeBuilder {
     /// its state; with zero, always. Default: 2 s.
     ///
     /// It does not limit how long a transfer takes. Progress is every 16 KiB that the receiving node acknowledges, of any state.
+    /// Four round trips are added, and an overloaded node stretches it as it does its other timeouts.
     ///
     /// # Example
     /// ```

@@ -23,6 +23,8 @@ use crate::proto::{Epoch, Identity, InstanceId, Output, Reply, RequestId, Rule, 
 const LOOK_INTERVAL: Duration = Duration::from_millis(20);
 /// How long it waits for each child that it hands over until it looks again: some ten times what it takes to look.
 const LOOK_INTERVAL_PER_CHILD: Duration = Duration::from_micros(4);
+/// The same for each state that it holds.
+const LOOK_INTERVAL_PER_STATE: Duration = Duration::from_micros(200);
 /// How long after the last stop was ordered a child that has not ended counts as stuck.
 const STUCK_AFTER: Duration = Duration::from_secs(1);
 
@@ -123,8 +125,13 @@ impl Node {
         let Some(leaving) = &mut self.leaving else { return };
         if leaving.next_look.is_none_or(|next| next <= now) {
             let left = u32::try_from(leaving.handing_over.len()).unwrap_or(u32::MAX);
-            let pause =
-                LOOK_INTERVAL_PER_CHILD.saturating_mul(left).min(leaving.deadline.since(now)).max(LOOK_INTERVAL);
+            let states = u32::try_from(self.scopes.values().map(Scope::states_held).sum::<usize>()).unwrap_or(u32::MAX);
+            let for_states = LOOK_INTERVAL_PER_STATE.saturating_mul(states).min(TELLING_MAX / 4);
+            let pause = LOOK_INTERVAL_PER_CHILD
+                .saturating_mul(left)
+                .max(for_states)
+                .min(leaving.deadline.since(now))
+                .max(LOOK_INTERVAL);
             leaving.next_look = Some(now + pause);
             self.cx.set_timer(pause, Wakeup::Call, Alarm::Leave);
         }

@@ -13,6 +13,8 @@ use crate::proto::group::ChildKey;
 const RETRY_MIN: Duration = Duration::from_millis(200);
 /// The wait grows by its first value with each retry in a row, up to this factor.
 const RETRY_FACTOR_MAX: u32 = 8;
+/// How often an announcement is repeated. More often, a member that is slow to reply would be flooded with them.
+const ANNOUNCE_EVERY: Duration = Duration::from_millis(400);
 /// What a transfer takes of the window besides its state.
 const OVERHEAD_BYTES: usize = 64;
 
@@ -42,6 +44,8 @@ struct Transfer {
     reported: usize,
     /// Whether the member has replied at all, so that it knows of the state.
     is_known: bool,
+    /// When the state may be announced next.
+    next_announcement: Time,
     /// When the wait for the next acknowledgement began.
     waits_since: Time,
 }
@@ -69,6 +73,10 @@ impl Transfer {
         }
         let (from, len) = (self.sent, self.content.len());
         let to = if self.is_whole { len } else { len.min(from + CHUNK_BYTES) };
+        if to - from == len {
+            // The whole state needs no announcement, unless it is not acknowledged.
+            self.next_announcement = now + ANNOUNCE_EVERY;
+        }
         self.sent = if to == len { self.end() } else { to };
         self.chunk(from, to)
     }
@@ -136,6 +144,11 @@ impl Outgoing {
         self.window.bytes()
     }
 
+    /// How long the last measured chunk took to be acknowledged, up to a second.
+    pub(crate) fn round_trip(&self) -> Duration {
+        self.window.last_rtt().min(Duration::from_secs(1))
+    }
+
     /// When the member last acknowledged new bytes of any state.
     pub(crate) fn last_progress(&self) -> Time {
         self.last_progress
@@ -167,6 +180,7 @@ impl Outgoing {
             acked: 0,
             reported: 0,
             is_known: false,
+            next_announcement: now,
             waits_since: now,
         };
         self.transfers.insert(key.clone(), transfer);
@@ -203,9 +217,12 @@ impl Outgoing {
         chunks
     }
 
-    /// A chunk that announces a state, if the member may not know of it yet. It fits into a datagram and ignores the window.
-    pub(crate) fn announcement(&self, key: &ChildKey) -> Option<Chunk> {
-        let transfer = self.transfers.get(key).filter(|transfer| !transfer.is_known && !transfer.is_whole)?;
+    /// A chunk that announces a state, if the member may not know of it yet and one is due. It fits into a datagram and ignores the window.
+    pub(crate) fn announcement(&mut self, now: Time, key: &ChildKey) -> Option<Chunk> {
+        let is_due =
+            |transfer: &&mut Transfer| !transfer.is_known && !transfer.is_whole && transfer.next_announcement <= now;
+        let transfer = self.transfers.get_mut(key).filter(is_due)?;
+        transfer.next_announcement = now + ANNOUNCE_EVERY;
         Some(transfer.chunk(0, 0))
     }
 
@@ -236,13 +253,13 @@ impl Outgoing {
         receipt == Receipt::Complete
     }
 
-    /// Counts `elapsed` as time without progress, and queues again what is overdue.
-    pub(crate) fn handle_tick(&mut self, now: Time, elapsed: Duration) {
+    /// Counts `elapsed` as time without progress, and queues again what is overdue. It is sent again at least twice within `timeout`.
+    pub(crate) fn handle_tick(&mut self, now: Time, elapsed: Duration, timeout: Duration) {
         if self.backlog == 0 {
             return;
         }
         self.stalled_for += elapsed;
-        let patience = (RETRY_MIN + 2 * self.window.last_rtt().min(5 * RETRY_MIN)) * (1 + self.retries);
+        let patience = ((RETRY_MIN + 2 * self.round_trip()) * (1 + self.retries)).min(timeout / 3).max(RETRY_MIN);
         let is_overdue = |transfer: &Transfer| {
             // One message shows no progress until it has arrived: a second for each MiB.
             let size = Duration::from_micros(if transfer.is_whole { transfer.content.len() as u64 } else { 0 });

@@ -7,8 +7,8 @@ use rand_core::{Rng, SeedableRng};
 use super::*;
 use crate::child::ChildId;
 use crate::config::Profile;
-use crate::proto::Time;
 use crate::proto::group::ChildKey;
+use crate::proto::{STATE_TIMEOUT, Time};
 
 const STEP: Duration = Duration::from_millis(1);
 
@@ -52,7 +52,7 @@ fn transfer(sizes: &[usize], rate: usize, mut is_lost: impl FnMut() -> bool) -> 
                 outgoing.acknowledge(now, &key, receipt);
             }
         }
-        outgoing.handle_tick(now, STEP);
+        outgoing.handle_tick(now, STEP, STATE_TIMEOUT);
     }
     for (number, len) in sizes.iter().enumerate() {
         assert!(arrived[&key(number)] == state(number, *len), "state {number} has changed");
@@ -89,8 +89,34 @@ fn a_transfer_resumes_where_the_receiver_is() {
     outgoing.acknowledge(Time::ZERO, &key(0), Receipt::Partial(2 * CHUNK_BYTES as u32));
     outgoing.acknowledge(Time::ZERO, &key(0), Receipt::Partial(0));
     let later = Time::ZERO + Duration::from_secs(1);
-    outgoing.handle_tick(later, STEP);
+    outgoing.handle_tick(later, STEP, STATE_TIMEOUT);
     assert!(matches!(outgoing.poll_chunks(later)[0].1, Chunk::Bytes { offset: 0, .. }));
+}
+
+/// Goal: a lost chunk is sent again well before the timeout, also after a slow round trip. Method: the first state takes a second to be
+/// acknowledged, and the second one never is.
+#[test]
+fn a_retry_comes_before_the_timeout() {
+    let mut outgoing = Outgoing::new(Window::new(Profile::Lan, usize::MAX));
+    let at = |millis| Time::ZERO + Duration::from_millis(millis);
+    outgoing.add(at(0), &key(0), state(0, 10), false);
+    outgoing.poll_chunks(at(0));
+    outgoing.acknowledge(at(1_000), &key(0), Receipt::Complete);
+    outgoing.add(at(1_000), &key(1), state(1, 10), false);
+    let sent = (1_000..3_000).step_by(50).map(|millis| {
+        outgoing.handle_tick(at(millis), STEP, STATE_TIMEOUT);
+        outgoing.poll_chunks(at(millis)).len()
+    });
+    assert_eq!(sent.sum::<usize>(), 3);
+}
+
+/// Goal: a member that is slow to reply is not flooded. Method: an announcement is requested every millisecond for a second.
+#[test]
+fn announcements_are_repeated_rarely() {
+    let mut outgoing = Outgoing::new(Window::new(Profile::Lan, usize::MAX));
+    outgoing.add(Time::ZERO, &key(0), state(0, 10), false);
+    let announced = (0..1_000).filter_map(|millis| outgoing.announcement(Time::ZERO + millis * STEP, &key(0)));
+    assert_eq!(announced.count(), 3);
 }
 
 #[test]

@@ -39,6 +39,8 @@ pub(in crate::runtime) struct Handover {
     pub(in crate::runtime) client_of: Option<ScopeId>,
     /// What came before the loop had given it away.
     pub(in crate::runtime) early: Vec<Bytes>,
+    /// Whether the protocol has closed it meanwhile.
+    pub(in crate::runtime) is_closing: bool,
 }
 
 impl Handover {

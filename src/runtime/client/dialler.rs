@@ -109,6 +109,7 @@ impl Dialler {
             seals,
             client_of: Some(self.caller.scope),
             early: Vec::new(),
+            is_closing: false,
         };
         handover.complete(ConnId(self.dialled), stream, rest, &self.exchange);
         Ok(())

@@ -15,6 +15,11 @@ use crate::proto::{InstanceId, Rule};
 const NAMED_MAX: usize = 8;
 
 impl Scope {
+    /// How many states this node holds.
+    pub(crate) fn states_held(&self) -> usize {
+        self.states.held.len()
+    }
+
     /// The children that have ended here and whose states this node holds.
     fn idle_with_state(&self) -> Vec<ChildKey> {
         let is_idle = |key: &&ChildKey| matches!(self.children.local(key), Local::Idle(_));

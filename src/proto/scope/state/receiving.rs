@@ -100,7 +100,7 @@ impl Scope {
     /// Whether a start has to wait for a silent member, because a state was on its way from there within `state_timeout`.
     pub(in crate::proto::scope) fn awaits_state_from(&self, cx: &Context, key: &ChildKey, member: InstanceId) -> bool {
         let partial = self.states.partials.get(key).and_then(|partials| partials.get(&member));
-        partial.is_some_and(|partial| cx.now.since(partial.heard) < cx.state_timeout)
+        partial.is_some_and(|partial| cx.now.since(partial.heard) < cx.membership.stretched(cx.state_timeout))
             && !cx.rules.lacks(Rule::StateSenderIsAwaited)
     }
 

@@ -45,13 +45,19 @@ impl Route {
         self.outgoing.backlog() > 0 || !self.stops.is_empty()
     }
 
+    /// `state_timeout`, and more while the nodes are overloaded: then acknowledgements are late although they come.
+    fn timeout(&self, cx: &Context) -> Duration {
+        cx.membership.stretched(cx.state_timeout) + 4 * self.outgoing.round_trip()
+    }
+
     /// Whether the member has acknowledged nothing for `state_timeout`.
     pub(super) fn is_stalled(&self, cx: &Context) -> bool {
-        self.outgoing.stalled_for() >= cx.state_timeout
+        cx.state_timeout.is_zero() || self.outgoing.stalled_for() >= self.timeout(cx)
     }
 
     /// Notes an ask for a child. Returns whether its transfer has timed out.
     fn note_ask(&mut self, cx: &Context, key: &ChildKey, asker: &Asker) -> bool {
+        let timeout = self.timeout(cx);
         let first = || Waiting { asker: asker.clone(), asked: cx.now, waited: Duration::ZERO };
         let waiting = self.waiting.entry(key.clone()).or_insert_with(first);
         let progress = self.outgoing.last_progress();
@@ -61,7 +67,7 @@ impl Route {
         let gap = cx.now.since(std::mem::replace(&mut waiting.asked, cx.now));
         waiting.waited += if cx.rules.lacks(Rule::StateTimeoutNeedsAsks) { gap } else { gap.min(GAP_MAX) };
         waiting.asker = asker.clone();
-        waiting.waited >= cx.state_timeout
+        waiting.waited >= timeout
     }
 }
 
@@ -186,27 +192,24 @@ impl Scope {
             if cx.state_timeout.is_zero() {
                 outgoing.abandon(key);
             }
-            // A small state that is sent at once needs no announcement.
-            if self.send_chunks(cx, to).is_some_and(|(last, chunk)| last == *key && !chunk.needs_order()) {
-                return Some(Stage::Sending);
-            }
+            self.send_chunks(cx, to);
         }
-        let outgoing = &self.states.routes.get(to)?.outgoing;
+        let outgoing = &mut self.states.routes.to(cx, to).outgoing;
         let stage = outgoing.stage(key);
-        if let Some(announcement) = outgoing.announcement(key).filter(|_| !cx.rules.lacks(Rule::StateIsAnnounced)) {
+        if let Some(announcement) =
+            outgoing.announcement(cx.now, key).filter(|_| !cx.rules.lacks(Rule::StateIsAnnounced))
+        {
             self.send_chunk(cx, to, key, announcement);
         }
         stage
     }
 
-    /// Fills the window to a member. Returns the last chunk that was sent.
-    fn send_chunks(&mut self, cx: &mut Context, to: InstanceId) -> Option<(ChildKey, Chunk)> {
-        let mut chunks = self.states.routes.to(cx, to).outgoing.poll_chunks(cx.now);
-        for (key, chunk) in &chunks {
-            self.send_chunk(cx, to, key, chunk.clone());
+    /// Fills the window to a member.
+    fn send_chunks(&mut self, cx: &mut Context, to: InstanceId) {
+        for (key, chunk) in self.states.routes.to(cx, to).outgoing.poll_chunks(cx.now) {
+            self.send_chunk(cx, to, &key, chunk);
         }
         self.set_transfer_timer(cx);
-        chunks.pop()
     }
 
     fn send_chunk(&self, cx: &mut Context, to: InstanceId, key: &ChildKey, chunk: Chunk) -> Option<()> {
@@ -263,7 +266,7 @@ impl Scope {
         let busy = self.states.routes.iter().filter(|(_, route)| route.is_busy());
         for member in busy.map(|(member, _)| member).collect::<Vec<_>>() {
             let route = self.states.routes.to(cx, member);
-            route.outgoing.handle_tick(cx.now, cx.now.since(since).min(GAP_MAX));
+            route.outgoing.handle_tick(cx.now, cx.now.since(since).min(GAP_MAX), route.timeout(cx));
             route.stops.expire(cx.now);
             self.resume_stops(cx, member);
             self.send_chunks(cx, member);
