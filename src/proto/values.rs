@@ -1,6 +1,6 @@
 //! The bytes of requests, replies, state and named arguments: MessagePack, extended for values that it can't express.
 //!
-//! Most values are plain MessagePack, as in the released revisions. An extended value begins with [`EXTENDED`] and contains marks. A
+//! Most values are plain MessagePack, as in the released revisions. An extended value begins with `EXTENDED` and contains marks. A
 //! mark is the one byte that MessagePack never uses, followed by the `Mark`. Released nodes get the value without them: see
 //! [`for_released`].
 //!
