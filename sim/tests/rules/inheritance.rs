@@ -135,7 +135,7 @@ fn a_state_is_sent_again_after_a_failed_start() {
     });
 }
 
-/// Goal: the timeout for a state does not run out while nobody asks for it. Method: both nodes are paused for three seconds, which
+/// Goal: the timeout for a state does not run out while nobody asks for it. Method: both nodes are paused for seven seconds, which
 /// the profile allows, and TCP works only a little later.
 #[test]
 fn a_state_waits_for_an_owner_that_does_not_ask() {
@@ -149,7 +149,7 @@ fn a_state_waits_for_an_owner_that_does_not_ask() {
         let _ = cluster.leave(A);
         cluster.run_for(millis(200));
         [A, B].into_iter().for_each(|node| cluster.pause(node));
-        cluster.run_for(secs(3));
+        cluster.run_for(secs(7));
         [A, B].into_iter().for_each(|node| cluster.resume(node));
         cluster.run_for(millis(300));
         cluster.heal();
