@@ -263,7 +263,7 @@ impl<C, W> Calls<C, W> {
             None => return,
         };
         match question {
-            // Whoever has only a key that was dropped must not be served for as long as it keeps the stream busy.
+            // A peer that has only a dropped key must not be able to stay by keeping the connection busy.
             Question::Ask { call, .. } if is_parting => {
                 return self.lines.answer(conn, Answer::Returned { call, why: Returned::Behindhand });
             }

@@ -349,7 +349,7 @@ pub enum Output {
     /// The node has left; drop it after what was queued has been sent.
     Left,
     /// Both ends of this stream have shaken hands, and from now on it is for [`calls`](super::calls) alone: whoever calls this may serve it
-    /// by itself. Its end is told as that of any other. [`Output::Close`] says that it is to be drained.
+    /// by itself. Its end is reported like that of any other. [`Output::Close`] says that it is to be drained.
     Calls {
         /// Which stream.
         conn: ConnId,

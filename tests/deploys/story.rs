@@ -20,7 +20,7 @@ struct Service {
     config: Config,
     gateway: Supervisor,
     processes: VecDeque<Process>,
-    /// Twice as many as nodes, used in turn. All are seeds.
+    /// Twice as many as nodes, used in turn. They are the seeds of the client.
     addrs: Vec<SocketAddr>,
     launches: usize,
     began: Instant,

@@ -45,7 +45,7 @@ impl Membership {
         changed
     }
 
-    /// The bump of whoever is known at an address.
+    /// The bump of the member that is known at an address.
     pub(crate) fn bump_at(&self, addr: SocketAddr) -> u32 {
         let known = self.foca.iter_membership_state().find(|member| member.id().addr == addr);
         known.map_or(0, |member| member.id().bump)
