@@ -8,19 +8,23 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-mod check;
 mod durations;
 mod environment;
+mod fields;
+pub(crate) mod host_port;
+pub(crate) mod key;
 mod limits;
 mod profile;
-mod reading;
+pub(crate) mod redact;
 mod security;
+pub(crate) mod suggest;
+mod validation;
 mod value;
 
-pub use check::ConfigError;
 pub use limits::Limits;
 pub use profile::Profile;
 pub use security::Security;
+pub use validation::ConfigError;
 #[cfg(feature = "runtime")]
 pub(crate) use value::words;
 

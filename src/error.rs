@@ -12,10 +12,10 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-use crate::child::{ChildId, GROUP_CHILDREN_MAX, Kind, Spec};
 use crate::config::ConfigError;
-use crate::key::{HOW_TO_MAKE, KEYS_MAX, KeyError};
-use crate::secret::hide;
+use crate::config::key::{HOW_TO_MAKE, KEYS_MAX, KeyError};
+use crate::config::redact::hide;
+use crate::spec::{ChildId, GROUP_CHILDREN_MAX, Kind, Spec};
 pub use calls::{CallError, InDoubt, Undelivered};
 pub use client::{ClientError, ConnectError, WatchError};
 

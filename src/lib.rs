@@ -156,42 +156,28 @@ mod calls_page {}
 #[doc = include_str!("../docs/clients.md")]
 mod clients_page {}
 
-mod child;
 mod config;
 mod error;
-mod host_port;
-mod info;
-mod key;
-mod lines;
-mod nearest;
+mod logging;
+mod spec;
+mod status;
 #[doc = include_str!("operations/guide.md")]
 #[doc = include_str!("operations/log.md")]
 #[doc = include_str!("operations/figures.md")]
 pub mod operations {}
 pub mod proto;
-mod reason;
 #[cfg(feature = "runtime")]
 mod runtime;
-mod secret;
 
-pub use child::{
-    ARGS_BYTES_MAX, Applied, ChildId, ChildSpec, GROUP_CHILDREN_MAX, Kind, NAME_BYTES_MAX, NODE_SELECTOR_MAX,
-    NODE_WAIT_MAX, NodeSelector, Restart, Shutdown, Spec,
-};
+pub use config::host_port::{HostPort, HostPortError};
+pub use config::key::{Key, KeyError};
 pub use config::{Config, ConfigError, Limits, Profile, Security};
 pub use error::{
     ApplyError, CallError, ClientError, ConnectError, InDoubt, JoinScopeError, LeaveError, SetKeyringError, SpecError,
     StartError, StartNodeError, StateError, TerminateError, Unavailable, Undelivered, UpdateError, WaitError,
     WatchError, WhereisError,
 };
-pub use host_port::{HostPort, HostPortError};
-pub use info::{
-    Blocked, ChildInfo, ChildState, ChildStatus, Event, Location, MemberInfo, NotRunning, Outcome, RefusalReason,
-    SilentMember, Standing, Unplaced, Which,
-};
-pub use key::{Key, KeyError};
 pub use proto::{Epoch, Figure, FigureKind, InstanceId, ScopeStats, Stats};
-pub use reason::{StartReason, StateStatus, StopReason};
 #[cfg(feature = "doctor")]
 pub use runtime::doctor;
 #[cfg(feature = "runtime")]
@@ -199,4 +185,13 @@ pub use runtime::{
     Apply, BoxError, CallChild, CallEach, Child, ChildContext, ChildRef, ChildWatch, Client, Inbox, Node, NodeBuilder,
     Received, Replies, ReplyTo, Request, ScopeBuilder, SendToChild, StartChild, StartOrUpdate, Started,
     StartedOrUpdated, Supervisor, TerminateChild, UpdateChild,
+};
+pub use spec::{
+    ARGS_BYTES_MAX, Applied, ChildId, ChildSpec, GROUP_CHILDREN_MAX, Kind, NAME_BYTES_MAX, NODE_SELECTOR_MAX,
+    NODE_WAIT_MAX, NodeSelector, Restart, Shutdown, Spec,
+};
+pub use status::reasons::{StartReason, StateStatus, StopReason};
+pub use status::{
+    Blocked, ChildInfo, ChildState, ChildStatus, Event, Location, MemberInfo, NotRunning, Outcome, RefusalReason,
+    SilentMember, Standing, Unplaced, Which,
 };

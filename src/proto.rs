@@ -8,55 +8,33 @@
 //! Public for the simulator and the benchmarks; no part of the crate's stable interface.
 #![doc(hidden)]
 
-mod allowance;
-mod budget;
-pub mod calls;
+mod admission;
+pub(crate) mod base;
 mod context;
-mod entry;
-mod fanout;
-mod few;
-pub mod group;
-mod half_open;
-pub(crate) mod hash;
-pub(crate) mod hint;
-mod ids;
+pub mod crdt;
 mod io;
-mod links;
 mod membership;
 mod node;
-pub(crate) mod outbox;
-pub mod packet;
-mod parts;
 pub mod placement;
-mod questions;
-mod round_trip;
-mod runs;
+pub mod rpc;
 mod scope;
-mod sequel;
 mod simulation;
-mod sources;
-pub mod spreading;
 mod stats;
 #[cfg(test)]
 mod testing;
-mod throttle;
-mod time;
-mod timer;
-mod traffic;
-pub mod transfer;
-pub mod values;
+pub mod transport;
 pub mod wire;
 
-pub use crate::child::{ChildSet, Revision};
-pub use entry::Lookup;
-pub use fanout::Fanout;
-pub use half_open::HALF_OPEN_MAX;
-pub use ids::{Dot, Epoch, Identity, InstanceId, ScopeId};
+pub use crate::spec::{ChildSet, Revision};
+pub use admission::Lookup;
+pub use base::fanout::Fanout;
+pub use base::ids::{Dot, Epoch, Identity, InstanceId, ScopeId};
+pub use base::run_table::Runs;
+pub use base::time::Time;
 pub use io::*;
 pub use node::{Birth, Node, Size, Unknown};
-pub use runs::Runs;
 #[cfg(feature = "simulation")]
 pub use simulation::nearest;
 pub use simulation::{FaultSites, Rule, Rules, Site};
 pub use stats::{Figure, FigureKind, ScopeStats, Stats};
-pub use time::Time;
+pub use transport::half_open::HALF_OPEN_MAX;

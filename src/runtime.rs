@@ -1,48 +1,22 @@
 //! The tokio side: handles, sockets, timers, child tasks. It makes no decision of the protocol; those are in `proto`.
 
-mod apply;
-mod arguments;
-mod bursts;
-mod calls;
-mod choices;
+pub(crate) mod api;
+pub(crate) mod child;
 mod client;
 mod clock;
-mod context;
-mod couriers;
+pub(crate) mod codec;
 #[cfg(feature = "doctor")]
 pub mod doctor;
 mod driver;
-mod frames;
-mod hand_over;
-mod keys;
-mod kinds;
-mod launch;
-mod log;
-#[cfg(feature = "metrics")]
-mod metrics;
-mod news;
-mod node;
-mod or_update;
-mod orders;
-mod polls;
-mod pulse;
-mod scope;
-mod seeds;
-mod sockets;
-mod state;
-mod state_use;
-mod streams;
-mod supervisor;
-mod talk;
-mod tasks;
-mod values;
-mod writing;
+pub(crate) mod net;
+pub(crate) mod observe;
+mod rpc;
 
-pub use apply::Apply;
-pub use calls::{CallChild, CallEach, ChildRef, ChildWatch, Inbox, Received, Replies, ReplyTo, Request, SendToChild};
+pub use api::apply::Apply;
+pub use api::node::{Node, NodeBuilder};
+pub use api::or_update::{StartOrUpdate, StartedOrUpdated};
+pub use api::scope_builder::ScopeBuilder;
+pub use api::supervisor::{StartChild, Started, Supervisor, TerminateChild, UpdateChild};
+pub use child::context::{BoxError, Child, ChildContext};
 pub use client::Client;
-pub use context::{BoxError, Child, ChildContext};
-pub use node::{Node, NodeBuilder};
-pub use or_update::{StartOrUpdate, StartedOrUpdated};
-pub use scope::ScopeBuilder;
-pub use supervisor::{StartChild, Started, Supervisor, TerminateChild, UpdateChild};
+pub use rpc::{CallChild, CallEach, ChildRef, ChildWatch, Inbox, Received, Replies, ReplyTo, Request, SendToChild};

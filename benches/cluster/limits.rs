@@ -6,9 +6,9 @@ use std::net::{Ipv4Addr, TcpListener, TcpStream, UdpSocket};
 use std::sync::Arc;
 use std::time::Duration;
 
-use haulout::proto::group::ChildKey;
-use haulout::proto::group::records::Desired;
-use haulout::proto::group::replica::Record;
+use haulout::proto::crdt::ChildKey;
+use haulout::proto::crdt::records::Desired;
+use haulout::proto::crdt::replica::Record;
 use haulout::proto::wire::{Message, ScopeMessage};
 use haulout::proto::{Dot, InstanceId};
 use haulout::{BoxError, ChildId, ChildSpec, Spec};

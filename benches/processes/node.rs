@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use haulout::proto::group::ChildKey;
+use haulout::proto::crdt::ChildKey;
 use haulout::{BoxError, Child, ChildContext, ChildSpec, ChildState, Config, Key, Node, Security, Supervisor, Which};
 use rustix::time::{ClockId, clock_gettime};
 use serde::{Deserialize, Serialize};

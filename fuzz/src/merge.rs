@@ -5,8 +5,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use haulout::proto::group::comparison::{Comparison, SeenStep};
-use haulout::proto::group::{BucketMap, ChildKey, Desired, Merge, Record, Replica, Seen};
+use haulout::proto::crdt::comparison::{Comparison, SeenStep};
+use haulout::proto::crdt::{BucketMap, ChildKey, Desired, Merge, Record, Replica, Seen};
 use haulout::proto::{Dot, InstanceId, Rules};
 use haulout::{ChildId, ChildSpec};
 use serde::{Deserialize, Serialize};

@@ -1,7 +1,7 @@
 //! How much memory bytes from the network can make a decoder ask for. A test of its own, because the allocator that counts
 //! is that of the whole process.
 
-use haulout::proto::packet::{Binding, Codec, seal_plaintext};
+use haulout::proto::transport::packet::{Binding, Codec, seal_plaintext};
 use haulout::proto::wire::Message;
 use haulout::proto::{Identity, InstanceId};
 use peak_alloc::PeakAlloc;

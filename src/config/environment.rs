@@ -2,12 +2,12 @@
 
 use std::ffi::OsString;
 
-use super::reading::{LIMITS, NODE};
+use super::fields::{LIMITS, NODE};
 use super::value::Value;
 use super::{Config, ConfigError, security};
-use crate::key::bare;
-use crate::lines::line;
-use crate::nearest::nearest;
+use crate::config::key::bare;
+use crate::config::suggest::nearest;
+use crate::logging::line;
 
 /// What every variable begins with.
 const PREFIX: &str = "HAULOUT_";

@@ -6,10 +6,10 @@ use std::path::PathBuf;
 use serde::Serialize;
 use serde::de::{Deserialize, Deserializer, Error};
 
-use super::reading::unknown;
+use super::fields::unknown;
 use super::value::Value;
-use crate::key::{self, Key};
-use crate::secret::shown;
+use crate::config::key::{self, Key};
+use crate::config::redact::shown;
 
 /// The fields below `security`.
 pub(super) const NAMES: [&str; 5] = ["mode", "allow_beyond_loopback", "keys", "file", "env"];

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 
-use crate::host_port::read_address;
-use crate::secret::{is_secret, shown};
+use crate::config::host_port::read_address;
+use crate::config::redact::{is_secret, shown};
 
 /// A value, before anybody knows what it is meant for.
 #[derive(Debug)]

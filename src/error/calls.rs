@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use super::{SpecError, Unavailable};
-use crate::info::NotRunning;
+use crate::status::NotRunning;
 
 /// A call to a child that has brought no reply. It says whether the child may have carried out the request.
 ///

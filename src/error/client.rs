@@ -5,7 +5,7 @@ use std::sync::Arc;
 use thiserror::Error;
 
 use super::{CallError, InDoubt, SpecError, StartNodeError, Unavailable, Undelivered};
-use crate::child::Spec;
+use crate::spec::Spec;
 
 /// A client that could not connect. Nothing is left behind.
 #[derive(Debug, Error)]

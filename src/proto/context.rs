@@ -9,27 +9,27 @@ use chacha20::ChaCha8Rng;
 use rand_core::Rng;
 use smallvec::SmallVec;
 
-use super::budget::Budget;
-use super::entry::Entry;
-use super::fanout::Fanout;
-use super::group::{Abilities, ChildKey};
-use super::links::Links;
+use super::admission::Entry;
+use super::base::fanout::Fanout;
+use super::base::log_throttle::Throttle;
+use super::base::round_trip::RoundTrip;
+use super::base::start_budget::Budget;
+use super::base::subcommands::Parts;
+use super::base::timer::Timers;
+use super::crdt::{Abilities, ChildKey};
 use super::membership::Membership;
-use super::outbox::{Gossip, Outbox};
-use super::packet::Codec;
-use super::parts::Parts;
-use super::questions::{Questions, TURN};
-use super::round_trip::RoundTrip;
 use super::simulation::Sites;
-use super::throttle::Throttle;
-use super::timer::Timers;
+use super::transport::links::Links;
+use super::transport::outbox::{Gossip, Outbox};
+use super::transport::packet::Codec;
+use super::transport::request_pacing::{Questions, TURN};
 use super::wire::{Exchange, Message, ScopeMessage, encode_sender};
 use super::{
     ConnId, Dot, Identity, InstanceId, Output, Reply, RequestId, Rule, Rules, RunId, ScopeId, Stats, Time, Wakeup,
 };
 use crate::config::Config;
 use crate::error::Unavailable;
-use crate::info::{Blocked, Event, Standing};
+use crate::status::{Blocked, Event, Standing};
 
 /// How long calls wait for a cluster to let this node in: its predecessor under the same name has to be known to be gone, and
 /// firewalls are opened late.

@@ -6,16 +6,16 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use crate::child::{Applied, ChildId, ChildSet, ChildSpec, Kind, Shutdown, Spec};
+use crate::config::key::Key;
 use crate::error::{
     ApplyError, JoinScopeError, LeaveError, SetKeyringError, StartError, TerminateError, Undelivered, UpdateError,
     WaitError,
 };
-use crate::info::{ChildInfo, ChildStatus, Event, Location, Outcome, Standing, Which};
-use crate::key::Key;
-use crate::proto::calls::Seals;
+use crate::proto::rpc::Seals;
 use crate::proto::{Epoch, InstanceId, ScopeId};
-use crate::reason::{StartReason, StateStatus, StopReason};
+use crate::spec::{Applied, ChildId, ChildSet, ChildSpec, Kind, Shutdown, Spec};
+use crate::status::reasons::{StartReason, StateStatus, StopReason};
+use crate::status::{ChildInfo, ChildStatus, Event, Location, Outcome, Standing, Which};
 
 /// The largest frame on a stream, in bytes, without its length.
 ///
@@ -348,7 +348,7 @@ pub enum Output {
     Standing(Standing),
     /// The node has left; drop it after what was queued has been sent.
     Left,
-    /// Both ends of this stream have shaken hands, and from now on it is for [`calls`](super::calls) alone: whoever calls this may serve it
+    /// Both ends of this stream have shaken hands, and from now on it is for [`calls`](super::rpc) alone: whoever calls this may serve it
     /// by itself. Its end is reported like that of any other. [`Output::Close`] says that it is to be drained.
     Calls {
         /// Which stream.
@@ -356,13 +356,13 @@ pub enum Output {
         /// Who is at the other end.
         peer: InstanceId,
         /// What it can do.
-        abilities: super::group::Abilities,
+        abilities: super::crdt::Abilities,
         /// What its frames are sealed with.
         seals: Seals,
         /// The scope, if the other end is a client.
         client_of: Option<ScopeId>,
     },
-    /// A frame for [`calls`](super::calls) was given to the protocol all the same.
+    /// A frame for [`calls`](super::rpc) was given to the protocol all the same.
     CallFrame {
         /// On which stream it came.
         conn: ConnId,
@@ -374,14 +374,14 @@ pub enum Output {
         /// To whom.
         host: InstanceId,
     },
-    /// A member is down: tell [`Calls::member_down`](super::calls::Calls::member_down).
+    /// A member is down: tell [`Calls::member_down`](super::rpc::Calls::member_down).
     MemberDown {
         /// Which member.
         member: InstanceId,
         /// Whether it had given up all its runs in order to leave.
         has_left: bool,
     },
-    /// The node is about to leave: [drain](super::calls::Calls::drain) its calls, then call
+    /// The node is about to leave: [drain](super::rpc::Calls::drain) its calls, then call
     /// [`Node::calls_drained`](super::Node::calls_drained).
     DrainCalls,
     /// Call [`Node::confirm_calls`](super::Node::confirm_calls) when the task of every connection that was accepted from a member has run.
@@ -391,7 +391,7 @@ pub enum Output {
         /// To be passed along.
         token: u64,
     },
-    /// The answer to [`Node::check_calls`](super::Node::check_calls): tell [`Calls::peer_is_running`](super::calls::Calls::peer_is_running).
+    /// The answer to [`Node::check_calls`](super::Node::check_calls): tell [`Calls::peer_is_running`](super::rpc::Calls::peer_is_running).
     CallsServed {
         /// The connection that was silent.
         conn: ConnId,

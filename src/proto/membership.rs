@@ -11,11 +11,11 @@ use chacha20::ChaCha8Rng;
 use foca::{Foca, Member, PostcardCodec, State, Timer};
 use rand_core::{Rng, SeedableRng};
 
-use super::timer::Timers;
+use super::base::timer::Timers;
 use super::wire::{Members, TableEntry};
 use super::{Identity, InstanceId, Rule, Rules, Stats, Time, Wakeup};
 use crate::config::{Config, Profile};
-use crate::info::Blocked;
+use crate::status::Blocked;
 
 mod collected;
 mod health;

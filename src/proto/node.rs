@@ -8,33 +8,33 @@ use std::time::Duration;
 use chacha20::ChaCha8Rng;
 use rand_core::{Rng, SeedableRng};
 
-use super::allowance::Allowance;
-use super::budget::Budget;
+use super::admission::Entry;
+use super::base::log_throttle::Throttle;
+use super::base::rate_limit::Allowance;
+use super::base::round_trip::RoundTrip;
+use super::base::start_budget::Budget;
+use super::base::timer::Timers;
 use super::context::{Alarm, Context};
-use super::entry::Entry;
-use super::group::ChildKey;
-use super::group::records::{LABELS_MAX, RECORD_BYTES_MAX, record_bytes};
-use super::links::{Ended, IDLE_TIMEOUT, Links};
+use super::crdt::ChildKey;
+use super::crdt::records::{LABELS_MAX, RECORD_BYTES_MAX, record_bytes};
 use super::membership::{Change, Membership, Presence};
-use super::outbox::{Gossip, Outbox};
-use super::packet::{Codec, Sender};
-use super::questions::Questions;
-use super::round_trip::RoundTrip;
 use super::scope::Scope;
 use super::simulation::Sites;
-use super::sources::Sources;
-use super::throttle::Throttle;
-use super::timer::Timers;
+use super::transport::links::{Ended, IDLE_TIMEOUT, Links};
+use super::transport::outbox::{Gossip, Outbox};
+use super::transport::packet::{Codec, Sender};
+use super::transport::request_pacing::Questions;
+use super::transport::source_limits::Sources;
 use super::wire::{Message, Roots};
 use super::{
     ChildEvent, Command, ConnId, Fanout, FaultSites, Identity, InstanceId, Output, Page, Reply, RequestId, Rule, Rules,
     RunId, STATE_TIMEOUT, ScopeId, ScopeSetup, Site, Stats, StreamEvent, Time, Transmit, Wakeup,
 };
-use crate::child::{ChildId, NAME_BYTES_MAX, misfit};
 use crate::config::{Config, ConfigError};
 use crate::error::{JoinScopeError, Unavailable};
-use crate::info::{Event, Location, MemberInfo, RefusalReason, Standing, Which};
-use crate::lines::line;
+use crate::logging::line;
+use crate::spec::{ChildId, NAME_BYTES_MAX, misfit};
+use crate::status::{Event, Location, MemberInfo, RefusalReason, Standing, Which};
 
 mod alarms;
 mod believing;
@@ -458,7 +458,7 @@ impl Node {
         which: Which,
         end: Option<usize>,
         max: usize,
-    ) -> Option<Page<crate::child::ChildSpec>> {
+    ) -> Option<Page<crate::spec::ChildSpec>> {
         Some(self.open_scope(scope)?.specs(which, end, max))
     }
 

@@ -16,12 +16,14 @@
 //! Thaler and Ravishankar, "Using name-based mappings to increase hit rates" (1998), for the method; Schindelhauer and
 //! Schomaker, "Weighted distributed hash tables" (2005), for the weights.
 
+pub mod spreading;
+
 use std::cmp::Ordering;
 use std::sync::{Arc, LazyLock};
 
 use twox_hash::XxHash3_64;
 
-use super::hash::fmix64;
+use super::base::hash::fmix64;
 
 /// The XXH3-64 of a child id, kept with the child so that it is computed once.
 pub type KeyHash = u64;

@@ -8,15 +8,15 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use super::base::hash::fmix64;
 use super::context::Context;
-use super::group::{Abilities, BucketMap, ChildKey, Claim, Desired, MemberRecord, Owned, OwnedKey, Record, Replica};
-use super::hash::fmix64;
+use super::crdt::{Abilities, BucketMap, ChildKey, Claim, Desired, MemberRecord, Owned, OwnedKey, Record, Replica};
 use super::placement::Candidate;
-use super::transfer::Receipt;
+use super::transport::state_transfer::Receipt;
 use super::wire::{ScopeMessage, Status};
 use super::{Command, Dot, Epoch, Identity, InstanceId, Output, RequestId, Rule, Runs, ScopeId, ScopeSetup};
-use crate::child::{Kind, Spec};
-use crate::lines::line;
+use crate::logging::line;
+use crate::spec::{Kind, Spec};
 
 mod absence;
 mod calls;

@@ -14,5 +14,5 @@ pub use sites::{FaultSites, Site};
 /// The one of these names that somebody meant who wrote another one, if any is like it. For the files of the simulator.
 #[cfg(feature = "simulation")]
 pub fn nearest<'a>(written: &str, names: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
-    crate::nearest::nearest(written, names)
+    crate::config::suggest::nearest(written, names)
 }

@@ -1,5 +1,7 @@
 //! What a node counts and measures, by name: one table each, from which come the struct, its listing and the metrics.
 
+pub(crate) mod traffic;
+
 use std::time::Duration;
 
 /// What kind of figure one is.

@@ -5,16 +5,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use super::group::MemberRecord;
-use super::group::records::LABELS_MAX;
+use super::crdt::MemberRecord;
+use super::crdt::records::LABELS_MAX;
 use super::{
     Birth, ChildEvent, Command, ConnId, Epoch, InstanceId, Node, Output, Reply, RequestId, RunId, ScopeId, ScopeSetup,
     StreamEvent, Time,
 };
-use crate::child::{ChildId, ChildSpec, Kind};
 use crate::config::Config;
-use crate::info::{Event, Location, Outcome};
-use crate::reason::{StartReason, StopReason};
+use crate::spec::{ChildId, ChildSpec, Kind};
+use crate::status::reasons::{StartReason, StopReason};
+use crate::status::{Event, Location, Outcome};
 
 /// The scope that every node joins.
 pub(crate) const SCOPE: &str = "scope";

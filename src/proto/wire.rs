@@ -1,7 +1,11 @@
 //! What travels: the messages in packets and their limits. Packets themselves are in
-//! [`packet`](super::packet).
+//! [`packet`](super::transport::packet).
 //!
 //! Messages are postcard. Those about a scope follow a [`Message::Scope`] that names it.
+
+pub(crate) mod delta;
+pub(crate) mod refusal_hint;
+pub mod values;
 
 use std::fmt;
 use std::sync::Arc;
@@ -12,18 +16,18 @@ use serde::de::{SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use smallvec::SmallVec;
 
-use super::group::comparison::SeenStep;
-use super::group::replica::{Record, Span};
-use super::group::trie::{ARITY, Sums};
-use super::group::{Abilities, ChildKey, Desired, MemberRecord, Owned, OwnedKey};
-use super::packet::StreamNonce;
-pub use super::packet::{WIRE_VERSION, WIRE_VERSION_MIN};
-use super::sequel::SEQUEL_TAG;
-pub use super::sequel::Sequel;
-use super::transfer::{Chunk, Receipt};
+use self::delta::SEQUEL_TAG;
+pub use self::delta::Sequel;
+use super::crdt::comparison::SeenStep;
+use super::crdt::replica::{Record, Span};
+use super::crdt::trie::{ARITY, Sums};
+use super::crdt::{Abilities, ChildKey, Desired, MemberRecord, Owned, OwnedKey};
+use super::transport::packet::StreamNonce;
+pub use super::transport::packet::{WIRE_VERSION, WIRE_VERSION_MIN};
+use super::transport::state_transfer::{Chunk, Receipt};
 use super::{Dot, Epoch, Identity, InstanceId, ScopeId};
-use crate::child::Spec;
-use crate::info::Outcome;
+use crate::spec::Spec;
+use crate::status::Outcome;
 
 /// How much of a batch one frame carries: large enough that the kernel is the limit, small enough that a frame
 /// never holds up another scope's for long.
@@ -230,7 +234,7 @@ pub enum Purpose {
     Watch,
     /// To hear whether the dialling node would be let in, and who is there. The stream ends with the answer.
     Examine,
-    /// To call children of the other node: after the handshake it belongs to [`calls`](super::calls).
+    /// To call children of the other node: after the handshake it belongs to [`calls`](super::rpc).
     Calls,
     /// The same for a client of this scope, which is no member.
     Client(ScopeId),

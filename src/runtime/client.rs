@@ -7,15 +7,15 @@ mod lookup;
 use std::fmt;
 use std::sync::Arc;
 
-use super::calls::{Access, CallEach, Change, Changed, ChildRef, Gateway, List, Request, WITHIN};
-use super::node::unexpected;
-use super::supervisor::Started;
-use crate::child::{ChildId, ChildSpec};
+use super::api::node::unexpected;
+use super::api::supervisor::Started;
+use super::rpc::{Access, CallEach, Change, Changed, ChildRef, Gateway, List, Request, WITHIN};
 use crate::config::Config;
+use crate::config::key::Key;
 use crate::error::{ClientError, ConnectError, SetKeyringError, SpecError};
-use crate::info::ChildInfo;
-use crate::key::Key;
 use crate::proto::{Command, Reply, ScopeId};
+use crate::spec::{ChildId, ChildSpec};
+use crate::status::ChildInfo;
 
 /// How often a listing begins anew because the client has gone to another node.
 const LISTINGS_MAX: usize = 3;

@@ -15,11 +15,11 @@ mod system;
 #[path = "clock/other.rs"]
 mod system;
 
-pub(super) use system::{Clock, DueTimer};
+pub(crate) use system::{Clock, DueTimer};
 
 /// The wall clock in milliseconds since the Unix epoch, only for showing "since when".
 #[allow(clippy::disallowed_methods, reason = "shown to people; no decision rests on it")]
-pub(super) fn wall_ms() -> u64 {
+pub(crate) fn wall_ms() -> u64 {
     let since_epoch = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
     u64::try_from(since_epoch.as_millis()).unwrap_or(u64::MAX)
 }

@@ -25,7 +25,7 @@ use self::reception::receive;
 use self::station::Station;
 use crate::config::Config;
 use crate::error::StartNodeError;
-use crate::runtime::seeds::{local_among, reachable, resolve};
+use crate::runtime::net::seeds::{local_among, reachable, resolve};
 
 /// How many addresses one check looks at. A cluster that is larger is looked at from several nodes.
 const ADDRS_MAX: usize = 256;

@@ -7,6 +7,11 @@
 //! Nor does it touch anything that a user can hold: couriers bring lists of members, lines of the log and figures to where users
 //! have them. Events and answers it sends itself, since sending them waits for nobody.
 
+pub(crate) mod launch;
+pub(crate) mod loop_lag;
+pub(crate) mod shared_state;
+pub(crate) mod wake_batches;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::rc::Rc;
@@ -16,30 +21,30 @@ use std::time::Duration;
 use tokio::net::UdpSocket;
 use tokio::sync::{mpsc, oneshot, watch};
 
-use super::calls::{Exchange, Handover};
+use self::loop_lag::Pulse;
+use self::shared_state::State;
+use super::api::node::Call;
+use super::api::scope_builder::ScopeParts;
+use super::child::kinds::Runner;
+use super::child::tasks::Tasks;
 use super::clock::{Clock, DueTimer};
-use super::couriers::{Couriers, Route};
-use super::kinds::Runner;
-use super::log::Log;
-use super::news::{self, News};
-use super::node::Call;
-use super::pulse::Pulse;
-use super::scope::ScopeParts;
-use super::seeds::Seeds;
-use super::state::State;
-use super::streams::{Ending, Inbound, Streams};
-use super::tasks::Tasks;
-use super::writing::Writing;
-use crate::child::Spec;
+use super::net::connections::{Ending, Inbound, Streams};
+use super::net::seeds::Seeds;
+use super::observe::event_log::Log;
+use super::observe::event_queue::{self, News};
+use super::observe::log_writer::Writing;
+use super::observe::workers::{Couriers, Route};
+use super::rpc::{Exchange, Handover};
 use crate::config::Config;
 use crate::error::{LeaveError, Unavailable, WaitError};
-use crate::info::{Event, Standing};
-use crate::lines::line;
-use crate::proto::packet::DATAGRAM_BYTES_MAX;
+use crate::logging::line;
+use crate::proto::transport::packet::DATAGRAM_BYTES_MAX;
 use crate::proto::{
     ChildEvent, Command, ConnId, Output, Reply, RequestId, RunId, ScopeId, ScopeSetup, StartChild, Stats, StreamEvent,
     Time,
 };
+use crate::spec::Spec;
+use crate::status::{Event, Standing};
 
 /// How much of each input is taken before the state machine's outputs are drained: enough that one datagram carries
 /// many messages of a burst, little enough that answers are not held up for more than a few milliseconds.
@@ -105,7 +110,7 @@ pub(super) struct Outlets {
     writing: Rc<Writing>,
     standing: Route<Standing>,
     #[cfg(feature = "metrics")]
-    metrics: super::metrics::Metrics,
+    metrics: super::observe::metrics::Metrics,
 }
 
 impl Outlets {
@@ -123,7 +128,7 @@ impl Outlets {
                 standing.send_if_modified(|known| std::mem::replace(known, now) != *known);
             }),
             #[cfg(feature = "metrics")]
-            metrics: super::metrics::Metrics::new(name.into(), couriers),
+            metrics: super::observe::metrics::Metrics::new(name.into(), couriers),
         }
     }
 }
@@ -260,7 +265,7 @@ impl Driver {
         self.tasks.bursts.finish();
         // Nothing more is answered. Clients have to hear that while their streams stand, so that they ask elsewhere.
         drop((self.inputs.calls, self.pending));
-        let written = tokio::time::timeout(news::PATIENCE, self.outlets.writing.done());
+        let written = tokio::time::timeout(event_queue::PATIENCE, self.outlets.writing.done());
         // However far the log has come, no event is lost.
         let _ = tokio::join!(self.exchange.finish(), self.streams.finish(FAREWELL, self.inputs.inbox), written);
         while let Some((scope, event)) = self.news.pop() {
@@ -734,7 +739,7 @@ impl Driver {
                 .scopes
                 .iter()
                 .filter_map(|(id, parts)| Some((parts.name.clone(), self.node.read().measured_scope(*id)?)));
-            let snapshot = super::metrics::Snapshot { scopes: scopes.collect(), stats: self.stats() };
+            let snapshot = super::observe::metrics::Snapshot { scopes: scopes.collect(), stats: self.stats() };
             self.outlets.metrics.publish(now, snapshot);
         }
     }

@@ -1,10 +1,10 @@
-//! Users who ask children something, and children that reply: each node's part in [`calls`](haulout::proto::calls), over the streams of
+//! Users who ask children something, and children that reply: each node's part in [`calls`](haulout::proto::rpc), over the streams of
 //! the simulation.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use haulout::proto::calls::{
+use haulout::proto::rpc::{
     Answer, Back, CallNo, CallOutput, Calls, CheckMark, Ended, Incoming, LINGER, MarkState, Question, Request,
     RequestName, RunMark, Seals, Taken, Target,
 };

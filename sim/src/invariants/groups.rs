@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use haulout::proto::placement::spreading::spread;
 use haulout::proto::placement::{Candidate, hash_key};
-use haulout::proto::spreading::spread;
 use haulout::{ChildId, ChildState, GROUP_CHILDREN_MAX, MemberInfo, Spec};
 
 use super::calls::{Entry, by_child};

@@ -1,9 +1,8 @@
 //! The real replica beside the reference, driven by the same random operations.
 
 use haulout::proto::Rules;
-use haulout::proto::group::Key;
-use haulout::proto::group::replica::Value;
-use haulout::proto::group::{BucketMap, Comparison, Record, Replica};
+use haulout::proto::crdt::replica::Value;
+use haulout::proto::crdt::{BucketMap, Comparison, Key, Record, Replica};
 
 use super::*;
 use crate::random::Random;

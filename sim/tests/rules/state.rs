@@ -1,8 +1,8 @@
 //! The rules of desired state: deletes without tombstones.
 
 use haulout::Config;
-use haulout::proto::group::ChildKey;
-use haulout::proto::packet::{Codec, seal_plaintext};
+use haulout::proto::crdt::ChildKey;
+use haulout::proto::transport::packet::{Codec, seal_plaintext};
 use haulout::proto::wire::{Exchange, Message, ScopeMessage};
 use haulout::proto::{Command, Dot, Identity, InstanceId, Rule, Rules};
 use haulout_sim::{Cluster, Options, Treatment};

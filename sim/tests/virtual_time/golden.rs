@@ -9,8 +9,8 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use haulout::proto::Output;
-use haulout::proto::group::{ClaimState, Owned};
-use haulout::proto::packet::{Binding, Codec, Sender, seal_plaintext};
+use haulout::proto::crdt::{ClaimState, Owned};
+use haulout::proto::transport::packet::{Binding, Codec, Sender, seal_plaintext};
 use haulout::proto::wire::{
     Exchange, Fate, Message, Purpose, Refusal, ScopeMessage, Status, TableState, Verdict, WIRE_VERSION,
 };

@@ -8,7 +8,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use crate::proto::hash::fmix64;
+use crate::proto::base::hash::fmix64;
 use crate::proto::{Identity, Time};
 
 /// For how long a member that is gone counts among those that were. A death is known everywhere within seconds; from then

@@ -5,8 +5,8 @@ use std::time::Duration;
 use foca::Timer;
 
 use super::{Membership, Tick};
-use crate::lines::line;
-use crate::proto::allowance::Allowance;
+use crate::logging::line;
+use crate::proto::base::rate_limit::Allowance;
 use crate::proto::{Identity, Stats, Time};
 
 /// So many members may come within a second. More than any cluster has that starts at once or heals, up to a thousand nodes;

@@ -6,9 +6,9 @@ use std::time::Duration;
 use foca::{Header, Message};
 
 use super::{Membership, Reach};
-use crate::info::Blocked;
 use crate::proto::stats::nanos;
 use crate::proto::{Identity, InstanceId, Rule, Stats, Time};
+use crate::status::Blocked;
 
 /// So many probes are remembered that nobody has answered yet: enough for answers that take some periods.
 const UNANSWERED_MAX: usize = 8;

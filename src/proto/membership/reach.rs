@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::info::Blocked;
 use crate::proto::{InstanceId, Time};
+use crate::status::Blocked;
 
 /// Probes in a row that a member answered to others and not to this node. Where a third of all datagrams is lost, it comes to
 /// that once in thirty times.

@@ -5,12 +5,12 @@ use std::net::SocketAddr;
 use rand_core::Rng;
 
 use super::Node;
+use crate::config::key::{KEYS_MAX, Key};
 use crate::error::SetKeyringError;
-use crate::key::{KEYS_MAX, Key};
-use crate::lines::line;
+use crate::logging::line;
 use crate::proto::membership::Membership;
 use crate::proto::node::senders::Credit;
-use crate::proto::packet::{Packet, Refused, Stamp};
+use crate::proto::transport::packet::{Packet, Refused, Stamp};
 use crate::proto::wire::Message;
 use crate::proto::{Identity, Rule};
 

@@ -1,14 +1,14 @@
 //! What the calls to children need of the protocol: where a child runs, and a stream to there. Everything else is in
-//! [`calls`](crate::proto::calls), which never waits for the protocol loop while it goes on.
+//! [`calls`](crate::proto::rpc), which never waits for the protocol loop while it goes on.
 
 use super::Node;
 use super::holding::Hold;
-use crate::child::ChildId;
 use crate::error::Undelivered;
-use crate::proto::calls::{MarkState, RunMark};
-use crate::proto::group::ChildKey;
+use crate::proto::crdt::ChildKey;
+use crate::proto::rpc::{MarkState, RunMark};
 use crate::proto::wire::Message;
 use crate::proto::{ConnId, Epoch, InstanceId, Output, Rule, ScopeId, Time};
+use crate::spec::ChildId;
 
 /// What the protocol keeps for the sake of calls.
 #[derive(Debug, Default)]
@@ -28,7 +28,7 @@ enum Drain {
 }
 
 impl Node {
-    /// The same for a caller that has a [`Calls`](crate::proto::calls::Calls) beside this node, and so acts on [`Output::DrainCalls`] and
+    /// The same for a caller that has a [`Calls`](crate::proto::rpc::Calls) beside this node, and so acts on [`Output::DrainCalls`] and
     /// [`Output::MemberDown`].
     #[must_use]
     pub fn serving_calls(mut self) -> Self {

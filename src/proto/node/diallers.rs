@@ -9,9 +9,9 @@ use std::time::Duration;
 use rand_core::Rng;
 
 use super::Node;
-use crate::lines::line;
+use crate::logging::line;
+use crate::proto::admission::ASK_AGAIN;
 use crate::proto::context::{Alarm, Notice};
-use crate::proto::entry::ASK_AGAIN;
 use crate::proto::wire::{Hello, Message};
 use crate::proto::{ConnId, Identity, Rule, Time, Wakeup};
 

@@ -9,13 +9,13 @@ use std::time::Duration;
 use rand_core::Rng;
 
 use super::Node;
-use crate::info::{Event, Standing};
-use crate::lines::line;
+use crate::logging::line;
+use crate::proto::admission::{ASK_AGAIN, Lookup, Said};
 use crate::proto::context::Alarm;
-use crate::proto::entry::{ASK_AGAIN, Lookup, Said};
-use crate::proto::packet::Stamp;
+use crate::proto::transport::packet::Stamp;
 use crate::proto::wire::{Message, TableEntry, TableState, encode, encode_sender};
 use crate::proto::{ConnId, Identity, Output, Rule, Time, Wakeup};
+use crate::status::{Event, Standing};
 
 /// How often the log says what keeps this node from running anything.
 const TOLD_EVERY: Duration = Duration::from_secs(60);

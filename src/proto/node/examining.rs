@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 
 use super::Node;
 use crate::proto::Identity;
-use crate::proto::packet::Packet;
+use crate::proto::transport::packet::Packet;
 use crate::proto::wire::{Message, encode, encode_sender};
 
 /// Answers in a second: enough for a thousand nodes that start at once and ask whether they are heard, and a hundredth of a

@@ -4,7 +4,7 @@
 
 use super::Node;
 use crate::proto::membership::Membership;
-use crate::proto::packet::Packet;
+use crate::proto::transport::packet::Packet;
 use crate::proto::wire::{Message, TableEntry, TableState};
 use crate::proto::{Identity, Rule};
 

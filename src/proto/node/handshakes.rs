@@ -6,17 +6,16 @@ use rand_core::Rng;
 use twox_hash::XxHash3_64;
 
 use super::Node;
-use crate::info::{Event, RefusalReason, Standing};
-use crate::lines::line;
-use crate::proto::calls::Seals;
+use crate::logging::line;
 use crate::proto::context::Notice;
-use crate::proto::group::Abilities;
-use crate::proto::hint::Hint;
-use crate::proto::links::{self, Expect};
-use crate::proto::packet::{Binding, Packet, Refused, StreamNonce};
-use crate::proto::placement;
+use crate::proto::crdt::Abilities;
+use crate::proto::rpc::Seals;
+use crate::proto::transport::links::{self, Expect};
+use crate::proto::transport::packet::{Binding, Packet, Refused, StreamNonce};
+use crate::proto::wire::refusal_hint::Hint;
 use crate::proto::wire::{Hello, Message, Purpose, Refusal, Welcome, encode_sender};
-use crate::proto::{ConnId, Identity, InstanceId, Output, Rule, ScopeId};
+use crate::proto::{ConnId, Identity, InstanceId, Output, Rule, ScopeId, placement};
+use crate::status::{Event, RefusalReason, Standing};
 
 /// Whom a first frame is from, and what it says.
 struct First {

@@ -10,14 +10,14 @@ use progress::Progress;
 use stages::Stages;
 
 use super::Node;
-use crate::child::ChildId;
 use crate::error::LeaveError;
-use crate::lines::line;
+use crate::logging::line;
 use crate::proto::context::{Alarm, Context};
-use crate::proto::group::{ChildKey, ClaimState};
+use crate::proto::crdt::{ChildKey, ClaimState};
 use crate::proto::scope::Scope;
 use crate::proto::wire::{Message, Roots};
 use crate::proto::{Epoch, Identity, InstanceId, Output, Reply, RequestId, Rule, ScopeId, Time, Wakeup};
+use crate::spec::ChildId;
 
 /// How often a leaving node looks how far it is, at most.
 const LOOK_INTERVAL: Duration = Duration::from_millis(20);

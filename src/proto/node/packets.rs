@@ -4,18 +4,18 @@ use std::net::SocketAddr;
 
 use super::Node;
 use super::tables::Acquaintances;
-use crate::info::{Event, RefusalReason};
-use crate::lines::line;
+use crate::logging::line;
 use crate::proto::context::{Alarm, Context};
 use crate::proto::membership::RECENT_MAX;
-use crate::proto::outbox::{Batch, Turn};
-use crate::proto::packet::{Binding, DATAGRAM_BYTES_MAX, OPEN_BYTES_MAX, Packet, Refused};
-use crate::proto::sequel::SEQUEL_TAG;
-use crate::proto::traffic::Topic;
+use crate::proto::stats::traffic::Topic;
+use crate::proto::transport::outbox::{Batch, Turn};
+use crate::proto::transport::packet::{Binding, DATAGRAM_BYTES_MAX, OPEN_BYTES_MAX, Packet, Refused};
+use crate::proto::wire::delta::SEQUEL_TAG;
 use crate::proto::wire::{
     Ask, FRAME_BYTES_TARGET, Fate, Message, ROOTS_MAX, Roots, ScopeMessage, Status, Verdict, encode, encode_sender,
 };
 use crate::proto::{ConnId, Identity, InstanceId, Output, Rule, ScopeId, Site, Stats, Wakeup};
+use crate::status::{Event, RefusalReason};
 
 /// Replies to searches that one member may have outstanding; beyond, its requests are refused.
 const REPLIES_BYTES_MAX: usize = 1 << 20;
@@ -463,7 +463,7 @@ impl Writer {
         node: &Node,
         packet: &mut Vec<u8>,
         to: InstanceId,
-        item: &crate::proto::outbox::Item,
+        item: &crate::proto::transport::outbox::Item,
         bytes: &[u8],
     ) {
         if item.wants_members && !self.has_members {

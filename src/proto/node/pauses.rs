@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use super::Node;
-use crate::lines::line;
+use crate::logging::line;
 use crate::proto::{Rule, Time};
 
 /// A time in which this process stood still.

@@ -1,12 +1,12 @@
 //! Telling of members that live and that this node reaches only in part.
 
 use super::Node;
-use crate::info::{Blocked, Event};
-use crate::lines::line;
+use crate::logging::line;
 use crate::proto::Identity;
 use crate::proto::context::Notice;
-use crate::proto::links::Ended;
 use crate::proto::scope::member_info;
+use crate::proto::transport::links::Ended;
+use crate::status::{Blocked, Event};
 
 impl Node {
     /// Packets between this node and a member do not arrive, though others reach it.

@@ -1,10 +1,10 @@
 //! Why a child does not run, for users that ask, and for the log when a call has waited in vain.
 
 use super::Node;
-use crate::child::ChildId;
-use crate::info::NotRunning;
-use crate::proto::group::ChildKey;
+use crate::proto::crdt::ChildKey;
 use crate::proto::{RequestId, ScopeId};
+use crate::spec::ChildId;
+use crate::status::NotRunning;
 
 impl Node {
     /// Why a child does not run, as far as this node knows; `None` if it runs. Fails if the child or the scope is not known here.

@@ -10,7 +10,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::proto::packet::{Sender, Stamp};
+use crate::proto::transport::packet::{Sender, Stamp};
 use crate::proto::{InstanceId, Time};
 
 /// How many counters below the highest one of a sender are remembered. Its packets to everybody share one counter, so that

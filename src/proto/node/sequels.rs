@@ -2,8 +2,8 @@
 
 use super::Node;
 use super::packets::Reader;
-use crate::proto::sequel::{SEQUEL_TAG, Sequel};
 use crate::proto::wire::ScopeMessage;
+use crate::proto::wire::delta::{SEQUEL_TAG, Sequel};
 
 /// So many are read before the first is taken: about as many reads of memory as a processor has under way.
 const READ_AHEAD: usize = 24;

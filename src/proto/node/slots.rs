@@ -3,10 +3,10 @@
 use std::ops::Bound;
 
 use super::Node;
-use crate::child::ChildId;
 use crate::proto::context::Alarm;
-use crate::proto::group::ChildKey;
+use crate::proto::crdt::ChildKey;
 use crate::proto::{RunId, ScopeId, Time, Wakeup};
+use crate::spec::ChildId;
 
 impl Node {
     /// The `init` of a run calls a child, or waits until it runs. If that child needs a start slot, it goes ahead of its callers.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::Node;
-use crate::proto::allowance::Allowance;
+use crate::proto::base::rate_limit::Allowance;
 use crate::proto::membership::RECENT_MAX;
 use crate::proto::wire::{Answer, Members, Message, TableEntry};
 use crate::proto::{Identity, Rule, ScopeId, Time};
@@ -168,7 +168,7 @@ impl Node {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::proto::group::ChildKey;
+    use crate::proto::crdt::ChildKey;
     use crate::proto::wire::{Fate, Verdict};
     use crate::proto::{Dot, InstanceId};
 

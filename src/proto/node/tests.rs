@@ -1,7 +1,7 @@
 use std::time::Duration;
 
-use crate::info::Event;
 use crate::proto::testing::Nodes;
+use crate::status::Event;
 
 /// Goal: nodes that know one address of each other become one cluster. Method: three that have the first one as their seed.
 #[test]

@@ -14,12 +14,12 @@ use std::time::Duration;
 use super::children::Local;
 use super::lists::has_run;
 use super::{Scope, ScopeMember};
-use crate::child::{NODE_WAIT_MAX, Spec};
 use crate::proto::context::{Alarm, Context};
-use crate::proto::group::{ChildKey, Desired, MemberRecord, Record};
+use crate::proto::crdt::{ChildKey, Desired, MemberRecord, Record};
 use crate::proto::placement::{self, Candidate};
 use crate::proto::wire::ScopeMessage;
 use crate::proto::{Dot, Identity, InstanceId, Rule, Rules, Time, Wakeup};
+use crate::spec::{NODE_WAIT_MAX, Spec};
 
 /// So many nodes are remembered, those that went last. Whoever waits for another one starts at once.
 const ABSENT_MAX: usize = 256;

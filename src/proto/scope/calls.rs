@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use super::removals::Due;
 use super::{Command, Scope};
-use crate::child::{ChildId, ChildSpec, Spec};
 use crate::error::{StartError, TerminateError, Unavailable, Undelivered, UpdateError, WaitError};
+use crate::proto::base::instance_set::Few;
 use crate::proto::context::{Alarm, Context};
-use crate::proto::few::Few;
-use crate::proto::group::{ChildKey, Desired, Record};
+use crate::proto::crdt::{ChildKey, Desired, Record};
 use crate::proto::wire::ScopeMessage;
 use crate::proto::{Dot, Epoch, Identity, Reply, RequestId, Rule, Time, Wakeup};
+use crate::spec::{ChildId, ChildSpec, Spec};
 
 /// A search for a child that this node does not hold.
 #[derive(Debug)]

@@ -6,10 +6,10 @@ use std::sync::Arc;
 
 use super::claims::Claims;
 use super::gaps::Gap;
-use crate::child::Spec;
-use crate::proto::budget::Budget;
-use crate::proto::group::{BucketMap, ChildKey, Desired, Key, Owned, OwnedKey, Record, Shelf};
+use crate::proto::base::start_budget::Budget;
+use crate::proto::crdt::{BucketMap, ChildKey, Desired, Key, Owned, OwnedKey, Record, Shelf};
 use crate::proto::{Dot, InstanceId, RunId, Time};
+use crate::spec::Spec;
 
 mod local;
 mod round;
@@ -613,9 +613,9 @@ fn claimed<'a>((key, entry): (&'a ChildKey, &'a Entry)) -> impl Iterator<Item = 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::child::{ChildId, ChildSpec};
-    use crate::proto::group::{Claim, ClaimState, Replica};
+    use crate::proto::crdt::{Claim, ClaimState, Replica};
     use crate::proto::{Epoch, Rules};
+    use crate::spec::{ChildId, ChildSpec};
 
     fn key(n: usize) -> ChildKey {
         ChildKey::new(ChildId::new(format!("child-{n}")).unwrap())

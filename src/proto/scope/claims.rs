@@ -1,7 +1,7 @@
 //! What members say that they do with one child: nearly always one of them says something.
 
 use crate::proto::InstanceId;
-use crate::proto::group::{Owned, Record};
+use crate::proto::crdt::{Owned, Record};
 
 /// The claims on a child, ordered by member: each is the writer of what it says.
 ///
@@ -101,8 +101,8 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
-    use crate::proto::group::{Claim, ClaimState};
-    use crate::proto::hash::fmix64 as mix;
+    use crate::proto::base::hash::fmix64 as mix;
+    use crate::proto::crdt::{Claim, ClaimState};
     use crate::proto::{Dot, Epoch};
 
     fn record(writer: InstanceId, n: u64) -> Record<Owned> {

@@ -10,12 +10,12 @@ use std::time::Duration;
 
 use super::Scope;
 use super::children::{Local, Phase};
-use crate::child::{Kind, Restart, Spec};
-use crate::lines::line;
+use crate::logging::line;
 use crate::proto::context::Context;
-use crate::proto::group::{ChildKey, Claim, ClaimState, Owned, OwnedKey};
+use crate::proto::crdt::{ChildKey, Claim, ClaimState, Owned, OwnedKey};
 use crate::proto::wire::ScopeMessage;
 use crate::proto::{Dot, Epoch, Rule, Time};
+use crate::spec::{Kind, Restart, Spec};
 
 /// So many starts in a row have to fail. One may have met a broken connection, two a database that failed over.
 pub(super) const FAILURES_MAX: u32 = 3;

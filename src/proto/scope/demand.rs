@@ -12,10 +12,10 @@ use std::time::Duration;
 
 use super::Scope;
 use super::children::{Phase, Slot};
-use crate::proto::budget::{LEVELS, SLOW_START};
+use crate::proto::base::instance_set::Few;
+use crate::proto::base::start_budget::{LEVELS, SLOW_START};
 use crate::proto::context::{Alarm, Context};
-use crate::proto::few::Few;
-use crate::proto::group::{Ability, ChildKey};
+use crate::proto::crdt::{Ability, ChildKey};
 use crate::proto::wire::ScopeMessage;
 use crate::proto::{InstanceId, Rule, RunId, Time, Wakeup};
 

@@ -9,11 +9,11 @@ use std::sync::Arc;
 use super::Scope;
 use super::children::{EarlierRun, RunEnd};
 use super::lists::has_run;
-use crate::info::Outcome;
 use crate::proto::InstanceId;
 use crate::proto::context::Context;
-use crate::proto::group::{ChildKey, Claim, Owned, OwnedKey, Record};
-use crate::reason::StartReason;
+use crate::proto::crdt::{ChildKey, Claim, Owned, OwnedKey, Record};
+use crate::status::Outcome;
+use crate::status::reasons::StartReason;
 
 /// Members that are remembered after they have gone. Children mostly start elsewhere within a second.
 const DEPARTED_MAX: usize = 256;

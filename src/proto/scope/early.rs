@@ -8,13 +8,13 @@ use std::sync::Arc;
 
 use super::Scope;
 use super::children::Local;
-use crate::child::{Shutdown, Spec};
-use crate::info::Event;
-use crate::lines::line;
+use crate::logging::line;
 use crate::proto::context::Context;
-use crate::proto::group::{BucketMap, ChildKey, ClaimState};
+use crate::proto::crdt::{BucketMap, ChildKey, ClaimState};
 use crate::proto::{ChildEvent, Dot, Epoch, InstanceId, Output, Rule, RunId, StartChild};
-use crate::reason::{StartReason, StateStatus, StopReason};
+use crate::spec::{Shutdown, Spec};
+use crate::status::Event;
+use crate::status::reasons::{StartReason, StateStatus, StopReason};
 
 /// How far a child is that is to be prepared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

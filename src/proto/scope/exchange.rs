@@ -10,11 +10,10 @@ use std::time::Duration;
 
 use super::{Scope, counts, is_shaped};
 use crate::proto::context::{Alarm, Context};
-use crate::proto::group::Key;
-use crate::proto::group::comparison::SeenStep;
-use crate::proto::group::replica::{Span, Value};
-use crate::proto::group::trie::{self, DEPTH_MAX, Sums};
-use crate::proto::group::{ChildKey, Comparison, Desired, Owned, OwnedKey, Replica, Seen, Shelf};
+use crate::proto::crdt::comparison::SeenStep;
+use crate::proto::crdt::replica::{Span, Value};
+use crate::proto::crdt::trie::{self, DEPTH_MAX, Sums};
+use crate::proto::crdt::{ChildKey, Comparison, Desired, Key, Owned, OwnedKey, Replica, Seen, Shelf};
 use crate::proto::wire::{Exchange, FRAME_BYTES_TARGET, Message, Opening, Snap, Status, Step, Turn};
 use crate::proto::{Dot, Identity, InstanceId, Rule, Site, Time, Wakeup};
 

@@ -9,14 +9,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Scope, ScopeMember};
-use crate::child::{ChildSpec, GROUP_CHILDREN_MAX, Spec};
 use crate::error::SpecError;
-use crate::lines::line;
-use crate::proto::few::Few;
-use crate::proto::group::{ChildKey, Desired, Record};
+use crate::logging::line;
+use crate::proto::base::instance_set::Few;
+use crate::proto::crdt::{ChildKey, Desired, Record};
 use crate::proto::placement::Candidate;
-use crate::proto::spreading::spread;
+use crate::proto::placement::spreading::spread;
 use crate::proto::{Dot, InstanceId, Rule, Rules};
+use crate::spec::{ChildSpec, GROUP_CHILDREN_MAX, Spec};
 
 /// One group. It has children, or it is forgotten.
 #[derive(Debug, Default)]

@@ -12,16 +12,16 @@ use smallvec::SmallVec;
 use super::Scope;
 use super::children::{Asker, Local, Phase, Round, Slot};
 use super::strain::asking_max;
-use crate::info::{Event, SilentMember};
-use crate::proto::budget::Attempt;
+use crate::proto::base::instance_set::Few;
+use crate::proto::base::round_trip::RoundTrip;
+use crate::proto::base::start_budget::Attempt;
 use crate::proto::context::{Alarm, Context};
-use crate::proto::few::Few;
-use crate::proto::group::{ChildKey, Owned, OwnedKey, Record};
+use crate::proto::crdt::{ChildKey, Owned, OwnedKey, Record};
 use crate::proto::membership::RECENT_MAX;
-use crate::proto::round_trip::RoundTrip;
 use crate::proto::wire::{Answer, Ask, Fate, INLINE_SPEC_BYTES_MAX, Message, ScopeMessage, Verdict, encode};
 use crate::proto::{Identity, InstanceId, Rule, Site, Time, Wakeup};
-use crate::reason::StopReason;
+use crate::status::reasons::StopReason;
+use crate::status::{Event, SilentMember};
 
 /// From this attempt on an Ask also goes through two other members: the direct way may be cut.
 pub(crate) const RELAY_FROM_ATTEMPT: u32 = 3;
@@ -566,7 +566,7 @@ impl Scope {
     /// The life that the asker means, learnt from its Ask.
     fn merge_asked_life(&mut self, cx: &mut Context, ask: &Ask) {
         if let Some(spec) = &ask.spec {
-            let value = crate::proto::group::Desired { spec: spec.clone(), run: ask.run };
+            let value = crate::proto::crdt::Desired { spec: spec.clone(), run: ask.run };
             let record = Record { dot: ask.life, birth: ask.birth, over: ask.over, value };
             self.take_desired(cx, ask.key.clone(), record);
         }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use smallvec::SmallVec;
 
-use crate::proto::group::{BucketMap, ChildKey};
+use crate::proto::crdt::{BucketMap, ChildKey};
 use crate::proto::{Dot, InstanceId, Time};
 
 /// Longer than a removal is repeated, and followed by others of the same call.
@@ -67,7 +67,7 @@ impl Heard {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::child::ChildId;
+    use crate::spec::ChildId;
 
     /// Goal: what this node had written when it first heard of a removal is remembered for a while and no longer, and of no more
     /// removals than there is room for. Method: two members tell of one removal, one of them twice; then come too many others.

@@ -4,8 +4,8 @@ use std::collections::VecDeque;
 
 use super::handover::give_back_room;
 use crate::proto::Time;
-use crate::proto::budget::Attempt;
-use crate::proto::group::ChildKey;
+use crate::proto::base::start_budget::Attempt;
+use crate::proto::crdt::ChildKey;
 
 /// One queue for each kind of [`Attempt`], with the time since which each child waits.
 #[derive(Debug, Default)]

@@ -4,11 +4,11 @@ use std::time::{Duration, SystemTime};
 
 use super::Scope;
 use super::children::{Entry, Local};
-use crate::child::ChildSpec;
-use crate::info::{ChildInfo, ChildState, Location, Which};
 use crate::proto::context::Context;
-use crate::proto::group::{ChildKey, Claim, ClaimState};
+use crate::proto::crdt::{ChildKey, Claim, ClaimState};
 use crate::proto::{Dot, Epoch, InstanceId, Page, Reply, Time};
+use crate::spec::ChildSpec;
+use crate::status::{ChildInfo, ChildState, Location, Which};
 
 fn state_of(claim: &Claim) -> ChildState {
     match claim.state {

@@ -15,13 +15,13 @@ use std::time::Duration;
 
 use super::Scope;
 use super::removals::Dues;
-use crate::child::{ChildId, ChildSpec, Restart};
-use crate::info::Event;
-use crate::lines::line;
+use crate::logging::line;
+use crate::proto::base::hash::fmix64;
 use crate::proto::context::{Alarm, Context};
-use crate::proto::group::{Ability, ChildKey, Desired, EntryName, MemberRecord, Record};
-use crate::proto::hash::fmix64;
+use crate::proto::crdt::{Ability, ChildKey, Desired, EntryName, MemberRecord, Record};
 use crate::proto::{Dot, InstanceId, Rule, ScopeId, Time, Wakeup};
+use crate::spec::{ChildId, ChildSpec, Restart};
+use crate::status::Event;
 
 /// How long all members have to tell the same list before it is followed. What a node that restarts alone lists ends meanwhile
 /// only if it takes longer.

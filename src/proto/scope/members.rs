@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use super::absence::home;
 use super::{Scope, ScopeMember};
-use crate::info::{Event, MemberInfo};
-use crate::lines::line;
+use crate::logging::line;
 use crate::proto::context::Context;
-use crate::proto::group::{Abilities, Owned, Record};
+use crate::proto::crdt::{Abilities, Owned, Record};
 use crate::proto::{InstanceId, Rule};
+use crate::status::{Event, MemberInfo};
 
 impl Scope {
     pub(super) fn forget_member(&mut self, cx: &mut Context, instance: InstanceId) {

@@ -4,13 +4,13 @@
 
 use super::children::Local;
 use super::{Scope, counts, is_shaped};
-use crate::child::Restart;
-use crate::info::Event;
-use crate::lines::line;
+use crate::logging::line;
 use crate::proto::context::Context;
-use crate::proto::group::{ChildKey, Claim, ClaimState, Desired, Merge, Owned, OwnedKey, Record};
+use crate::proto::crdt::{ChildKey, Claim, ClaimState, Desired, Merge, Owned, OwnedKey, Record};
 use crate::proto::wire::{Ask, ScopeMessage};
 use crate::proto::{Dot, Rule};
+use crate::spec::Restart;
+use crate::status::Event;
 
 impl Scope {
     /// Records of these children are about to be filed. What that needs from all over the memory is fetched for all at once.

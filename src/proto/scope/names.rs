@@ -10,11 +10,11 @@ use std::time::Duration;
 
 use super::children::{Entry, Local};
 use super::{Scope, ScopeMember};
-use crate::child::{ChildSpec, Encoding, Forms, Spec};
 use crate::proto::Wakeup;
 use crate::proto::context::{Alarm, Context};
-use crate::proto::group::{Abilities, Ability, ChildKey, Claim, Desired, Owned, Record};
+use crate::proto::crdt::{Abilities, Ability, ChildKey, Claim, Desired, Owned, Record};
 use crate::proto::wire::ScopeMessage;
+use crate::spec::{ChildSpec, Encoding, Forms, Spec};
 
 /// So many children are looked at in one turn: few services have more, so that a node of the first release can read all of theirs before it
 /// owns any.

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::info::Outcome;
-use crate::proto::group::ChildKey;
+use crate::proto::crdt::ChildKey;
 use crate::proto::{Epoch, Rule, Rules};
+use crate::status::Outcome;
 
 /// So many are kept, the latest ones: a few megabytes, and what a node completes in half a second at its fastest.
 const OUTCOMES_MAX: usize = 16_384;
@@ -48,7 +48,7 @@ impl Outcomes {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::child::ChildId;
+    use crate::spec::ChildId;
 
     /// Goal: a node that completes children for ever keeps only the latest outcomes. Method: one too many, and the first child twice.
     #[test]

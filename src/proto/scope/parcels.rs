@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use super::Scope;
 use super::telling::DIRECT_PACE;
 use crate::proto::context::{Alarm, Context};
-use crate::proto::group::{ChildKey, Desired, Record};
+use crate::proto::crdt::{ChildKey, Desired, Record};
 use crate::proto::wire::{FRAME_BYTES_TARGET, ScopeMessage};
 use crate::proto::{Dot, Identity, InstanceId, Rule, Wakeup};
 

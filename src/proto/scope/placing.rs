@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use super::children::Local;
 use super::{Child, Scope, ScopeMember};
-use crate::child::Spec;
-use crate::info::Unplaced;
-use crate::proto::few::Few;
-use crate::proto::group::{ChildKey, ClaimState};
+use crate::proto::base::instance_set::Few;
+use crate::proto::crdt::{ChildKey, ClaimState};
 use crate::proto::placement::{self, Candidate};
 use crate::proto::{Dot, InstanceId};
+use crate::spec::Spec;
+use crate::status::Unplaced;
 
 /// Members that may own children, in order.
 #[derive(Debug, Default)]

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use super::Scope;
-use crate::info::Event;
 use crate::proto::Wakeup;
 use crate::proto::context::{Alarm, Context};
+use crate::status::Event;
 
 /// How often it is told: what people can follow, and far longer than a bulk of children that start at once takes.
 const TOLD_EVERY: Duration = Duration::from_secs(1);

@@ -7,11 +7,11 @@ use std::sync::Arc;
 
 use super::Scope;
 use super::children::Local;
-use crate::child::Spec;
-use crate::info::Event;
 use crate::proto::context::Context;
-use crate::proto::group::{BucketMap, ChildKey, ClaimState};
+use crate::proto::crdt::{BucketMap, ChildKey, ClaimState};
 use crate::proto::{ChildEvent, Dot, Output, Rule, RunId};
+use crate::spec::Spec;
+use crate::status::Event;
 
 /// Arguments that are being read.
 #[derive(Debug)]

@@ -2,13 +2,13 @@
 
 use super::listing::best;
 use super::{Command, Scope};
-use crate::child::ChildId;
-use crate::info::{Event, NotRunning, Outcome, Standing, Unplaced};
-use crate::lines::line;
-use crate::nearest::nearest;
+use crate::config::suggest::nearest;
+use crate::logging::line;
 use crate::proto::context::Context;
-use crate::proto::group::{ChildKey, ClaimState};
+use crate::proto::crdt::{ChildKey, ClaimState};
 use crate::proto::{RequestId, Time};
+use crate::spec::ChildId;
+use crate::status::{Event, NotRunning, Outcome, Standing, Unplaced};
 
 /// Kinds that are remembered as told to be unknown. Whoever makes up more of them is told of no further ones.
 const UNKNOWN_KINDS_MAX: usize = 256;

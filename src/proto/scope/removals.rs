@@ -15,14 +15,14 @@ use smallvec::SmallVec;
 use super::Scope;
 use super::heard::Heard;
 use super::telling::DIRECT_PACE;
-use crate::info::Event;
+use crate::proto::base::instance_set::Few;
 use crate::proto::context::{Alarm, Context};
-use crate::proto::few::Few;
-use crate::proto::group::{ChildKey, Desired, Record};
-use crate::proto::outbox::MESSAGES_BYTES_MAX;
+use crate::proto::crdt::{ChildKey, Desired, Record};
 use crate::proto::scope::handover::RELAY_FROM_ATTEMPT;
+use crate::proto::transport::outbox::MESSAGES_BYTES_MAX;
 use crate::proto::wire::{FRAME_BYTES_TARGET, ScopeMessage};
 use crate::proto::{Dot, Identity, InstanceId, Reply, RequestId, Rule, Time, Wakeup};
+use crate::status::Event;
 
 /// A bulk takes a stream, which repeats by itself what is lost; only what was on a stream that broke is sent again.
 const BULK_RETRY: Duration = Duration::from_millis(500);

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use smallvec::SmallVec;
 
-use crate::proto::group::{BucketMap, ChildKey, Desired, Record};
+use crate::proto::crdt::{BucketMap, ChildKey, Desired, Record};
 use crate::proto::{Dot, Time};
 
 /// Longer than a start is repeated.
@@ -61,8 +61,8 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use crate::child::{ChildId, ChildSpec};
     use crate::proto::InstanceId;
+    use crate::spec::{ChildId, ChildSpec};
 
     /// Goal: a beaten life is remembered for a while and no longer, and so are no more than there is room for. Method: two of one
     /// child, one of which is told to be over; then so many others that there is no room.

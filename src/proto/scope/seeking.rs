@@ -1,14 +1,14 @@
 //! Where calls to a child go: whoever has requests for it asks, and is answered when it runs or will not.
 
 use super::Scope;
-use crate::child::Restart;
 use crate::error::{Unavailable, Undelivered};
-use crate::info::NotRunning;
-use crate::proto::calls::{MarkState, RunMark};
 use crate::proto::context::Context;
-use crate::proto::group::{ChildKey, Claim, ClaimState};
+use crate::proto::crdt::{ChildKey, Claim, ClaimState};
+use crate::proto::rpc::{MarkState, RunMark};
 use crate::proto::{Epoch, InstanceId, Reply, RequestId, Rule, Rules};
-use crate::reason::StopReason;
+use crate::spec::Restart;
+use crate::status::NotRunning;
+use crate::status::reasons::StopReason;
 
 /// No child is started so often: whoever says so is mistaken, and numbers must not run out.
 const RUN_MAX: u32 = u32::MAX / 2;

@@ -11,11 +11,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::Scope;
-use crate::child::{Applied, ChildSet, ChildSpec, Revision};
 use crate::error::{ApplyError, StartError, Unavailable};
 use crate::proto::context::{Alarm, Context};
-use crate::proto::group::{ChildKey, Desired, Record};
+use crate::proto::crdt::{ChildKey, Desired, Record};
 use crate::proto::{Reply, RequestId, Rule, Time, Wakeup};
+use crate::spec::{Applied, ChildSet, ChildSpec, Revision};
 
 /// So many children are looked at in one turn, which takes a few milliseconds at most. Other work comes in between.
 const LOOKED_AT_MAX: usize = 4_096;

@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::Scope;
-use crate::info::Event;
-use crate::lines::line;
+use crate::logging::line;
 use crate::proto::context::{Alarm, Context};
 use crate::proto::wire::{ScopeMessage, Status};
 use crate::proto::{Identity, InstanceId, Rule, Time, Wakeup};
+use crate::status::Event;
 
 /// How often a node that waits looks again. A lost question costs one more of these.
 const LOOK_INTERVAL: Duration = Duration::from_millis(100);

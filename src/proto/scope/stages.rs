@@ -8,11 +8,11 @@ use std::ops::RangeInclusive;
 
 use super::Scope;
 use super::children::{Phase, Run};
-use crate::child::Spec;
 use crate::proto::context::Context;
-use crate::proto::group::{ChildKey, ClaimState};
+use crate::proto::crdt::{ChildKey, ClaimState};
 use crate::proto::wire::Verdict;
-use crate::reason::StopReason;
+use crate::spec::Spec;
+use crate::status::reasons::StopReason;
 
 impl Scope {
     /// Whether there may be children that belong here and are left where they run for now.

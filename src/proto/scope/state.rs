@@ -26,13 +26,13 @@ use self::sending::Routes;
 use super::Scope;
 use super::children::Phase;
 use super::lists::has_run;
-use crate::child::Restart;
-use crate::lines::line;
+use crate::logging::line;
 use crate::proto::context::Context;
-use crate::proto::group::{Ability, ChildKey, Desired, Record};
-use crate::proto::transfer::{Content, Missing};
+use crate::proto::crdt::{Ability, ChildKey, Desired, Record};
+use crate::proto::transport::state_transfer::{Content, Missing};
 use crate::proto::{Epoch, InstanceId, Rule};
-use crate::reason::{StartReason, StateStatus};
+use crate::spec::Restart;
+use crate::status::reasons::{StartReason, StateStatus};
 
 /// A state that this node holds.
 #[derive(Debug)]

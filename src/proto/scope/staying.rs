@@ -5,10 +5,10 @@
 
 use super::Scope;
 use super::children::{Phase, Run};
-use crate::child::{Restart, Spec};
 use crate::proto::context::Context;
-use crate::proto::group::{ChildKey, Claim, ClaimState};
+use crate::proto::crdt::{ChildKey, Claim, ClaimState};
 use crate::proto::{Dot, InstanceId, Rule};
+use crate::spec::{Restart, Spec};
 
 impl Scope {
     /// Whether a child that belongs here stays on the member that has it.

@@ -12,9 +12,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::{Scope, ScopeMember};
-use crate::lines::line;
+use crate::logging::line;
 use crate::proto::context::{Alarm, Context};
-use crate::proto::group::MemberRecord;
+use crate::proto::crdt::MemberRecord;
 use crate::proto::placement::Candidate;
 use crate::proto::wire::ScopeMessage;
 use crate::proto::{Identity, InstanceId, Rule, Time, Wakeup};

@@ -12,17 +12,17 @@ use super::declines::Course;
 use super::gaps::Gap;
 use super::removals::Due;
 use super::{Child, Scope};
-use crate::child::{Restart, Spec};
-use crate::info::{Event, Outcome};
-use crate::lines::line;
-use crate::proto::budget::Attempt;
+use crate::logging::line;
+use crate::proto::base::start_budget::Attempt;
 use crate::proto::context::{Alarm, Context};
-use crate::proto::group::{ChildKey, Claim, ClaimState, Desired, Owned, OwnedKey, Record};
+use crate::proto::crdt::{ChildKey, Claim, ClaimState, Desired, Owned, OwnedKey, Record};
 use crate::proto::stats::nanos;
-use crate::proto::transfer::Missing;
+use crate::proto::transport::state_transfer::Missing;
 use crate::proto::wire::{ScopeMessage, Verdict};
 use crate::proto::{ChildEvent, Dot, Epoch, Output, Rule, RunId, StartChild, Time, Wakeup};
-use crate::reason::{StartReason, StopReason};
+use crate::spec::{Restart, Spec};
+use crate::status::reasons::{StartReason, StopReason};
+use crate::status::{Event, Outcome};
 
 /// Children that the audit looks at in one sync: see [`Scope::sync`]. At the default interval 100,000 children are looked at
 /// in less than two hours, for little beside what an idle node costs without any.
@@ -626,7 +626,7 @@ impl Scope {
 
     /// Whether another member could take over anything.
     pub(crate) fn has_heir(&self) -> bool {
-        let can_own = |record: &crate::proto::group::MemberRecord| record.settled && !record.draining && !record.left;
+        let can_own = |record: &crate::proto::crdt::MemberRecord| record.settled && !record.draining && !record.left;
         self.members.iter().any(|(instance, member)| *instance != self.me && can_own(&member.record))
     }
 
@@ -656,10 +656,10 @@ impl Scope {
         for (_, key) in keys {
             if let Some(run) = self.children.run(&key) {
                 longest = longest.max(match run.spec.shutdown {
-                    crate::child::Shutdown::Timeout(timeout) => timeout,
-                    crate::child::Shutdown::Brutal => Duration::ZERO,
+                    crate::spec::Shutdown::Timeout(timeout) => timeout,
+                    crate::spec::Shutdown::Brutal => Duration::ZERO,
                     // Whoever wants to wait for ever has said so; the node can't leave before.
-                    crate::child::Shutdown::Infinity => Duration::from_secs(365 * 24 * 3600),
+                    crate::spec::Shutdown::Infinity => Duration::from_secs(365 * 24 * 3600),
                 });
             }
             self.stop_run(cx, &key, StopReason::Leaving { to: None });

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use super::removals::Due;
 use super::{Child, Scope};
+use crate::proto::base::instance_set::Few;
 use crate::proto::context::{Alarm, Context};
-use crate::proto::few::Few;
-use crate::proto::group::ChildKey;
+use crate::proto::crdt::ChildKey;
 use crate::proto::scope::handover::RELAY_FROM_ATTEMPT;
 use crate::proto::wire::{INLINE_SPEC_BYTES_MAX, ScopeMessage};
 use crate::proto::{Dot, Identity, InstanceId, Reply, RequestId, Rule, Time, Wakeup};

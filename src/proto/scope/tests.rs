@@ -1,9 +1,9 @@
 use std::time::Duration;
 
 use crate::error::StartError;
-use crate::info::Event;
 use crate::proto::Reply;
 use crate::proto::testing::{Nodes, spec};
+use crate::status::Event;
 
 /// Goal: a newcomer accepts nothing before it knows what there is. Method: a call to a node that has not settled; it is carried
 /// out when the node has.

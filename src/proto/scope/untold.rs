@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use super::Scope;
 use crate::proto::context::{Alarm, Context};
-use crate::proto::group::{ChildKey, ClaimState, OwnedKey};
+use crate::proto::crdt::{ChildKey, ClaimState, OwnedKey};
 use crate::proto::wire::ScopeMessage;
 use crate::proto::{Dot, Wakeup};
 

@@ -9,12 +9,12 @@ use std::collections::BTreeMap;
 
 use super::Scope;
 use super::telling::DIRECT_PACE;
-use crate::info::{ChildStatus, Outcome};
+use crate::proto::base::instance_set::Few;
 use crate::proto::context::{Alarm, Context};
-use crate::proto::few::Few;
-use crate::proto::group::ChildKey;
+use crate::proto::crdt::ChildKey;
 use crate::proto::wire::{Report, ScopeMessage};
 use crate::proto::{Epoch, Identity, InstanceId, Reply, RequestId, Rule, Time, Wakeup};
+use crate::status::{ChildStatus, Outcome};
 
 /// The children that somebody watches on this node.
 pub(super) type Watches = BTreeMap<ChildKey, Watched>;

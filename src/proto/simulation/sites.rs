@@ -9,7 +9,7 @@
 use std::time::Duration;
 
 use crate::proto::InstanceId;
-use crate::proto::hash::fmix64;
+use crate::proto::base::hash::fmix64;
 use crate::proto::simulation::named::named;
 
 named! {

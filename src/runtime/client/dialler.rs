@@ -13,13 +13,14 @@ use twox_hash::XxHash3_64;
 
 use super::handshake::{Caller, Opened};
 use super::lookup;
+use crate::config::key::{KEYS_MAX, Key};
 use crate::config::{Config, ConfigError, Security};
 use crate::error::{ConnectError, SetKeyringError, StartNodeError};
-use crate::key::{KEYS_MAX, Key};
 use crate::proto::{Command, ConnId, InstanceId, Reply, ScopeId};
-use crate::runtime::calls::{Exchange, Gateway, Handover};
-use crate::runtime::node::Call;
-use crate::runtime::{keys, launch};
+use crate::runtime::api::node::Call;
+use crate::runtime::driver::launch;
+use crate::runtime::net::keyring;
+use crate::runtime::rpc::{Exchange, Gateway, Handover};
 
 /// How long a node may take to let a client in.
 const HANDSHAKE_MAX: Duration = Duration::from_secs(3);
@@ -59,7 +60,7 @@ fn usable(Config { cluster, seeds, security, .. }: Config) -> Result<Config, Sta
         let reason = "seeds is empty: give a client host:port of at least one node";
         return Err(ConfigError { reasons: vec![reason.into()] }.into());
     }
-    keys::load(&mut config.security)?;
+    keyring::load(&mut config.security)?;
     Ok(config)
 }
 

@@ -5,15 +5,15 @@ use std::net::{SocketAddr, TcpStream};
 use bytes::BytesMut;
 
 use crate::config::Security;
-use crate::proto::calls::Seals;
-use crate::proto::group::Abilities;
-use crate::proto::hint::Hint;
-use crate::proto::packet::{Binding, Codec, Sender, StreamNonce, Turn};
+use crate::proto::crdt::Abilities;
+use crate::proto::rpc::Seals;
+use crate::proto::transport::packet::{Binding, Codec, Sender, StreamNonce, Turn};
+use crate::proto::wire::refusal_hint::Hint;
 use crate::proto::wire::{Hello, Message, Purpose, encode, encode_sender};
 use crate::proto::{Identity, InstanceId, ScopeId, placement};
 use crate::runtime::BoxError;
-use crate::runtime::launch::random;
-use crate::runtime::talk::Talk;
+use crate::runtime::driver::launch::random;
+use crate::runtime::net::framed::Talk;
 
 const BEYOND_LOOPBACK: &str = "it is not on loopback, and security is plaintext: give this client the keys of the cluster, or \
                                set allow_beyond_loopback";

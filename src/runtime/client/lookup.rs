@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
-use crate::host_port::{HostPort, HostPortError};
+use crate::config::host_port::{HostPort, HostPortError};
 
 /// Long enough for a second name server to answer, which the usual resolvers ask after 5 s.
 const LOOKUP_MAX: Duration = Duration::from_secs(6);

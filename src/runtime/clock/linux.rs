@@ -15,16 +15,16 @@ use crate::proto::Time;
 
 /// Tells the time since it was started.
 #[derive(Clone, Debug)]
-pub(in crate::runtime) struct Clock {
+pub(crate) struct Clock {
     origin_nanos: u64,
 }
 
 impl Clock {
-    pub(in crate::runtime) fn start() -> Self {
+    pub(crate) fn start() -> Self {
         Clock { origin_nanos: reading_nanos() }
     }
 
-    pub(in crate::runtime) fn now(&self) -> Time {
+    pub(crate) fn now(&self) -> Time {
         Time::from_nanos(reading_nanos().saturating_sub(self.origin_nanos))
     }
 }
@@ -42,7 +42,7 @@ const STEP_NANOS: u64 = 1_000_000;
 
 /// A timer of the system.
 #[derive(Debug)]
-pub(in crate::runtime) struct DueTimer {
+pub(crate) struct DueTimer {
     timer: AsyncFd<OwnedFd>,
     /// The step at which it rings; 0 if it does not.
     step: u64,
@@ -54,14 +54,14 @@ impl DueTimer {
         deprecated,
         reason = "what replaces it came with tokio 1.54, and is unsafe, for descriptors that may be closed meanwhile; this one is owned"
     )]
-    pub(in crate::runtime) fn new() -> io::Result<Self> {
+    pub(crate) fn new() -> io::Result<Self> {
         let flags = TimerfdFlags::NONBLOCK | TimerfdFlags::CLOEXEC;
         let timer = timerfd_create(TimerfdClockId::Boottime, flags)?;
         Ok(DueTimer { timer: AsyncFd::with_interest(timer, Interest::READABLE)?, step: 0 })
     }
 
     /// Rings at this time or up to a millisecond later; `None`: not at all.
-    pub(in crate::runtime) fn set(&mut self, clock: &Clock, due: Option<Time>) {
+    pub(crate) fn set(&mut self, clock: &Clock, due: Option<Time>) {
         let step = due.map_or(0, |due| clock.origin_nanos.saturating_add(due.as_nanos()).div_ceil(STEP_NANOS).max(1));
         if step == self.step {
             return;
@@ -78,7 +78,7 @@ impl DueTimer {
     }
 
     /// Waits until it rings. It may ring early after a ring that nobody heard.
-    pub(in crate::runtime) async fn rung(&mut self) {
+    pub(crate) async fn rung(&mut self) {
         match self.timer.readable().await {
             // Setting it takes back what there is to be read, so nobody has to read it.
             Ok(mut ready) => ready.clear_ready(),

@@ -9,11 +9,11 @@ use tokio::time::timeout;
 use super::reception::Request;
 use super::station::{QUESTION_BYTES_MIN, Station};
 use super::{Check, Finding, Outcome};
-use crate::proto::hint::Hint;
-use crate::proto::packet::{Binding, DATAGRAM_BYTES_MAX, Refused, Turn};
 use crate::proto::placement;
+use crate::proto::transport::packet::{Binding, DATAGRAM_BYTES_MAX, Refused, Turn};
+use crate::proto::wire::refusal_hint::Hint;
 use crate::proto::wire::{Hello, Message, Purpose, TableState, Welcome};
-use crate::runtime::talk::Talk;
+use crate::runtime::net::framed::Talk;
 
 /// How long an answer to the handshake may take.
 const HANDSHAKE_MAX: Duration = Duration::from_secs(5);

@@ -15,10 +15,10 @@ use tokio::time::timeout;
 use super::Finding;
 use super::examination::examine;
 use super::station::Station;
-use crate::proto::hint::Hint;
-use crate::proto::packet::{Binding, Turn};
+use crate::proto::transport::packet::{Binding, Turn};
+use crate::proto::wire::refusal_hint::Hint;
 use crate::proto::wire::{Message, Purpose, Welcome};
-use crate::runtime::talk::Talk;
+use crate::runtime::net::framed::Talk;
 
 /// Streams that are answered at once; more than one cluster's operators need.
 const VISITS_MAX: usize = 64;

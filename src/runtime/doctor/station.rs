@@ -16,11 +16,12 @@ use tokio::time::timeout;
 use super::{Check, Finding, Outcome};
 use crate::config::Config;
 use crate::error::StartNodeError;
-use crate::proto::packet::{Binding, Codec, DATAGRAM_BYTES_MAX, Refused, Sender, StreamNonce};
+use crate::proto::transport::packet::{Binding, Codec, DATAGRAM_BYTES_MAX, Refused, Sender, StreamNonce};
 use crate::proto::wire::{Message, encode_sender};
 use crate::proto::{Identity, InstanceId};
 use crate::runtime::clock::{self, Clock};
-use crate::runtime::{keys, launch, sockets};
+use crate::runtime::driver::launch;
+use crate::runtime::net::{keyring, sockets};
 
 /// How long one datagram may be on its way there and back: half a turn around the world and a slow host.
 const ANSWER_MAX: Duration = Duration::from_millis(500);
@@ -60,7 +61,7 @@ impl Station {
     /// Takes the node's port; another one, without a listener, if somebody has it.
     pub(super) fn open(mut config: Config) -> Result<(Station, Option<TcpListener>), StartNodeError> {
         config.check()?;
-        keys::load(&mut config.security)?;
+        keyring::load(&mut config.security)?;
         Handle::try_current().map_err(|_| StartNodeError::NoRuntime)?;
         let open = |bind| sockets::open(bind, config.limits.datagram_buffer_bytes);
         let (opened, has_port) = match open(config.bind) {

@@ -2,7 +2,7 @@
 
 use std::fmt::Debug;
 
-use haulout::proto::calls::{Answer, Ended, Question, Request, RequestName, Returned, RunMark, Target};
+use haulout::proto::rpc::{Answer, Ended, Question, Request, RequestName, Returned, RunMark, Target};
 use haulout::proto::{Dot, Epoch};
 use haulout::{ChildId, InDoubt, NotRunning, Undelivered, Unplaced};
 use serde::Serialize;

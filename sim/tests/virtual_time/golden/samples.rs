@@ -4,11 +4,11 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use haulout::proto::group::comparison::SeenStep;
-use haulout::proto::group::replica::{Record, Span};
-use haulout::proto::group::trie::Sums;
-use haulout::proto::group::{Abilities, ChildKey, Claim, ClaimState, Desired, MemberRecord, Owned, OwnedKey, Ranges};
-use haulout::proto::transfer::{Chunk, Missing, Receipt};
+use haulout::proto::crdt::comparison::SeenStep;
+use haulout::proto::crdt::replica::{Record, Span};
+use haulout::proto::crdt::trie::Sums;
+use haulout::proto::crdt::{Abilities, ChildKey, Claim, ClaimState, Desired, MemberRecord, Owned, OwnedKey, Ranges};
+use haulout::proto::transport::state_transfer::{Chunk, Missing, Receipt};
 use haulout::proto::wire::{
     Answer, Ask, Exchange, Fate, Hello, Members, Message, Opening, Purpose, Refusal, Report, ScopeMessage, Sequel,
     Snap, Status, Step, TableEntry, TableState, Turn, Verdict, Welcome,

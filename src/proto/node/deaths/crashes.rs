@@ -11,19 +11,19 @@ use std::time::Duration;
 
 use rand_core::Rng;
 
-use crate::info::Event;
-use crate::lines::line;
+use crate::logging::line;
+use crate::proto::base::hash::fmix64;
 use crate::proto::context::Alarm;
-use crate::proto::hash::fmix64;
-use crate::proto::links::Ended;
 use crate::proto::membership::Membership;
 use crate::proto::node::Node;
 use crate::proto::node::deaths::crashes::looks::{Conclusion, Look, PROBES};
 use crate::proto::node::deaths::silence::suspicion::JURORS;
-use crate::proto::packet::Packet;
 use crate::proto::scope::member_info;
+use crate::proto::transport::links::Ended;
+use crate::proto::transport::packet::Packet;
 use crate::proto::wire::{Message, Purpose};
 use crate::proto::{ConnId, Identity, InstanceId, Output, Rule, StreamEvent, Time, Wakeup};
+use crate::status::Event;
 
 pub(super) mod looks;
 

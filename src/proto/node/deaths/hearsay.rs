@@ -4,7 +4,7 @@
 
 use rand_core::Rng;
 
-use crate::lines::line;
+use crate::logging::line;
 use crate::proto::context::Alarm;
 use crate::proto::node::Node;
 use crate::proto::node::deaths::crashes::looks::PROBES;

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::child::ChildId;
-use crate::info::Event;
-use crate::proto::group::ChildKey;
+use crate::proto::crdt::ChildKey;
 use crate::proto::node::Node;
 use crate::proto::{RunId, ScopeId, Time};
+use crate::spec::ChildId;
+use crate::status::Event;
 
 /// How often it is told, at most: what people can follow. The last word comes at once.
 const TOLD_EVERY: Duration = Duration::from_secs(1);

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::HEIR_PATIENCE;
-use crate::lines::line;
+use crate::logging::line;
 use crate::proto::node::Node;
 use crate::proto::{Rule, Time};
 

@@ -1,9 +1,9 @@
-use crate::child::ChildId;
 use crate::proto::ScopeId;
-use crate::proto::group::ChildKey;
-use crate::proto::packet::seal_plaintext;
+use crate::proto::crdt::ChildKey;
 use crate::proto::testing::Nodes;
+use crate::proto::transport::packet::seal_plaintext;
 use crate::proto::wire::{Ask, Message, ScopeMessage, Sequel, encode};
+use crate::spec::ChildId;
 
 /// Goal: each sequel is taken once, also where its scope is unknown; one that follows nothing suitable or is cut off is refused and
 /// counted. Method: datagrams of a member; the permissions that they bring about, and the refusals.

@@ -6,12 +6,12 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use super::round::Round;
-use crate::child::Spec;
-use crate::info::Outcome;
-use crate::proto::budget::{Attempt, Budget};
-use crate::proto::group::ClaimState;
+use crate::proto::base::start_budget::{Attempt, Budget};
+use crate::proto::crdt::ClaimState;
 use crate::proto::scope::gaps::Gap;
 use crate::proto::{Dot, Epoch, Identity, InstanceId, RunId, Time};
+use crate::spec::Spec;
+use crate::status::Outcome;
 
 /// The last run of a child that this node knows to have ended, here or elsewhere.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

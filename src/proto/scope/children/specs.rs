@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use twox_hash::XxHash3_64;
 
-use crate::child::Spec;
+use crate::spec::Spec;
 
 /// See the module.
 #[derive(Debug, Default)]
@@ -43,7 +43,7 @@ impl Specs {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::child::ChildSpec;
+    use crate::spec::ChildSpec;
 
     /// Goal: equal specs are kept once, different ones never taken for each other. Method: two of each.
     #[test]

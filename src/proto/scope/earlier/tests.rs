@@ -1,10 +1,10 @@
 use std::time::Duration;
 
 use super::*;
-use crate::info::Event;
 use crate::proto::testing::{Nodes, SCOPE, spec};
 use crate::proto::{Command, ScopeId};
-use crate::reason::StopReason;
+use crate::status::Event;
+use crate::status::reasons::StopReason;
 
 fn name(node: usize) -> Arc<str> {
     format!("127.0.0.{}:7946", node + 1).into()

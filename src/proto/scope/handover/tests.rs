@@ -1,7 +1,7 @@
 use std::time::Duration;
 
-use crate::info::Event;
 use crate::proto::testing::{Nodes, spec};
+use crate::status::Event;
 
 /// Goal: a child moves to a node that joins, stop before start, and no other child moves. Method: twelve children on one node; a
 /// second one is let in; at every moment each runs once at most.

@@ -2,12 +2,12 @@
 //! their children runs, and both say so.
 
 use super::Entry;
-use crate::child::Kind;
-use crate::lines::line;
+use crate::logging::line;
 use crate::proto::InstanceId;
 use crate::proto::context::Context;
-use crate::proto::group::ChildKey;
+use crate::proto::crdt::ChildKey;
 use crate::proto::scope::Scope;
+use crate::spec::Kind;
 
 impl Scope {
     /// The one whose child does not run says so to the other,

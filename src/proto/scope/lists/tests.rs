@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use crate::child::ChildSpec;
-use crate::child::forms::both;
 use crate::proto::testing::{Nodes, spec};
+use crate::spec::ChildSpec;
+use crate::spec::argument_forms::both;
 
 /// The same child as another process writes it.
 fn with_map(order: &[u8]) -> ChildSpec {

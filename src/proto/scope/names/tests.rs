@@ -1,13 +1,13 @@
 use std::time::Duration;
 
 use super::TURN;
-use crate::child::forms::both;
-use crate::child::{ChildSpec, Forms, Restart, Spec};
-use crate::info::{Event, Which};
-use crate::proto::group::records::LABELS_MAX;
+use crate::proto::crdt::records::LABELS_MAX;
 use crate::proto::testing::{Nodes, SCOPE, spec};
-use crate::proto::values::EXTENDED;
+use crate::proto::wire::values::EXTENDED;
 use crate::proto::{Command, Reply, ScopeId};
+use crate::spec::argument_forms::both;
+use crate::spec::{ChildSpec, Forms, Restart, Spec};
+use crate::status::{Event, Which};
 
 /// A child with arguments in both forms.
 fn named(id: &str, plain: &str) -> ChildSpec {

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use crate::child::{Applied, ChildSet, ChildSpec};
 use crate::error::ApplyError;
 use crate::proto::testing::{Nodes, SCOPE, spec};
 use crate::proto::{Command, Reply, ScopeId};
+use crate::spec::{Applied, ChildSet, ChildSpec};
 
 const A_WHILE: Duration = Duration::from_secs(10);
 

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::proto::context::Context;
-use crate::proto::group::ChildKey;
+use crate::proto::crdt::ChildKey;
 use crate::proto::scope::Scope;
 use crate::proto::{InstanceId, Rule, Time};
 

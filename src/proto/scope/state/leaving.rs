@@ -2,14 +2,14 @@
 //! run has it. What it can't pass on, it reports to a node that stays.
 
 use super::sending::Format;
-use crate::child::ChildId;
-use crate::lines::line;
+use crate::logging::line;
 use crate::proto::context::Context;
-use crate::proto::group::{ChildKey, Desired, Record};
+use crate::proto::crdt::{ChildKey, Desired, Record};
 use crate::proto::scope::Scope;
 use crate::proto::scope::children::Local;
-use crate::proto::transfer::{Content, Missing, Stage};
+use crate::proto::transport::state_transfer::{Content, Missing, Stage};
 use crate::proto::{InstanceId, Rule};
+use crate::spec::ChildId;
 
 /// How many children a log line names.
 const NAMED_MAX: usize = 8;

@@ -8,13 +8,13 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::sending::Route;
-use crate::child::Kind;
 use crate::proto::context::Context;
-use crate::proto::group::ChildKey;
+use crate::proto::crdt::ChildKey;
 use crate::proto::scope::Scope;
 use crate::proto::scope::children::Phase;
 use crate::proto::wire::Verdict;
 use crate::proto::{InstanceId, Rule, Time};
+use crate::spec::Kind;
 
 /// How many windows of state may wait for one member. A window takes about 50 ms.
 const WINDOWS: usize = 2;

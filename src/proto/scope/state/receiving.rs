@@ -6,10 +6,10 @@ use bytes::Bytes;
 
 use super::count_loss;
 use crate::proto::context::Context;
-use crate::proto::group::ChildKey;
+use crate::proto::crdt::ChildKey;
 use crate::proto::scope::Scope;
 use crate::proto::scope::children::Local;
-use crate::proto::transfer::{Chunk, Content, Incoming, Missing, Receipt};
+use crate::proto::transport::state_transfer::{Chunk, Content, Incoming, Missing, Receipt};
 use crate::proto::wire::ScopeMessage;
 use crate::proto::{Dot, Epoch, Identity, InstanceId, Rule, Time};
 

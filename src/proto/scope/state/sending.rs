@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::pacing::Stops;
-use crate::lines::line;
+use crate::logging::line;
 use crate::proto::context::{Alarm, Context};
-use crate::proto::group::{Ability, ChildKey};
+use crate::proto::crdt::{Ability, ChildKey};
 use crate::proto::scope::Scope;
 use crate::proto::scope::children::{Asker, Local};
-use crate::proto::transfer::{Chunk, Content, Outgoing, Receipt, Stage, Window};
-use crate::proto::values::for_released;
+use crate::proto::transport::state_transfer::{Chunk, Content, Outgoing, Receipt, Stage, Window};
+use crate::proto::wire::values::for_released;
 use crate::proto::wire::{ScopeMessage, Verdict};
 use crate::proto::{Epoch, InstanceId, Rule, STATE_BYTES_DEFAULT, Time, Wakeup};
 

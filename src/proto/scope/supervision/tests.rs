@@ -1,8 +1,8 @@
 use std::time::Duration;
 
-use crate::child::{ChildId, Restart};
-use crate::info::{Event, Outcome};
 use crate::proto::testing::{Nodes, spec};
+use crate::spec::{ChildId, Restart};
+use crate::status::{Event, Outcome};
 
 fn crash() -> Outcome {
     Outcome::Error("lost".into())

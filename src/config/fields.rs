@@ -1,0 +1,284 @@
+//! Every field with the way to read it, and the readers of files that go by these tables. The environment is read by the same
+//! ones.
+//!
+//! Readers of files show the line in which an error is, and logs keep it. So a value that holds a key never leads to an error here:
+//! it makes [`Security::Unusable`], which `Config::check` refuses.
+
+use std::fmt;
+use std::net::SocketAddr;
+
+use serde::de::{Deserialize, DeserializeSeed, Deserializer, Error, MapAccess, SeqAccess, Visitor};
+
+use super::value::{AnyValue, Name, Value};
+use super::{Config, Limits, Profile, Security, security};
+use crate::config::redact::{is_secret, shown};
+use crate::config::suggest::hint;
+
+/// A field, and what puts a value into it or says what is wrong with the value.
+pub(super) struct Field<T> {
+    pub(super) name: &'static str,
+    pub(super) set: fn(&mut T, Value) -> Result<(), String>,
+}
+
+/// Makes the table of the fields of a struct: the name of each, and the method of [`Value`] that reads it.
+macro_rules! fields {
+    ($of:ty: $($name:ident $read:ident)*) => {
+        &[$(Field {
+            name: stringify!($name),
+            set: |to: &mut $of, value| { to.$name = value.$read()?; Ok(()) },
+        }),*]
+    };
+}
+
+/// The fields of the node itself; `security` and `limits` are tables of their own.
+pub(super) const NODE: &[Field<Config>] = fields! { Config:
+    cluster text
+    name text_if_any
+    bind address
+    advertise address_if_any
+    seeds texts
+    profile profile
+    sync_interval duration
+    settle_timeout duration_or_never
+    confirm_timeout duration_or_never
+    start_timeout duration
+    leave_timeout duration
+    backoff_min duration
+    backoff_max duration
+    check_source truth
+};
+
+/// The fields below `limits`.
+pub(super) const LIMITS: &[Field<Limits>] = fields! { Limits:
+    scopes_max number
+    members_max number
+    children_max number
+    streams_max number
+    stream_backlog_bytes_max number
+    datagram_buffer_bytes number
+    waiting_calls_max number
+    starting_max number
+};
+
+/// What serde asks for by name, also where it leaves out everything else (`#[serde(flatten)]`).
+const NAMES: &[&str] = &{
+    let mut names = ["security"; NODE.len() + 2];
+    let mut at = 0;
+    while at < NODE.len() {
+        names[at] = NODE[at].name;
+        at += 1;
+    }
+    names[at] = "limits";
+    names
+};
+
+impl Value {
+    fn profile(self) -> Result<Profile, String> {
+        match &self {
+            Value::Text(text) => match text.trim().to_lowercase().as_str() {
+                "local" => Ok(Profile::Local),
+                "lan" => Ok(Profile::Lan),
+                "wan" => Ok(Profile::Wan),
+                _ => Err(format!("{self}: write \"local\", \"lan\" or \"wan\"")),
+            },
+            other => Err(format!("{other}: write \"local\", \"lan\" or \"wan\"")),
+        }
+    }
+}
+
+/// What to say of a name below `table` (empty for the node itself) that is none of `names`.
+pub(super) fn unknown(table: &str, name: &str, names: impl IntoIterator<Item = &'static str> + Clone) -> String {
+    let belongs_to = if NODE.iter().any(|field| field.name == name) {
+        Some("")
+    } else if LIMITS.iter().any(|field| field.name == name) {
+        Some("limits")
+    } else {
+        security::NAMES.contains(&name).then_some("security")
+    };
+    let what = match belongs_to {
+        Some("") => format!("move it up, above [{table}]: what follows the name of a table belongs to the table"),
+        Some(other) => format!("move it below [{other}]"),
+        None => hint(name, names),
+    };
+    let shown = if is_secret(name) { shown(name) } else { format!("`{name}`") };
+    let of = if table.is_empty() { String::new() } else { format!(" in [{table}]") };
+    format!("unknown field {shown}{of}: {what}")
+}
+
+/// Reads one field of a map, whose name has been read.
+struct Setting<'a, T: 'static> {
+    /// `security`, `limits`, or nothing for the node itself.
+    table: &'static str,
+    fields: &'static [Field<T>],
+    name: &'a str,
+    target: &'a mut T,
+    /// What is wrong where a key stands.
+    hidden: &'a mut Vec<String>,
+}
+
+impl<'de, T> DeserializeSeed<'de> for Setting<'_, T> {
+    type Value = ();
+
+    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<(), D::Error> {
+        let value = match self.name {
+            // Some formats write it without quotes, which only those know who ask for a name.
+            "profile" => deserializer.deserialize_identifier(AnyValue)?,
+            "bind" | "advertise" if !deserializer.is_human_readable() => {
+                let addr = Option::<SocketAddr>::deserialize(deserializer)?;
+                addr.map_or(Value::Nothing, |addr| Value::Text(addr.to_string()))
+            }
+            _ => Value::deserialize(deserializer)?,
+        };
+        let has_secret = is_secret(self.name) || value.has_secret();
+        let set = match self.fields.iter().find(|field| field.name == self.name) {
+            Some(field) => (field.set)(self.target, value).map_err(|reason| {
+                let dot = if self.table.is_empty() { "" } else { "." };
+                format!("{}{dot}{} {reason}", self.table, self.name)
+            }),
+            None if self.table.is_empty() => Err(unknown("", self.name, NAMES.iter().copied())),
+            None => Err(unknown(self.table, self.name, self.fields.iter().map(|field| field.name))),
+        };
+        match set {
+            Err(reason) if has_secret => self.hidden.push(reason),
+            Err(reason) => return Err(D::Error::custom(reason)),
+            Ok(()) => {}
+        }
+        Ok(())
+    }
+}
+
+/// Refuses what stands where a table belongs, without an error if it is a key.
+fn no_table<E: Error>(name: &str, value: &Value, hidden: &mut Vec<String>) -> Result<(), E> {
+    let reason = format!("{name} {value}: write a table of fields");
+    if !value.has_secret() {
+        return Err(E::custom(reason));
+    }
+    hidden.push(reason);
+    Ok(())
+}
+
+/// Refuses what is said twice, which some formats allow.
+fn once<E: Error>(seen: &mut Vec<String>, name: &str) -> Result<(), E> {
+    if seen.iter().any(|before| before == name) {
+        return Err(E::custom(format!("`{name}` is there twice: keep one")));
+    }
+    seen.push(name.to_owned());
+    Ok(())
+}
+
+impl<'de> Deserialize<'de> for Config {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        struct Fields;
+
+        impl<'de> Visitor<'de> for Fields {
+            type Value = Config;
+
+            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.write_str("the configuration of a haulout node")
+            }
+
+            fn visit_unit<E: Error>(self) -> Result<Config, E> {
+                Ok(Config::default())
+            }
+
+            fn visit_str<E: Error>(self, text: &str) -> Result<Config, E> {
+                let mut hidden = Vec::new();
+                no_table("the configuration", &Value::Text(text.into()), &mut hidden)?;
+                Ok(Config { security: Security::Unusable { reasons: hidden }, ..Config::default() })
+            }
+
+            fn visit_seq<A: SeqAccess<'de>>(self, list: A) -> Result<Config, A::Error> {
+                let mut hidden = Vec::new();
+                no_table("the configuration", &AnyValue.visit_seq(list)?, &mut hidden)?;
+                Ok(Config { security: Security::Unusable { reasons: hidden }, ..Config::default() })
+            }
+
+            fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Config, A::Error> {
+                let (mut config, mut hidden, mut seen) = (Config::default(), Vec::new(), Vec::new());
+                while let Some(Name(name)) = map.next_key()? {
+                    once(&mut seen, &name)?;
+                    match name.as_str() {
+                        "security" => config.security = map.next_value()?,
+                        "limits" => map.next_value_seed(Below { limits: &mut config.limits, hidden: &mut hidden })?,
+                        name => map.next_value_seed(Setting {
+                            table: "",
+                            fields: NODE,
+                            name,
+                            target: &mut config,
+                            hidden: &mut hidden,
+                        })?,
+                    }
+                }
+                if !hidden.is_empty() {
+                    if let Security::Unusable { reasons } = config.security {
+                        hidden.extend(reasons);
+                    }
+                    config.security = Security::Unusable { reasons: hidden };
+                }
+                Ok(config)
+            }
+        }
+        deserializer.deserialize_struct("Config", NAMES, Fields)
+    }
+}
+
+/// Reads the table `limits`.
+struct Below<'a> {
+    limits: &'a mut Limits,
+    hidden: &'a mut Vec<String>,
+}
+
+impl<'de> DeserializeSeed<'de> for Below<'_> {
+    type Value = ();
+
+    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<(), D::Error> {
+        deserializer.deserialize_map(self)
+    }
+}
+
+impl<'de> Visitor<'de> for Below<'_> {
+    type Value = ();
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("the table `limits`")
+    }
+
+    fn visit_unit<E: Error>(self) -> Result<(), E> {
+        Ok(())
+    }
+
+    fn visit_str<E: Error>(self, text: &str) -> Result<(), E> {
+        no_table("limits", &Value::Text(text.into()), self.hidden)
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, list: A) -> Result<(), A::Error> {
+        no_table("limits", &AnyValue.visit_seq(list)?, self.hidden)
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<(), A::Error> {
+        let mut seen = Vec::new();
+        while let Some(Name(name)) = map.next_key()? {
+            once(&mut seen, &name)?;
+            let (target, hidden) = (&mut *self.limits, &mut *self.hidden);
+            map.next_value_seed(Setting { table: "limits", fields: LIMITS, name: &name, target, hidden })?;
+        }
+        Ok(())
+    }
+}
+
+impl<'de> Deserialize<'de> for Limits {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let (mut limits, mut hidden) = (Limits::default(), Vec::new());
+        Below { limits: &mut limits, hidden: &mut hidden }.deserialize(deserializer)?;
+        if hidden.is_empty() { Ok(limits) } else { Err(D::Error::custom(hidden.join("; "))) }
+    }
+}
+
+impl<'de> Deserialize<'de> for Profile {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer
+            .deserialize_identifier(AnyValue)?
+            .profile()
+            .map_err(|reason| D::Error::custom(format!("profile {reason}")))
+    }
+}

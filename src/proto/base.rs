@@ -1,0 +1,14 @@
+//! Building blocks that know nothing of the protocol: ids, time, timers, limits and small containers.
+
+pub(crate) mod fanout;
+pub(crate) mod hash;
+pub(crate) mod ids;
+pub(crate) mod instance_set;
+pub(crate) mod log_throttle;
+pub(crate) mod rate_limit;
+pub(crate) mod round_trip;
+pub(crate) mod run_table;
+pub(crate) mod start_budget;
+pub(crate) mod subcommands;
+pub(crate) mod time;
+pub(crate) mod timer;

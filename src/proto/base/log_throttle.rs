@@ -1,0 +1,79 @@
+//! Telling of what repeats, rarely: whoever floods a node must not fill its log, nor the queue of those who listen.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::proto::Time;
+
+/// When each cause was told last.
+#[derive(Debug)]
+pub(crate) struct Throttle<C> {
+    /// What goes on is told again after so long.
+    interval: Duration,
+    /// Causes that are remembered. Whoever makes up more of them is told of no further ones.
+    causes_max: usize,
+    /// When each was told, and how often it came since.
+    told: BTreeMap<C, (Time, u64)>,
+}
+
+impl<C: Ord> Throttle<C> {
+    pub(crate) fn new(interval: Duration, causes_max: usize) -> Self {
+        Throttle { interval, causes_max, told: BTreeMap::new() }
+    }
+
+    /// It happened, for this cause. If it is to be told now, how often it did since it was told last, this time included.
+    pub(crate) fn note(&mut self, now: Time, cause: C) -> Option<u64> {
+        if let Some((last, count)) = self.told.get_mut(&cause) {
+            *count += 1;
+            let is_due = now.since(*last) >= self.interval;
+            return is_due.then(|| {
+                *last = now;
+                std::mem::take(count)
+            });
+        }
+        if self.told.len() >= self.causes_max {
+            self.told.retain(|_, (last, _)| now.since(*last) < self.interval);
+        }
+        let has_room = self.told.len() < self.causes_max;
+        if has_room {
+            self.told.insert(cause, (now, 0));
+        }
+        has_room.then_some(1)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at(secs: u64) -> Time {
+        Time::ZERO + Duration::from_secs(secs)
+    }
+
+    /// Goal: what repeats is told at once, then once an interval with its count, and each cause by itself. Method: a thousand
+    /// of one within a minute, one of another.
+    #[test]
+    fn each_cause_is_told_at_once_and_then_once_an_interval_with_its_count() {
+        let mut throttle = Throttle::new(Duration::from_secs(60), 9);
+        assert_eq!(throttle.note(at(0), "forged"), Some(1));
+        for _ in 0..1_000 {
+            assert_eq!(throttle.note(at(59), "forged"), None);
+        }
+        assert_eq!(throttle.note(at(59), "corrupt"), Some(1));
+        assert_eq!(throttle.note(at(60), "forged"), Some(1_001));
+        assert_eq!(throttle.note(at(61), "forged"), None);
+    }
+
+    /// Goal: made-up causes do not fill the memory, and leave room again when they are old. Method: twice as many causes as
+    /// there is room for, within an interval and after it.
+    #[test]
+    fn causes_are_bounded() {
+        const MAX: u64 = 256;
+        let mut throttle = Throttle::new(Duration::from_secs(3_600), MAX as usize);
+        for cause in 0..2 * MAX {
+            assert_eq!(throttle.note(at(0), cause).is_some(), cause < MAX);
+        }
+        assert!((0..2 * MAX).all(|cause| throttle.note(at(3_599), cause).is_none()));
+        assert!(throttle.note(at(3_600), 0).is_some() && throttle.note(at(3_600), MAX).is_some());
+    }
+}

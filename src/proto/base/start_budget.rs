@@ -1,0 +1,262 @@
+//! How much a node does at once. A bulk start, a failover or a cold start of the whole cluster would otherwise begin
+//! thousands of slow `init`s together, and a join would stop thousands of children before their new owner can start
+//! them.
+//!
+//! Retries share the slots with first attempts, but never get all of them. Children that a call waits for have a reserve of
+//! their own: see `scope/demand`.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use crate::proto::{RunId, Time};
+
+/// How long a start may take before it gives up its slot. What hangs, mostly because what it depends on does, must not
+/// hold up children that depend on something else; at the default budget no more than 51 of them join per second.
+pub(crate) const SLOW_START: Duration = Duration::from_secs(5);
+
+/// The levels of the reserve. Chains can be longer, as long as fewer children are in them than the reserve has slots.
+pub(crate) const LEVELS: u8 = 8;
+/// The fewest slots that a level adds to the reserve, so that a small budget still serves a few callers at once.
+const LEVEL_SLOTS_MIN: usize = 8;
+
+/// Which queue a start waits in.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Attempt {
+    /// A start, a move, or an immediate restart.
+    First,
+    /// A start after a backoff.
+    Retry,
+}
+
+/// Places for children that start here, or that were asked to stop elsewhere so that they may.
+#[derive(Debug)]
+pub(crate) struct Budget {
+    max: usize,
+    taken: usize,
+    /// The starts among those that took them, the longest first.
+    starts: BTreeSet<(Time, RunId)>,
+    /// The retries among those starts.
+    retries: BTreeSet<(Time, RunId)>,
+    /// First attempts that wait for a slot, in all scopes.
+    queued: usize,
+    /// Retries that do.
+    retries_queued: usize,
+    /// Whether the slot that is free is being given to one that waits.
+    is_granting: bool,
+    /// Slots of the reserve that are taken.
+    reserved: usize,
+}
+
+impl Budget {
+    /// Rounds that may ask for each slot that is free: most of what is asked for starts at once, and what has to wait
+    /// for a slot keeps asking, because permissions expire.
+    const ROUNDS_PER_SLOT: usize = 8;
+    /// Rounds of a scope that may ask even while no slot is free, so that none comes late to the queue.
+    const ROUNDS_MIN: usize = 8;
+
+    pub(crate) fn new(max: usize) -> Self {
+        let (starts, retries) = Default::default();
+        Budget { max, taken: 0, starts, retries, queued: 0, retries_queued: 0, is_granting: false, reserved: 0 }
+    }
+
+    /// How many slots there are.
+    pub(crate) fn max(&self) -> usize {
+        self.max
+    }
+
+    /// How many slots are taken.
+    pub(crate) fn taken(&self) -> usize {
+        self.taken
+    }
+
+    /// Whether a slot is free.
+    fn has_room(&self) -> bool {
+        self.taken < self.max
+    }
+
+    /// Whether anybody waits for a slot.
+    pub(crate) fn is_awaited(&self) -> bool {
+        self.queued + self.retries_queued > 0
+    }
+
+    /// Whether a first attempt may take a slot now: one is free, and nobody has waited for it longer.
+    pub(crate) fn may_take(&self) -> bool {
+        self.has_room() && (self.queued == 0 || self.is_granting)
+    }
+
+    /// The same for a retry. `is_contested`: whether first attempts are on their way to the queue.
+    pub(crate) fn may_retry(&self, is_contested: bool) -> bool {
+        self.has_room() && (self.is_granting || !self.is_awaited() && self.has_retry_share(is_contested))
+    }
+
+    /// Whether retries hold less than their share: a quarter of the slots while first attempts wait, otherwise three quarters.
+    fn has_retry_share(&self, is_contested: bool) -> bool {
+        let share = if is_contested || self.queued > 0 { self.max / 4 } else { (self.max * 3 / 4).max(1) };
+        self.retries.len() < share
+    }
+
+    /// Which queue gets the next slot, if one is free.
+    pub(crate) fn next_turn(&self, is_contested: bool) -> Option<Attempt> {
+        if !self.has_room() {
+            None
+        } else if self.retries_queued > 0 && self.has_retry_share(is_contested) {
+            Some(Attempt::Retry)
+        } else {
+            (self.queued > 0).then_some(Attempt::First)
+        }
+    }
+
+    fn queued_mut(&mut self, attempt: Attempt) -> &mut usize {
+        match attempt {
+            Attempt::First => &mut self.queued,
+            Attempt::Retry => &mut self.retries_queued,
+        }
+    }
+
+    /// Somebody waits for a slot.
+    pub(crate) fn queue(&mut self, attempt: Attempt) {
+        *self.queued_mut(attempt) += 1;
+    }
+
+    /// Somebody who has waited may take a slot, until [`granted`](Self::granted).
+    pub(crate) fn grant(&mut self, attempt: Attempt) {
+        let queued = self.queued_mut(attempt);
+        *queued = queued.saturating_sub(1);
+        self.is_granting = true;
+    }
+
+    /// Others may not any more.
+    pub(crate) fn granted(&mut self) {
+        self.is_granting = false;
+    }
+
+    /// Takes a slot, whether one is free or not.
+    pub(crate) fn take(&mut self) {
+        self.taken += 1;
+    }
+
+    /// Gives a slot back.
+    pub(crate) fn give_back(&mut self) {
+        debug_assert!(self.taken > 0, "a slot is given back twice");
+        self.taken = self.taken.saturating_sub(1);
+    }
+
+    /// A run takes a slot for its start.
+    pub(crate) fn start(&mut self, since: Time, run: RunId, attempt: Attempt) {
+        self.take();
+        self.starts.insert((since, run));
+        if attempt == Attempt::Retry {
+            self.retries.insert((since, run));
+        }
+    }
+
+    /// The start is over; its slot is free, unless it has given that up before.
+    pub(crate) fn started(&mut self, since: Time, run: RunId) {
+        if self.starts.remove(&(since, run)) {
+            self.retries.remove(&(since, run));
+            self.give_back();
+        }
+    }
+
+    /// The oldest start that keeps a waiting child from its slot.
+    fn oldest_in_the_way(&self) -> Option<(Time, RunId)> {
+        if self.is_awaited() && !self.has_room() {
+            self.starts.first().copied()
+        } else {
+            self.retries.first().copied().filter(|_| self.retries_queued > 0 && !self.has_retry_share(false))
+        }
+    }
+
+    /// While somebody waits: takes slots away from starts that take long. When to look again, if any is left.
+    pub(crate) fn expire(&mut self, now: Time) -> Option<Time> {
+        while let Some((since, run)) = self.oldest_in_the_way() {
+            let due = since + SLOW_START;
+            if due > now {
+                return Some(due);
+            }
+            self.started(since, run);
+        }
+        None
+    }
+
+    /// How many rounds of a scope may ask at once.
+    pub(crate) fn rounds_max(&self) -> usize {
+        (Self::ROUNDS_PER_SLOT * self.max.saturating_sub(self.taken)).max(Self::ROUNDS_MIN)
+    }
+
+    /// Whether the reserve has a slot for a child of this level. Each level may go beyond the one before it, so children that
+    /// wait for others never take the last slot that those could have.
+    pub(crate) fn has_reserve(&self, level: u8) -> bool {
+        self.reserved < usize::from(level.min(LEVELS)) * (self.max / 4).max(LEVEL_SLOTS_MIN)
+    }
+
+    /// How many slots of the reserve are taken.
+    pub(crate) fn reserved(&self) -> usize {
+        self.reserved
+    }
+
+    /// Takes a slot of the reserve.
+    pub(crate) fn take_reserve(&mut self) {
+        self.reserved += 1;
+    }
+
+    /// Gives a slot of the reserve back.
+    pub(crate) fn give_reserve_back(&mut self) {
+        debug_assert!(self.reserved > 0, "a slot of the reserve is given back twice");
+        self.reserved = self.reserved.saturating_sub(1);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Grants slots until none is left, and returns how many went to retries.
+    fn retries_granted(budget: &mut Budget) -> usize {
+        while let Some(attempt) = budget.next_turn(false) {
+            budget.grant(attempt);
+            budget.start(Time::ZERO, RunId(budget.taken() as u64), attempt);
+            budget.granted();
+        }
+        budget.retries.len()
+    }
+
+    /// Goal: neither retries nor first attempts starve the other. Method: budgets of several sizes, with long queues of retries
+    /// alone and of both.
+    #[test]
+    fn retries_get_a_share_of_the_slots() {
+        for (max, alone, contested) in [(256, 192, 64), (4, 3, 1), (2, 1, 0), (1, 1, 0)] {
+            for (first_attempts, expected) in [(0, alone), (1_000, contested)] {
+                let mut budget = Budget::new(max);
+                (0..1_000).for_each(|_| budget.queue(Attempt::Retry));
+                (0..first_attempts).for_each(|_| budget.queue(Attempt::First));
+                assert_eq!(retries_granted(&mut budget), expected, "{max} slots, {first_attempts} first attempts");
+            }
+        }
+    }
+
+    /// Goal: retries that hang do not block other retries for ever. Method: they hold their whole share, and slots are free.
+    #[test]
+    fn a_slow_retry_gives_its_share_up() {
+        let mut budget = Budget::new(4);
+        (0..4).for_each(|_| budget.queue(Attempt::Retry));
+        retries_granted(&mut budget);
+        assert_eq!((budget.expire(Time::ZERO), budget.next_turn(false)), (Some(Time::ZERO + SLOW_START), None));
+        assert_eq!((budget.expire(Time::ZERO + SLOW_START), budget.next_turn(false)), (None, Some(Attempt::Retry)));
+    }
+
+    /// Goal: the reserve has the documented sizes. Method: it is filled level by level.
+    #[test]
+    fn each_level_adds_to_the_reserve_up_to_the_last() {
+        for (max, sizes) in [(256, [64, 128, 512, 512]), (1, [8, 16, 64, 64])] {
+            let mut budget = Budget::new(max);
+            let filled = [1, 2, LEVELS, u8::MAX].map(|level| {
+                while budget.has_reserve(level) {
+                    budget.take_reserve();
+                }
+                budget.reserved()
+            });
+            assert_eq!(filled, sizes);
+        }
+    }
+}

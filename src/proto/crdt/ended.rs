@@ -1,0 +1,114 @@
+//! What holds the place of a start-up child that somebody has ended for good: without it, the lists of the members would bring
+//! the child back. It is filed like a child, of a kind that nobody can run.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use twox_hash::XxHash3_64;
+
+use super::records::Desired;
+use super::replica::Record;
+use crate::proto::ScopeId;
+use crate::spec::{ChildSpec, Kind, NodeSelector, Restart, Shutdown, Spec};
+
+const ENDED: &str = "haulout:ended";
+
+/// What an entry of a list asks for, as hashes over it with the arguments in either form. One in common is enough: the first form of a
+/// map has another order in each process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct EntryName {
+    /// Without the names of fields, which nodes of the first release do not know.
+    pub plain: u64,
+    /// With them, if there are any.
+    pub named: Option<u64>,
+}
+
+impl EntryName {
+    /// The name of an entry.
+    pub fn of(scope: ScopeId, child: &ChildSpec) -> Self {
+        let hash = |spec: &Spec| {
+            let encoded = postcard::to_extend(&(child.id(), spec), scope.get().to_be_bytes().to_vec());
+            debug_assert!(encoded.is_ok(), "a spec can't fail to be encoded");
+            XxHash3_64::oneshot(&encoded.unwrap_or_default())
+        };
+        let named = child.forms().identifying().map(|named| {
+            let spec = Spec { args: Bytes::copy_from_slice(named), ..child.spec().clone() };
+            hash(&spec)
+        });
+        EntryName { plain: hash(&child.spec().without_order()), named }
+    }
+
+    /// The same on every node that lists the entry.
+    pub fn hash(self) -> u64 {
+        self.named.unwrap_or(self.plain)
+    }
+
+    /// Whether both ask for the same.
+    pub fn is_same(self, other: EntryName) -> bool {
+        self.plain == other.plain || self.named.is_some() && self.named == other.named
+    }
+
+    fn to_bytes(self) -> Bytes {
+        self.plain.to_be_bytes().into_iter().chain(self.named.unwrap_or_default().to_be_bytes()).collect()
+    }
+
+    fn from_bytes(bytes: &[u8]) -> Option<Self> {
+        let (plain, named) = bytes.split_first_chunk::<8>()?;
+        let named = u64::from_be_bytes(named.try_into().ok()?);
+        Some(EntryName { plain: u64::from_be_bytes(*plain), named: Some(named).filter(|named| *named != 0) })
+    }
+}
+
+/// The spec of a record that stands for no child.
+pub(super) fn nobody_runs(args: Bytes) -> Spec {
+    Spec {
+        kind: Kind::new(ENDED).expect("a short kind"),
+        args,
+        restart: Restart::Permanent,
+        shutdown: Shutdown::Brutal,
+        max_restarts: 0,
+        max_restart_window: Duration::ZERO,
+        node_selector: NodeSelector::default(),
+    }
+}
+
+impl Desired {
+    /// Holds the place of a start-up child until this entry of a list is changed.
+    pub fn ended(entry: EntryName) -> Self {
+        Desired { spec: Arc::new(nobody_runs(entry.to_bytes())), run: 0 }
+    }
+}
+
+impl Record<Desired> {
+    /// Whether it only holds the place of a child.
+    pub fn is_ended(&self) -> bool {
+        self.birth == 0 && self.value.spec.kind.as_str() == ENDED
+    }
+
+    /// Whether it holds the place of the child of this entry.
+    pub fn ends(&self, entry: EntryName) -> bool {
+        self.is_ended() && EntryName::from_bytes(&self.value.spec.args).is_some_and(|ended| ended.is_same(entry))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::proto::{Dot, InstanceId};
+
+    fn record(birth: u64, entry: EntryName) -> Record<Desired> {
+        let dot = Dot { writer: InstanceId::new(7), n: 1 };
+        Record { dot, birth, over: None, value: Desired::ended(entry) }
+    }
+
+    /// Goal: what holds a place is known from any child, and for one entry only, in whichever form that is written.
+    #[test]
+    fn a_place_is_held_for_one_entry() {
+        let entry = |plain, named| EntryName { plain, named };
+        let ended = record(0, entry(7, Some(8)));
+        assert!(ended.is_ended() && !record(1, entry(7, Some(8))).is_ended());
+        assert!(ended.ends(entry(7, None)) && ended.ends(entry(9, Some(8))) && !ended.ends(entry(8, Some(7))));
+        assert!(!record(0, entry(7, None)).ends(entry(8, None)));
+    }
+}

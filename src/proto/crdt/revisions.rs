@@ -1,0 +1,52 @@
+//! Which revision of a set of children was applied last. It is filed like a child that was ended, under an id that no child of the
+//! set can have: nobody runs it, and no listing has it.
+
+use std::sync::Arc;
+
+use super::ended::nobody_runs;
+use super::records::Desired;
+use super::replica::Record;
+use crate::spec::Revision;
+
+/// The bytes before a revision, which no other record of this kind has there: it is longer than them.
+const REVISION: u8 = 1;
+const BYTES: usize = 17;
+
+impl Desired {
+    /// Keeps the revision of a set.
+    pub fn revision(revision: Revision) -> Self {
+        let (number, digest) = (revision.number.to_be_bytes(), revision.digest.to_be_bytes());
+        let args = [&[REVISION][..], &number, &digest].concat();
+        Desired { spec: Arc::new(nobody_runs(args.into())), run: 0 }
+    }
+}
+
+impl Record<Desired> {
+    /// The revision of a set that it keeps, if it does.
+    pub fn revision(&self) -> Option<Revision> {
+        let args: &[u8; BYTES] = self.value.spec.args.as_ref().try_into().ok().filter(|_| self.is_ended())?;
+        let number = u64::from_be_bytes(*args[1..].first_chunk()?);
+        let digest = u64::from_be_bytes(*args.last_chunk()?);
+        (args[0] == REVISION).then_some(Revision { number, digest })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::proto::crdt::EntryName;
+    use crate::proto::{Dot, InstanceId};
+
+    /// Goal: a revision is read as it was written, and never from what holds the place of a child.
+    #[test]
+    fn revisions_are_read_back() {
+        let record = |value| Record { dot: Dot { writer: InstanceId::new(7), n: 1 }, birth: 0, over: None, value };
+        let revision = Revision { number: 7, digest: u64::MAX };
+        let kept = record(Desired::revision(revision));
+        assert_eq!(kept.revision(), Some(revision));
+        let entry = EntryName { plain: 0x0100_0000_0000_0000, named: Some(7) };
+        assert!(kept.is_ended() && !kept.ends(entry));
+        assert_eq!(record(Desired::ended(entry)).revision(), None);
+        assert_eq!(Record { birth: 1, ..kept }.revision(), None);
+    }
+}

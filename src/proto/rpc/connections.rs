@@ -1,0 +1,139 @@
+//! The open connections of a node, and the backlog of each.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use bytes::Bytes;
+
+use super::framing::Outgoing;
+use super::keepalive::Keepalive;
+use super::messages::{Answer, Question};
+use crate::proto::crdt::{Abilities, Ability};
+use crate::proto::wire::values::{EXTENDED, for_released};
+use crate::proto::{ConnId, InstanceId};
+
+/// A choked connection that has been sent this much beside replies is closed: its peer keeps sending and does not read. Replies do not
+/// count, because no requests are handed out for a choked connection.
+pub(super) const EXCESS_BYTES_MAX: usize = 256 << 20;
+
+/// One message on its way within a node.
+pub(super) enum Inside {
+    Question(Question),
+    Answer(Answer),
+}
+
+/// The streams that are open, and what waits to be sent on them.
+pub(super) struct Lines<W> {
+    pub(super) open: BTreeMap<ConnId, Line<W>>,
+    pub(super) inside: VecDeque<Inside>,
+    pub(super) woken: Vec<W>,
+    pub(super) broken: Vec<ConnId>,
+    /// The backlog from which a connection is choked, until half of it is left.
+    pub(super) choked_bytes: usize,
+}
+
+pub(super) struct Line<W> {
+    /// Who is at the other end.
+    pub(super) peer: InstanceId,
+    /// What it can do.
+    pub(super) abilities: Abilities,
+    pub(super) outgoing: Outgoing,
+    /// Who sends, if it waits.
+    pub(super) waker: Option<W>,
+    pub(super) is_choked: bool,
+    /// What was queued beside replies since it became choked.
+    pub(super) excess_bytes: usize,
+    /// Requests that came on it and have no final answer yet.
+    pub(super) unanswered: usize,
+    /// This node has said [`Answer::Bye`], and returns further requests.
+    pub(super) is_parting: bool,
+    pub(super) keepalive: Keepalive,
+}
+
+impl<W> Line<W> {
+    pub(super) fn new(peer: InstanceId, abilities: Abilities) -> Self {
+        Line {
+            peer,
+            abilities,
+            outgoing: Outgoing::default(),
+            waker: None,
+            is_choked: false,
+            excess_bytes: 0,
+            unanswered: 0,
+            is_parting: false,
+            keepalive: Keepalive::default(),
+        }
+    }
+}
+
+impl<W> Lines<W> {
+    pub(super) fn new(choked_bytes: usize) -> Self {
+        Lines { open: BTreeMap::new(), inside: VecDeque::new(), woken: Vec::new(), broken: Vec::new(), choked_bytes }
+    }
+
+    pub(super) fn ask(&mut self, conn: ConnId, mut question: Question) {
+        if conn == ConnId::LOCAL {
+            return self.inside.push_back(Inside::Question(question));
+        }
+        match &mut question {
+            Question::Ask { request, .. } => self.adapt(conn, &mut request.body),
+            Question::Track { .. } if !self.can(conn, Ability::CallChecks) => return,
+            _ => {}
+        }
+        self.send(conn, false, |line| line.outgoing.push(&question, question.target()));
+    }
+
+    pub(super) fn answer(&mut self, conn: ConnId, mut answer: Answer) {
+        if conn == ConnId::LOCAL {
+            return self.inside.push_back(Inside::Answer(answer));
+        }
+        match &mut answer {
+            Answer::Replied { body, .. } => self.adapt(conn, body),
+            Answer::Taken { .. } if !self.can(conn, Ability::CallChecks) => return,
+            _ => {}
+        }
+        self.send(conn, matches!(answer, Answer::Replied { .. }), |line| {
+            line.unanswered = line.unanswered.saturating_sub(usize::from(answer.call().is_some()));
+            line.is_parting |= matches!(answer, Answer::Bye);
+            line.outgoing.push(&answer, None);
+        });
+    }
+
+    /// Converts a request or reply to the encoding that the other end reads.
+    fn adapt(&self, conn: ConnId, body: &mut Bytes) {
+        if body.starts_with(&EXTENDED) && !self.can(conn, Ability::ExactValues) {
+            *body = for_released(std::mem::take(body));
+        }
+    }
+
+    /// Whether the other end of an open connection has an ability.
+    fn can(&self, conn: ConnId, ability: Ability) -> bool {
+        conn == ConnId::LOCAL || self.open.get(&conn).is_some_and(|line| line.abilities.has(ability))
+    }
+
+    fn send(&mut self, conn: ConnId, is_reply: bool, push: impl FnOnce(&mut Line<W>)) {
+        let Some(line) = self.open.get_mut(&conn) else { return };
+        let before = line.outgoing.waiting_bytes();
+        push(line);
+        self.woken.extend(line.waker.take());
+        if line.is_choked && !is_reply {
+            line.excess_bytes += line.outgoing.waiting_bytes().saturating_sub(before);
+            if line.excess_bytes >= EXCESS_BYTES_MAX {
+                self.broken.push(conn);
+            }
+        }
+        line.is_choked |= line.outgoing.waiting_bytes() >= self.choked_bytes;
+    }
+
+    pub(super) fn is_open(&self, conn: ConnId) -> bool {
+        conn == ConnId::LOCAL || self.open.contains_key(&conn)
+    }
+
+    pub(super) fn is_choked(&self, conn: ConnId) -> bool {
+        self.open.get(&conn).is_some_and(|line| line.is_choked)
+    }
+
+    /// Whether the backlog of a connection has gone on growing after it was choked.
+    pub(super) fn is_flooded(&self, conn: ConnId) -> bool {
+        self.open.get(&conn).is_some_and(|line| line.outgoing.waiting_bytes() >= 2 * self.choked_bytes)
+    }
+}

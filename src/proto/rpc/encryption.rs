@@ -1,0 +1,159 @@
+//! What the frames of a stream for calls are sealed with: a key that no other stream and not the other direction has, and the number of
+//! the frame. So no nonce repeats under a key, and a frame that is recorded, left out or moved opens nowhere.
+//!
+//! The packets of a node take their nonces from one counter, which only the protocol loop may use. These need none of it.
+
+use std::fmt;
+
+use chacha20poly1305::aead::inout::InOutBuf;
+use chacha20poly1305::{AeadInOut, ChaCha20Poly1305, KeyInit};
+use twox_hash::XxHash3_64;
+
+use super::Malformed;
+use crate::proto::transport::packet::{CHECKSUM_BYTES, StreamKey, TAG_BYTES};
+
+/// Both directions of one end of a stream.
+#[derive(Clone, Debug)]
+pub struct Seals {
+    /// For what is sent.
+    pub sending: Sending,
+    /// For what comes.
+    pub hearing: Hearing,
+}
+
+/// Seals what is sent.
+#[derive(Clone, Debug)]
+pub struct Sending(Way);
+
+/// Opens what comes.
+#[derive(Clone, Debug)]
+pub struct Hearing(Way);
+
+#[derive(Clone)]
+struct Way {
+    /// `None` in plaintext, where frames have a checksum.
+    cipher: Option<ChaCha20Poly1305>,
+    frames: u64,
+}
+
+impl Way {
+    fn next_nonce(&mut self) -> [u8; 12] {
+        let mut nonce = [0; 12];
+        nonce[4..].copy_from_slice(&self.frames.to_be_bytes());
+        self.frames += 1;
+        nonce
+    }
+}
+
+impl fmt::Debug for Way {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Way").field("frames", &self.frames).finish_non_exhaustive()
+    }
+}
+
+impl Seals {
+    /// For the end that has dialled, or for the other one. The first key is for what comes from who dialled.
+    pub(crate) fn new(keys: Option<[StreamKey; 2]>, has_dialled: bool) -> Self {
+        let way = |of_dialler| {
+            let key = keys.as_ref().map(|[dialler, acceptor]| if of_dialler { dialler } else { acceptor });
+            Way { cipher: key.map(|key| ChaCha20Poly1305::new(&(**key).into())), frames: 0 }
+        };
+        Seals { sending: Sending(way(has_dialled)), hearing: Hearing(way(!has_dialled)) }
+    }
+}
+
+impl Sending {
+    /// Seals the next frame.
+    pub fn seal(&mut self, frame: &mut Vec<u8>) {
+        let nonce = self.0.next_nonce();
+        let Some(cipher) = &self.0.cipher else {
+            return frame.extend_from_slice(&checksum(frame));
+        };
+        match cipher.encrypt_inout_detached(&nonce.into(), &[], (&mut frame[..]).into()) {
+            Ok(tag) => frame.extend_from_slice(&tag),
+            // Only 256 GB are too long to be sealed; if it happens, nothing may leave in plaintext.
+            Err(_) => frame.clear(),
+        }
+    }
+}
+
+impl Hearing {
+    /// Opens the next frame, into `opened`.
+    ///
+    /// # Errors
+    /// [`Malformed`] if it is not that: the stream ends with it.
+    pub fn open(&mut self, frame: &[u8], opened: &mut Vec<u8>) -> Result<(), Malformed> {
+        let nonce = self.0.next_nonce();
+        opened.clear();
+        let Some(cipher) = &self.0.cipher else {
+            let (body, end) = frame.split_last_chunk::<CHECKSUM_BYTES>().ok_or(Malformed)?;
+            opened.extend_from_slice(body);
+            return if *end == checksum(body) { Ok(()) } else { Err(Malformed) };
+        };
+        let (body, tag) = frame.split_last_chunk::<TAG_BYTES>().ok_or(Malformed)?;
+        opened.resize(body.len(), 0);
+        let buffer = InOutBuf::new(body, &mut opened[..]).map_err(|_| Malformed)?;
+        cipher.decrypt_inout_detached(&nonce.into(), &[], buffer, &(*tag).into()).map_err(|_| Malformed)
+    }
+}
+
+fn checksum(bytes: &[u8]) -> [u8; CHECKSUM_BYTES] {
+    (XxHash3_64::oneshot(bytes) as u32).to_be_bytes()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+    use crate::config::key::Key;
+    use crate::proto::InstanceId;
+    use crate::proto::transport::packet::{Codec, Sender};
+
+    fn ends(nonces: ([u8; 16], [u8; 16])) -> [Seals; 2] {
+        let codec = Codec::keyed("c", &[Key::new([7; 32])], Sender { instance: InstanceId::new(1), salt: [0; 8] });
+        [true, false].map(|has_dialled| Seals::new(codec.call_keys(0, nonces).map(|(_, keys)| keys), has_dialled))
+    }
+
+    fn sealed(seals: &mut Seals, text: &[u8]) -> Vec<u8> {
+        let mut frame = text.to_vec();
+        seals.sending.seal(&mut frame);
+        frame
+    }
+
+    /// Goal: what one end seals only the other end opens, once and in order, sealed or not. Method: two frames, then one of them again,
+    /// a changed one, one of the other direction and one of another stream.
+    #[test]
+    fn a_frame_opens_once_in_its_place() {
+        let plain = || [true, false].map(|has_dialled| Seals::new(None, has_dialled));
+        let mut opened = Vec::new();
+        for [mut a, mut b] in [ends(([1; 16], [2; 16])), plain()] {
+            for text in [b"one", b"two"] {
+                b.hearing.open(&sealed(&mut a, text), &mut opened).unwrap();
+                assert_eq!(opened, text);
+            }
+            let mut changed = sealed(&mut a, b"three");
+            changed[0] ^= 1;
+            assert_eq!(b.hearing.open(&changed, &mut opened), Err(Malformed));
+        }
+        let [mut a, mut b] = ends(([1; 16], [2; 16]));
+        let first = sealed(&mut a, b"one");
+        b.hearing.open(&first, &mut opened).unwrap();
+        let [mut other, _] = ends(([1; 16], [3; 16]));
+        for strange in [first, sealed(&mut b, b"back"), sealed(&mut other, b"one")] {
+            assert_eq!(b.clone().hearing.open(&strange, &mut opened), Err(Malformed));
+        }
+    }
+
+    /// Goal: no nonce repeats under a key. Method: the keys of both directions of two streams differ, and each counts its frames.
+    #[test]
+    fn no_nonce_repeats_under_a_key() {
+        let mut seen = BTreeSet::new();
+        for nonces in [([1; 16], [2; 16]), ([2; 16], [1; 16])] {
+            for mut end in ends(nonces) {
+                // The same text under the same key and nonce gives the same bytes.
+                (0..1_000).for_each(|_| assert!(seen.insert(sealed(&mut end, b"0123456789abcdef"))));
+            }
+        }
+    }
+}

@@ -1,0 +1,304 @@
+//! What waits to be sent on a stream, and what is put together of it at the other end.
+//!
+//! Messages are cut into chunks, a frame holds as many as are there, and of messages that are larger than one frame each frame holds a
+//! chunk of one: so a large message holds up no small one. Messages of one child that follow a large one wait for it all the same, or
+//! they would overtake it.
+//!
+//! A chunk is its length, which counts neither of these two, the number of its message (0: it is whole), and its bytes. A
+//! message that is not whole has its own length before its first byte.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use bytes::{Buf, BufMut};
+use postcard::ser_flavors::Flavor;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::messages::Target;
+
+/// The largest message: a request or a reply, and what goes with it.
+pub const MESSAGE_BYTES_MAX: usize = super::BODY_BYTES_MAX + 2_048;
+/// A larger message is cut into chunks of this size: a millisecond's worth on a slow network.
+const CHUNK_BYTES: usize = 32 * 1024;
+/// A frame takes another small message while it has fewer bytes.
+const FRAME_BYTES: usize = 32 * 1024;
+/// What a frame has room for at first: a few messages.
+const FIRST_BYTES: usize = 512;
+/// Large messages that one stream may have under way, each way. Others wait for them.
+const LARGE_MAX: usize = 8;
+const HEAD_BYTES: usize = 8;
+const LENGTH_BYTES: usize = 4;
+
+/// A stream ends that brings this.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Malformed;
+
+/// What waits to be sent.
+#[derive(Debug, Default)]
+pub(super) struct Outgoing {
+    small: VecDeque<Vec<u8>>,
+    /// Large messages that are under way, and behind them those that have not begun.
+    large: VecDeque<Large>,
+    numbered: u32,
+    waiting_bytes: usize,
+}
+
+#[derive(Debug)]
+struct Large {
+    number: u32,
+    bytes: Vec<u8>,
+    sent: usize,
+    /// To whom, if others must not overtake it.
+    to: Option<Target>,
+    behind: Vec<Vec<u8>>,
+}
+
+impl Outgoing {
+    /// Queues a message. Those to one child keep their order.
+    pub(super) fn push<M: Serialize>(&mut self, message: &M, to: Option<&Target>) {
+        let before = to.and_then(|to| self.large.iter_mut().rev().find(|large| large.to.as_ref() == Some(to)));
+        if let Some(large) = before {
+            // Into memory this fails only for lengths that can't be known, which no message has.
+            let Ok(bytes) = postcard::to_stdvec(message) else { return };
+            self.waiting_bytes += bytes.len();
+            return large.behind.push(bytes);
+        }
+        // Nearly all messages are small, and are written once, to where they are sent from.
+        let is_small = self.add_small(|frame| {
+            let end_max = frame.len() + CHUNK_BYTES;
+            postcard::serialize_with_flavor(message, Appending { frame, end_max }).is_ok()
+        });
+        if !is_small && let Ok(bytes) = postcard::to_stdvec(message) {
+            self.waiting_bytes += bytes.len();
+            self.add(bytes, to.cloned());
+        }
+    }
+
+    /// Has a message written to the end of the last frame. Whatever was written is taken back if that fails.
+    fn add_small(&mut self, write: impl FnOnce(&mut Vec<u8>) -> bool) -> bool {
+        if self.small.back().is_none_or(|last| last.len() >= FRAME_BYTES) {
+            self.small.push_back(Vec::with_capacity(FIRST_BYTES));
+        }
+        let Some(frame) = self.small.back_mut() else { return false };
+        let start = frame.len();
+        put_head(frame, 0, 0);
+        let is_written = write(frame);
+        if is_written {
+            let length = (frame.len() - start - HEAD_BYTES) as u32;
+            frame[start..start + LENGTH_BYTES].copy_from_slice(&length.to_be_bytes());
+            self.waiting_bytes += frame.len() - start;
+        } else if start > 0 {
+            frame.truncate(start);
+        } else {
+            self.small.pop_back();
+        }
+        is_written
+    }
+
+    /// Queues a message that is counted already.
+    fn add(&mut self, bytes: Vec<u8>, to: Option<Target>) {
+        if bytes.len() > CHUNK_BYTES {
+            self.numbered = self.numbered % (u32::MAX - 1) + 1;
+            self.large.push_back(Large { number: self.numbered, bytes, sent: 0, to, behind: Vec::new() });
+        } else {
+            self.waiting_bytes = self.waiting_bytes.saturating_sub(bytes.len());
+            self.add_small(|frame| {
+                frame.extend_from_slice(&bytes);
+                true
+            });
+        }
+    }
+
+    /// How much memory it takes, roughly.
+    pub(super) fn waiting_bytes(&self) -> usize {
+        self.waiting_bytes
+    }
+
+    /// The next frame.
+    pub(super) fn next_frame(&mut self) -> Option<Vec<u8>> {
+        let mut frame = self.small.pop_front().unwrap_or_default();
+        self.waiting_bytes = self.waiting_bytes.saturating_sub(frame.len());
+        if let Some(mut large) = self.large.pop_front() {
+            let first = large.sent == 0;
+            let end = large.bytes.len().min(large.sent + CHUNK_BYTES);
+            let chunk = &large.bytes[large.sent..end];
+            if first {
+                put_head(&mut frame, LENGTH_BYTES + chunk.len(), large.number);
+                frame.put_u32(large.bytes.len() as u32);
+                frame.extend_from_slice(chunk);
+            } else {
+                put_chunk(&mut frame, large.number, chunk);
+            }
+            self.waiting_bytes = self.waiting_bytes.saturating_sub(chunk.len());
+            large.sent = end;
+            if large.sent < large.bytes.len() {
+                // In turns, among as many as the other end takes at once.
+                self.large.insert(self.large.len().min(LARGE_MAX - 1), large);
+            } else {
+                self.release(large);
+            }
+        }
+        (!frame.is_empty()).then_some(frame)
+    }
+
+    /// What waited for a message that is sent follows it; behind another large one it waits again.
+    fn release(&mut self, sent: Large) {
+        let mut behind = sent.behind.into_iter();
+        while let Some(bytes) = behind.next() {
+            let is_large = bytes.len() > CHUNK_BYTES;
+            self.add(bytes, sent.to.clone());
+            if is_large && let Some(next) = self.large.back_mut() {
+                next.behind.extend(behind);
+                return;
+            }
+        }
+    }
+}
+
+/// Writes a message to the end of a frame, as far as that may grow.
+struct Appending<'a> {
+    frame: &'a mut Vec<u8>,
+    end_max: usize,
+}
+
+impl Flavor for Appending<'_> {
+    type Output = ();
+
+    #[inline]
+    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
+        self.try_extend(&[byte])
+    }
+
+    #[inline]
+    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
+        if self.frame.len() + bytes.len() > self.end_max {
+            return Err(postcard::Error::SerializeBufferFull);
+        }
+        self.frame.extend_from_slice(bytes);
+        Ok(())
+    }
+
+    fn finalize(self) -> postcard::Result<()> {
+        Ok(())
+    }
+}
+
+fn put_head(frame: &mut Vec<u8>, length: usize, number: u32) {
+    frame.put_u32(length as u32);
+    frame.put_u32(number);
+}
+
+fn put_chunk(frame: &mut Vec<u8>, number: u32, bytes: &[u8]) {
+    put_head(frame, bytes.len(), number);
+    frame.extend_from_slice(bytes);
+}
+
+/// Large messages that have come in part.
+#[derive(Debug, Default)]
+pub struct Incoming {
+    large: BTreeMap<u32, (usize, Vec<u8>)>,
+}
+
+impl Incoming {
+    /// Takes a frame apart, and gives the messages that are whole now to `take`, in order. Those of a later version are passed over.
+    ///
+    /// # Errors
+    /// [`Malformed`] if no honest node sends this.
+    pub fn read<M: DeserializeOwned>(&mut self, mut frame: &[u8], mut take: impl FnMut(M)) -> Result<(), Malformed> {
+        while !frame.is_empty() {
+            if frame.len() < HEAD_BYTES {
+                return Err(Malformed);
+            }
+            let (length, number) = (frame.get_u32() as usize, frame.get_u32());
+            let (chunk, rest) = frame.split_at_checked(length).ok_or(Malformed)?;
+            frame = rest;
+            let message = if number == 0 { postcard::from_bytes(chunk).ok() } else { self.collect(number, chunk)? };
+            message.into_iter().for_each(&mut take);
+        }
+        Ok(())
+    }
+
+    /// Memory grows only with what has come.
+    fn collect<M: DeserializeOwned>(&mut self, number: u32, mut chunk: &[u8]) -> Result<Option<M>, Malformed> {
+        if !self.large.contains_key(&number) {
+            if self.large.len() >= LARGE_MAX || chunk.len() < LENGTH_BYTES {
+                return Err(Malformed);
+            }
+            let length = chunk.get_u32() as usize;
+            if length > MESSAGE_BYTES_MAX {
+                return Err(Malformed);
+            }
+            self.large.insert(number, (length, Vec::new()));
+        }
+        let Some((length, bytes)) = self.large.get_mut(&number) else { return Err(Malformed) };
+        if bytes.len() + chunk.len() > *length || chunk.is_empty() {
+            return Err(Malformed);
+        }
+        bytes.extend_from_slice(chunk);
+        if bytes.len() < *length {
+            return Ok(None);
+        }
+        let (_, bytes) = self.large.remove(&number).unwrap_or_default();
+        Ok(postcard::from_bytes(&bytes).ok())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::proto::ScopeId;
+    use crate::spec::ChildId;
+
+    fn target(id: &str) -> Target {
+        Target::new(ScopeId::of("s"), ChildId::new(id).unwrap())
+    }
+
+    fn message(mark: u8, length: usize) -> Vec<u8> {
+        vec![mark; length]
+    }
+
+    /// Goal: a large message holds up no small one, and no message to a child overtakes one that was sent to it before. Method:
+    /// one of 1 MB and small ones to the same child and to another; every frame is read as it comes.
+    #[test]
+    fn small_messages_pass_large_ones_but_not_to_the_same_child() {
+        let (a, b) = (target("a"), target("b"));
+        let (mut out, mut incoming, mut came) = (Outgoing::default(), Incoming::default(), Vec::new());
+        out.push(&message(1, 1_000_000), Some(&a));
+        out.push(&message(2, 10), Some(&a));
+        out.push(&message(3, 100_000), Some(&a));
+        out.push(&message(4, 10), Some(&a));
+        out.push(&message(5, 10), Some(&b));
+        out.push(&message(6, 200_000), None);
+        while let Some(frame) = out.next_frame() {
+            assert!(frame.len() <= FRAME_BYTES + 2 * CHUNK_BYTES);
+            incoming.read(&frame, |message: Vec<u8>| came.push((message[0], message.len()))).unwrap();
+        }
+        assert!(incoming.large.is_empty());
+        assert_eq!(out.waiting_bytes(), 0);
+        assert_eq!(came, [(5, 10), (6, 200_000), (1, 1_000_000), (2, 10), (3, 100_000), (4, 10)]);
+    }
+
+    /// Goal: who sends nonsense costs no memory, and a later version's messages are passed over. Method: frames that no honest node
+    /// sends, and one with a message that can't be read between two others.
+    #[test]
+    fn nonsense_is_refused_before_it_costs_anything() {
+        let read = |frame: &[u8]| {
+            let mut came = Vec::new();
+            Incoming::default().read(frame, |message: String| came.push(message)).map(|()| came)
+        };
+        let chunk = |number, bytes: &[u8]| {
+            let mut frame = Vec::new();
+            put_chunk(&mut frame, number, bytes);
+            frame
+        };
+        assert_eq!(read(&[0, 0, 0]), Err(Malformed));
+        assert_eq!(read(&chunk(0, b"abc")[..9]), Err(Malformed));
+        assert_eq!(read(&chunk(1, &(MESSAGE_BYTES_MAX as u32 + 1).to_be_bytes())), Err(Malformed));
+        assert_eq!(read(&chunk(1, &[0, 0, 0, 1, 7, 7])), Err(Malformed), "longer than it says");
+        let many: Vec<u8> = (1..=9).flat_map(|number| chunk(number, &[0, 0, 0, 9, 7])).collect();
+        assert_eq!(read(&many), Err(Malformed));
+        let text = |text: &str| chunk(0, &postcard::to_stdvec(text).unwrap());
+        let mixed = [text("a"), chunk(0, &[200, 200]), text("b")].concat();
+        assert_eq!(read(&mixed), Ok(vec!["a".to_owned(), "b".to_owned()]));
+    }
+}

@@ -1,0 +1,349 @@
+//! The node of a child: requests wait here until a run takes them, and go back if none will.
+//!
+//! At most one run takes a request, and what a run has not taken is known not to have been carried out: so it may be sent again. Of the
+//! requests of one node for one child none overtakes another. When one goes back, all that follow it do, until that node says that it
+//! has heard.
+//!
+//! Requests of a choked connection are held: they stay in the inbox, and those of other connections pass them.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
+
+use super::messages::{Answer, CallNo, Ended, MarkState, Question, Request, Returned, RunMark, Target};
+use super::{CheckMark, Happened, Lines, REQUESTS_MAX, WAITING_BYTES_MAX};
+use crate::proto::crdt::BucketMap;
+use crate::proto::{ConnId, Rule, Rules, Time};
+
+/// For so many children requests of one node go back at the same time. One that has heard of none of them never says so.
+pub(super) const RETURNING_MAX: usize = 1 << 20;
+
+/// What a run takes from its inbox.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Taken {
+    /// Where the reply goes.
+    pub back: Back,
+    /// What is asked.
+    pub request: Request,
+}
+
+/// Where the reply to a request goes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Back {
+    pub(super) conn: ConnId,
+    pub(super) call: CallNo,
+    pub(super) run: RunMark,
+}
+
+/// The inboxes of the children that run on this node.
+#[derive(Debug)]
+pub(super) struct Inboxes<W> {
+    open: BucketMap<Target, Inbox<W>>,
+    /// For which children requests of a node go back until it has heard of that.
+    returning: BTreeMap<ConnId, BTreeSet<Target>>,
+    /// Children whose runs wait although there are requests for them.
+    held: BTreeSet<Target>,
+    rules: Rules,
+}
+
+#[derive(Debug)]
+struct Inbox<W> {
+    run: RunMark,
+    waiting: VecDeque<Waiting>,
+    bytes: usize,
+    /// Who is to be told when there is room.
+    blocked: VecDeque<ConnId>,
+    /// The run, if it waits.
+    waker: Option<W>,
+    /// What the run has dropped unread. If it goes on, it does not take such requests; if it returns `Ok` instead, the next run may.
+    unread: Vec<(Back, Ended)>,
+}
+
+#[derive(Debug)]
+struct Waiting {
+    conn: ConnId,
+    call: CallNo,
+    until: Time,
+    request: Request,
+    /// Its caller wants to know when it is taken.
+    is_tracked: bool,
+}
+
+impl Ended {
+    /// How a request ends that a run has dropped unread before it failed. It may be why the run failed, so no other run gets it.
+    #[must_use]
+    pub fn after_failure(self) -> Ended {
+        match self {
+            Ended::Unknown => Ended::Refused("it has failed without reading the request".into()),
+            other => other,
+        }
+    }
+}
+
+impl<W> Inbox<W> {
+    /// The size of the next request does not count: one that finds room again must not go back for want of it.
+    fn is_full(&self) -> bool {
+        self.waiting.len() >= REQUESTS_MAX || self.bytes >= WAITING_BYTES_MAX
+    }
+
+    fn has_room_again(&self) -> bool {
+        self.waiting.len() <= REQUESTS_MAX / 2 && self.bytes <= WAITING_BYTES_MAX / 2
+    }
+
+    /// Takes a request out. Those who wait for room are told one by one, and all of them when nothing is left to take out.
+    fn remove(&mut self, at: usize, to: &Target, lines: &mut Lines<W>) -> Option<Waiting> {
+        let waiting = self.waiting.remove(at)?;
+        self.bytes -= waiting.request.body.len();
+        if !self.blocked.is_empty() && self.has_room_again() {
+            let told = if self.waiting.is_empty() { self.blocked.len() } else { 1 };
+            self.blocked.drain(..told).for_each(|conn| lines.answer(conn, Answer::Go { to: to.clone() }));
+        }
+        Some(waiting)
+    }
+
+    fn block(&mut self, conn: ConnId, lines: &Lines<W>) {
+        self.blocked.retain(|blocked| *blocked != conn && lines.is_open(*blocked));
+        self.blocked.push_back(conn);
+    }
+}
+
+impl<W> Inboxes<W> {
+    pub(super) fn new(rules: Rules) -> Self {
+        Inboxes { open: BucketMap::default(), returning: BTreeMap::new(), held: BTreeSet::new(), rules }
+    }
+
+    /// A run takes requests from now on.
+    pub(super) fn open(&mut self, to: Target, run: RunMark, lines: &mut Lines<W>) -> Option<W> {
+        if let Some(inbox) = self.open.get_mut(&to).filter(|inbox| inbox.run == run) {
+            return inbox.waker.take();
+        }
+        let inbox = Inbox {
+            run,
+            waiting: VecDeque::new(),
+            bytes: 0,
+            blocked: VecDeque::new(),
+            waker: None,
+            unread: Vec::new(),
+        };
+        if let Some(earlier) = self.open.insert(to.clone(), inbox) {
+            self.give_back(&to, earlier, lines);
+        }
+        None
+    }
+
+    /// A run takes no more.
+    pub(super) fn close(&mut self, to: &Target, run: RunMark, has_failed: bool, lines: &mut Lines<W>) {
+        if self.open.get(to).is_some_and(|inbox| inbox.run == run)
+            && let Some(mut inbox) = self.open.remove(to)
+        {
+            self.held.remove(to);
+            if has_failed {
+                for (Back { conn, call, .. }, how) in inbox.unread.drain(..) {
+                    lines.answer(conn, Answer::Ended { call, how: how.after_failure() });
+                }
+            }
+            self.give_back(to, inbox, lines);
+        }
+    }
+
+    fn give_back(&mut self, to: &Target, inbox: Inbox<W>, lines: &mut Lines<W>) {
+        let why = Returned::Closed(inbox.run.epoch);
+        for (Back { conn, call, .. }, _) in inbox.unread {
+            self.give_back_one(conn, call, to, why, lines);
+        }
+        for Waiting { conn, call, .. } in inbox.waiting {
+            self.give_back_one(conn, call, to, why, lines);
+        }
+        for conn in inbox.blocked {
+            lines.answer(conn, Answer::Go { to: to.clone() });
+        }
+    }
+
+    /// A request goes back, and so do those that follow.
+    fn give_back_one(&mut self, conn: ConnId, call: CallNo, to: &Target, why: Returned, lines: &mut Lines<W>) {
+        if !self.rules.lacks(Rule::ReturnsKeepOrder) {
+            let returning = self.returning.entry(conn).or_default();
+            returning.insert(to.clone());
+            if returning.len() > RETURNING_MAX {
+                lines.broken.push(conn);
+            }
+        }
+        lines.answer(conn, Answer::Returned { call, why });
+    }
+
+    /// Takes a question of a node.
+    pub(super) fn handle(
+        &mut self,
+        now: Time,
+        conn: ConnId,
+        question: Question,
+        check_mark: CheckMark<'_>,
+        lines: &mut Lines<W>,
+    ) -> Option<Happened<W>> {
+        match question {
+            Question::Ask { call, to, left_ms, seen, request } => {
+                let until = now + Duration::from_millis(left_ms.into());
+                let waiting = Waiting { conn, call, until, request, is_tracked: false };
+                return self.take_in(to, waiting, seen, check_mark, lines);
+            }
+            Question::Withdraw { call, to } => {
+                let inbox = self.open.get_mut(&to)?;
+                let at = inbox.waiting.iter().position(|waiting| (waiting.conn, waiting.call) == (conn, call))?;
+                if !self.rules.lacks(Rule::WithdrawnIsNotTaken) {
+                    inbox.remove(at, &to, lines);
+                }
+                lines.answer(conn, Answer::Ended { call, how: Ended::TimeUp });
+            }
+            Question::Track { call, to } => {
+                let mut waiting = self.open.get_mut(&to).into_iter().flat_map(|inbox| &mut inbox.waiting);
+                match waiting.find(|waiting| (waiting.conn, waiting.call) == (conn, call)) {
+                    Some(waiting) => waiting.is_tracked = true,
+                    None => lines.answer(conn, Answer::Taken { call }),
+                }
+            }
+            Question::Anew | Question::GiveUp { .. } | Question::Ping => {}
+            Question::Again { to } => {
+                if let Some(returning) = self.returning.get_mut(&conn) {
+                    returning.remove(&to);
+                }
+                match self.open.get_mut(&to) {
+                    Some(inbox) if !inbox.has_room_again() => {
+                        inbox.block(conn, lines);
+                        // A run that waits beside a full inbox has only held requests, which now have to make room.
+                        return inbox.waker.take().map(Happened::Wake);
+                    }
+                    _ => lines.answer(conn, Answer::Go { to }),
+                }
+            }
+        }
+        None
+    }
+
+    fn take_in(
+        &mut self,
+        to: Target,
+        waiting: Waiting,
+        seen: Option<RunMark>,
+        check_mark: CheckMark<'_>,
+        lines: &mut Lines<W>,
+    ) -> Option<Happened<W>> {
+        let (conn, call) = (waiting.conn, waiting.call);
+        if self.returning.get(&conn).is_some_and(|returning| returning.contains(&to)) {
+            lines.answer(conn, Answer::Returned { call, why: Returned::Behindhand });
+            return None;
+        }
+        let Some(inbox) = self.open.get_mut(&to) else {
+            self.give_back_one(conn, call, &to, Returned::NoInbox, lines);
+            return None;
+        };
+        if let Some(seen) = seen.filter(|seen| *seen != inbox.run)
+            && !self.rules.lacks(Rule::OlderRunsAreSilent)
+        {
+            let is_same_life = seen.is_of_life_of(&inbox.run);
+            let is_older = is_same_life && inbox.run.epoch.run < seen.epoch.run;
+            if is_older || !is_same_life && check_mark(&to, &seen) != MarkState::Over {
+                self.give_back_one(conn, call, &to, Returned::Behind, lines);
+                return is_older.then_some(Happened::Outrun { to, epoch: seen.epoch });
+            }
+        }
+        if inbox.is_full() {
+            self.give_back_one(conn, call, &to, Returned::Full, lines);
+            return None;
+        }
+        inbox.bytes += waiting.request.body.len();
+        inbox.waiting.push_back(waiting);
+        inbox.waker.take().map(Happened::Wake)
+    }
+
+    /// A run has dropped a request that it had not read.
+    pub(super) fn leave_unread(&mut self, to: &Target, back: Back, how: Ended, lines: &mut Lines<W>) {
+        match self.open.get_mut(to).filter(|inbox| inbox.run == back.run) {
+            Some(inbox) => {
+                inbox.unread.push((back, how));
+                // Another task may have dropped it while the run already waits for the next one.
+                lines.woken.extend(inbox.waker.take());
+            }
+            // The run is over, and nobody has done anything.
+            None => self.give_back_one(back.conn, back.call, to, Returned::Closed(back.run.epoch), lines),
+        }
+    }
+
+    /// The next request for a run. If there is none, `waker` comes back when there is.
+    pub(super) fn take(
+        &mut self,
+        now: Time,
+        to: &Target,
+        run: RunMark,
+        waker: impl FnOnce() -> W,
+        lines: &mut Lines<W>,
+    ) -> Option<Taken> {
+        let inbox = self.open.get_mut(to).filter(|inbox| inbox.run == run)?;
+        for (Back { conn, call, .. }, how) in inbox.unread.drain(..) {
+            lines.answer(conn, Answer::Ended { call, how });
+        }
+        let holds = !self.rules.lacks(Rule::BacklogHoldsRequests);
+        while let Some(at) = inbox.waiting.iter().position(|waiting| !(holds && lines.is_choked(waiting.conn)))
+            && let Some(Waiting { conn, call, until, request, is_tracked }) = inbox.remove(at, to, lines)
+        {
+            if !lines.is_open(conn) {
+                continue;
+            }
+            if until <= now && !self.rules.lacks(Rule::WithdrawnIsNotTaken) {
+                lines.answer(conn, Answer::Ended { call, how: Ended::TimeUp });
+                continue;
+            }
+            if is_tracked {
+                lines.answer(conn, Answer::Taken { call });
+            }
+            return Some(Taken { back: Back { conn, call, run }, request });
+        }
+        inbox.waker = Some(waker());
+        if inbox.blocked.iter().any(|conn| !lines.is_choked(*conn)) {
+            self.make_room(to, lines);
+        } else if !inbox.waiting.is_empty() {
+            self.held.insert(to.clone());
+        }
+        None
+    }
+
+    /// Held requests fill an inbox that another caller waits for: they go back.
+    fn make_room(&mut self, to: &Target, lines: &mut Lines<W>) {
+        let Some(inbox) = self.open.get_mut(to) else { return };
+        let (held, blocked) = (std::mem::take(&mut inbox.waiting), std::mem::take(&mut inbox.blocked));
+        inbox.bytes = 0;
+        for Waiting { conn, call, .. } in held {
+            self.give_back_one(conn, call, to, Returned::Full, lines);
+        }
+        blocked.into_iter().for_each(|conn| lines.answer(conn, Answer::Go { to: to.clone() }));
+    }
+
+    /// A run may take nothing until [`release`](Self::release).
+    pub(super) fn hold(&mut self, to: &Target, run: RunMark, waker: W) {
+        if let Some(inbox) = self.open.get_mut(to).filter(|inbox| inbox.run == run) {
+            inbox.waker = Some(waker);
+            self.held.insert(to.clone());
+        }
+    }
+
+    /// Wakes the runs whose requests were held, the earliest deadline first: the first few may choke the connection again.
+    pub(super) fn release(&mut self, lines: &mut Lines<W>) {
+        let mut runs = Vec::new();
+        for to in std::mem::take(&mut self.held) {
+            let Some(inbox) = self.open.get_mut(&to) else { continue };
+            let deadline = inbox.waiting.front().map(|waiting| waiting.until);
+            runs.extend(inbox.waker.take().map(|waker| (deadline, waker)));
+        }
+        runs.sort_by_key(|(deadline, _)| *deadline);
+        lines.woken.extend(runs.into_iter().map(|(_, waker)| waker));
+    }
+
+    /// The node at the other end of a stream is gone, or wants nothing more.
+    pub(super) fn caller_gone(&mut self, conn: ConnId, lines: &mut Lines<W>) {
+        self.returning.remove(&conn);
+        self.release(lines);
+    }
+
+    /// How many inboxes are open.
+    pub(super) fn len(&self) -> usize {
+        self.open.len()
+    }
+}

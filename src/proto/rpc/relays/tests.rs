@@ -1,0 +1,263 @@
+//! A client, its node and the node of its children, whose steps come in random order.
+
+use bytes::Bytes;
+
+use super::*;
+use crate::proto::base::hash::fmix64;
+use crate::proto::crdt::Abilities;
+use crate::proto::rpc::{Incoming, Request, RequestName, unsure};
+use crate::proto::{Epoch, InstanceId, ScopeId};
+use crate::spec::ChildId;
+
+const NOW: Time = Time::ZERO;
+const CLIENT: usize = 0;
+const RELAY: usize = 1;
+const HOST: usize = 2;
+
+fn instance(part: usize) -> InstanceId {
+    InstanceId::new(part as u64 + 1)
+}
+
+fn child(number: usize) -> Target {
+    Target::new(ScopeId::of("s"), ChildId::new(number.to_string()).unwrap())
+}
+
+/// Each part takes the next one for the node of every child.
+struct Chain {
+    parts: [Calls<usize, ()>; 3],
+    /// The number of the last stream that each of the first two has dialled.
+    streams: [u64; 2],
+    /// The present run of each child, and which calls all its runs have taken.
+    children: Vec<(RunMark, Vec<usize>)>,
+    calls: Vec<(CallNo, Option<Result<Bytes, CallError>>)>,
+    /// Whether the client's node has heard of every run.
+    knows_runs: bool,
+    /// When questions arrive.
+    now: Time,
+}
+
+impl Chain {
+    fn new(children: usize, rules: Rules) -> Self {
+        let parts = [CLIENT, RELAY, HOST].map(|part| Calls::new(instance(part), rules));
+        let mut chain = Chain {
+            parts,
+            streams: [1, 1],
+            children: vec![(RunMark::NONE, Vec::new()); children],
+            calls: Vec::new(),
+            knows_runs: true,
+            now: NOW,
+        };
+        for number in 0..children {
+            chain.parts[CLIENT].hold(&child(number));
+            chain.restart(number);
+        }
+        chain
+    }
+
+    fn restart(&mut self, number: usize) {
+        let run = &mut self.children[number].0;
+        run.epoch = Epoch { birth: 1, run: run.epoch.run + 1 };
+        self.parts[HOST].open_inbox(NOW, child(number), *run);
+    }
+
+    fn call(&mut self, to: usize, count: usize) {
+        for caller in self.calls.len()..self.calls.len() + count {
+            let request =
+                Request { name: RequestName::new("n").unwrap(), body: caller.to_string().into(), wants_reply: true };
+            let no = self.parts[CLIENT].call((NOW, NOW + Duration::from_secs(5)), &child(to), request, caller, &unsure);
+            self.calls.push((no, None));
+        }
+    }
+
+    fn work(&mut self, number: usize, count: usize) {
+        let (run, took) = &mut self.children[number];
+        for _ in 0..count {
+            let Some(taken) = self.parts[HOST].take(NOW, &child(number), *run, || ()) else { return };
+            took.push(std::str::from_utf8(&taken.request.body).unwrap().parse().unwrap());
+            self.parts[HOST].reply(NOW, taken.back, Ok(taken.request.body));
+        }
+    }
+
+    fn follow(&mut self, part: usize) {
+        while let Some(output) = self.parts[part].poll_output() {
+            match output {
+                CallOutput::Seek { to, .. } => self.parts[part].found(NOW, &to, Ok(instance(part + 1)), &unsure),
+                CallOutput::Dial(host) => {
+                    self.streams[part] += 1;
+                    let (next, conn) = (&mut self.parts[part + 1], ConnId::accepted(self.streams[part]));
+                    match part {
+                        CLIENT => next.accepted_client(NOW, conn, instance(part), Abilities::ALL),
+                        _ => next.accepted(conn, instance(part), Abilities::ALL),
+                    }
+                    self.parts[part].opened(NOW, host, ConnId(self.streams[part]), Abilities::ALL);
+                }
+                CallOutput::Ended { caller, result } => assert!(self.calls[caller].1.replace(result).is_none()),
+                CallOutput::Failed { from: (conn, call), error, .. } => {
+                    self.parts[part].answer(NOW, conn, Answer::Failed { call, error });
+                }
+                CallOutput::Close(conn) => self.parts[part].closed(NOW, conn),
+                CallOutput::Wake(()) | CallOutput::Outrun { .. } | CallOutput::Check { .. } => {}
+            }
+        }
+    }
+
+    /// Brings one frame from a part to the next one, or back. Says whether there was any.
+    fn deliver(&mut self, part: usize, is_back: bool) -> bool {
+        [CLIENT, RELAY, HOST].into_iter().for_each(|part| self.follow(part));
+        let (dialled, accepted) = (ConnId(self.streams[part]), ConnId::accepted(self.streams[part]));
+        let (from, conn) = if is_back { (part + 1, accepted) } else { (part, dialled) };
+        let Some(frame) = self.parts[from].next_frame(NOW, conn, || ()) else { return false };
+        let (mut incoming, knows_runs) = (Incoming::default(), self.knows_runs);
+        let check = |_: &Target, run: &RunMark| if knows_runs { MarkState::Live(*run) } else { MarkState::Unknown };
+        let read = match is_back {
+            true => incoming.read(&frame, |answer| self.parts[part].handle_answer(NOW, dialled, answer)),
+            false => {
+                incoming.read(&frame, |asked| self.parts[part + 1].handle_question(self.now, accepted, asked, &check))
+            }
+        };
+        read.unwrap();
+        true
+    }
+
+    /// Until nothing happens any more, while these children work.
+    fn settle(&mut self, working: std::ops::Range<usize>) {
+        for _ in 0..10_000 {
+            working.clone().for_each(|number| self.work(number, usize::MAX));
+            if (0..4).filter(|way| self.deliver(way / 2, way % 2 == 1)).count() == 0 {
+                return;
+            }
+        }
+        panic!("it does not end");
+    }
+
+    fn judge(&self) -> Result<(), &'static str> {
+        let taken: BTreeSet<_> = self.children.iter().flat_map(|(_, took)| took).collect();
+        if taken.len() < self.children.iter().map(|(_, took)| took.len()).sum() {
+            return Err("twice");
+        }
+        for (caller, (_, ended)) in self.calls.iter().enumerate() {
+            match ended.as_ref().ok_or("never ends")? {
+                Ok(reply) if *reply != caller.to_string() => return Err("wrong reply"),
+                Err(CallError::Undelivered(_)) if taken.contains(&caller) => return Err("untrue"),
+                _ => {}
+            }
+        }
+        if self.children.iter().all(|(_, took)| took.is_sorted()) { Ok(()) } else { Err("out of order") }
+    }
+}
+
+fn random_run(seed: u64, rules: Rules) -> Result<(), &'static str> {
+    let mut chain = Chain::new(2, rules);
+    if seed % 2 == 1 {
+        chain.parts.iter_mut().for_each(|part| part.lines.choked_bytes = 2_000);
+    }
+    chain.call(0, 1);
+    for step in 0..300 {
+        let draw = |which: u64, below: usize| fmix64(seed << 32 | step << 8 | which) as usize % below;
+        let (either, recent) = (draw(1, 2), chain.calls[chain.calls.len().saturating_sub(1 + draw(2, 40))].0);
+        match draw(3, 100) {
+            0 => chain.call(either, REQUESTS_MAX + 10),
+            // Only who has dialled a stream notices its end.
+            1 => chain.parts[either].closed(NOW, ConnId(chain.streams[either])),
+            2..5 => chain.restart(either),
+            5..8 => chain.parts[CLIENT].give_up(NOW, recent),
+            8..16 => chain.parts[CLIENT].withdraw(NOW, recent),
+            16..30 => chain.call(either, 3),
+            30..40 => chain.work(either, draw(4, 600)),
+            _ => drop(chain.deliver(either, draw(4, 2) == 1)),
+        }
+    }
+    chain.settle(0..2);
+    chain.judge()?;
+    if chain.parts[RELAY].relays.under_way.is_empty() { Ok(()) } else { Err("left over") }
+}
+
+/// Goal: a client is promised what a node is. Method: bursts that overflow, withdrawals, restarts and broken streams in random order. In
+/// every second run the streams choke early.
+#[test]
+fn what_is_passed_on_is_done_once_and_in_order() {
+    (0..30).for_each(|seed| assert_eq!(random_run(seed, Rules::default()), Ok(()), "seed {seed}"));
+}
+
+/// Goal: those runs can fail. Method: each rule that they rest on is taken out.
+#[cfg(feature = "simulation")]
+#[test]
+fn random_runs_notice_each_missing_rule() {
+    let mutants = [
+        (Rule::SentIsNotRepeated, "twice"),
+        (Rule::ReturnsKeepOrder, "out of order"),
+        (Rule::WithdrawnIsNotTaken, "untrue"),
+    ];
+    for (rule, broken) in mutants {
+        assert!((0..30).any(|seed| random_run(seed, Rules::without(rule)) == Err(broken)), "{rule:?}");
+    }
+}
+
+/// Goal: a node holds only so much for a client, and a busy child holds up no other. Method: one child and then nine get too many
+/// requests, and take none for a while.
+#[test]
+fn a_client_waits_for_room() {
+    let mut chain = Chain::new(10, Rules::default());
+    chain.call(1, 2 * REQUESTS_MAX);
+    chain.call(0, 1);
+    chain.settle(0..1);
+    assert_eq!((chain.children[0].1.len(), chain.parts[RELAY].sizes().0), (1, REQUESTS_MAX));
+    (2..10).for_each(|number| chain.call(number, REQUESTS_MAX));
+    chain.settle(0..0);
+    assert_eq!(chain.parts[RELAY].sizes().0, CLIENT_LOAD_MAX / LOAD_MIN);
+    chain.settle(0..10);
+    assert_eq!(chain.judge(), Ok(()));
+    assert!(chain.calls.iter().all(|(_, ended)| matches!(ended, Some(Ok(_)))));
+}
+
+/// Goal: an older run gets nothing of a client, though its node has had no reply from a later one. Method: run 2 replies, then run 1 is back.
+#[test]
+fn a_node_goes_by_the_run_that_its_client_has_seen() {
+    let mut chain = Chain::new(1, Rules::default());
+    chain.restart(0);
+    chain.call(0, 1);
+    chain.settle(0..1);
+    chain.children[0].0.epoch.run = 0;
+    chain.restart(0);
+    chain.call(0, 1);
+    assert!(chain.deliver(CLIENT, false) && chain.deliver(RELAY, false));
+    chain.work(0, 1);
+    assert_eq!(chain.children[0].1, [0]);
+}
+
+/// Goal: the mark of a run of an earlier cluster neither blocks its client nor reaches the child's node, where it would restart the
+/// child. Method: run 5 replies; then run 1 is there, and the client's node has never heard of run 5.
+#[test]
+fn a_mark_from_an_earlier_cluster_is_waived() {
+    let mut chain = Chain::new(1, Rules::default());
+    (0..4).for_each(|_| chain.restart(0));
+    chain.call(0, 1);
+    chain.settle(0..1);
+    (chain.children[0].0.epoch.run, chain.knows_runs) = (0, false);
+    chain.restart(0);
+    chain.call(0, 1);
+    assert!(chain.deliver(CLIENT, false));
+    assert_eq!(chain.parts[RELAY].sizes().0, 0, "at first its state may only lag");
+    chain.now = NOW + UNKNOWN_MARK_WAIT;
+    chain.call(0, 1);
+    chain.settle(0..1);
+    assert_eq!(chain.children[0].1, [0, 1, 2]);
+    assert!(chain.calls.iter().all(|(_, ended)| matches!(ended, Some(Ok(_)))));
+}
+
+/// Goal: a node does not pile up replies for a client that does not read them, and loses none. Method: the child works through a full
+/// inbox in small steps while nothing reaches the client.
+#[test]
+fn requests_of_a_client_that_does_not_read_are_recalled() {
+    let mut chain = Chain::new(1, Rules::default());
+    chain.parts[RELAY].lines.choked_bytes = 500;
+    chain.call(0, 1_000);
+    for _ in 0..100 {
+        while chain.deliver(CLIENT, false) || chain.deliver(RELAY, false) || chain.deliver(RELAY, true) {}
+        chain.work(0, 10);
+    }
+    assert!((10..100).contains(&chain.children[0].1.len()), "{} were taken", chain.children[0].1.len());
+    chain.settle(0..1);
+    assert_eq!(chain.judge(), Ok(()));
+    assert!(chain.calls.iter().all(|(_, ended)| matches!(ended, Some(Ok(_)))));
+}

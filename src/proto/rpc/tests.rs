@@ -1,0 +1,382 @@
+//! Two nodes, played by hand: a child runs on the second one, and the first one calls it.
+
+use std::collections::BTreeMap;
+
+use super::*;
+use crate::error::InDoubt;
+use crate::proto::wire::values::EXTENDED;
+use crate::proto::{Dot, ScopeId};
+use crate::spec::ChildId;
+
+mod backlog;
+mod closing;
+
+const CONN: ConnId = ConnId(1);
+
+fn me(n: usize) -> InstanceId {
+    InstanceId::new(n as u64 + 1)
+}
+
+fn at(millis: u64) -> Time {
+    Time::ZERO + Duration::from_millis(millis)
+}
+
+fn child(id: &str) -> Target {
+    Target::new(ScopeId::of("s"), ChildId::new(id).unwrap())
+}
+
+fn run(life: u64, run: u32) -> RunMark {
+    RunMark { life: Dot { writer: me(8), n: life }, epoch: Epoch { birth: 0, run } }
+}
+
+fn request(text: &str) -> Request {
+    Request { name: RequestName::new("say").unwrap(), body: text.to_owned().into(), wants_reply: true }
+}
+
+type Part = Calls<u32, &'static str>;
+
+/// Both nodes, what ended on the first one, and what each wants done.
+struct Pair {
+    nodes: [Part; 2],
+    ended: BTreeMap<u32, Result<Bytes, CallError>>,
+    sought: Vec<(Option<Epoch>, Duration)>,
+    dialled: Vec<InstanceId>,
+    outrun: Vec<Epoch>,
+    now: Time,
+}
+
+impl Pair {
+    /// The stream is open, and it is known that the child runs on the second node.
+    fn new() -> Self {
+        Pair::with(Rules::default())
+    }
+
+    fn with(rules: Rules) -> Self {
+        let nodes = [0, 1].map(|n| Calls::new(me(n), rules));
+        let (ended, sought, dialled, outrun) = (BTreeMap::new(), Vec::new(), Vec::new(), Vec::new());
+        let mut pair = Pair { nodes, ended, sought, dialled, outrun, now: at(0) };
+        pair.nodes[0].opened(at(0), me(1), CONN, Abilities::ALL);
+        pair.nodes[1].accepted(CONN, me(0), Abilities::ALL);
+        pair
+    }
+
+    fn call(&mut self, caller: u32, text: &str) -> CallNo {
+        let until = self.now + Duration::from_secs(5);
+        let no = self.nodes[0].call((self.now, until), &child("c"), request(text), caller, &unsure);
+        self.follow(0);
+        no
+    }
+
+    fn follow(&mut self, node: usize) {
+        while let Some(output) = self.nodes[node].poll_output() {
+            match output {
+                CallOutput::Seek { not, pause, .. } => self.sought.push((not, pause)),
+                CallOutput::Dial(host) => self.dialled.push(host),
+                CallOutput::Ended { caller, result } => {
+                    assert!(self.ended.insert(caller, result).is_none(), "{caller} ended twice");
+                }
+                CallOutput::Outrun { epoch, .. } => self.outrun.push(epoch),
+                CallOutput::Failed { .. } => panic!("nobody is a client"),
+                CallOutput::Wake(_) | CallOutput::Check { .. } => {}
+                CallOutput::Close(conn) => panic!("{conn:?} breaks"),
+            }
+        }
+    }
+
+    fn found(&mut self, host: usize) {
+        self.nodes[0].found(self.now, &child("c"), Ok(me(host)), &unsure);
+        self.follow(0);
+    }
+
+    /// Brings everything over, both ways.
+    fn deliver(&mut self) {
+        let mut incoming = Incoming::default();
+        loop {
+            let mut idle = true;
+            while let Some(frame) = self.nodes[0].next_frame(self.now, CONN, || "sender") {
+                let mut questions = Vec::new();
+                incoming.read(&frame, |question| questions.push(question)).unwrap();
+                for question in questions {
+                    self.nodes[1].handle_question(self.now, CONN, question, &|_, life| {
+                        if life.life.n == 1 { MarkState::Over } else { MarkState::Unknown }
+                    });
+                }
+                idle = false;
+            }
+            while let Some(frame) = self.nodes[1].next_frame(self.now, CONN, || "sender") {
+                let mut answers = Vec::new();
+                incoming.read(&frame, |answer| answers.push(answer)).unwrap();
+                answers.into_iter().for_each(|answer| self.nodes[0].handle_answer(self.now, CONN, answer));
+                idle = false;
+            }
+            self.follow(0);
+            self.follow(1);
+            if idle {
+                return;
+            }
+        }
+    }
+
+    /// What the run takes next, with its text.
+    fn take(&mut self, run: RunMark) -> Option<(Taken, String)> {
+        let taken = self.nodes[1].take(self.now, &child("c"), run, || "run")?;
+        let text = String::from_utf8(taken.request.body.to_vec()).unwrap();
+        Some((taken, text))
+    }
+
+    fn reply(&mut self, taken: Taken) {
+        let body = taken.request.body.clone();
+        self.nodes[1].reply(self.now, taken.back, Ok(body));
+    }
+
+    fn take_all(&mut self, run: RunMark) -> Vec<String> {
+        std::iter::from_fn(|| self.take(run).map(|(_, text)| text)).collect()
+    }
+}
+
+#[test]
+fn a_request_reaches_a_run_and_its_reply_the_caller() {
+    let mut pair = Pair::new();
+    pair.call(1, "hello");
+    assert_eq!(pair.sought, [(None, Duration::ZERO)]);
+    pair.nodes[1].open_inbox(at(0), child("c"), run(1, 1));
+    assert!(pair.take(run(1, 1)).is_none());
+    pair.found(1);
+    pair.deliver();
+    let (taken, text) = pair.take(run(1, 1)).unwrap();
+    assert_eq!((text.as_str(), pair.ended.len()), ("hello", 0));
+    pair.reply(taken);
+    pair.deliver();
+    assert_eq!(pair.ended[&1], Ok(Bytes::from_static(b"hello")));
+    assert_eq!([pair.nodes[0].sizes(), pair.nodes[1].sizes()], [(0, 0), (0, 1)]);
+}
+
+/// Goal: what a run has not taken goes to the next one, in order, though some of it was still on its way. Method: the run ends with
+/// one request taken, two waiting and one on its way, and the next run starts on the same node before any of that is heard.
+#[test]
+fn what_a_run_has_not_taken_goes_to_the_next_one_in_order() {
+    let mut pair = Pair::new();
+    pair.nodes[1].open_inbox(at(0), child("c"), run(1, 1));
+    for n in 1..=3 {
+        pair.call(n, &n.to_string());
+    }
+    pair.found(1);
+    pair.deliver();
+    let (taken, _) = pair.take(run(1, 1)).unwrap();
+    pair.call(4, "4");
+    pair.nodes[1].reply(at(0), taken.back, Err(Ended::Crashed));
+    pair.nodes[1].close_inbox(at(0), &child("c"), run(1, 1), false);
+    pair.nodes[1].open_inbox(at(0), child("c"), run(1, 2));
+    pair.deliver();
+    assert_eq!(pair.sought.last(), Some(&(Some(run(1, 1).epoch), Duration::ZERO)));
+    pair.call(5, "5");
+    pair.found(1);
+    pair.deliver();
+    assert_eq!(pair.take_all(run(1, 2)), ["2", "3", "4", "5"]);
+    assert_eq!(pair.ended, [(1, Err(InDoubt::Crashed.into()))].into());
+}
+
+/// Goal: a full inbox holds up who calls, in order, and goes on when the run does. Method: one request more than there is room for, and
+/// one after it.
+#[test]
+fn a_full_inbox_makes_callers_wait_in_order() {
+    let mut pair = Pair::new();
+    pair.nodes[1].open_inbox(at(0), child("c"), run(1, 1));
+    let count = REQUESTS_MAX as u32 + 2;
+    for n in 1..=count {
+        pair.call(n, &n.to_string());
+    }
+    pair.found(1);
+    pair.deliver();
+    let mut texts = Vec::new();
+    while let Some((_, text)) = pair.take(run(1, 1)) {
+        texts.push(text);
+        pair.deliver();
+    }
+    assert_eq!(texts, (1..=count).map(|n| n.to_string()).collect::<Vec<_>>());
+    assert!(pair.ended.is_empty() && pair.sought.len() == 1);
+}
+
+/// Goal: a large request that waits for room is not sent in vain. Method: one of the largest behind some that leave too little room for it.
+#[test]
+fn a_large_request_is_sent_once() {
+    let mut pair = Pair::new();
+    pair.nodes[1].open_inbox(at(0), child("c"), run(1, 1));
+    pair.call(1, &"x".repeat(WAITING_BYTES_MAX / 2 - 1));
+    pair.call(2, &"x".repeat(BODY_BYTES_MAX));
+    pair.found(1);
+    pair.deliver();
+    assert_eq!(pair.take_all(run(1, 1)).len(), 2);
+}
+
+/// Goal: no child is passed over while a stream is busy. Method: three of them have several requests each, two of which fill it.
+#[test]
+fn children_take_turns_on_a_busy_stream() {
+    let mut pair = Pair::new();
+    let large = "x".repeat(CHOKED_BYTES / 2);
+    for id in ["a", "b", "c"] {
+        for caller in 0..4 {
+            pair.nodes[0].call((at(0), at(5_000)), &child(id), request(&large), caller, &unsure);
+        }
+        pair.nodes[0].found(at(0), &child(id), Ok(me(1)), &unsure);
+    }
+    let (mut incoming, mut asked) = (Incoming::default(), String::new());
+    while let Some(frame) = pair.nodes[0].next_frame(at(0), CONN, || "sender") {
+        let hear = |question| {
+            if let Question::Ask { to, .. } = question {
+                asked += &to.id().to_string();
+            }
+        };
+        incoming.read(&frame, hear).unwrap();
+    }
+    assert_eq!(asked, "aabbccaabbcc");
+}
+
+/// Goal: whoever gives up in time knows that nothing was done. Method: of two requests in an inbox one is taken, and both are
+/// withdrawn; a third one never left.
+#[test]
+fn a_request_that_is_withdrawn_is_not_handed_out() {
+    let mut pair = Pair::new();
+    pair.nodes[1].open_inbox(at(0), child("c"), run(1, 1));
+    let calls = [1, 2].map(|n| pair.call(n, &n.to_string()));
+    pair.found(1);
+    pair.deliver();
+    let (taken, _) = pair.take(run(1, 1)).unwrap();
+    calls.into_iter().for_each(|call| pair.nodes[0].withdraw(at(1), call));
+    pair.deliver();
+    assert_eq!(pair.ended, [(2, Err(Undelivered::NotTaken.into()))].into());
+    assert!(pair.take(run(1, 1)).is_none());
+    pair.nodes[0].give_up(at(2), calls[0]);
+    pair.reply(taken);
+    pair.deliver();
+    assert_eq!(pair.ended[&1], Err(InDoubt::TimeUp.into()));
+}
+
+/// Goal: when a stream ends, what had left is in doubt, and what had not goes elsewhere. Method: one of each.
+#[test]
+fn a_lost_stream_leaves_in_doubt_only_what_had_left() {
+    let mut pair = Pair::new();
+    pair.call(1, "1");
+    pair.found(1);
+    pair.nodes[0].closed(at(1), CONN);
+    pair.call(2, "2");
+    assert_eq!(pair.ended, [(1, Err(InDoubt::Lost.into()))].into());
+    assert_eq!(pair.sought.len(), 2, "the second one seeks the child anew");
+    pair.found(1);
+    assert_eq!(pair.dialled, [me(1)]);
+    pair.nodes[0].unreachable(at(2), me(1));
+    pair.follow(0);
+    assert_eq!(pair.sought.len(), 3);
+    pair.nodes[0].found(at(3), &child("c"), Err(Undelivered::NotFound), &unsure);
+    pair.follow(0);
+    assert_eq!(pair.ended[&2], Err(Undelivered::NotFound.into()));
+}
+
+/// Goal: no reply comes from an older run than one before it. Method: after run 3 a request meets run 2 of the same life, then a run of
+/// another life, while the first one is known to be over and while it is not.
+#[test]
+fn an_older_run_gets_nothing() {
+    let mut pair = Pair::new();
+    pair.nodes[0].hold(&child("c"));
+    for (n, next, expected) in [(1, run(1, 3), 1), (2, run(1, 2), 0), (3, run(2, 1), 2), (4, run(3, 9), 0)] {
+        pair.nodes[1].open_inbox(at(0), child("c"), next);
+        pair.call(n, "x");
+        pair.found(1);
+        pair.deliver();
+        let mut taken = 0;
+        while let Some((request, _)) = pair.take(next) {
+            pair.reply(request);
+            taken += 1;
+        }
+        pair.deliver();
+        assert_eq!(taken, expected, "call {n}");
+    }
+    assert_eq!(pair.outrun, [run(1, 3).epoch]);
+}
+
+/// Goal: a child of the same node is called without a stream. Method: one part of a node alone.
+#[test]
+fn a_child_of_the_same_node_needs_no_stream() {
+    let mut pair = Pair::new();
+    pair.nodes[0].open_inbox(at(0), child("c"), run(1, 1));
+    assert!(pair.nodes[0].take(at(0), &child("c"), run(1, 1), || "run").is_none());
+    pair.call(1, "inside");
+    pair.nodes[0].found(at(0), &child("c"), Ok(me(0)), &unsure);
+    assert!(matches!(pair.nodes[0].poll_output(), Some(CallOutput::Wake("run"))));
+    let taken = pair.nodes[0].take(at(0), &child("c"), run(1, 1), || "run").unwrap();
+    pair.nodes[0].reply(at(0), taken.back, Ok(Bytes::from_static(b"ok")));
+    pair.follow(0);
+    assert_eq!(pair.ended[&1], Ok(Bytes::from_static(b"ok")));
+}
+
+/// Goal: a child that was too busy once is reached again. Method: its inbox runs over, and all callers give up before it takes anything.
+#[test]
+fn an_inbox_that_callers_have_emptied_has_room_again() {
+    let mut pair = Pair::new();
+    pair.nodes[0].hold(&child("c"));
+    pair.nodes[1].open_inbox(at(0), child("c"), run(1, 1));
+    let calls: Vec<_> = (0..=REQUESTS_MAX as u32).map(|n| pair.call(n, "early")).collect();
+    pair.found(1);
+    pair.deliver();
+    calls.into_iter().for_each(|call| pair.nodes[0].withdraw(at(1), call));
+    pair.call(u32::MAX, "late");
+    pair.deliver();
+    assert_eq!(pair.take_all(run(1, 1)), ["late"]);
+}
+
+/// Goal: while a stream ends, a slow child holds up no calls to another one. Method: each has a request on it, and one replies.
+#[test]
+fn calls_wait_only_for_their_own_child_when_a_stream_parts() {
+    let mut pair = Pair::new();
+    for id in ["c", "slow"] {
+        pair.nodes[1].open_inbox(at(0), child(id), run(1, 1));
+        pair.nodes[0].call((at(0), at(5_000)), &child(id), request(id), 1, &unsure);
+        pair.nodes[0].found(at(0), &child(id), Ok(me(1)), &unsure);
+    }
+    pair.deliver();
+    pair.nodes[0].part(at(0), CONN);
+    pair.sought.clear();
+    pair.call(2, "next");
+    assert!(pair.sought.is_empty(), "it must not overtake the first one");
+    let (taken, _) = pair.take(run(1, 1)).unwrap();
+    pair.reply(taken);
+    pair.deliver();
+    assert_eq!(pair.sought.len(), 1);
+}
+
+/// Goal: callers stop using a stream whose key the other end has dropped, before it is cut. Method: the end that has accepted it parts.
+#[test]
+fn whoever_closes_an_accepted_stream_says_so() {
+    let (mut part, conn, mut said) = (Part::new(me(0), Rules::default()), ConnId::accepted(1), Vec::new());
+    part.accepted(conn, me(1), Abilities::ALL);
+    part.part(at(0), conn);
+    let frame = part.next_frame(at(0), conn, || "sender").unwrap();
+    Incoming::default().read(&frame, |answer: Answer| said.push(answer)).unwrap();
+    assert_eq!(said, [Answer::Bye]);
+}
+
+/// Goal: a released node or client gets the bytes that it knows, and a current one the exact value. Method: a request and a reply with
+/// a mark, on a connection to each.
+#[test]
+fn extended_values_reach_only_peers_that_read_them() {
+    let extended = Bytes::from([&EXTENDED[..], b"\xc1\x01\xc0"].concat());
+    for (abilities, expected) in [(Abilities::ALL, extended.clone()), (Abilities::V0_1_1, Bytes::from_static(b"\xc0"))]
+    {
+        let (mut part, accepted, mut bodies) = (Part::new(me(0), Rules::default()), ConnId::accepted(1), Vec::new());
+        part.opened(at(0), me(1), CONN, abilities);
+        part.call((at(0), at(1_000)), &child("c"), Request { body: extended.clone(), ..request("") }, 1, &unsure);
+        part.found(at(0), &child("c"), Ok(me(1)), &unsure);
+        let frame = part.next_frame(at(0), CONN, || "sender").unwrap();
+        let note = |question| {
+            bodies.extend(if let Question::Ask { request, .. } = question { Some(request.body) } else { None })
+        };
+        Incoming::default().read(&frame, note).unwrap();
+
+        part.accepted_client(at(0), accepted, me(2), abilities);
+        part.answer(at(0), accepted, Answer::Replied { call: 1, run: RunMark::NONE, body: extended.clone() });
+        let frame = part.next_frame(at(0), accepted, || "sender").unwrap();
+        let note = |answer| bodies.extend(if let Answer::Replied { body, .. } = answer { Some(body) } else { None });
+        Incoming::default().read(&frame, note).unwrap();
+        assert_eq!(bodies, [expected.clone(), expected]);
+    }
+}

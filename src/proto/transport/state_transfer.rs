@@ -1,0 +1,115 @@
+//! Moves the state of children between two members: chunks, acknowledgements, retransmission and flow control.
+//!
+//! Which state goes to whom is decided in `scope/state.rs`. Nothing here looks into a state or sends anything itself.
+
+mod outgoing;
+#[cfg(test)]
+mod tests;
+mod window;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+pub(crate) use self::outgoing::{Outgoing, Stage};
+pub(crate) use self::window::Window;
+use crate::proto::STATE_BYTES_MAX;
+
+/// The size of a chunk. Progress is measured in chunks, so the default timeout works down to about 100 kbit/s.
+const CHUNK_BYTES: usize = 16 << 10;
+
+/// What a node has of the state that a run handed over.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Content {
+    /// The state.
+    State(Bytes),
+    /// Only the reason why there is none.
+    Missing(Missing),
+}
+
+/// Why the next run of a child that uses state gets none.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Missing {
+    /// It is lost, and no node has counted that yet.
+    Lost,
+    /// It is lost, and a node has counted that.
+    Counted,
+    /// The run failed or was aborted before it handed one over.
+    Unsaved,
+}
+
+impl Content {
+    /// The size of the state, or 0 if it is missing.
+    pub(crate) fn len(&self) -> usize {
+        match self {
+            Content::State(state) => state.len(),
+            Content::Missing(_) => 0,
+        }
+    }
+}
+
+/// A part of a transfer.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Chunk {
+    /// Bytes of a state. Without any, it announces the state.
+    Bytes {
+        /// The size of the whole state.
+        len: u32,
+        /// Where these bytes belong.
+        offset: u32,
+        /// The bytes.
+        bytes: Bytes,
+    },
+    /// There is no state.
+    Missing(Missing),
+}
+
+impl Chunk {
+    /// Whether it stays within its state, and that within the limit.
+    pub(crate) fn is_valid(&self) -> bool {
+        match self {
+            Chunk::Bytes { len, offset, bytes } => {
+                *len as usize <= STATE_BYTES_MAX && u64::from(*offset) + bytes.len() as u64 <= u64::from(*len)
+            }
+            Chunk::Missing(_) => true,
+        }
+    }
+
+    /// Whether it is one of several with bytes, which have to arrive in order.
+    pub(crate) fn needs_order(&self) -> bool {
+        matches!(self, Chunk::Bytes { len, bytes, .. } if (1..*len as usize).contains(&bytes.len()))
+    }
+}
+
+/// The reply to a [`Chunk`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Receipt {
+    /// The receiver has this many bytes from the beginning of the state.
+    Partial(u32),
+    /// It needs nothing more.
+    Complete,
+}
+
+/// A state that is being received. It grows with the bytes that arrive, not with the size that the sender announces.
+#[derive(Debug, Default)]
+pub(crate) struct Incoming(Vec<u8>);
+
+impl Incoming {
+    /// Adds a valid chunk if it is the next one, and returns the content when it is complete.
+    pub(crate) fn add(&mut self, chunk: Chunk) -> Option<Content> {
+        let (len, offset, bytes) = match chunk {
+            Chunk::Missing(missing) => return Some(Content::Missing(missing)),
+            Chunk::Bytes { len, bytes, .. } if bytes.len() == len as usize => return Some(Content::State(bytes)),
+            Chunk::Bytes { len, offset, bytes } => (len as usize, offset as usize, bytes),
+        };
+        if offset != self.0.len() {
+            return None;
+        }
+        self.0.extend_from_slice(&bytes);
+        (self.0.len() == len).then(|| Content::State(std::mem::take(&mut self.0).into_boxed_slice().into()))
+    }
+
+    /// What to tell the sender while the state is incomplete.
+    pub(crate) fn receipt(&self) -> Receipt {
+        Receipt::Partial(self.0.len() as u32)
+    }
+}

@@ -1,0 +1,298 @@
+//! The states that are on their way to one member. They are sent one after the other, so that the first child can start early.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use bytes::Bytes;
+
+use super::{CHUNK_BYTES, Chunk, Content, Receipt, Window};
+use crate::proto::Time;
+use crate::proto::crdt::ChildKey;
+
+/// The shortest wait for an acknowledgement. A datagram may be lost, or a connection break.
+const RETRY_MIN: Duration = Duration::from_millis(200);
+/// The wait grows by its first value with each retry in a row, up to this factor.
+const RETRY_FACTOR_MAX: u32 = 8;
+/// How often an announcement is repeated. More often, a member that is slow to reply would be flooded with them.
+const ANNOUNCE_EVERY: Duration = Duration::from_millis(400);
+/// What a transfer takes of the window besides its state.
+const OVERHEAD_BYTES: usize = 64;
+
+/// How far a transfer is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Stage {
+    /// It is queued, or on its way.
+    Sending,
+    /// The member has the content.
+    Arrived,
+    /// It timed out.
+    Abandoned,
+}
+
+#[derive(Debug)]
+struct Transfer {
+    /// Its place in the queue.
+    number: u64,
+    content: Content,
+    /// Whether it goes in one message, because the member runs 0.1.1.
+    is_whole: bool,
+    stage: Stage,
+    /// Positions up to [`end`](Self::end).
+    sent: usize,
+    acked: usize,
+    /// The position that the member reported last. It falls if the member has dropped a partial state.
+    reported: usize,
+    /// Whether the member has replied at all, so that it knows of the state.
+    is_known: bool,
+    /// When the state may be announced next.
+    next_announcement: Time,
+    /// When the wait for the next acknowledgement began.
+    waits_since: Time,
+}
+
+impl Transfer {
+    fn end(&self) -> usize {
+        self.content.len() + OVERHEAD_BYTES
+    }
+
+    fn in_flight(&self) -> usize {
+        if self.stage == Stage::Sending { self.sent - self.acked } else { 0 }
+    }
+
+    fn backlog(&self) -> usize {
+        if self.stage == Stage::Sending { self.end() - self.acked } else { 0 }
+    }
+
+    fn is_queued(&self) -> bool {
+        self.stage == Stage::Sending && self.sent < self.end()
+    }
+
+    fn next_chunk(&mut self, now: Time) -> Chunk {
+        if self.in_flight() == 0 {
+            self.waits_since = now;
+        }
+        let (from, len) = (self.sent, self.content.len());
+        let to = if self.is_whole { len } else { len.min(from + CHUNK_BYTES) };
+        if to - from == len {
+            // The whole state needs no announcement, unless it is not acknowledged.
+            self.next_announcement = now + ANNOUNCE_EVERY;
+        }
+        self.sent = if to == len { self.end() } else { to };
+        self.chunk(from, to)
+    }
+
+    fn chunk(&self, from: usize, to: usize) -> Chunk {
+        match &self.content {
+            Content::State(state) => {
+                let bytes = if from == to { Bytes::new() } else { state.slice(from..to) };
+                Chunk::Bytes { len: state.len() as u32, offset: from as u32, bytes }
+            }
+            Content::Missing(missing) => Chunk::Missing(*missing),
+        }
+    }
+}
+
+/// The chunk whose round trip is being measured.
+#[derive(Debug)]
+struct Probe {
+    key: ChildKey,
+    position: usize,
+    sent: Time,
+    in_flight: usize,
+}
+
+/// See the module.
+#[derive(Debug)]
+pub(crate) struct Outgoing {
+    transfers: BTreeMap<ChildKey, Transfer>,
+    /// The transfers with bytes to send, oldest first. This and the two sums are kept by [`update`](Self::update).
+    queue: BTreeSet<(u64, ChildKey)>,
+    in_flight: usize,
+    backlog: usize,
+    added: u64,
+    window: Window,
+    probe: Option<Probe>,
+    /// Retries since the last measured round trip.
+    retries: u32,
+    last_progress: Time,
+    stalled_for: Duration,
+}
+
+impl Outgoing {
+    pub(crate) fn new(window: Window) -> Self {
+        Outgoing {
+            transfers: BTreeMap::new(),
+            queue: BTreeSet::new(),
+            in_flight: 0,
+            backlog: 0,
+            added: 0,
+            window,
+            probe: None,
+            retries: 0,
+            last_progress: Time::ZERO,
+            stalled_for: Duration::ZERO,
+        }
+    }
+
+    /// The bytes that have not been acknowledged, whether sent or not.
+    pub(crate) fn backlog(&self) -> usize {
+        self.backlog
+    }
+
+    /// The present size of the window, in bytes.
+    pub(crate) fn window(&self) -> usize {
+        self.window.bytes()
+    }
+
+    /// How long the last measured chunk took to be acknowledged, up to a second.
+    pub(crate) fn round_trip(&self) -> Duration {
+        self.window.last_rtt().min(Duration::from_secs(1))
+    }
+
+    /// When the member last acknowledged new bytes of any state.
+    pub(crate) fn last_progress(&self) -> Time {
+        self.last_progress
+    }
+
+    /// For how long bytes have waited since then.
+    pub(crate) fn stalled_for(&self) -> Duration {
+        self.stalled_for
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.transfers.is_empty()
+    }
+
+    pub(crate) fn stage(&self, key: &ChildKey) -> Option<Stage> {
+        self.transfers.get(key).map(|transfer| transfer.stage)
+    }
+
+    /// Queues a transfer. `is_whole`: in one message, however large.
+    pub(crate) fn add(&mut self, now: Time, key: &ChildKey, content: Content, is_whole: bool) {
+        self.remove(key);
+        self.added += 1;
+        let transfer = Transfer {
+            number: self.added,
+            content,
+            is_whole,
+            stage: Stage::Abandoned,
+            sent: 0,
+            acked: 0,
+            reported: 0,
+            is_known: false,
+            next_announcement: now,
+            waits_since: now,
+        };
+        self.transfers.insert(key.clone(), transfer);
+        self.update(key, |transfer| transfer.stage = Stage::Sending);
+    }
+
+    /// Sends no more of a state.
+    pub(crate) fn abandon(&mut self, key: &ChildKey) {
+        self.update(key, |transfer| transfer.stage = Stage::Abandoned);
+        self.probe.take_if(|probe| probe.key == *key);
+    }
+
+    pub(crate) fn remove(&mut self, key: &ChildKey) {
+        self.abandon(key);
+        self.transfers.remove(key);
+    }
+
+    /// The chunks that fit into the window now.
+    pub(crate) fn poll_chunks(&mut self, now: Time) -> Vec<(ChildKey, Chunk)> {
+        let mut chunks = Vec::new();
+        while self.in_flight < self.window.bytes()
+            && let Some((_, key)) = self.queue.first().cloned()
+            && let Some(chunk) = self.update(&key, |transfer| transfer.next_chunk(now))
+        {
+            chunks.push((key, chunk));
+        }
+        // The last one waits behind all others.
+        if self.probe.is_none()
+            && let Some((key, _)) = chunks.last()
+        {
+            let position = self.transfers[key].sent;
+            self.probe = Some(Probe { key: key.clone(), position, sent: now, in_flight: self.in_flight });
+        }
+        chunks
+    }
+
+    /// A chunk that announces a state, if the member may not know of it yet and one is due. It fits into a datagram and ignores the window.
+    pub(crate) fn announcement(&mut self, now: Time, key: &ChildKey) -> Option<Chunk> {
+        let is_due =
+            |transfer: &&mut Transfer| !transfer.is_known && !transfer.is_whole && transfer.next_announcement <= now;
+        let transfer = self.transfers.get_mut(key).filter(is_due)?;
+        transfer.next_announcement = now + ANNOUNCE_EVERY;
+        Some(transfer.chunk(0, 0))
+    }
+
+    /// Takes a reply. Returns whether it completes the transfer.
+    pub(crate) fn acknowledge(&mut self, now: Time, key: &ChildKey, receipt: Receipt) -> bool {
+        let acknowledge = |transfer: &mut Transfer| {
+            transfer.is_known = true;
+            transfer.reported = match receipt {
+                Receipt::Partial(bytes) => (bytes as usize).min(transfer.content.len()),
+                Receipt::Complete => transfer.end(),
+            };
+            if transfer.reported <= transfer.acked || transfer.stage == Stage::Arrived {
+                return None;
+            }
+            (transfer.acked, transfer.waits_since) = (transfer.reported, now);
+            transfer.sent = transfer.sent.max(transfer.acked);
+            if receipt == Receipt::Complete {
+                transfer.stage = Stage::Arrived;
+            }
+            Some(transfer.acked)
+        };
+        let Some(acked) = self.update(key, acknowledge).flatten() else { return false };
+        (self.last_progress, self.stalled_for) = (now, Duration::ZERO);
+        if let Some(probe) = self.probe.take_if(|probe| probe.key == *key && probe.position <= acked) {
+            self.window.adapt(now.since(probe.sent), probe.in_flight);
+            self.retries = 0;
+        }
+        receipt == Receipt::Complete
+    }
+
+    /// Counts `elapsed` as time without progress, and queues again what is overdue. It is sent again at least twice within `timeout`.
+    pub(crate) fn handle_tick(&mut self, now: Time, elapsed: Duration, timeout: Duration) {
+        if self.backlog == 0 {
+            return;
+        }
+        self.stalled_for += elapsed;
+        let patience = ((RETRY_MIN + 2 * self.round_trip()) * (1 + self.retries)).min(timeout / 3).max(RETRY_MIN);
+        let is_overdue = |transfer: &Transfer| {
+            // One message shows no progress until it has arrived: a second for each MiB.
+            let size = Duration::from_micros(if transfer.is_whole { transfer.content.len() as u64 } else { 0 });
+            transfer.in_flight() > 0 && now.since(transfer.waits_since) >= patience + size
+        };
+        let overdue = self.transfers.iter().filter(|(_, transfer)| is_overdue(transfer));
+        let overdue: Vec<ChildKey> = overdue.map(|(key, _)| key.clone()).collect();
+        if overdue.is_empty() {
+            return;
+        }
+        self.retries = (self.retries + 1).min(RETRY_FACTOR_MAX - 1);
+        self.window.shrink();
+        for key in overdue {
+            self.update(&key, |transfer| (transfer.sent, transfer.acked) = (transfer.reported, transfer.reported));
+        }
+    }
+
+    /// The connection has ended, so nothing is waiting in it and a retry can't pile up behind the first attempt.
+    pub(crate) fn connection_lost(&mut self) {
+        self.retries = 0;
+    }
+
+    fn update<T>(&mut self, key: &ChildKey, change: impl FnOnce(&mut Transfer) -> T) -> Option<T> {
+        let transfer = self.transfers.get_mut(key)?;
+        let (in_flight, backlog, was_queued) = (transfer.in_flight(), transfer.backlog(), transfer.is_queued());
+        let result = change(transfer);
+        self.in_flight = self.in_flight - in_flight + transfer.in_flight();
+        self.backlog = self.backlog - backlog + transfer.backlog();
+        match (was_queued, transfer.is_queued()) {
+            (false, true) => drop(self.queue.insert((transfer.number, key.clone()))),
+            (true, false) => drop(self.queue.remove(&(transfer.number, key.clone()))),
+            _ => {}
+        }
+        Some(result)
+    }
+}

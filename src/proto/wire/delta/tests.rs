@@ -1,0 +1,123 @@
+use std::net::SocketAddr;
+
+use super::*;
+use crate::proto::base::hash::fmix64;
+use crate::proto::crdt::{Claim, ClaimState, Desired, Record};
+use crate::proto::transport::outbox::{Batch, Outbox};
+use crate::proto::wire::{Answer, Ask, Fate, Message, Verdict, encode};
+use crate::proto::{Dot, Epoch, Identity, InstanceId, ScopeId};
+use crate::spec::{ChildId, ChildSpec};
+
+/// The message of a kind about the `n`th child of a bulk, with each field as far off as `off` says.
+fn message(kind: u64, n: u64, mut off: impl FnMut() -> u64) -> ScopeMessage {
+    let key = ChildKey::new(ChildId::new(format!("child/{n}")).unwrap());
+    let [life, own, over] = [(); 3].map(|()| Dot { writer: InstanceId::new(off()), n: n.wrapping_add(off()) });
+    let (birth, over) = (life.n.wrapping_add(off()), (off() == 0).then_some(over));
+    let spec = ChildSpec::raw("id", off().to_string(), vec![7; off() as usize % (2 * INLINE_SPEC_BYTES_MAX)]);
+    let spec = Arc::new(spec.unwrap().spec().clone());
+    let (round, attempt, run) = (own.n as u32, off() as u32, off() as u32);
+    match kind % 4 {
+        0 => ScopeMessage::Put(key, Record { dot: life, birth, over, value: Desired { spec, run } }),
+        1 => ScopeMessage::Ask(Ask { key, life, birth, over, spec: (off() == 0).then_some(spec), round, attempt, run }),
+        2 => {
+            let verdict = if off() == 0 { Verdict::Free } else { Verdict::Busy };
+            let fate = if off() == 0 { Fate::Fine } else { Fate::Gone(birth) };
+            ScopeMessage::Answer(Answer { key, to: own.writer, round, attempt, verdict, asked: life, fate, run })
+        }
+        _ => {
+            let state = if off() == 0 { ClaimState::Running } else { ClaimState::Stopping };
+            let (epoch, last_error) = (Epoch { birth, run }, (off() != 0).then(Arc::default));
+            let value = Owned::Claim(Claim { state, life, epoch, since_ms: off(), restarts: attempt, last_error });
+            ScopeMessage::PutOwned(OwnedKey::claim(&key, own.writer), Record { dot: own, birth: own.n, over, value })
+        }
+    }
+}
+
+fn batch(is_reader: bool, push: impl FnOnce(&mut Outbox, Identity)) -> Batch {
+    let to = Identity { addr: SocketAddr::from(([10, 0, 0, 1], 1)), bump: 0, instance: InstanceId::new(1) };
+    let mut outbox = Outbox::default();
+    outbox.readers.extend(is_reader.then_some(to.instance));
+    push(&mut outbox, to);
+    outbox.pop().unwrap()
+}
+
+/// Each item is read by itself, as it may be alone in its packet.
+fn read(batch: &Batch) -> Vec<(ScopeId, ScopeMessage)> {
+    let mut all = Vec::new();
+    for (item, mut rest) in batch.items() {
+        let mut last = None;
+        for _ in 0..item.messages {
+            let message;
+            (message, rest) = postcard::take_from_bytes(rest).unwrap();
+            match (message, &mut last) {
+                (Message::Scoped(whole), _) => last = Some(whole),
+                (Message::Sequel(sequel), Some(last)) => assert!(Sequel::may_follow(last) && sequel.turn(last)),
+                (other, _) => panic!("{other:?}"),
+            }
+            all.push((item.scope.unwrap(), last.clone().unwrap()));
+        }
+        assert_eq!(rest, b"");
+    }
+    all
+}
+
+/// Goal: what is read is what was queued, in its scope and its order: above all, no Busy passes for the Free before it. Method: bulks in
+/// which any field is off now and then, by little or by much, and whose numbers wrap around; queued in each of the ways.
+#[test]
+fn sequels_lose_nothing() {
+    let mut draws = (1..).map(fmix64);
+    let mut off = || draws.next().filter(|draw| draw % 41 == 0).map_or(0, |draw| draw >> (draw % 64));
+    let mut queued = Vec::new();
+    let batch = batch(true, |outbox, to| {
+        for n in (0..20_000u64).map(|n| n.wrapping_sub(10_007)) {
+            let (scope, message) = (ScopeId::of(&off().to_string()), message(n.wrapping_add(9) / 50, n, &mut off));
+            queued.push((scope, message.clone()));
+            match fmix64(n) % 20 {
+                0 => outbox.push_together([to].into_iter(), scope, [message]),
+                1 => outbox.push_parcel(to, scope, [message].into_iter()),
+                2..10 => outbox.push_to_all([to].into_iter(), scope, message),
+                _ => outbox.push_scoped(to, scope, message),
+            }
+        }
+    });
+    assert!(read(&batch) == queued);
+    assert!(batch.items().count() < 15_000, "too few were sequels");
+}
+
+/// Goal: a bulk takes less than half the bytes, and a stream all the same. Method: of each kind as many as two datagrams would hold now.
+#[test]
+fn a_bulk_is_shorter_and_still_takes_a_stream() {
+    for kind in 0..4 {
+        let bulk = || (0..90).map(|n| message(kind, n, || 0));
+        let push = |outbox: &mut Outbox, to| bulk().for_each(|one| outbox.push_scoped(to, ScopeId::LOWEST, one));
+        let [short, whole] = [true, false].map(|is_reader| batch(is_reader, push));
+        assert!(2 * short.len() < whole.len(), "{} of {} bytes", short.len(), whole.len());
+        assert!(short.is_bulk() && whole.is_bulk());
+    }
+}
+
+/// Goal: a parcel stays one item, and children with arguments of their own are sequels too.
+#[test]
+fn a_parcel_is_one_item() {
+    let mut puts: Vec<_> = (0..500).map(|n| message(0, n, || 0)).collect();
+    for (n, put) in puts.iter_mut().enumerate() {
+        let ScopeMessage::Put(_, record) = put else { unreachable!() };
+        Arc::make_mut(&mut record.value.spec).args = n.to_string().into();
+    }
+    let push = |outbox: &mut Outbox, to| outbox.push_parcel(to, ScopeId::LOWEST, puts.iter().cloned());
+    let [short, whole] = [true, false].map(|is_reader| batch(is_reader, push));
+    assert!(read(&short).iter().map(|(_, put)| put).eq(&puts));
+    assert!(short.items().count() == 1 && 2 * short.len() < whole.len());
+}
+
+/// Goal: a few bytes never stand for a large message.
+#[test]
+fn nothing_large_has_a_sequel() {
+    let key = ChildKey::new(ChildId::new("id").unwrap());
+    let sequel = Sequel { key, steps: None, args: Some(vec![0; INLINE_SPEC_BYTES_MAX + 1].into()) };
+    let mut put = message(0, 1, || 0);
+    assert!(!sequel.turn(&mut put) && !Sequel::may_follow(&put));
+    let mut bytes = Vec::new();
+    encode(&mut bytes, &Message::Sequel(sequel));
+    assert_eq!(bytes[0], SEQUEL_TAG);
+}

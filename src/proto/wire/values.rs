@@ -1,0 +1,141 @@
+//! The bytes of requests, replies, state and named arguments: MessagePack, extended for values that it can't express.
+//!
+//! Most values are plain MessagePack, as in the released revisions. An extended value begins with `EXTENDED` and contains marks. A
+//! mark is the one byte that MessagePack never uses, followed by the `Mark`. Released nodes get the value without them: see
+//! [`for_released`].
+//!
+//! May not: know types. The runtime writes and reads them (`src/runtime/codec/values.rs`).
+
+use bytes::Bytes;
+
+/// Begins an extended value. It is not MessagePack, so a released node can't misread it, and it is long enough that raw bytes of
+/// users don't begin with it by chance.
+pub(crate) const EXTENDED: [u8; 8] = [MARK, 0xff, 0x68, 0x6c, 0x9d, 0xe4, 0x17, 0x01];
+
+/// The first byte of a mark.
+pub(crate) const MARK: u8 = 0xc1;
+/// `None` and `()` in MessagePack.
+pub(crate) const NIL: u8 = 0xc0;
+
+/// Arrays and maps are nested less deeply than this, which is the limit of rmp-serde.
+#[cfg(feature = "runtime")]
+pub(crate) const DEPTH_MAX: usize = 1_024;
+
+/// What MessagePack doesn't say about the value that follows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Mark {
+    /// It is inside a `Some`, although it is nil.
+    Some = 1,
+    /// It is written twice: first in its human-readable form, then in the compact one.
+    TwoForms = 2,
+    /// These 16 bytes are an `i128` or `u128`. Only used while a sender checks a value.
+    Wide = 3,
+}
+
+/// The first bytes of a value.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Token {
+    /// A complete value that contains no other.
+    Scalar,
+    /// So many values follow.
+    Array(usize),
+    /// So many keys follow, each with its value.
+    Map(usize),
+    Mark(Mark),
+}
+
+/// Takes the next token and its bytes from the front. `None` if the bytes end early or the mark is unknown.
+pub(crate) fn take_token<'a>(from: &mut &'a [u8]) -> Option<(Token, &'a [u8])> {
+    let length = |bytes: usize| Some(from.get(1..=bytes)?.iter().fold(0, |sum, byte| sum << 8 | usize::from(*byte)));
+    let scalar = |head: usize, bytes: usize| Some((Token::Scalar, length(bytes)?.checked_add(head)?));
+    let marker = *from.first()?;
+    let (token, len) = match marker {
+        MARK => {
+            let mark = [Mark::Some, Mark::TwoForms, Mark::Wide].get(length(1)?.checked_sub(1)?)?;
+            (Token::Mark(*mark), 2)
+        }
+        0x80..=0x8f => (Token::Map(usize::from(marker & 0x0f)), 1),
+        0xde => (Token::Map(length(2)?), 3),
+        0xdf => (Token::Map(length(4)?), 5),
+        0x90..=0x9f => (Token::Array(usize::from(marker & 0x0f)), 1),
+        0xdc => (Token::Array(length(2)?), 3),
+        0xdd => (Token::Array(length(4)?), 5),
+        0xa0..=0xbf => (Token::Scalar, 1 + usize::from(marker & 0x1f)),
+        0x00..=0x7f | NIL | 0xc2 | 0xc3 | 0xe0..=0xff => (Token::Scalar, 1),
+        0xcc | 0xd0 => (Token::Scalar, 2),
+        0xcd | 0xd1 => (Token::Scalar, 3),
+        0xca | 0xce | 0xd2 => (Token::Scalar, 5),
+        0xcb | 0xcf | 0xd3 => (Token::Scalar, 9),
+        0xd4..=0xd8 => (Token::Scalar, 2 + (1 << (marker - 0xd4))),
+        0xc4 | 0xd9 => scalar(2, 1)?,
+        0xc5 | 0xda => scalar(3, 2)?,
+        0xc6 | 0xdb => scalar(5, 4)?,
+        0xc7 => scalar(3, 1)?,
+        0xc8 => scalar(4, 2)?,
+        0xc9 => scalar(6, 4)?,
+    };
+    Some((token, from.split_off(..len)?))
+}
+
+/// Takes one whole value from the front, without recursion. `None` if it is malformed.
+pub(crate) fn take_value<'a>(from: &mut &'a [u8]) -> Option<&'a [u8]> {
+    let (all, mut missing) = (*from, 1_usize);
+    while missing > 0 {
+        let inside = match take_token(from)?.0 {
+            Token::Scalar => 0,
+            Token::Array(count) => count,
+            Token::Map(count) => count.checked_mul(2)?,
+            Token::Mark(Mark::Some | Mark::Wide) => 1,
+            Token::Mark(Mark::TwoForms) => 2,
+        };
+        missing = (missing - 1).checked_add(inside)?;
+    }
+    Some(&all[..all.len() - from.len()])
+}
+
+/// Returns the bytes that haulout 0.1.1 writes for the same value, for a peer without
+/// [`Ability::ExactValues`](crate::proto::crdt::Ability::ExactValues).
+///
+/// Anything but a well-formed extended value is returned as it is, at the cost of one comparison. An extended value costs one pass
+/// and a copy, and the result is shorter.
+pub fn for_released(written: Bytes) -> Bytes {
+    written.strip_prefix(&EXTENDED).and_then(without_marks).map_or(written, Bytes::from)
+}
+
+fn without_marks(mut from: &[u8]) -> Option<Vec<u8>> {
+    let mut to = Vec::with_capacity(from.len());
+    while !from.is_empty() {
+        match take_token(&mut from)? {
+            (Token::Mark(Mark::TwoForms), _) => drop(take_value(&mut from)?),
+            (Token::Mark(Mark::Some | Mark::Wide), _) => {}
+            (_, bytes) => to.extend_from_slice(bytes),
+        }
+    }
+    Some(to)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn extended(value: &[u8]) -> Bytes {
+        [&EXTENDED[..], value].concat().into()
+    }
+
+    /// Goal: a released node gets plain MessagePack. Method: both marks, nested, beside a string that contains the mark byte.
+    #[test]
+    fn marks_are_removed_for_released_nodes() {
+        let value = extended(b"\x93\xc1\x01\xc1\x01\xc0\xc1\x02\x92\xa1a\xa1b\x91\xc1\x02\xa1c\x07\xa2\xc1\x01");
+        assert_eq!(for_released(value), b"\x93\xc0\x91\x07\xa2\xc1\x01"[..]);
+    }
+
+    /// Goal: raw bytes of users are never changed. Method: marks without the prefix, and malformed values with it.
+    #[test]
+    fn other_bytes_are_left_alone() {
+        let malformed =
+            [&b"\xc1"[..], b"\xc1\x00", b"\xc1\x09\xc0", b"\xdb\xff\xff\xff\xff", b"\xc1\x02\xdf\xff\xff\xff\xff"];
+        for raw in malformed.map(extended).into_iter().chain([Bytes::new(), Bytes::from_static(b"\xc1\x01\xc0")]) {
+            assert_eq!(for_released(raw.clone()), raw);
+        }
+    }
+}

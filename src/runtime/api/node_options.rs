@@ -1,0 +1,45 @@
+//! What is chosen on the builder of a node. These are no fields of `Config`, because a new one would break programs that name all.
+
+use std::time::Duration;
+
+use crate::config::ConfigError;
+use crate::proto::rpc::BODY_BYTES_MAX;
+use crate::proto::{Rules, STATE_BYTES_DEFAULT, STATE_BYTES_MAX, STATE_TIMEOUT};
+
+const STATE_TIMEOUT_MAX: Duration = Duration::from_secs(60);
+
+/// See the module.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Choices {
+    pub(crate) rules: Rules,
+    pub(crate) call_bytes_max: usize,
+    pub(crate) state_bytes_max: usize,
+    pub(crate) state_timeout: Duration,
+}
+
+impl Default for Choices {
+    fn default() -> Self {
+        Choices {
+            rules: Rules::default(),
+            call_bytes_max: BODY_BYTES_MAX,
+            state_bytes_max: STATE_BYTES_DEFAULT,
+            state_timeout: STATE_TIMEOUT,
+        }
+    }
+}
+
+impl Choices {
+    pub(crate) fn check(&self) -> Result<(), ConfigError> {
+        let sizes = [
+            ("call_bytes_max", self.call_bytes_max, BODY_BYTES_MAX),
+            ("state_bytes_max", self.state_bytes_max, STATE_BYTES_MAX),
+        ];
+        let wrong = sizes.into_iter().filter(|(_, bytes, max)| !(1..=*max).contains(bytes));
+        let mut reasons: Vec<_> =
+            wrong.map(|(name, bytes, max)| format!("{name} is {bytes}, set it to 1 to {max}")).collect();
+        if self.state_timeout > STATE_TIMEOUT_MAX {
+            reasons.push(format!("state_timeout is {:?}, set it to at most {STATE_TIMEOUT_MAX:?}", self.state_timeout));
+        }
+        if reasons.is_empty() { Ok(()) } else { Err(ConfigError { reasons }) }
+    }
+}

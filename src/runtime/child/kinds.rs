@@ -1,0 +1,96 @@
+//! How a node runs a kind of child: typed children and closures behind one function type.
+
+use std::any::Any;
+use std::future::Future;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use tokio::runtime::Handle;
+use tokio::task::AbortHandle;
+
+use super::context::{BoxError, Child, ChildContext};
+use super::tasks::{Report, supervise};
+use crate::runtime::codec::arguments;
+use crate::spec::{Forms, Spec};
+
+/// Runs a child as a task: in one allocation with its type's own future, of which children are mostly made.
+type Run = dyn Fn(&Handle, Report, Arc<Spec>) -> AbortHandle + Send + Sync;
+/// Says why arguments can't be read, if so.
+type Read = fn(&Spec) -> Result<(), String>;
+
+/// How to run children of a kind.
+#[derive(Clone)]
+pub(crate) struct Runner {
+    pub(crate) run: Arc<Run>,
+    /// `None` for closures, which take any bytes.
+    pub(crate) read: Option<Read>,
+}
+
+/// Why a run ended without success.
+pub(crate) enum Failure {
+    /// Its arguments do not decode.
+    Declined(String),
+    /// `init` or `run` returned this.
+    Error(BoxError),
+}
+
+/// How to run children of type `C`.
+pub(crate) fn typed<C: Child>() -> Runner {
+    equipped(|_: &mut C| {})
+}
+
+/// How to run children of type `C` that are given something when their arguments have been read. What gives it to them is
+/// copied into each, so it should be small.
+pub(crate) fn equipped<C, E>(equip: E) -> Runner
+where
+    C: Child,
+    E: Fn(&mut C) + Clone + Send + Sync + 'static,
+{
+    let run = move |user: &Handle, report, spec: Arc<Spec>| {
+        let equip = equip.clone();
+        let run = move |ctx: ChildContext| async move {
+            let mut child: C = arguments::read(Forms::of(&spec.args)).map_err(Failure::Declined)?;
+            drop(spec);
+            equip(&mut child);
+            drop(equip);
+            ctx.in_init(child.init(&ctx)).await.map_err(Failure::Error)?;
+            if !ctx.begins().await {
+                return Ok(());
+            }
+            child.run(ctx).await.map_err(Failure::Error)
+        };
+        user.spawn(supervise(report, run)).abort_handle()
+    };
+    Runner { run: Arc::new(run), read: Some(|spec| arguments::read::<C>(Forms::of(&spec.args)).map(drop)) }
+}
+
+/// How to run children by a closure, which gets its arguments as bytes.
+pub(crate) fn closure<F, Fut>(run: F) -> Runner
+where
+    F: Fn(ChildContext, Bytes) -> Fut + Send + Sync + 'static,
+    Fut: Future<Output = Result<(), BoxError>> + Send + 'static,
+{
+    let run = Arc::new(run);
+    let run = move |user: &Handle, report, spec: Arc<Spec>| {
+        let run = run.clone();
+        let run = move |ctx: ChildContext| async move {
+            if !ctx.begins().await {
+                return Ok(());
+            }
+            run(ctx, plain(&spec.args)).await.map_err(Failure::Error)
+        };
+        user.spawn(supervise(report, run)).abort_handle()
+    };
+    Runner { run: Arc::new(run), read: None }
+}
+
+/// What a closure gets: raw bytes as they are, and typed arguments as nodes of the first release would give them.
+fn plain(args: &Bytes) -> Bytes {
+    Forms::of(args).shortened().map_or_else(|| args.clone(), |plain| args.slice_ref(plain))
+}
+
+/// The message of a panic, where it has one.
+pub(crate) fn panic_text(panic: &(dyn Any + Send)) -> &str {
+    let text = panic.downcast_ref::<&'static str>().copied();
+    text.or_else(|| panic.downcast_ref::<String>().map(String::as_str)).unwrap_or("a panic without a message")
+}

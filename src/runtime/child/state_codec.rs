@@ -1,0 +1,110 @@
+//! What runs leave to the next ones of their children: typed values on the side of users, bytes on that of the protocol.
+
+use std::any::type_name;
+
+use bytes::Bytes;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::error::StateError;
+use crate::runtime::codec::values::{self, Check};
+
+/// The type as which a run reads its state. `hand_over` requires no `Deserialize`, so this is the only way to check what it writes.
+pub(crate) struct StateType {
+    name: fn() -> &'static str,
+    check: fn() -> Check,
+}
+
+impl StateType {
+    pub(crate) fn of<S: DeserializeOwned>() -> &'static StateType {
+        &const { StateType { name: type_name::<S>, check: Check::of_reader::<S> } }
+    }
+
+    /// How a value of type `S` is read back, if `S` is this type or a reference to it.
+    fn check_of<S: ?Sized>(&self) -> Option<Check> {
+        let name = type_name::<S>().trim_start_matches('&').trim_start_matches("mut ");
+        (name == (self.name)()).then(self.check)
+    }
+}
+
+/// Encodes a state. If it is of the type that the run has read, what the next run could not read is refused.
+pub(crate) fn write<S: Serialize + ?Sized>(
+    state: &S,
+    read_as: Option<&StateType>,
+    max: usize,
+) -> Result<Bytes, StateError> {
+    let unwritable = |reason| StateError::Serialize { type_name: type_name::<S>(), reason };
+    let check = read_as.and_then(StateType::check_of::<S>);
+    let mut written = values::write_for(state, check).map_err(unwritable)?;
+    // Unchecked state has second forms that it may not need. They must not make it too large.
+    if written.len() > max && check.is_none() {
+        written = values::write_compact(state).map_err(unwritable)?;
+    }
+    if written.len() > max {
+        return Err(StateError::TooLarge { type_name: type_name::<S>(), len: written.len(), max });
+    }
+    Ok(written.into())
+}
+
+/// The value that was written, maybe by another version of the service.
+pub(crate) fn read<S: DeserializeOwned>(state: &[u8]) -> Result<S, StateError> {
+    values::read(state).map_err(|reason| StateError::Deserialize { type_name: type_name::<S>(), reason })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use serde::Deserialize;
+
+    use super::*;
+
+    /// Goal: a later version of a service reads what an earlier one has left. Method: a type with one field more and one less, and one
+    /// that does not fit.
+    #[test]
+    fn another_version_reads_what_was_left() {
+        #[derive(Serialize)]
+        struct Before {
+            offset: u64,
+            retries: u32,
+        }
+        #[derive(Debug, PartialEq, Deserialize)]
+        struct After {
+            offset: u64,
+            #[serde(default)]
+            paused: bool,
+        }
+        let written = write(&Before { offset: 7, retries: 2 }, None, 100).expect("it is small");
+        assert_eq!(read::<After>(&written), Ok(After { offset: 7, paused: false }));
+        let error = read::<BTreeMap<u8, u8>>(&written).expect_err("other keys").to_string();
+        assert!(error.contains("BTreeMap<u8, u8>"), "{error}");
+    }
+
+    /// Goal: state that fitted under the limit in 0.1.1 still does. Method: addresses, with and without their type, and a limit that has
+    /// no room for their second forms.
+    #[test]
+    fn second_forms_do_not_make_a_state_too_large() {
+        let state = vec![std::net::IpAddr::from([10, 0, 0, 1]); 100];
+        let released = rmp_serde::to_vec_named(&state).unwrap();
+        assert_eq!(write(&state[..], None, released.len()).unwrap(), released);
+        assert_eq!(write(&&state, Some(StateType::of::<Vec<std::net::IpAddr>>()), usize::MAX).unwrap(), released);
+    }
+
+    /// Goal: the run that leaves a state learns that it can't be read. Method: a field that is never written and has no default.
+    #[test]
+    fn unreadable_state_is_refused_by_its_field() {
+        #[derive(Serialize, Deserialize)]
+        struct Cursor {
+            #[serde(skip_serializing)]
+            _offset: u64,
+        }
+        let error = write(&Cursor { _offset: 7 }, Some(StateType::of::<Cursor>()), 100).unwrap_err().to_string();
+        assert!(error.contains("`_offset`"), "{error}");
+    }
+
+    #[test]
+    fn what_is_too_large_is_refused_by_name() {
+        let error = write(&vec!['x'; 100], None, 100).expect_err("it is too large").to_string();
+        assert!(error.contains("Vec<char>") && error.contains("at most 100 "), "{error}");
+    }
+}

@@ -1,0 +1,392 @@
+//! The runs of children on this node: one task each on the user's runtime, with its deadlines kept here.
+//!
+//! A run reports `Started` at most once and exactly one end, which is sent when its future has been dropped, however
+//! that came about. A run that nothing happens to costs nothing.
+
+use std::collections::BTreeSet;
+use std::future::{Future, poll_fn};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::pin::{Pin, pin};
+use std::sync::{Arc, OnceLock};
+use std::task::Poll;
+use std::time::Duration;
+
+use tokio::runtime::Handle;
+use tokio::sync::mpsc;
+use tracing::{Span, warn};
+
+use super::blocking::Threads;
+use super::context::{ChildContext, Desk, Home, Permission};
+use super::kinds::{Failure, Runner, panic_text};
+use super::stop_signal::{Notice, Order};
+use crate::logging::line;
+use crate::proto::{ChildEvent, RunId, Runs, StartChild, Time};
+use crate::runtime::clock::Clock;
+use crate::runtime::driver::wake_batches::Bursts;
+use crate::runtime::observe::log_writer::NodeSpan;
+use crate::runtime::rpc::Exchange;
+use crate::spec::{Shutdown, Spec};
+use crate::status::Outcome;
+use crate::status::reasons::{StartReason, StopReason};
+
+/// The longest error text that is kept and sent to others.
+const ERROR_BYTES_MAX: usize = 256;
+
+/// A loop that is woken so late was held up by what held up the children too.
+const STOOD_STILL: Duration = Duration::from_millis(500);
+
+/// So much of what runs share is kept for later ones: more only where children come from more nodes than that.
+const HOMES_MAX: usize = 64;
+
+/// The runs of children on this node. Dropped, it aborts them: a node that is gone takes its children with it.
+#[derive(Debug)]
+pub(crate) struct Tasks {
+    user: Handle,
+    desk: Arc<Desk>,
+    /// What runs share, the most frequent first.
+    homes: Vec<Arc<Home>>,
+    runs: Runs<Run>,
+    deadlines: BTreeSet<(Time, RunId)>,
+    threads: Threads,
+    /// Whoever starts and stops runs ends its turns.
+    pub(crate) bursts: Bursts,
+}
+
+#[derive(Debug)]
+struct Run {
+    ctx: ChildContext,
+    phase: Phase,
+    deadline: Option<Time>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Phase {
+    Starting,
+    Running,
+    Stopping,
+}
+
+impl Tasks {
+    pub(crate) fn new(
+        (clock, exchange, state_bytes_max): (Clock, Arc<Exchange>, usize),
+        node: NodeSpan,
+        user: Handle,
+        reports: mpsc::UnboundedSender<(RunId, ChildEvent)>,
+        start_timeout: Duration,
+    ) -> Self {
+        let threads = Threads::default();
+        let desk =
+            Arc::new(Desk { clock, node, reports, start_timeout, polls: threads.polls(), exchange, state_bytes_max });
+        let bursts = Bursts::new(user.clone());
+        Tasks { user, desk, homes: Vec::new(), runs: Runs::default(), deadlines: BTreeSet::new(), threads, bursts }
+    }
+
+    /// Runs a child of the scope of this name.
+    pub(crate) fn start(&mut self, now: Time, start: StartChild, runner: &Runner, scope: &Arc<str>) {
+        let home = self.home(scope, &start);
+        self.begin(now, start, runner, home);
+    }
+
+    /// Runs the `init` of a child, which then waits until it is permitted to go on.
+    pub(crate) fn prepare(&mut self, now: Time, start: StartChild, runner: &Runner, scope: &Arc<str>) {
+        let (scope, reason, desk) = (scope.clone(), start.reason.clone(), self.desk.clone());
+        let home = Home {
+            scope,
+            reason,
+            inherited: None,
+            state_status: start.state_status,
+            permission: Some(OnceLock::new()),
+            desk,
+        };
+        self.begin(now, start, runner, Arc::new(home));
+    }
+
+    /// Permits a run that was prepared.
+    pub(crate) fn permit(&self, start: StartChild) {
+        if let Some(run) = self.runs.get(start.run) {
+            let StartChild { epoch, reason, inherited, state_status, .. } = start;
+            run.ctx.permit(Permission { epoch, reason, inherited, state_status });
+        }
+    }
+
+    fn begin(&mut self, now: Time, start: StartChild, runner: &Runner, home: Arc<Home>) {
+        let ctx = ChildContext::new(&start, home);
+        let (report, spawn) = (Report::new(ctx.clone()), runner.run.clone());
+        self.bursts.add(move |user| {
+            let ctx = report.ctx.clone();
+            if ctx.order() < Order::Abort {
+                ctx.spawned(spawn(user, report, start.spec));
+            }
+        });
+        let deadline = now + self.desk.start_timeout;
+        self.deadlines.insert((deadline, start.run));
+        self.runs.insert(start.run, Run { ctx, phase: Phase::Starting, deadline: Some(deadline) });
+    }
+
+    /// What a run shares with others of its scope that were started for the same reason. Nearly all of them are.
+    fn home(&mut self, scope: &Arc<str>, start: &StartChild) -> Arc<Home> {
+        let (reason, state_status) = (&start.reason, start.state_status);
+        let is_same =
+            |home: &&Arc<Home>| home.reason == *reason && home.state_status == state_status && home.scope == *scope;
+        if let Some(home) = self.homes.iter().find(is_same).filter(|_| start.inherited.is_none()) {
+            return home.clone();
+        }
+        let (scope, inherited, desk) = (scope.clone(), start.inherited.clone(), self.desk.clone());
+        let home = Arc::new(Home { scope, reason: reason.clone(), inherited, state_status, permission: None, desk });
+        // Errors differ from child to child.
+        if start.inherited.is_none() && !matches!(reason, StartReason::Restarted { .. }) {
+            if self.homes.len() >= HOMES_MAX {
+                self.homes.retain(|home| Arc::strong_count(home) > 1);
+                self.homes.truncate(HOMES_MAX / 2);
+            }
+            self.homes.push(home.clone());
+        }
+        home
+    }
+
+    /// Finds out whether the arguments of a child can be read. That is code of users, so it is done on their runtime.
+    pub(crate) fn read(&self, run: RunId, runner: &Runner, spec: Arc<Spec>) {
+        let Some(read) = runner.read else { return drop(self.desk.reports.send((run, ChildEvent::Readable))) };
+        let desk = self.desk.clone();
+        self.user.spawn(async move {
+            let result = catch_unwind(AssertUnwindSafe(|| read(&spec)));
+            let event = match result.unwrap_or_else(|panic| Err(panic_text(&*panic).to_owned())) {
+                Ok(()) => ChildEvent::Readable,
+                Err(why) => ChildEvent::Declined(shortened(&why)),
+            };
+            // Fails only if the node is gone.
+            let _ = desk.reports.send((run, event));
+        });
+    }
+
+    /// Reports a child that can't be run here.
+    pub(crate) fn decline(&mut self, run: RunId, why: &str) {
+        let _ = self.desk.reports.send((run, ChildEvent::Declined(shortened(why))));
+    }
+
+    /// Stops a run by a shutdown policy; a later call with another policy overrides. A run that ended is no error.
+    pub(crate) fn stop(&mut self, now: Time, run: RunId, shutdown: Shutdown, reason: StopReason) {
+        let Some(Run { ctx, phase, deadline }) = self.runs.get_mut(run) else { return };
+        let starting = *phase == Phase::Starting;
+        *phase = Phase::Stopping;
+        let new_deadline = match shutdown {
+            Shutdown::Brutal => {
+                ctx.give(Order::Abort, Notice { reason, abort_at: Some(now) }).wake();
+                None
+            }
+            Shutdown::Timeout(_) | Shutdown::Infinity => {
+                let abort_at = match shutdown {
+                    Shutdown::Timeout(patience) => Some(now + patience),
+                    // However patient the policy, an `init` has its own bound.
+                    _ => deadline.filter(|_| starting),
+                };
+                let unwoken = ctx.give(Order::Stop, Notice { reason, abort_at });
+                self.bursts.add(|_| unwoken.wake());
+                abort_at
+            }
+        };
+        let old_deadline = std::mem::replace(deadline, new_deadline);
+        self.replace_deadline(run, old_deadline, new_deadline);
+    }
+
+    /// Takes note of a report before it is passed on.
+    pub(crate) fn observe(&mut self, run: RunId, event: &ChildEvent) {
+        match event {
+            ChildEvent::Readable
+            | ChildEvent::Leaves(_)
+            | ChildEvent::UsesState
+            | ChildEvent::StateUnreadable(_)
+            | ChildEvent::StateRefused
+            | ChildEvent::StateUnsaved => {}
+            // Whoever it waits for may take as long as that one's shutdown policy allows.
+            ChildEvent::Prepared => {
+                let deadline = self.runs.get_mut(run).and_then(|prepared| prepared.deadline.take());
+                self.replace_deadline(run, deadline, None);
+            }
+            ChildEvent::Started => {
+                let Some(running) = self.runs.get_mut(run) else { return };
+                if running.phase == Phase::Starting {
+                    running.phase = Phase::Running;
+                    let old_deadline = running.deadline.take();
+                    self.replace_deadline(run, old_deadline, None);
+                }
+            }
+            ChildEvent::Declined(_) | ChildEvent::Exited(_) => {
+                let ended = self.runs.remove(run);
+                self.replace_deadline(run, ended.and_then(|ended| ended.deadline), None);
+            }
+        }
+    }
+
+    fn replace_deadline(&mut self, run: RunId, old: Option<Time>, new: Option<Time>) {
+        if let Some(old) = old {
+            self.deadlines.remove(&(old, run));
+        }
+        if let Some(new) = new {
+            self.deadlines.insert((new, run));
+        }
+    }
+
+    /// The children that block a thread, and for how long at least: each after a second and whenever that has doubled. Call
+    /// it whenever the loop is awake, with how late it was woken: who stood still itself blames nobody.
+    pub(crate) fn blocking(&mut self, now: Time, late: Duration) -> Vec<(ChildContext, Duration)> {
+        if late >= STOOD_STILL {
+            self.threads.forgive(now);
+        }
+        let blocking = self.threads.look(now).into_iter();
+        blocking.filter_map(|(run, lasted)| Some((self.runs.get(run)?.ctx.clone(), lasted))).collect()
+    }
+
+    /// When [`handle_timeout`](Self::handle_timeout) is due.
+    pub(crate) fn poll_timeout(&self) -> Option<Time> {
+        self.deadlines.first().map(|(deadline, _)| *deadline)
+    }
+
+    /// Aborts runs that were to be up, or to have ended, by now.
+    pub(crate) fn handle_timeout(&mut self, now: Time) {
+        while let Some((deadline, run)) = self.deadlines.first().copied()
+            && deadline <= now
+        {
+            self.deadlines.remove(&(deadline, run));
+            let Some(overdue) = self.runs.get_mut(run) else { continue };
+            overdue.deadline = None;
+            let order = if overdue.phase == Phase::Stopping { Order::Abort } else { Order::GiveUp };
+            line!([id = overdue.ctx.id().clone(), order], debug!(child = %id, ?order, "a run is overdue and aborted"));
+            // Whoever was told to stop keeps that reason.
+            overdue.ctx.give(order, Notice { reason: StopReason::StartTimeout, abort_at: Some(deadline) }).wake();
+        }
+    }
+}
+
+impl Drop for Tasks {
+    fn drop(&mut self) {
+        for run in self.runs.values() {
+            let notice = Notice { reason: StopReason::Leaving { to: None }, abort_at: Some(Time::ZERO) };
+            run.ctx.give(Order::Abort, notice).wake();
+        }
+    }
+}
+
+/// Runs a child to its end, as all that a task does. The report is dropped last, whatever happens to the rest.
+#[allow(
+    clippy::manual_async_fn,
+    reason = "an `async fn` keeps what it is given twice, and there is a task for every child"
+)]
+pub(crate) fn supervise<F>(
+    mut report: Report,
+    start: impl FnOnce(ChildContext) -> F + Send,
+) -> impl Future<Output = ()> + Send
+where
+    F: Future<Output = Result<(), Failure>> + Send,
+{
+    async move {
+        report.span = report.ctx.span();
+        let mut run = pin!(Some(start(report.ctx.clone())));
+        let ended = caught(run.as_mut(), &report).await;
+        let dropped = catch_unwind(AssertUnwindSafe(|| report.polled(|| run.set(None))));
+        let ended = match (ended, dropped) {
+            (Err(panic), _) | (Ok(_), Err(panic)) => Err(panic_text(&*panic).to_owned()),
+            (Ok(result), Ok(())) => Ok(result),
+        };
+        report.end(ended);
+    }
+}
+
+/// Awaits a run, with its panic as an error.
+fn caught<F>(
+    mut run: Pin<&mut Option<F>>,
+    report: &Report,
+) -> impl Future<Output = std::thread::Result<Result<(), Failure>>>
+where
+    F: Future<Output = Result<(), Failure>>,
+{
+    poll_fn(move |cx| {
+        // It is there until it has ended.
+        let poll = || run.as_mut().as_pin_mut().map_or(Poll::Ready(Ok(())), |run| run.poll(cx));
+        match catch_unwind(AssertUnwindSafe(|| report.polled(poll))) {
+            Ok(poll) => poll.map(Ok),
+            Err(panic) => Poll::Ready(Err(panic)),
+        }
+    })
+}
+
+/// Sends the end of a run, at the latest when it is dropped: with the task when that is aborted or its runtime shut down.
+pub(crate) struct Report {
+    ctx: ChildContext,
+    is_sent: bool,
+    /// What the child logs is in it. It belongs to the task alone, so that it also ends there.
+    span: Option<Box<Span>>,
+}
+
+impl Report {
+    fn new(ctx: ChildContext) -> Self {
+        Report { ctx, is_sent: false, span: None }
+    }
+
+    /// Polls the child on this thread, within its span.
+    fn polled<T>(&self, poll: impl FnOnce() -> T) -> T {
+        let _entered = self.span.as_ref().map(|span| span.enter());
+        self.ctx.polled(poll)
+    }
+
+    fn end(&mut self, ended: Result<Result<(), Failure>, String>) {
+        let has_failed = !matches!(ended, Ok(Ok(())));
+        self.ctx.end_inbox(has_failed);
+        let event = self.event_of(ended);
+        self.send(event, has_failed);
+    }
+
+    fn event_of(&self, ended: Result<Result<(), Failure>, String>) -> ChildEvent {
+        let outcome = match ended {
+            Ok(Err(Failure::Declined(why))) => return ChildEvent::Declined(shortened(&why)),
+            Ok(Ok(())) => Outcome::Success,
+            Ok(Err(Failure::Error(error))) => Outcome::Error(shortened(&error.to_string())),
+            Err(panic) => Outcome::Panic(shortened(&panic)),
+        };
+        ChildEvent::Exited(match self.ctx.order() {
+            Order::Run => outcome,
+            Order::GiveUp => self.not_started(),
+            Order::Stop | Order::Abort => {
+                if let Some(error) = outcome.error() {
+                    warn!(child = %self.ctx.id(), %error, "child failed while it was stopping; see its error");
+                }
+                Outcome::Stopped
+            }
+        })
+    }
+
+    fn not_started(&self) -> Outcome {
+        let limit = humantime::format_duration(self.ctx.start_timeout());
+        Outcome::Error(format!("init did not return within {limit}").into())
+    }
+
+    fn send(&mut self, event: ChildEvent, has_failed: bool) {
+        self.is_sent = true;
+        self.ctx.report_state(has_failed);
+        self.ctx.report(event);
+    }
+}
+
+impl Drop for Report {
+    fn drop(&mut self) {
+        if !self.is_sent {
+            let outcome = match self.ctx.order() {
+                Order::GiveUp => self.not_started(),
+                Order::Run | Order::Stop | Order::Abort => Outcome::Aborted,
+            };
+            self.send(ChildEvent::Exited(outcome), true);
+        }
+    }
+}
+
+/// The text of an error, cut to what is kept of it.
+pub(crate) fn shortened(text: &str) -> Arc<str> {
+    let mut end = text.len().min(ERROR_BYTES_MAX);
+    while !text.is_char_boundary(end) {
+        end -= 1;
+    }
+    text[..end].into()
+}
+
+#[cfg(test)]
+mod tests;

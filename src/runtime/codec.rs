@@ -1,0 +1,4 @@
+//! Encodes and decodes the values of users: arguments, requests, replies and state.
+
+pub(crate) mod arguments;
+pub(crate) mod values;

@@ -1,0 +1,321 @@
+//! A hash of what a value serializes to, by which two values can be compared whose type has no `PartialEq`.
+
+use std::any::type_name;
+use std::fmt::Error;
+
+use serde::Serialize;
+use serde::ser::{
+    SerializeMap, SerializeSeq, SerializeStruct, SerializeStructVariant, SerializeTuple, SerializeTupleStruct,
+    SerializeTupleVariant, Serializer,
+};
+
+use crate::proto::base::hash::fmix64;
+
+/// What a value is like.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Digested {
+    /// Equal for equal values, also where a map or a set has another order in each copy: the order of maps and sequences does not
+    /// count.
+    hash: u64,
+    /// Whether there is a map in it whose entries could have another order.
+    pub(super) has_map: bool,
+    /// Whether one of those is a `HashMap`, whose order differs from process to process.
+    pub(super) has_hash_map: bool,
+    /// A hash of the order of the keys in all maps that may keep the order in which they are read; 0 if there is none.
+    pub(super) order: u64,
+}
+
+impl Digested {
+    /// Whether both values serialize and are equal, apart from the order of maps and sequences.
+    pub(super) fn is_same(one: Option<Digested>, other: Option<Digested>) -> bool {
+        one.zip(other).is_some_and(|(one, other)| one.hash == other.hash)
+    }
+}
+
+/// Looks at a value. `None` if it does not serialize.
+pub(super) fn digest<T: Serialize>(value: &T) -> Option<Digested> {
+    let mut digest = Digest::new();
+    value.serialize(&mut digest).ok()?;
+    let Digest { hash, has_map, has_hash_map, order } = digest;
+    Some(Digested { hash, has_map, has_hash_map, order })
+}
+
+/// Odd, so that multiplying by it loses nothing.
+const FACTOR: u64 = 0x9e37_79b9_7f4a_7c15;
+
+struct Digest {
+    hash: u64,
+    has_map: bool,
+    has_hash_map: bool,
+    order: u64,
+}
+
+impl Digest {
+    fn new() -> Self {
+        Digest { hash: FACTOR, has_map: false, has_hash_map: false, order: 0 } // from 0, leading zeros would lead nowhere
+    }
+
+    /// One multiplication is enough here: two different values must only be unlikely to agree in all 64 bits.
+    fn add(&mut self, word: u64) -> Result<(), Error> {
+        self.hash = (self.hash.rotate_left(5) ^ word).wrapping_mul(FACTOR);
+        Ok(())
+    }
+
+    fn add_bytes(&mut self, bytes: &[u8]) -> Result<(), Error> {
+        let (words, rest) = bytes.as_chunks();
+        for word in words {
+            self.add(u64::from_le_bytes(*word))?;
+        }
+        let rest = rest.iter().fold(0, |word, byte| word << 8 | u64::from(*byte));
+        self.add(rest)?;
+        self.add(bytes.len() as u64)
+    }
+
+    /// Begins something of so many parts, in which the order counts.
+    fn ordered(&mut self, parts: usize) -> Result<&mut Self, Error> {
+        self.add(parts as u64)?;
+        Ok(self)
+    }
+
+    fn unordered(&mut self) -> Unordered<'_> {
+        Unordered { digest: self, sum: 0, count: 0, item: Digest::new(), keys: Some(FACTOR) }
+    }
+}
+
+/// Elements or entries, whose hashes are summed.
+struct Unordered<'a> {
+    digest: &'a mut Digest,
+    sum: u64,
+    count: u64,
+    item: Digest,
+    /// A hash of the keys in their order, unless the map is known to choose its own.
+    keys: Option<u64>,
+}
+
+impl Unordered<'_> {
+    fn end_item(&mut self) {
+        // Mixed well, or the sums of 1 and 4 and of 2 and 3 might agree.
+        self.sum = self.sum.wrapping_add(fmix64(self.item.hash));
+        self.count += 1;
+        self.item.hash = Digest::new().hash;
+    }
+
+    fn end_all(self) -> Result<(), Error> {
+        self.digest.has_map |= self.item.has_map;
+        self.digest.has_hash_map |= self.item.has_hash_map;
+        self.digest.order = self.digest.order.wrapping_add(self.item.order);
+        self.digest.add(self.sum)?;
+        self.digest.add(self.count)
+    }
+}
+
+macro_rules! numbers {
+    ($($method:ident: $number:ty),*) => {
+        $(fn $method(self, value: $number) -> Result<(), Error> {
+            self.add(value as u64)
+        })*
+    };
+}
+
+impl<'a> Serializer for &'a mut Digest {
+    type Ok = ();
+    type Error = Error;
+    type SerializeSeq = Unordered<'a>;
+    type SerializeTuple = Self;
+    type SerializeTupleStruct = Self;
+    type SerializeTupleVariant = Self;
+    type SerializeMap = Unordered<'a>;
+    type SerializeStruct = Self;
+    type SerializeStructVariant = Self;
+
+    numbers!(
+        serialize_bool: bool, serialize_char: char,
+        serialize_i8: i8, serialize_i16: i16, serialize_i32: i32, serialize_i64: i64,
+        serialize_u8: u8, serialize_u16: u16, serialize_u32: u32, serialize_u64: u64
+    );
+
+    fn serialize_i128(self, value: i128) -> Result<(), Error> {
+        self.serialize_u128(value as u128)
+    }
+
+    fn serialize_u128(self, value: u128) -> Result<(), Error> {
+        self.add(value as u64)?;
+        self.add((value >> 64) as u64)
+    }
+
+    /// By its bits, so that what is not a number equals itself.
+    fn serialize_f32(self, value: f32) -> Result<(), Error> {
+        self.add(value.to_bits().into())
+    }
+
+    fn serialize_f64(self, value: f64) -> Result<(), Error> {
+        self.add(value.to_bits())
+    }
+
+    fn serialize_str(self, value: &str) -> Result<(), Error> {
+        self.add_bytes(value.as_bytes())
+    }
+
+    fn serialize_bytes(self, value: &[u8]) -> Result<(), Error> {
+        self.add_bytes(value)
+    }
+
+    fn serialize_none(self) -> Result<(), Error> {
+        self.add(0)
+    }
+
+    fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<(), Error> {
+        self.add(1)?;
+        value.serialize(self)
+    }
+
+    fn serialize_unit(self) -> Result<(), Error> {
+        Ok(())
+    }
+
+    fn serialize_unit_struct(self, _name: &'static str) -> Result<(), Error> {
+        Ok(())
+    }
+
+    fn serialize_unit_variant(self, _name: &'static str, index: u32, _variant: &'static str) -> Result<(), Error> {
+        self.add(index.into())
+    }
+
+    fn serialize_newtype_struct<T: Serialize + ?Sized>(self, _name: &'static str, value: &T) -> Result<(), Error> {
+        value.serialize(self)
+    }
+
+    fn serialize_newtype_variant<T: Serialize + ?Sized>(
+        self,
+        _name: &'static str,
+        index: u32,
+        _variant: &'static str,
+        value: &T,
+    ) -> Result<(), Error> {
+        self.add(index.into())?;
+        value.serialize(self)
+    }
+
+    fn serialize_seq(self, _len: Option<usize>) -> Result<Unordered<'a>, Error> {
+        Ok(self.unordered())
+    }
+
+    fn serialize_tuple(self, len: usize) -> Result<Self, Error> {
+        self.ordered(len)
+    }
+
+    fn serialize_tuple_struct(self, _name: &'static str, len: usize) -> Result<Self, Error> {
+        self.ordered(len)
+    }
+
+    fn serialize_tuple_variant(
+        self,
+        _name: &'static str,
+        index: u32,
+        _variant: &'static str,
+        len: usize,
+    ) -> Result<Self, Error> {
+        self.add(index.into())?;
+        self.ordered(len)
+    }
+
+    fn serialize_map(self, _len: Option<usize>) -> Result<Unordered<'a>, Error> {
+        Ok(self.unordered())
+    }
+
+    fn collect_map<K: Serialize, V: Serialize, I: IntoIterator<Item = (K, V)>>(self, entries: I) -> Result<(), Error> {
+        // A map that is not recognised only has its order stored without need.
+        let name = type_name::<I>().split('<').next().unwrap_or_default();
+        let is_hashed = name.ends_with("::HashMap");
+        let mut map = self.unordered();
+        map.keys.take_if(|_| is_hashed || name.ends_with("::BTreeMap"));
+        entries.into_iter().try_for_each(|(key, value)| map.serialize_entry(&key, &value))?;
+        map.digest.has_hash_map |= is_hashed && map.count > 1;
+        SerializeMap::end(map)
+    }
+
+    fn serialize_struct(self, _name: &'static str, len: usize) -> Result<Self, Error> {
+        self.ordered(len)
+    }
+
+    fn serialize_struct_variant(
+        self,
+        _name: &'static str,
+        index: u32,
+        _variant: &'static str,
+        len: usize,
+    ) -> Result<Self, Error> {
+        self.add(index.into())?;
+        self.ordered(len)
+    }
+
+    /// As for postcard: some types serialize in another way for people.
+    fn is_human_readable(&self) -> bool {
+        false
+    }
+}
+
+impl SerializeSeq for Unordered<'_> {
+    type Ok = ();
+    type Error = Error;
+
+    fn serialize_element<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
+        value.serialize(&mut self.item)?;
+        self.end_item();
+        Ok(())
+    }
+
+    fn end(self) -> Result<(), Error> {
+        self.end_all()
+    }
+}
+
+impl SerializeMap for Unordered<'_> {
+    type Ok = ();
+    type Error = Error;
+
+    fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Result<(), Error> {
+        key.serialize(&mut self.item)?;
+        self.keys = self.keys.map(|keys| fmix64(keys ^ self.item.hash));
+        Ok(())
+    }
+
+    fn serialize_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
+        value.serialize(&mut self.item)?;
+        self.end_item();
+        Ok(())
+    }
+
+    fn end(self) -> Result<(), Error> {
+        self.digest.has_map |= self.count > 1;
+        let keys = self.keys.filter(|_| self.count > 1);
+        self.digest.order = self.digest.order.wrapping_add(keys.unwrap_or(0));
+        self.end_all()
+    }
+}
+
+/// What has its parts in a fixed order.
+macro_rules! ordered {
+    ($($part:ident::$method:ident($($name:ty)?)),* $(,)?) => {
+        $(impl $part for &mut Digest {
+            type Ok = ();
+            type Error = Error;
+
+            fn $method<T: Serialize + ?Sized>(&mut self, $(_: $name,)? value: &T) -> Result<(), Error> {
+                value.serialize(&mut **self)
+            }
+
+            fn end(self) -> Result<(), Error> {
+                Ok(())
+            }
+        })*
+    };
+}
+
+ordered!(
+    SerializeTuple::serialize_element(),
+    SerializeTupleStruct::serialize_field(),
+    SerializeTupleVariant::serialize_field(),
+    SerializeStruct::serialize_field(&'static str),
+    SerializeStructVariant::serialize_field(&'static str),
+);

@@ -1,0 +1,116 @@
+//! The form of arguments that has the names of fields. Its maps are sorted, so that their order doesn't make another spec. Where that order
+//! is part of the value, it is kept separately.
+
+use std::any::type_name;
+
+use super::digest::{Digested, digest};
+use super::sorted::{Sorted, restored, sorted};
+use super::{Fidelity, guarded};
+use crate::error::SpecError;
+use crate::proto::wire::values::EXTENDED;
+use crate::runtime::child::context::Child;
+use crate::runtime::codec::values;
+use crate::spec::Forms;
+
+/// Arguments as they were written, and what they were read back as.
+struct Written<C> {
+    bytes: Vec<u8>,
+    /// The order of their maps; empty if it is not needed.
+    order: Vec<u8>,
+    back: Result<C, String>,
+    /// The digest of `back`.
+    digested: Option<Digested>,
+}
+
+/// Arguments that come back.
+pub(super) struct Named {
+    pub(super) bytes: Vec<u8>,
+    pub(super) order: Vec<u8>,
+    pub(super) fidelity: Fidelity,
+}
+
+type Write<C> = fn(&C, Option<Digested>) -> Result<Written<C>, SpecError>;
+
+/// Writes arguments as haulout 0.1.1 does, or in the extended encoding if that brings back more of them.
+pub(super) fn write<C: Child>(child: &C, digested: Option<Digested>) -> Result<Named, SpecError> {
+    let plain = write_plain(child, digested).map_err(|error| {
+        // The other writer names the field.
+        values::write_for(child, None).err().map_or(error, unwritable::<C>)
+    })?;
+    let (written, write): (_, Write<C>) = if Digested::is_same(plain.digested, digested) {
+        (plain, write_plain)
+    } else {
+        match write_extended(child, digested)? {
+            extended if Digested::is_same(extended.digested, plain.digested) => (plain, write_plain),
+            extended => (extended, write_extended),
+        }
+    };
+    let back = written.back.as_ref().map_err(|reason| not_read_back::<C>(reason.clone()))?;
+    let fidelity = if Digested::is_same(written.digested, digested) {
+        Fidelity::Same
+    } else if write(back, written.digested)
+        .is_ok_and(|again| again.bytes != written.bytes && Digested::is_same(again.digested, written.digested))
+    {
+        Fidelity::Tidied
+    } else {
+        return Err(not_read_back::<C>("another value is read than was written".into()));
+    };
+    Ok(Named { bytes: written.bytes, order: written.order, fidelity })
+}
+
+/// The bytes of haulout 0.1.1.
+fn plain_bytes<C: Child>(child: &C, digested: Option<Digested>) -> Result<Sorted, SpecError> {
+    let mut bytes = Vec::with_capacity(super::USUAL_BYTES);
+    rmp_serde::encode::write_named(&mut bytes, child).map_err(|error| unwritable::<C>(error.to_string()))?;
+    if digested.is_some_and(|digested| digested.has_map) {
+        // A `Serialize` that declares a wrong length writes something else than one value, which is then not read back.
+        return Ok(sorted(&bytes).unwrap_or(Sorted { bytes, order: Vec::new() }));
+    }
+    Ok(Sorted { bytes, order: Vec::new() })
+}
+
+fn write_plain<C: Child>(child: &C, digested: Option<Digested>) -> Result<Written<C>, SpecError> {
+    let Sorted { bytes, mut order } = plain_bytes(child, digested)?;
+    let back = read::<C>(&bytes, None);
+    let read_digested = back.as_ref().ok().and_then(digest);
+    if read_digested.map(|read| read.order) == digested.map(|digested| digested.order) {
+        order.clear();
+    }
+    Ok(Written { bytes, order, back, digested: read_digested })
+}
+
+fn write_extended<C: Child>(child: &C, digested: Option<Digested>) -> Result<Written<C>, SpecError> {
+    let exact = values::write_uncached(child).map_err(not_read_back::<C>)?;
+    let value = exact.strip_prefix(&EXTENDED).unwrap_or(&exact);
+    let Sorted { bytes, mut order } = sorted(value).ok_or_else(|| unwritable::<C>("it is nested too deeply".into()))?;
+    // Even the order of fields may count: serde buffers the content of an adjacently tagged enum if it precedes the tag.
+    if bytes == value {
+        order.clear();
+    }
+    let has_hash_map = digested.is_some_and(|digested| digested.has_hash_map);
+    let bytes = [&EXTENDED[..], &bytes, &[u8::from(has_hash_map)]].concat();
+    let back = read::<C>(&bytes, Some(&order[..]).filter(|order| !order.is_empty()));
+    Ok(Written { digested: back.as_ref().ok().and_then(digest), bytes, order, back })
+}
+
+fn unwritable<C>(reason: String) -> SpecError {
+    SpecError::Serialize(format!("{reason} (type {})", type_name::<C>()))
+}
+
+fn not_read_back<C>(reason: String) -> SpecError {
+    SpecError::NotReadBack { type_name: type_name::<C>(), reason }
+}
+
+/// Reads the named form, with its maps in this order.
+pub(super) fn read<C: Child>(named: &[u8], order: Option<&[u8]>) -> Result<C, String> {
+    guarded::<C, _>(|| {
+        let Some(order) = order else { return values::read(named) };
+        let (prefix, value) = named.split_at(if named.starts_with(&EXTENDED) { EXTENDED.len() } else { 0 });
+        values::read(&[prefix, &restored(value, order).ok_or("the order of their maps is malformed")?].concat())
+    })
+}
+
+/// Whether these are the arguments in the named form, apart from the order of maps.
+pub(super) fn is_of<C: Child>(forms: Forms<'_>, child: &C) -> bool {
+    plain_bytes(child, digest(child)).is_ok_and(|written| Some(&written.bytes[..]) == forms.named)
+}

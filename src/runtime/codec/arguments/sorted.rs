@@ -1,0 +1,96 @@
+//! Sorts the entries of maps in MessagePack, since a `HashMap` is written in another order each time, and restores their order.
+//!
+//! Structs are maps there, too, so their fields are sorted as well.
+//!
+//! An order has a number for each entry of each map with more than one, as they were written: its rank among the sorted entries. The
+//! number takes one byte, or two in a map of more than 256 entries. Arguments are too short for a map of more than 65,536.
+
+use crate::proto::wire::values::{DEPTH_MAX, Mark, Token, take_token, take_value};
+
+/// Variants and marks add levels that [`DEPTH_MAX`] doesn't count.
+const LEVELS_MAX: usize = 2 * DEPTH_MAX;
+
+/// A value with every map sorted.
+pub(super) struct Sorted {
+    pub(super) bytes: Vec<u8>,
+    /// What [`restored`] needs.
+    pub(super) order: Vec<u8>,
+}
+
+/// `None` if this is not one well-formed value.
+pub(super) fn sorted(mut from: &[u8]) -> Option<Sorted> {
+    let mut to = Sorted { bytes: Vec::with_capacity(from.len()), order: Vec::new() };
+    sort(&mut from, &mut to, 0)?;
+    from.is_empty().then_some(to)
+}
+
+/// The first value in the bytes as it was before it was sorted; `None` if the order does not fit it.
+pub(super) fn restored(mut from: &[u8], mut order: &[u8]) -> Option<Vec<u8>> {
+    let mut to = Vec::with_capacity(from.len());
+    restore(&mut from, &mut order, &mut to, 0)?;
+    order.is_empty().then_some(to)
+}
+
+/// How many values follow a token, unless it begins a map that has an order.
+fn values_in(token: Token) -> Result<usize, usize> {
+    match token {
+        Token::Scalar => Ok(0),
+        Token::Array(count) => Ok(count),
+        Token::Map(count @ (0 | 1)) => Ok(2 * count),
+        Token::Map(count) => Err(count),
+        Token::Mark(Mark::Some | Mark::Wide) => Ok(1),
+        Token::Mark(Mark::TwoForms) => Ok(2),
+    }
+}
+
+fn rank_bytes(entries: usize) -> usize {
+    if entries <= 256 { 1 } else { 2 }
+}
+
+fn sort(from: &mut &[u8], to: &mut Sorted, level: usize) -> Option<()> {
+    let (token, head) = take_token(from).filter(|_| level < LEVELS_MAX)?;
+    to.bytes.extend_from_slice(head);
+    let count = match values_in(token) {
+        Ok(values) => return (0..values).try_for_each(|_| sort(from, to, level + 1)),
+        Err(count) => Some(count).filter(|count| *count <= from.len())?,
+    };
+    let (first, ranks, width) = (to.bytes.len(), to.order.len(), rank_bytes(count));
+    to.order.resize(ranks + count * width, 0);
+    let mut entries = Vec::with_capacity(count);
+    for index in 0..count {
+        let entry = to.bytes.len() - first;
+        sort(from, to, level + 1)?;
+        let value = to.bytes.len() - first;
+        sort(from, to, level + 1)?;
+        entries.push((index, entry, value, to.bytes.len() - first));
+    }
+    let unsorted = to.bytes.split_off(first);
+    entries.sort_by_key(|&(_, entry, value, _)| &unsorted[entry..value]);
+    for (rank, (index, entry, _, end)) in entries.into_iter().enumerate() {
+        to.bytes.extend_from_slice(&unsorted[entry..end]);
+        to.order[ranks + index * width..][..width].copy_from_slice(&rank.to_le_bytes()[..width]);
+    }
+    Some(())
+}
+
+fn restore(from: &mut &[u8], order: &mut &[u8], to: &mut Vec<u8>, level: usize) -> Option<()> {
+    let (token, head) = take_token(from).filter(|_| level < LEVELS_MAX)?;
+    to.extend_from_slice(head);
+    let count = match values_in(token) {
+        Ok(values) => return (0..values).try_for_each(|_| restore(from, order, to, level + 1)),
+        Err(count) => count,
+    };
+    let ranks = order.split_off(..count.checked_mul(rank_bytes(count))?)?;
+    let mut entries = Vec::with_capacity(count);
+    for _ in 0..count {
+        entries.push(Some([take_value(from)?, take_value(from)?]));
+    }
+    for rank in ranks.chunks(rank_bytes(count)) {
+        let rank = rank.iter().rev().fold(0, |rank, byte| rank << 8 | usize::from(*byte));
+        // Each entry is used once, so the result is no longer than the input.
+        for mut part in entries.get_mut(rank)?.take()? {
+            restore(&mut part, order, to, level + 1)?;
+        }
+    }
+    Some(())
+}

@@ -1,0 +1,299 @@
+#![allow(clippy::disallowed_types, reason = "arguments of users have maps and sets, whose order differs each time")]
+
+use std::collections::{BTreeMap, HashMap, HashSet};
+use std::net::IpAddr;
+use std::time::Duration;
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Deserializer, Serialize};
+
+use super::*;
+use crate::runtime::{BoxError, ChildContext};
+use crate::spec::Encoding;
+
+/// A child with any arguments.
+#[derive(Serialize, Deserialize)]
+#[serde(bound = "T: Serialize + DeserializeOwned")]
+struct With<T>(T);
+
+impl<T: Serialize + DeserializeOwned + Send + 'static> Child for With<T> {
+    const KIND: &'static str = "with";
+
+    async fn run(self, _: ChildContext) -> Result<(), BoxError> {
+        Ok(())
+    }
+}
+
+fn spec<T: Serialize + DeserializeOwned + Send + 'static>(value: T) -> Result<ChildSpec, SpecError> {
+    ChildSpec::new("child", &With(value))
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(tag = "type")]
+enum Tagged {
+    Mail { to: String },
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(untagged)]
+enum Untagged {
+    Number(u32),
+}
+
+fn is_zero(number: &u8) -> bool {
+    *number == 0
+}
+
+/// Without `first`, the second one is read in its place.
+#[derive(Serialize, Deserialize)]
+struct Skipping {
+    #[serde(default, skip_serializing_if = "is_zero")]
+    first: u8,
+    second: u32,
+}
+
+/// As `Skipping`, by an attribute that omits the field always.
+#[allow(dead_code, reason = "only serde uses the field")]
+#[derive(Serialize, Deserialize)]
+struct Omitting {
+    #[serde(skip_serializing)]
+    first: u8,
+    second: u32,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Trimmed(#[serde(deserialize_with = "trimmed")] String);
+
+fn trimmed<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
+    String::deserialize(deserializer).map(|text| text.trim().into())
+}
+
+#[derive(Serialize, Deserialize)]
+enum Plain {
+    Unit,
+    Newtype(f64),
+    Tuple(u8, i128),
+    Struct { text: Option<char>, rest: () },
+}
+
+/// Which forms there are of a value: the plain one, and the one with names. Each that there is has to bring the value back.
+fn forms<T: Serialize + DeserializeOwned + Send + 'static>(value: T) -> (bool, bool) {
+    let digested = digest(&value);
+    let spec = spec(value).unwrap();
+    let forms = spec.forms();
+    for args in [forms.plain, Some(&[&*spec.spec.args, &spec.names].concat())].into_iter().flatten() {
+        let read: With<T> = read(Forms::of(args)).unwrap();
+        assert!(Digested::is_same(digest(&read.0), digested));
+    }
+    (forms.plain.is_some(), forms.named.is_some())
+}
+
+#[derive(Serialize, Deserialize)]
+struct Flat {
+    first: u8,
+    #[serde(flatten)]
+    rest: BTreeMap<String, u32>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Skipped {
+    name: String,
+    #[serde(skip)]
+    _desk: Option<std::sync::Arc<u8>>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Unit;
+
+/// Postcard writes these bytes as such, and a `Vec<u8>` as numbers.
+struct Raw(Vec<u8>);
+
+impl Serialize for Raw {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_bytes(&self.0)
+    }
+}
+
+impl<'de> Deserialize<'de> for Raw {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        bytes::Bytes::deserialize(deserializer).map(|bytes| Raw(bytes.into()))
+    }
+}
+
+/// Goal: whatever a node can read is accepted, although the types have no `PartialEq`, and in both forms wherever they can have it.
+/// Method: every form of serde; maps and sets, which have another order when they are read; a number that does not equal itself; a type
+/// that tidies up.
+#[test]
+fn every_kind_of_value_comes_back_in_both_forms() {
+    let numbers = || 0..100_u32;
+    let both = [
+        forms((Plain::Unit, Plain::Newtype(f64::NAN), Plain::Tuple(1, -1))),
+        forms(Plain::Struct { text: Some('a'), rest: () }),
+        forms(numbers().map(|number| (number, number.to_string())).collect::<HashMap<_, _>>()),
+        forms(numbers().collect::<HashSet<_>>()),
+        forms(BTreeMap::from([(true, vec![Some(1.5_f32), None, Some(f32::NAN)])])),
+        forms(BTreeMap::from([((1, 'a'), HashMap::<String, u8>::new())])),
+        forms((IpAddr::from([127, 0, 0, 1]), Duration::from_nanos(1))),
+        forms((u128::MAX, i128::MIN, u64::MAX, i64::MIN, i8::MIN)),
+        forms((Unit, (), [1_u16; 3], Some(Unit))),
+        forms(Some(None::<u8>)),
+        forms(Raw(vec![0, 200])),
+        forms(Skipping { first: 1, second: 300 }),
+        forms(Skipped { name: "a".into(), _desk: None }),
+    ];
+    assert_eq!(both, [(true, true); 13]);
+    assert!(spec(Trimmed(" seal ".into())).unwrap().forms().named.is_some());
+}
+
+/// Goal: what one form loses, the other one keeps. Method: values that come back in one of them alone, or need no second one.
+#[test]
+fn a_form_that_does_not_bring_a_value_back_is_not_used() {
+    let only_named = [
+        forms(serde_json::json!({ "to": ["seal", 1, -1, 0.5, null] })),
+        forms(Tagged::Mail { to: "seal".into() }),
+        forms(Untagged::Number(7)),
+        forms(Skipping { first: 0, second: 3 }),
+        forms(Skipping { first: 0, second: 300 }),
+        forms(Flat { first: 1, rest: BTreeMap::from([("a".into(), 1)]) }),
+    ];
+    assert_eq!(only_named, [(false, true); 6]);
+    assert_eq!(forms(Unit), (true, false), "there is nothing to name");
+    let large = |bytes| forms("a".repeat(bytes));
+    assert_eq!((large(30_000), large(40_000)), ((true, true), (true, false)), "both would be too long");
+}
+
+/// Goal: what can't be read by any node is refused before anybody waits for it, with a word on whose type it is and what to
+/// do. Method: a field that is not written and has no default.
+#[test]
+fn arguments_that_do_not_come_back_are_refused_by_name_of_their_type() {
+    let refused = spec(Omitting { first: 0, second: 300 });
+    let Err(error @ SpecError::NotReadBack { .. }) = refused else { panic!("{refused:?}") };
+    let told = error.to_string();
+    assert!(["Omitting", "`first`", "#[serde(default)]"].iter().all(|word| told.contains(word)), "{told}");
+}
+
+/// Goal: an equal map is no other spec. Method: copies of maps in maps, whose order differs each time, also where a struct is between.
+#[test]
+fn the_order_of_a_map_does_not_count() {
+    #[derive(Serialize, Deserialize)]
+    struct Outer {
+        zone: u8,
+        inner: HashMap<String, HashMap<u32, u32>>,
+    }
+    let inner = || (0..20).map(|number| (number, number)).collect::<HashMap<_, _>>();
+    let outer = || Outer { zone: 1, inner: (0..20).map(|number| (number.to_string(), inner())).collect() };
+    let (one, other) = (spec(outer()).unwrap(), spec(outer()).unwrap());
+    assert_ne!(one.spec.args, other.spec.args);
+    assert!(one.asks_for(&other.clone().desired(Encoding::Exact)));
+    assert!(!one.asks_for(&other.desired(Encoding::Plain)), "without names nobody can tell");
+}
+
+/// A type of an earlier or later version of a service.
+macro_rules! version {
+    ($name:ident { $($(#[$attribute:meta])* $field:ident: $type:ty),* $(,)? }) => {
+        #[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
+        struct $name { $($(#[$attribute])* $field: $type),* }
+    };
+}
+
+version!(Old { host: String, port: u16 });
+version!(Last { host: String, port: u16, #[serde(default)] retries: Option<u32>, #[serde(default)] tag: String });
+version!(First {
+    #[serde(default)]
+    zone: String,
+    host: String,
+    port: u16
+});
+version!(Renamed {
+    #[serde(alias = "host")]
+    target: String,
+    port: u16
+});
+version!(Swapped { port: u16, host: String });
+version!(Fewer { port: u16 });
+version!(More { host: String, port: u16, zone: String });
+version!(Nested { name: String, of: Last });
+version!(OldNested { name: String, of: Old });
+version!(NotLast { of: Last, number: u8 });
+version!(OldNotLast { of: Old, number: u8 });
+
+/// What a later version reads of what an earlier one wrote: with names, and without.
+fn after<T, U>(old: T) -> (Result<U, String>, Result<U, String>)
+where
+    T: Serialize + DeserializeOwned + Send + 'static,
+    U: Serialize + DeserializeOwned + Send + 'static,
+{
+    let spec = spec(old).unwrap();
+    let read = |args: &[u8]| read::<With<U>>(Forms::of(args)).map(|With(value)| value);
+    (read(&spec.clone().desired(Encoding::Exact).args), read(&spec.desired(Encoding::Plain).args))
+}
+
+fn old() -> Old {
+    Old { host: "db".into(), port: 5 }
+}
+
+/// Goal: later versions of haulout read what this one writes. Method: both forms, byte by byte; what three fields of a usual child take.
+#[test]
+fn both_forms_are_what_they_were() {
+    let spec_of_old = spec(old()).unwrap();
+    let forms = spec_of_old.forms();
+    assert_eq!(forms.plain, Some(&b"\x02db\x05"[..]));
+    assert_eq!(forms.named, Some(&b"\x82\xa4host\xa2db\xa4port\x05"[..]));
+
+    version!(Usual { target: String, interval_ms: u64, retries: u32 });
+    let usual = spec(Usual { target: "db.internal:5432".into(), interval_ms: 10_000, retries: 3 }).unwrap();
+    assert_eq!((usual.spec.args.len(), usual.names.len()), (20, 57));
+}
+
+/// Goal: a type may change between two versions of a service. Method: each kind of change, with names and without, where only new last
+/// fields can be told from anything else.
+#[test]
+fn a_type_may_change_in_any_way_that_serde_allows() {
+    let (host, port) = (|| "db".to_string(), 5);
+    let last = || Last { host: host(), port, ..Last::default() };
+    assert_eq!(after(old()), (Ok(last()), Ok(last())));
+    let nested = |of| Nested { name: "n".into(), of };
+    assert_eq!(after(OldNested { name: "n".into(), of: old() }), (Ok(nested(last())), Ok(nested(last()))));
+
+    let (named, plain) = after(old());
+    assert_eq!(named, Ok(First { zone: String::new(), host: host(), port }));
+    assert!(plain.unwrap_err().contains("or_update"));
+    let (named, plain) = after(old());
+    assert_eq!(named, Ok(Renamed { target: host(), port }));
+    assert_eq!(plain, named, "without names, names do not count");
+    let (named, plain) = after(old());
+    assert_eq!(named, Ok(Swapped { port, host: host() }));
+    assert!(plain.is_err());
+    let (named, plain) = after(old());
+    assert_eq!(named, Ok(Fewer { port }));
+    assert!(plain.is_err());
+    let (named, plain) = after(OldNotLast { of: old(), number: 7 });
+    assert_eq!(named, Ok(NotLast { of: last(), number: 7 }));
+    assert!(plain.is_err(), "the number would be taken for a new field: {plain:?}");
+    let (named, plain) = after::<_, More>(old());
+    assert!(named.unwrap_err().contains("missing field `zone`") && plain.is_err());
+}
+
+/// Goal: whoever wants an error for a field that he does not know gets it. Method: a field is gone.
+#[test]
+fn unknown_fields_are_refused_where_the_type_says_so() {
+    #[derive(Debug, Serialize, Deserialize)]
+    #[serde(deny_unknown_fields)]
+    struct Strict {
+        host: String,
+    }
+    let (named, _) = after::<_, Strict>(old());
+    assert!(named.unwrap_err().contains("unknown field `port`"));
+}
+
+/// Goal: the hash tells values apart. Method: pairs that differ in one place, or only in where something is.
+#[test]
+fn different_values_have_different_digests() {
+    assert_ne!(digest(&(1, 2)), digest(&(2, 1)));
+    assert_ne!(digest(&(0, 0)), digest(&(0, 0, 0)));
+    assert_ne!(digest(&vec![1, 4]), digest(&vec![2, 3]));
+    assert_ne!(digest(&("ab", "c")), digest(&("a", "bc")));
+    assert_ne!(digest(&HashMap::from([(1, 2), (3, 4)])), digest(&HashMap::from([(1, 4), (3, 2)])));
+    assert_ne!(digest(&Some(0)), digest(&None::<i32>));
+    assert_eq!(digest(&vec![1, 2]), digest(&vec![2, 1]), "a set may have another order each time");
+}

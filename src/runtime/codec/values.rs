@@ -1,0 +1,213 @@
+//! Encodes and decodes the values of users: requests, replies, state, and the named form of arguments.
+//!
+//! The format is MessagePack with field names, [extended by marks](crate::proto::wire::values) at the few places where a value would
+//! otherwise change:
+//!
+//! - MessagePack has one nil, for `None`, `Some(None)` and `Some(())`.
+//! - serde buffers what is under `tag`, `untagged` and `flatten`, and reads the buffer as human-readable. Types such as `IpAddr` then
+//!   expect another form than they wrote.
+//!
+//! A serializer can't see how a place will be read. So the first value of a type that reaches such a [`Place`] is read back, which
+//! also finds what can't travel at all. The result is cached, and later values are written in one pass.
+
+mod cache;
+mod reader;
+#[cfg(test)]
+pub(crate) mod samples;
+#[cfg(test)]
+mod tests;
+mod writer;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use self::reader::Report;
+use self::writer::{Decide, Place, Risk};
+use crate::proto::wire::values::{EXTENDED, for_released};
+use crate::runtime::child::kinds::panic_text;
+
+/// Encodes a value. The error names the field that can't be written, or could not be read.
+pub(crate) fn write<T: Serialize + DeserializeOwned>(value: &T) -> Result<Vec<u8>, String> {
+    write_cached(value, Check::of::<T>(), false)
+}
+
+/// The same without the cache: the bytes depend on nothing but the value, which is read back every time.
+pub(crate) fn write_uncached<T: Serialize + DeserializeOwned>(value: &T) -> Result<Vec<u8>, String> {
+    let marks = choose_marks(&|decide| writer::write(value, decide), Check::of::<T>())?;
+    write_with(value, &marks)
+}
+
+/// Encodes a value whose type need not implement `Deserialize`. Without a `check`, every place that may need a mark gets one.
+pub(crate) fn write_for<T: Serialize + ?Sized>(value: &T, check: Option<Check>) -> Result<Vec<u8>, String> {
+    match check {
+        Some(check) => write_cached(value, check, cache::get(check.id(), Place::ROOT).is_none()),
+        None => write_with(value, &Marks::new()),
+    }
+}
+
+/// The same without any human-readable forms.
+pub(crate) fn write_compact<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>, String> {
+    writer::write(value, &mut |place| Ok(place.risk == Risk::Nil))
+}
+
+/// Decodes a value, which another version of the service may have written. The error names the field.
+pub(crate) fn read<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
+    match bytes.strip_prefix(&EXTENDED) {
+        Some(value) => reader::read(value).0,
+        // rmp-serde is faster, and doesn't say where it failed.
+        None => {
+            rmp_serde::from_slice(bytes).map_err(|error| reader::read::<T>(bytes).0.err().unwrap_or(error.to_string()))
+        }
+    }
+}
+
+/// Whether each place gets its mark.
+type Marks = BTreeMap<Place, bool>;
+
+/// Writes one value, with the marks that its argument decides on.
+type Write<'a> = &'a dyn Fn(Decide<'_>) -> Result<Vec<u8>, String>;
+
+fn write_cached<T: Serialize + ?Sized>(value: &T, check: Check, mut is_new: bool) -> Result<Vec<u8>, String> {
+    let bytes = writer::write(value, &mut |place| {
+        let known = cache::get(check.id(), place);
+        is_new |= known.is_none();
+        Ok(known == Some(true))
+    })?;
+    if !is_new {
+        return Ok(bytes);
+    }
+    let marks = choose_marks(&|decide| writer::write(value, decide), check)?;
+    cache::insert(check.id(), Place::ROOT, false);
+    marks.iter().for_each(|(place, is_marked)| cache::insert(check.id(), *place, *is_marked));
+    write_with(value, &marks)
+}
+
+fn write_with<T: Serialize + ?Sized>(value: &T, marks: &Marks) -> Result<Vec<u8>, String> {
+    let by_default = |place: Place| matches!(place.risk, Risk::Nil | Risk::Form);
+    writer::write(value, &mut |place| Ok(marks.get(&place).copied().unwrap_or(by_default(place))))
+}
+
+/// Reads bytes back as one type.
+#[derive(Clone, Copy)]
+pub(crate) struct Check {
+    read: fn(&[u8]) -> ReadBack,
+    /// Whether the type can be written again, so that [`ReadBack::places`] tells what was lost.
+    finds_places: bool,
+}
+
+struct ReadBack {
+    /// The places of the value that was read.
+    places: Result<BTreeSet<Place>, String>,
+    report: Report,
+}
+
+impl Check {
+    fn of<T: Serialize + DeserializeOwned>() -> Self {
+        let read = |bytes: &[u8]| {
+            read_back(bytes, |value: T| {
+                trial(&|decide| writer::write(&value, decide), &|_| true).map(|(_, places)| places)
+            })
+        };
+        Check { read, finds_places: true }
+    }
+
+    /// For a type that is only known to implement `Deserialize`.
+    pub(crate) fn of_reader<T: DeserializeOwned>() -> Self {
+        Check { read: |bytes| read_back(bytes, |_: T| Ok(BTreeSet::new())), finds_places: false }
+    }
+
+    /// Identifies the type in the cache. Two types share an address only if they are read by the same code.
+    fn id(self) -> u64 {
+        self.read as usize as u64
+    }
+}
+
+fn read_back<T: DeserializeOwned>(bytes: &[u8], places: impl FnOnce(T) -> Result<BTreeSet<Place>, String>) -> ReadBack {
+    let read = catch_unwind(AssertUnwindSafe(|| {
+        let (value, report) = reader::read(bytes.strip_prefix(&EXTENDED).unwrap_or(bytes));
+        ReadBack { places: value.and_then(places), report }
+    }));
+    read.unwrap_or_else(|panic| ReadBack {
+        places: Err(format!("reading it panicked: {}", panic_text(&*panic))),
+        report: Report::default(),
+    })
+}
+
+/// Writes a value with all marks, except for a `Some` where `marks_some` says no. Also returns its places.
+fn trial(write: Write<'_>, marks_some: &dyn Fn(Place) -> bool) -> Result<(Vec<u8>, BTreeSet<Place>), String> {
+    let mut places = BTreeSet::new();
+    let bytes = write(&mut |place| {
+        places.insert(place);
+        Ok(place.risk != Risk::Nil || marks_some(place))
+    })?;
+    Ok((bytes, places))
+}
+
+/// Finds the marks that a value needs by reading it back.
+fn choose_marks(write: Write<'_>, check: Check) -> Result<Marks, String> {
+    // A `Some` is tried without its mark first: a field with `deserialize_with` may turn a plain nil into `Some(None)` by itself.
+    let (bytes, places) = trial(write, &|_| false)?;
+    let mut back = (check.read)(&bytes);
+    let is_lost = |back: &ReadBack, place: &Place| !back.places.as_ref().is_ok_and(|back| back.contains(place));
+    let somes: BTreeSet<Place> =
+        places.iter().copied().filter(|place| place.risk == Risk::Nil && is_lost(&back, place)).collect();
+    if !somes.is_empty() {
+        back = (check.read)(&trial(write, &|place| somes.contains(&place))?.0);
+    }
+    let lost = |risk: Risk| places.iter().find(|place| place.risk == risk && is_lost(&back, place));
+    if let Some(field) = back.report.buffered_wide.as_ref().filter(|_| lost(Risk::Wide).is_some()) {
+        let reason = "serde can't read an i128 or u128 under `tag`, `untagged` or `flatten`: write it as a string";
+        return Err(in_field(field, reason));
+    }
+    back.places.as_ref().map_err(String::clone)?;
+    if let Some(lost) = lost(Risk::Nil).filter(|_| check.finds_places) {
+        // The writer names the field in which it fails.
+        write(&mut |place| if place == *lost { Err("its type does not read this `Some` back") } else { Ok(true) })?;
+    }
+    let is_marked = |place: &Place| match place.risk {
+        Risk::Nil => somes.contains(place),
+        Risk::Form => back.report.took_readable,
+        Risk::Wide | Risk::Omitted => false,
+    };
+    Ok(places.iter().map(|place| (*place, is_marked(place))).collect())
+}
+
+/// One step from a value to a part of it, for error messages.
+enum Step {
+    Name(String),
+    Index(usize),
+}
+
+impl Step {
+    /// The step to the value of an encoded map key.
+    fn of_key(key: &[u8]) -> Self {
+        /// Keys are data of users, and may have any length.
+        const CHARS_MAX: usize = 64;
+        let key = for_released([&EXTENDED, key].concat().into());
+        let name = rmp_serde::from_slice::<&str>(&key).map(|name| name.chars().take(CHARS_MAX).collect());
+        let number = || rmp_serde::from_slice::<i128>(&key).map(|number| number.to_string());
+        Step::Name(name.or_else(|_| number()).unwrap_or_else(|_| "?".into()))
+    }
+}
+
+/// A path such as `steps[2].timeout`. A long one loses its beginning.
+fn field_name(steps: &[Step]) -> String {
+    const STEPS_MAX: usize = 16;
+    let mut name = String::from(if steps.len() > STEPS_MAX { ".." } else { "" });
+    for step in &steps[steps.len().saturating_sub(STEPS_MAX)..] {
+        match step {
+            Step::Name(step) if name.is_empty() => name += step,
+            Step::Name(step) => name += &format!(".{step}"),
+            Step::Index(index) => name += &format!("[{index}]"),
+        }
+    }
+    name
+}
+
+fn in_field(field: &str, reason: impl Display) -> String {
+    if field.is_empty() { reason.to_string() } else { format!("field `{field}`: {reason}") }
+}

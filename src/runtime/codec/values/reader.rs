@@ -1,0 +1,385 @@
+//! The deserializer for values with marks, which also tells in which field it failed. It leaves scalars to rmp-serde.
+
+use std::cell::Cell;
+use std::collections::BTreeSet;
+
+use rmp_serde::decode::{Error, ReadRefReader};
+use serde::de::{
+    self, DeserializeOwned, DeserializeSeed, Deserializer, EnumAccess, MapAccess, SeqAccess, VariantAccess, Visitor,
+};
+
+use super::{Step, field_name, in_field};
+use crate::proto::wire::values::{DEPTH_MAX, Mark, NIL, Token, take_token, take_value};
+
+/// The search for fields that reject their marks reads a value at most so often, and about so many bytes in all.
+const ATTEMPTS_MAX: usize = 256;
+const ATTEMPTED_BYTES_MAX: usize = 64 << 20;
+
+/// What the type did with the marks.
+#[derive(Default)]
+pub(super) struct Report {
+    /// It took the human-readable form of some value.
+    pub(super) took_readable: bool,
+    /// The first field from which it buffered an `i128` or `u128`.
+    pub(super) buffered_wide: Option<String>,
+}
+
+/// Decodes a value without its prefix.
+///
+/// A field with `deserialize_with` may make `Some(None)` of a plain nil, and fail if it is given a `Some`. After a failure, the marks
+/// for `Some` are therefore used only in the fields that accept them.
+pub(super) fn read<T: DeserializeOwned>(bytes: &[u8]) -> (Result<T, String>, Report) {
+    let first = attempt::<T>(bytes, None);
+    if first.value.is_ok() || first.fields.is_empty() {
+        return (first.value, first.report);
+    }
+    let mut accepted = BTreeSet::new();
+    let mut best = attempt::<T>(bytes, Some(&accepted));
+    let fields = Vec::from_iter(std::mem::take(&mut best.fields));
+    let mut untried = if best.value.is_ok() && fields.len() > 1 { vec![&fields[..]] } else { Vec::new() };
+    for _ in 0..(ATTEMPTED_BYTES_MAX / bytes.len()).clamp(8, ATTEMPTS_MAX) {
+        let Some(some) = untried.pop() else { break };
+        let more = accepted.iter().chain(some).copied().collect();
+        let next = attempt::<T>(bytes, Some(&more));
+        if next.value.is_ok() {
+            (best, accepted) = (next, more);
+        } else if some.len() > 1 {
+            untried.extend(some.chunks(some.len().div_ceil(2)));
+        }
+    }
+    (best.value, best.report)
+}
+
+/// Encoded names of fields.
+type Fields<'de> = BTreeSet<&'de [u8]>;
+
+struct Attempt<'de, T> {
+    value: Result<T, String>,
+    report: Report,
+    /// The fields in which it met a mark for `Some`.
+    fields: Fields<'de>,
+}
+
+fn attempt<'de, T: DeserializeOwned>(bytes: &'de [u8], accepted: Option<&Fields<'de>>) -> Attempt<'de, T> {
+    let mut reader = Reader {
+        rest: bytes,
+        path: Vec::new(),
+        depth: 0,
+        was_asked: Cell::new(false),
+        is_readable: false,
+        accepted,
+        fields: Fields::new(),
+        report: Report::default(),
+    };
+    let value = T::deserialize(&mut reader).map_err(|error| in_field(&reader.field(), error));
+    Attempt { value, report: reader.report, fields: reader.fields }
+}
+
+enum Inside<'de> {
+    Key(&'de [u8]),
+    Index(usize),
+}
+
+struct Reader<'a, 'de> {
+    rest: &'de [u8],
+    /// The way to the value that is being read. An error leaves it as it is.
+    path: Vec<Inside<'de>>,
+    /// How many arrays and maps are around that value.
+    depth: usize,
+    /// Whether its type has called `is_human_readable`, and so expects the compact form.
+    was_asked: Cell<bool>,
+    /// Whether it is part of a human-readable form.
+    is_readable: bool,
+    /// The fields whose marks for `Some` count; `None` for all.
+    accepted: Option<&'a Fields<'de>>,
+    fields: Fields<'de>,
+    report: Report,
+}
+
+type Scalar<'de> = rmp_serde::Deserializer<ReadRefReader<'de, [u8]>>;
+
+fn malformed() -> Error {
+    de::Error::custom("the bytes are malformed or end early")
+}
+
+impl<'de> Reader<'_, 'de> {
+    fn field(&self) -> String {
+        let step = |inside: &Inside<'_>| match inside {
+            Inside::Key(key) => Step::of_key(key),
+            Inside::Index(index) => Step::Index(*index),
+        };
+        field_name(&self.path.iter().map(step).collect::<Vec<_>>())
+    }
+
+    fn peek(&self) -> Result<Token, Error> {
+        take_token(&mut { self.rest }).map(|(token, _)| token).ok_or_else(malformed)
+    }
+
+    fn take(&mut self) -> Result<(Token, &'de [u8]), Error> {
+        take_token(&mut self.rest).ok_or_else(malformed)
+    }
+
+    fn skip_value(&mut self) -> Result<(), Error> {
+        take_value(&mut self.rest).map(drop).ok_or_else(malformed)
+    }
+
+    /// Whether the mark for `Some` that was just taken counts.
+    fn accepts_some(&mut self) -> bool {
+        let key = |inside: &Inside<'de>| if let Inside::Key(key) = inside { Some(*key) } else { None };
+        let field = self.path.iter().rev().find_map(key).unwrap_or_default();
+        self.fields.insert(field);
+        self.accepted.is_none_or(|accepted| accepted.contains(field))
+    }
+
+    /// Takes the next token for a type that knows what it expects: the compact form, and no `Some`.
+    fn take_typed(&mut self) -> Result<(Token, &'de [u8]), Error> {
+        self.was_asked.set(false);
+        loop {
+            match self.take()? {
+                (Token::Mark(Mark::TwoForms), _) => self.skip_value()?,
+                (Token::Mark(Mark::Some | Mark::Wide), _) => {}
+                token => return Ok(token),
+            }
+        }
+    }
+
+    /// Visits an array or a map, or lets `scalar` read anything else.
+    fn visit<V: Visitor<'de>>(
+        &mut self,
+        (token, bytes): (Token, &'de [u8]),
+        visitor: V,
+        scalar: impl FnOnce(&mut Scalar<'de>, V) -> Result<V::Value, Error>,
+    ) -> Result<V::Value, Error> {
+        let (Token::Array(len) | Token::Map(len)) = token else {
+            return scalar(&mut Scalar::from_read_ref(bytes), visitor);
+        };
+        self.deeper(|reader| {
+            let mut parts = Parts { reader, len, taken: 0, key: &[] };
+            let value =
+                if token == Token::Array(len) { visitor.visit_seq(&mut parts) } else { visitor.visit_map(&mut parts) }?;
+            if parts.taken < len { Err(Error::LengthMismatch(parts.taken as u32)) } else { Ok(value) }
+        })
+    }
+
+    fn deeper<T>(&mut self, read: impl FnOnce(&mut Self) -> Result<T, Error>) -> Result<T, Error> {
+        self.depth += 1;
+        if self.depth >= DEPTH_MAX {
+            return Err(Error::DepthLimitExceeded);
+        }
+        let value = read(self);
+        self.depth -= 1;
+        value
+    }
+
+    fn inside<T>(&mut self, step: Inside<'de>, read: impl FnOnce(&mut Self) -> Result<T, Error>) -> Result<T, Error> {
+        let outer = self.path.len();
+        self.path.push(step);
+        let value = read(self)?;
+        self.path.truncate(outer);
+        Ok(value)
+    }
+
+    /// Reads a key, and also returns its bytes.
+    fn key<K: DeserializeSeed<'de>>(&mut self, seed: K) -> Result<(K::Value, &'de [u8]), Error> {
+        let before = self.rest;
+        let key = seed.deserialize(&mut *self)?;
+        Ok((key, &before[..before.len() - self.rest.len()]))
+    }
+}
+
+macro_rules! typed {
+    ($($method:ident($($argument:ident: $type:ty),*)),* $(,)?) => {
+        $(fn $method<V: Visitor<'de>>(self, $($argument: $type,)* visitor: V) -> Result<V::Value, Error> {
+            let token = self.take_typed()?;
+            self.visit(token, visitor, |scalar, visitor| scalar.$method($($argument,)* visitor))
+        })*
+    };
+}
+
+impl<'de> Deserializer<'de> for &mut Reader<'_, 'de> {
+    type Error = Error;
+
+    typed!(
+        deserialize_bool(), deserialize_char(), deserialize_f32(), deserialize_f64(),
+        deserialize_i8(), deserialize_i16(), deserialize_i32(), deserialize_i64(), deserialize_i128(),
+        deserialize_u8(), deserialize_u16(), deserialize_u32(), deserialize_u64(), deserialize_u128(),
+        deserialize_str(), deserialize_string(), deserialize_bytes(), deserialize_byte_buf(),
+        deserialize_unit(), deserialize_seq(), deserialize_map(), deserialize_tuple(len: usize),
+        deserialize_tuple_struct(name: &'static str, len: usize),
+        deserialize_struct(name: &'static str, fields: &'static [&'static str]),
+    );
+
+    fn is_human_readable(&self) -> bool {
+        self.was_asked.set(true);
+        self.is_readable
+    }
+
+    /// This is how serde fills its buffer.
+    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        loop {
+            match self.take()? {
+                (Token::Mark(Mark::Some), _) if self.accepts_some() => {
+                    return self.deeper(|reader| visitor.visit_some(reader));
+                }
+                (Token::Mark(Mark::Some), _) => {}
+                (Token::Mark(Mark::TwoForms), _) if self.was_asked.get() => self.skip_value()?,
+                (Token::Mark(Mark::TwoForms), _) => {
+                    self.report.took_readable = true;
+                    let outer = std::mem::replace(&mut self.is_readable, true);
+                    let value = self.deeper(|reader| reader.deserialize_any(visitor))?;
+                    self.is_readable = outer;
+                    return self.skip_value().map(|()| value);
+                }
+                (Token::Mark(Mark::Wide), _) if self.report.buffered_wide.is_some() => {}
+                (Token::Mark(Mark::Wide), _) => self.report.buffered_wide = Some(self.field()),
+                token => {
+                    self.was_asked.set(false);
+                    return self.visit(token, visitor, |scalar, visitor| scalar.deserialize_any(visitor));
+                }
+            }
+        }
+    }
+
+    /// A struct with `flatten` buffers the keys that it doesn't know.
+    fn deserialize_identifier<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        self.deserialize_any(visitor)
+    }
+
+    fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        self.was_asked.set(false);
+        self.skip_value()?;
+        visitor.visit_unit()
+    }
+
+    fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        loop {
+            match self.peek()? {
+                Token::Mark(Mark::Some) => {
+                    self.take()?;
+                    if self.accepts_some() {
+                        return visitor.visit_some(self);
+                    }
+                }
+                Token::Mark(Mark::TwoForms) if self.was_asked.get() => {
+                    self.take()?;
+                    self.skip_value()?;
+                }
+                Token::Scalar if self.rest.starts_with(&[NIL]) => {
+                    self.take_typed()?;
+                    return visitor.visit_none();
+                }
+                _ => return visitor.visit_some(self),
+            }
+        }
+    }
+
+    fn deserialize_unit_struct<V: Visitor<'de>>(self, _name: &'static str, visitor: V) -> Result<V::Value, Error> {
+        match self.take_typed()? {
+            (Token::Array(0), _) => visitor.visit_unit(),
+            token => self.visit(token, visitor, |scalar, visitor| scalar.deserialize_any(visitor)),
+        }
+    }
+
+    fn deserialize_newtype_struct<V: Visitor<'de>>(self, name: &'static str, visitor: V) -> Result<V::Value, Error> {
+        if name == rmp_serde::MSGPACK_EXT_STRUCT_NAME {
+            return Scalar::from_read_ref(self.take_typed()?.1).deserialize_newtype_struct(name, visitor);
+        }
+        visitor.visit_newtype_struct(self)
+    }
+
+    fn deserialize_enum<V: Visitor<'de>>(
+        self,
+        name: &'static str,
+        variants: &'static [&'static str],
+        visitor: V,
+    ) -> Result<V::Value, Error> {
+        match self.take_typed()? {
+            (Token::Map(1), _) => visitor.visit_enum(Parts { reader: self, len: 1, taken: 0, key: &[] }),
+            (_, bytes) => Scalar::from_read_ref(bytes).deserialize_enum(name, variants, visitor),
+        }
+    }
+}
+
+/// The elements of an array, the entries of a map, or the name and content of a variant.
+struct Parts<'r, 'a, 'de> {
+    reader: &'r mut Reader<'a, 'de>,
+    len: usize,
+    taken: usize,
+    /// The last key.
+    key: &'de [u8],
+}
+
+impl Parts<'_, '_, '_> {
+    /// No part is shorter than a byte, so a wrong length can't make anybody allocate more than the input.
+    fn left(&self) -> usize {
+        (self.len - self.taken).min(self.reader.rest.len())
+    }
+}
+
+impl<'de> SeqAccess<'de> for Parts<'_, '_, 'de> {
+    type Error = Error;
+
+    fn next_element_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<Option<T::Value>, Error> {
+        if self.taken == self.len {
+            return Ok(None);
+        }
+        self.taken += 1;
+        self.reader.inside(Inside::Index(self.taken - 1), |reader| seed.deserialize(reader)).map(Some)
+    }
+
+    fn size_hint(&self) -> Option<usize> {
+        Some(self.left())
+    }
+}
+
+impl<'de> MapAccess<'de> for Parts<'_, '_, 'de> {
+    type Error = Error;
+
+    fn next_key_seed<K: DeserializeSeed<'de>>(&mut self, seed: K) -> Result<Option<K::Value>, Error> {
+        if self.taken == self.len {
+            return Ok(None);
+        }
+        self.taken += 1;
+        let key;
+        (key, self.key) = self.reader.key(seed)?;
+        Ok(Some(key))
+    }
+
+    fn next_value_seed<V: DeserializeSeed<'de>>(&mut self, seed: V) -> Result<V::Value, Error> {
+        self.reader.inside(Inside::Key(self.key), |reader| seed.deserialize(reader))
+    }
+
+    fn size_hint(&self) -> Option<usize> {
+        Some(self.left())
+    }
+}
+
+impl<'de> EnumAccess<'de> for Parts<'_, '_, 'de> {
+    type Error = Error;
+    type Variant = Self;
+
+    fn variant_seed<V: DeserializeSeed<'de>>(self, seed: V) -> Result<(V::Value, Self), Error> {
+        let (variant, key) = self.reader.key(seed)?;
+        Ok((variant, Parts { key, ..self }))
+    }
+}
+
+impl<'de> VariantAccess<'de> for Parts<'_, '_, 'de> {
+    type Error = Error;
+
+    fn unit_variant(self) -> Result<(), Error> {
+        self.reader.inside(Inside::Key(self.key), |reader| de::Deserialize::deserialize(reader))
+    }
+
+    fn newtype_variant_seed<T: DeserializeSeed<'de>>(self, seed: T) -> Result<T::Value, Error> {
+        self.reader.inside(Inside::Key(self.key), |reader| seed.deserialize(reader))
+    }
+
+    fn tuple_variant<V: Visitor<'de>>(self, len: usize, visitor: V) -> Result<V::Value, Error> {
+        self.reader.inside(Inside::Key(self.key), |reader| reader.deserialize_tuple(len, visitor))
+    }
+
+    fn struct_variant<V: Visitor<'de>>(self, fields: &'static [&'static str], visitor: V) -> Result<V::Value, Error> {
+        self.tuple_variant(fields.len(), visitor)
+    }
+}

@@ -1,0 +1,61 @@
+//! Whether the protocol loop turns, for whoever asks from outside: without a lock, and without waiting for the loop.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use crate::proto::Time;
+use crate::runtime::clock::Clock;
+
+/// Shared by the loop, which writes it twice in each turn, and the handles.
+#[derive(Clone, Debug)]
+pub(crate) struct Pulse {
+    clock: Clock,
+    /// While the loop waits: when it wakes at the latest. While it works: since when.
+    turns_at: Arc<AtomicU64>,
+}
+
+impl Pulse {
+    /// Of a loop that begins now.
+    pub(crate) fn start(clock: &Clock) -> Self {
+        Pulse { clock: clock.clone(), turns_at: Arc::new(AtomicU64::new(clock.now().as_nanos())) }
+    }
+
+    /// The loop waits until then, or for a message.
+    pub(crate) fn waits(&self, until: Option<Time>) {
+        self.turns_at.store(until.map_or(u64::MAX, Time::as_nanos), Ordering::Relaxed);
+    }
+
+    /// The loop has woken.
+    pub(crate) fn works(&self, since: Time) {
+        self.turns_at.store(since.as_nanos(), Ordering::Relaxed);
+    }
+
+    /// For how long the loop has been overdue; zero while it waits.
+    pub(crate) fn lateness(&self) -> Duration {
+        self.clock.now().since(Time::from_nanos(self.turns_at.load(Ordering::Relaxed)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Goal: a loop that waits is not late before its time, and one that works is late from when it woke. Method: times that are
+    /// over by a known span, and one that never comes.
+    #[test]
+    fn a_loop_is_late_from_when_it_should_have_turned() {
+        let clock = Clock::start();
+        let pulse = Pulse::start(&clock);
+        while clock.now() < Time::from_nanos(2_000_000) {}
+        assert!(pulse.lateness() >= Duration::from_millis(1), "it has not turned once");
+        pulse.waits(None);
+        assert_eq!(pulse.lateness(), Duration::ZERO);
+        pulse.waits(Some(clock.now() + Duration::from_secs(3_600)));
+        assert_eq!(pulse.lateness(), Duration::ZERO);
+        pulse.waits(Some(Time::ZERO));
+        assert!(pulse.lateness() >= Duration::from_millis(2), "it sleeps past its time");
+        pulse.works(Time::from_nanos(1_000_000));
+        assert!(pulse.lateness() >= Duration::from_millis(1), "it is stuck in its work");
+    }
+}

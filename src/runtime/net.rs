@@ -1,0 +1,8 @@
+//! Sockets, TCP connections, name lookups and keys.
+
+pub(crate) mod connections;
+pub(crate) mod framed;
+pub(crate) mod frames;
+pub(crate) mod keyring;
+pub(crate) mod seeds;
+pub(crate) mod sockets;

@@ -1,0 +1,194 @@
+//! Reading the keys of a keyring from where the configuration says that they are.
+
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::Path;
+
+use zeroize::Zeroizing;
+
+use crate::config::key::{HOW_TO_MAKE, KEYS_MAX, Key, bare, other_form};
+use crate::config::{Security, words};
+use crate::error::StartNodeError;
+use crate::logging::line;
+
+/// Adds the keys of the file and of the variable to those that the configuration holds itself.
+pub(crate) fn load(security: &mut Security) -> Result<(), StartNodeError> {
+    let Security::Keyring { keys, file, env } = security else { return Ok(()) };
+    if let Some(path) = &file {
+        keys.extend(from_file(path)?);
+    }
+    if let Some(name) = env {
+        keys.extend(from_variable(name)?);
+    }
+    match (keys.len(), file) {
+        (1..=KEYS_MAX, _) => Ok(()),
+        (0, Some(path)) => {
+            let reason = format!("it holds no key: make one with `{HOW_TO_MAKE}`");
+            Err(StartNodeError::KeyText { place: path.display().to_string(), reason })
+        }
+        (count, _) => Err(StartNodeError::KeyCount { count }),
+    }
+}
+
+fn from_file(path: &Path) -> Result<Vec<Key>, StartNodeError> {
+    let read = || {
+        let mut file = File::open(path)?;
+        warn_of_readers(path, &file)?;
+        // Enough at once, so that no piece of a key stays behind where the text had to grow.
+        let mut bytes = Zeroizing::new(Vec::with_capacity(64 << 10));
+        file.read_to_end(&mut bytes)?;
+        Ok(bytes)
+    };
+    let bytes = read().map_err(|source| StartNodeError::KeyFile { path: path.to_owned(), source })?;
+    let text = decode(&bytes)
+        .map_err(|reason| StartNodeError::KeyText { place: path.display().to_string(), reason: reason.into() })?;
+    let lines = text.lines().map(|line| line.split('#').next().unwrap_or_default()).enumerate();
+    let keys = lines.flat_map(|(number, line)| {
+        words(line).map(move |word| read_key(word, || format!("{}, line {}", path.display(), number + 1)))
+    });
+    keys.collect()
+}
+
+/// The text of a file as editors save it, or what else the file holds.
+fn decode(bytes: &[u8]) -> Result<&str, &'static str> {
+    match std::str::from_utf8(bytes) {
+        Ok(text) if !text.contains('\0') => Ok(text.trim_start_matches('\u{feff}')),
+        _ if bytes.len() == 32 => {
+            Err("it holds the 32 bytes themselves: write them as base64, with the program `base64`")
+        }
+        _ if bytes.contains(&0) || bytes.starts_with(&[0xff, 0xfe]) || bytes.starts_with(&[0xfe, 0xff]) => {
+            Err("it is saved as UTF-16: save it as UTF-8")
+        }
+        _ => Err("it is no text: save it as UTF-8"),
+    }
+}
+
+/// Keys are for the nodes alone.
+#[cfg(unix)]
+fn warn_of_readers(path: &Path, file: &File) -> io::Result<()> {
+    use std::os::unix::fs::PermissionsExt;
+
+    let metadata = file.metadata()?;
+    if metadata.is_file() && metadata.permissions().mode() & 0o004 != 0 {
+        let file = path.display().to_string();
+        line!(
+            [file],
+            warn!(%file, "everybody on this host can read the file of keys; let only the node's user read it")
+        );
+    }
+    Ok(())
+}
+
+#[cfg(not(unix))]
+fn warn_of_readers(_: &Path, _: &File) -> io::Result<()> {
+    Ok(())
+}
+
+#[allow(clippy::disallowed_methods, reason = "the configuration names the variable")]
+fn from_variable(name: &str) -> Result<Vec<Key>, StartNodeError> {
+    let text = std::env::var(name).map_err(|_| StartNodeError::KeyVariable { name: name.to_owned() })?;
+    let text = Zeroizing::new(text);
+    words(bare(&text)).map(|word| read_key(word, || format!("environment variable {name}"))).collect()
+}
+
+fn read_key(word: &str, place: impl Fn() -> String) -> Result<Key, StartNodeError> {
+    word.parse().map_err(|source| match other_form(word) {
+        Some(form) => StartNodeError::KeyText { place: place(), reason: form.into() },
+        None => StartNodeError::Key { place: place(), source },
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    fn key(n: u8) -> Key {
+        Key::new([n; 32])
+    }
+
+    fn keyring(file: Option<&Path>, env: Option<&str>) -> Security {
+        Security::Keyring { keys: vec![key(1)], file: file.map(Path::to_owned), env: env.map(str::to_owned) }
+    }
+
+    fn file(name: &str, text: &str) -> std::path::PathBuf {
+        let path = std::env::temp_dir().join(format!("haulout-keys-{}-{name}", std::process::id()));
+        fs::write(&path, text).expect("a file can be written");
+        path
+    }
+
+    /// Goal: keys are read from a file, in its order, behind those of the configuration. Method: a file with comments and
+    /// empty lines.
+    #[test]
+    fn keys_of_a_file_follow_those_of_the_configuration() {
+        let text = format!("# first\n{}\n\n  {} # old\n", key(2).to_base64(), key(3).to_base64());
+        let path = file("good", &text);
+        let mut security = keyring(Some(&path), None);
+        load(&mut security).expect("they are keys");
+        fs::remove_file(&path).expect("it is there");
+        assert_eq!(security.keys(), Some(&[key(1), key(2), key(3)][..]));
+    }
+
+    /// Goal: files are read as editors and exports leave them. Method: one key, with what they put around it.
+    #[test]
+    fn what_is_around_a_key_is_passed_over() {
+        let text = key(2).to_base64();
+        for written in [
+            format!("\u{feff}{text}\r\n"),
+            format!("\u{feff}# keys\n\"{text}\"\n"),
+            format!("'{text}' # old"),
+            format!("\t{text},"),
+        ] {
+            let path = file("around", &written);
+            let mut security = Security::Keyring { keys: Vec::new(), file: Some(path.clone()), env: None };
+            load(&mut security).unwrap_or_else(|error| panic!("{written:?}: {error}"));
+            fs::remove_file(&path).expect("it is there");
+            assert_eq!(security.keys(), Some(&[key(2)][..]));
+        }
+    }
+
+    /// Goal: what a file holds instead of keys is named. Method: what programs write who do not know of base64 or of UTF-8.
+    #[test]
+    fn what_a_file_holds_instead_of_keys_is_named() {
+        let utf16: Vec<u8> =
+            [0xff, 0xfe].into_iter().chain(key(2).to_base64().bytes().flat_map(|byte| [byte, 0])).collect();
+        let hex = "0f".repeat(32).into_bytes();
+        for (bytes, expected) in [
+            (&utf16[..], "it is saved as UTF-16: save it as UTF-8"),
+            (&utf16[2..], "it is saved as UTF-16"),
+            (&[200; 32], "the 32 bytes themselves"),
+            (&[200; 31], "it is no text"),
+            (b"", "it holds no key"),
+            (b"# to do\n", "it holds no key"),
+            (&hex, "line 1: a key is written as base64, and these are hexadecimal digits"),
+        ] {
+            let path = file("instead", "");
+            fs::write(&path, bytes).expect("a file can be written");
+            let mut security = Security::Keyring { keys: Vec::new(), file: Some(path.clone()), env: None };
+            let error = load(&mut security).expect_err(expected).to_string();
+            fs::remove_file(&path).expect("it is there");
+            assert!(error.contains(expected), "{error}");
+        }
+    }
+
+    /// Goal: whatever can't be loaded is named with what to do, and no key is shown. Method: each mistake once.
+    #[test]
+    fn what_can_not_be_loaded_is_named_and_not_shown() {
+        let almost = &key(4).to_base64()[1..];
+        let bad = file("bad", &format!("\n{almost}\n"));
+        let many = file("many", &format!("{}\n", key(5).to_base64()).repeat(KEYS_MAX));
+        for (security, expected) in [
+            (keyring(Some(Path::new("/nowhere/keys")), None), "correct security.file"),
+            (keyring(Some(&bad), None), "line 2"),
+            (keyring(Some(&many), None), "17 keys"),
+            (keyring(None, Some("HAULOUT_NO_SUCH_VARIABLE")), "correct security.env"),
+        ] {
+            let error = load(&mut security.clone()).expect_err("it can't be loaded").to_string();
+            assert!(error.contains(expected) && !error.contains(almost), "{error}");
+        }
+        [bad, many].iter().for_each(|path| fs::remove_file(path).expect("it is there"));
+        let mut empty = Security::Keyring { keys: Vec::new(), file: None, env: None };
+        assert!(matches!(load(&mut empty), Err(StartNodeError::KeyCount { count: 0 })));
+    }
+}

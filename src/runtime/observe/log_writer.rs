@@ -1,0 +1,188 @@
+//! The lines of a node on their way to the log: a courier writes them, each within the span of the node.
+//!
+//! The protocol loop only counts how many there are. So many may wait; what comes beyond is left out, counted, and told of when the
+//! log takes lines again.
+
+use std::cell::Cell;
+use std::rc::Rc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use tokio::sync::Notify;
+use tracing::{Span, error_span};
+
+use super::workers::{Couriers, Route};
+use crate::logging::{self, Line, line};
+use crate::proto::Time;
+
+/// How many lines wait at most: what a node says in minutes, or a second of all its packets. About a megabyte.
+const WAITING_MAX: u64 = 4_096;
+
+/// How often the log says that lines are missing.
+const TOLD_EVERY: Duration = Duration::from_secs(1);
+
+/// The span around all lines of a node. Made by whoever needs it first, which is never the protocol loop: a subscriber may write
+/// something about spans, too.
+#[derive(Clone, Debug)]
+pub(crate) struct NodeSpan {
+    name: Arc<str>,
+    span: Arc<OnceLock<Span>>,
+}
+
+impl NodeSpan {
+    pub(crate) fn new(name: Arc<str>) -> Self {
+        NodeSpan { name, span: Arc::default() }
+    }
+
+    /// The name of the node.
+    pub(crate) fn name(&self) -> &str {
+        &self.name
+    }
+
+    pub(crate) fn get(&self) -> &Span {
+        // Of the severest level, so that it is there however little is logged.
+        self.span.get_or_init(|| error_span!(parent: None, "node", name = &*self.name))
+    }
+}
+
+/// Belongs to the thread of the protocol loop.
+pub(crate) struct Writing {
+    route: Route<Line>,
+    handed_over: Cell<u64>,
+    written: Arc<Written>,
+    left_out: Cell<u64>,
+    /// How many of those that were left out the log does not know of.
+    untold: Cell<u64>,
+    told: Cell<Time>,
+}
+
+#[derive(Default)]
+struct Written {
+    lines: AtomicU64,
+    changed: Notify,
+}
+
+/// Counts a line as written, also if that ended in a panic.
+struct Counted<'a>(&'a Written);
+
+impl Drop for Counted<'_> {
+    fn drop(&mut self) {
+        self.0.lines.fetch_add(1, Ordering::Release);
+        // Wakes the loop only if it waits for this.
+        self.0.changed.notify_one();
+    }
+}
+
+impl Writing {
+    /// From now on a courier writes the lines of this thread.
+    pub(crate) fn begin(couriers: &Couriers, span: NodeSpan) -> Rc<Self> {
+        let written = Arc::<Written>::default();
+        let counts = written.clone();
+        let route = couriers.route(move |line: Line| {
+            let _counted = Counted(&counts);
+            span.get().in_scope(line);
+        });
+        let (handed_over, left_out, untold) = (Cell::new(0), Cell::new(0), Cell::new(0));
+        let writing = Rc::new(Writing { route, handed_over, written, left_out, untold, told: Cell::default() });
+        let takes = Rc::downgrade(&writing);
+        logging::hand_over_to(move |line| {
+            if let Some(writing) = takes.upgrade() {
+                writing.take(line);
+            }
+        });
+        writing
+    }
+
+    fn take(&self, line: Line) {
+        if self.handed_over() - self.written() < WAITING_MAX {
+            self.handed_over.set(self.handed_over() + 1);
+            self.route.push(line);
+        } else {
+            self.left_out.set(self.left_out() + 1);
+            self.untold.set(self.untold.get() + 1);
+        }
+    }
+
+    /// How many lines there were so far, without those that were left out.
+    pub(crate) fn handed_over(&self) -> u64 {
+        self.handed_over.get()
+    }
+
+    /// How many of them are written.
+    pub(crate) fn written(&self) -> u64 {
+        self.written.lines.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn is_done(&self) -> bool {
+        self.written() == self.handed_over()
+    }
+
+    /// How many lines were left out.
+    pub(crate) fn left_out(&self) -> u64 {
+        self.left_out.get()
+    }
+
+    /// Resolves when more is written than at the last time.
+    pub(crate) async fn progress(&self) {
+        self.written.changed.notified().await;
+    }
+
+    /// Resolves when everything is written.
+    pub(crate) async fn done(&self) {
+        while !self.is_done() {
+            self.progress().await;
+        }
+    }
+
+    /// Tells the reader of the log what is missing, if there is room for that.
+    pub(crate) fn tell_left_out(&self, now: Time) {
+        let left_out = self.untold.get();
+        let has_room = self.handed_over() - self.written() < WAITING_MAX;
+        if left_out > 0 && has_room && now.since(self.told.get()) >= TOLD_EVERY {
+            self.untold.set(0);
+            self.told.set(now);
+            line!(
+                [left_out],
+                warn!(left_out, "lines were left out because the log took none or too few; look at its reader")
+            );
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::mpsc;
+
+    use super::*;
+
+    /// Goal: a log that takes nothing fills no memory, and what is missing is counted and told of once it takes lines again.
+    /// Method: more lines than may wait behind one that blocks.
+    #[test]
+    fn what_a_blocked_log_does_not_take_is_left_out_and_counted() {
+        let couriers = Couriers::hire(0).unwrap();
+        let writing = Writing::begin(&couriers, NodeSpan::new("seal".into()));
+        let (go_on, told) = mpsc::channel::<()>();
+        logging::write(move || {
+            let _ = told.recv();
+        });
+        let (writes, written) = mpsc::channel();
+        for number in 1..WAITING_MAX + 7 {
+            let writes = writes.clone();
+            logging::write(move || writes.send(number).unwrap());
+        }
+        assert_eq!((writing.handed_over(), writing.left_out()), (WAITING_MAX, 7));
+        let now = Time::ZERO + TOLD_EVERY;
+        writing.tell_left_out(now);
+        assert_eq!(writing.untold.get(), 7, "there is no room to tell it");
+        drop((go_on, writes));
+        assert!(written.iter().eq(1..WAITING_MAX), "the others are written, in their order");
+        while !writing.is_done() {
+            std::thread::yield_now();
+        }
+        writing.tell_left_out(now);
+        assert_eq!((writing.untold.get(), writing.left_out()), (0, 7));
+        drop(writing);
+        couriers.finish(TOLD_EVERY);
+    }
+}

@@ -1,0 +1,147 @@
+//! One request to many children.
+
+use std::fmt;
+use std::future::{IntoFuture, poll_fn};
+use std::pin::{Pin, pin};
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_core::Stream;
+use tokio::task::JoinSet;
+use tokio::task::coop::consume_budget;
+
+use super::child_ref::{Access, WITHIN};
+use super::request::{self, Request};
+use crate::error::{CallError, Unavailable};
+use crate::runtime::api::supervisor::BoxCall;
+use crate::spec::ChildId;
+use crate::status::ChildInfo;
+
+/// How many children are asked at once if nothing is said.
+const AT_ONCE: usize = 64;
+
+type Replied<R> = (ChildId, Result<<R as Request>::Reply, CallError>);
+
+/// A [`call_each`](crate::Supervisor::call_each) that has not begun; await it for its [`Replies`]. `E` says why the children could not be
+/// listed.
+#[must_use = "nothing happens until it is awaited"]
+pub struct CallEach<R: Request, E = Unavailable> {
+    listing: BoxCall<Result<Vec<ChildInfo>, E>>,
+    kinds: Vec<String>,
+    prefix: Vec<u8>,
+    replies: Replies<R>,
+}
+
+impl<R: Request, E> CallEach<R, E> {
+    pub(in crate::runtime) fn new(access: Access, request: &R, listing: BoxCall<Result<Vec<ChildInfo>, E>>) -> Self {
+        let (body, unasked, calls) = (request::write(request), Vec::new().into_iter(), JoinSet::new());
+        let replies = Replies { access, body, unasked, calls, at_once: AT_ONCE, within: WITHIN };
+        CallEach { listing, kinds: Vec::new(), prefix: Vec::new(), replies }
+    }
+
+    /// Asks only children of this kind. If it is given several times, for [former kinds](crate::Child::FORMER_KINDS) for instance, any of
+    /// them counts. Default: every kind.
+    pub fn of_kind(mut self, kind: impl Into<String>) -> Self {
+        self.kinds.push(kind.into());
+        self
+    }
+
+    /// Asks only children whose ids begin like this. Default: every id.
+    pub fn with_prefix(mut self, prefix: impl AsRef<[u8]>) -> Self {
+        self.prefix = prefix.as_ref().into();
+        self
+    }
+
+    /// Has at most so many children asked whose replies were not taken yet; 0 counts as 1. Default: 64, which keeps a stream busy.
+    pub fn at_once(mut self, children: usize) -> Self {
+        self.replies.at_once = children.max(1);
+        self
+    }
+
+    /// Gives each call so much time, from when its turn has come. Default: 5 s.
+    pub fn within(mut self, time: Duration) -> Self {
+        self.replies.within = time;
+        self
+    }
+}
+
+impl<R: Request, E: 'static> IntoFuture for CallEach<R, E> {
+    type Output = Result<Replies<R>, E>;
+    type IntoFuture = BoxCall<Self::Output>;
+
+    fn into_future(self) -> Self::IntoFuture {
+        let CallEach { listing, kinds, prefix, replies } = self;
+        let is_meant = move |child: &ChildInfo| {
+            child.id.as_bytes().starts_with(&prefix)
+                && (kinds.is_empty() || kinds.iter().any(|kind| kind == child.kind.as_str()))
+        };
+        Box::pin(async move {
+            let ids: Vec<_> = listing.await?.into_iter().filter(is_meant).map(|child| child.id).collect();
+            Ok(Replies { unasked: ids.into_iter(), ..replies })
+        })
+    }
+}
+
+impl<R: Request, E> fmt::Debug for CallEach<R, E> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("CallEach").field("request", &R::NAME).field("kinds", &self.kinds).finish_non_exhaustive()
+    }
+}
+
+/// One result for each child of a [`call_each`](crate::Supervisor::call_each), in the order in which they come. Also a `Stream`.
+///
+/// Children are asked as results are taken. If this is dropped, calls that are under way are given up, and no more are made.
+#[must_use = "no child is asked until replies are taken"]
+pub struct Replies<R: Request> {
+    access: Access,
+    body: Result<Bytes, String>,
+    unasked: std::vec::IntoIter<ChildId>,
+    calls: JoinSet<Replied<R>>,
+    at_once: usize,
+    within: Duration,
+}
+
+impl<R: Request> Replies<R> {
+    /// The next child with its reply, or with why there is none; `None` after the last one. Safe in `select!`.
+    pub async fn next(&mut self) -> Option<(ChildId, Result<R::Reply, CallError>)> {
+        poll_fn(|cx| Pin::new(&mut *self).poll_next(cx)).await
+    }
+
+    /// How many results are still to come.
+    pub fn left(&self) -> usize {
+        self.unasked.len() + self.calls.len()
+    }
+}
+
+impl<R: Request> Stream for Replies<R> {
+    type Item = Replied<R>;
+
+    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        while self.calls.len() < self.at_once
+            && let Some(id) = self.unasked.next()
+        {
+            let call = self.access.clone().child(&id).call_written::<R>(self.body.clone()).within(self.within);
+            let Replies { calls, access, .. } = &mut *self;
+            calls.spawn_on(async move { (id, call.await) }, &access.exchange.user);
+        }
+        if self.calls.is_empty() {
+            ready!(pin!(consume_budget()).poll(cx));
+        }
+        Poll::Ready(match ready!(self.calls.poll_join_next(cx)) {
+            // In the user's own `Deserialize`. Otherwise a task fails only when its runtime is shut down.
+            Some(Err(error)) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
+            ended => ended.and_then(Result::ok),
+        })
+    }
+
+    fn size_hint(&self) -> (usize, Option<usize>) {
+        (self.left(), Some(self.left()))
+    }
+}
+
+impl<R: Request> fmt::Debug for Replies<R> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Replies").field("request", &R::NAME).field("left", &self.left()).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,337 @@
+//! The handle of a child, and calls on their way.
+
+use std::fmt;
+use std::future::IntoFuture;
+use std::marker::PhantomData;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use tokio::sync::oneshot;
+use tokio::task::coop::consume_budget;
+
+use super::detached;
+use super::exchange::Exchange;
+use super::gateway::Gateway;
+use super::request::{self, Request};
+use crate::error::{CallError, InDoubt, SpecError, Unavailable, Undelivered};
+use crate::proto::ScopeId;
+use crate::proto::rpc::{self, CallNo, RequestName, Target};
+use crate::proto::wire::values::for_released;
+use crate::runtime::api::supervisor::BoxCall;
+use crate::spec::ChildId;
+
+/// How long a call waits for its reply if nothing is said.
+pub(in crate::runtime) const WITHIN: Duration = Duration::from_secs(5);
+
+/// How long a detached send waits for its child if nothing is said. Nobody is held up by it, and nobody would send it again.
+const DETACHED_WITHIN: Duration = Duration::from_secs(60);
+
+/// So much before the time of a call is up, at most a tenth of it, the node of the child is asked whether it has taken the request: so
+/// that the error can say it.
+const WITHDRAWN_BEFORE: Duration = Duration::from_millis(100);
+
+/// A child by its id, wherever it runs; from [`Supervisor::child`](crate::Supervisor::child) or
+/// [`Client::child`](crate::Client::child). Cheap to clone.
+///
+/// It stays good when the child moves, restarts or crashes, and also if it is started only later. It does not keep its node from
+/// leaving. Calls of one handle and its clones reach the child in the order in which they were first polled, as long as it stays where
+/// it is.
+#[derive(Clone)]
+pub struct ChildRef {
+    pub(super) held: Result<Arc<Held>, SpecError>,
+}
+
+/// How the children of a scope are reached.
+#[derive(Clone, Debug)]
+pub(in crate::runtime) struct Access {
+    pub(in crate::runtime) exchange: Arc<Exchange>,
+    pub(in crate::runtime) scope: ScopeId,
+    /// For a client.
+    pub(in crate::runtime) gateway: Option<Arc<Gateway>>,
+}
+
+impl Access {
+    pub(in crate::runtime) fn of_node(exchange: &Arc<Exchange>, scope: ScopeId) -> Self {
+        Access { exchange: exchange.clone(), scope, gateway: None }
+    }
+
+    pub(in crate::runtime) fn child<I>(self, id: I) -> ChildRef
+    where
+        I: TryInto<ChildId>,
+        SpecError: From<I::Error>,
+    {
+        let hold = |id| {
+            let to = Target::new(self.scope, id);
+            self.exchange.with(|calls, _| calls.hold(&to));
+            Arc::new(Held { access: self, to })
+        };
+        ChildRef { held: id.try_into().map(hold).map_err(SpecError::from) }
+    }
+}
+
+/// What is known of a child is kept for as long as there are handles of it.
+pub(super) struct Held {
+    pub(super) access: Access,
+    pub(super) to: Target,
+}
+
+impl Drop for Held {
+    fn drop(&mut self) {
+        self.access.exchange.with(|calls, _| calls.release(&self.to));
+    }
+}
+
+impl ChildRef {
+    /// The id of the child; `None` if what was given can't be one, which every call says.
+    pub fn id(&self) -> Option<&ChildId> {
+        self.held.as_ref().ok().map(|held| held.to.id())
+    }
+
+    /// Asks the child something and waits for its reply.
+    ///
+    /// Await it. While the child starts, moves, is taken over from a node that died, or waits to be restarted, the call waits, for 5 s
+    /// in all unless [`within`](CallChild::within) says otherwise. Nothing is sent twice: if a child may have got the request and there
+    /// is no reply, the error says so.
+    ///
+    /// # Errors
+    /// [`CallError::Undelivered`] if nothing was done, and [`CallError::InDoubt`] if that is not known.
+    ///
+    /// # Example
+    /// ```no_run
+    /// # use std::time::Duration;
+    /// # use haulout::Request;
+    /// # #[derive(serde::Serialize, serde::Deserialize)] struct Deposit { amount: u64 }
+    /// # impl Request for Deposit { const NAME: &'static str = "deposit"; type Reply = u64; }
+    /// # async fn example(supervisor: haulout::Supervisor) -> Result<(), haulout::CallError> {
+    /// let account = supervisor.child("account-7");
+    /// let balance = account.call(Deposit { amount: 5 }).within(Duration::from_secs(1)).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn call<R: Request>(&self, request: R) -> CallChild<R> {
+        self.call_written(request::write(&request))
+    }
+
+    pub(super) fn call_written<R: Request>(&self, body: Result<Bytes, String>) -> CallChild<R> {
+        CallChild { call: self.ask(R::NAME, body, true), reply: PhantomData }
+    }
+
+    /// Tells the child something and waits until it has taken it, but for no reply.
+    ///
+    /// A child that awaits a send to itself, or two that await sends to each other, would wait for the whole time limit. Use
+    /// [`detach`](SendToChild::detach) there, which does not wait.
+    ///
+    /// # Errors
+    /// As for [`call`](Self::call).
+    pub fn send<R: Request>(&self, request: R) -> SendToChild {
+        SendToChild { call: self.ask(R::NAME, request::write(&request), false), within: None }
+    }
+
+    /// Asks a child something in bytes of your own, for children that read them by [`Received::into_raw`](crate::Received::into_raw).
+    /// A typed reply comes back as MessagePack with field names.
+    ///
+    /// # Errors
+    /// As for [`call`](Self::call), and [`Undelivered::Name`] if the name can't be one.
+    pub async fn call_raw(&self, name: &str, body: impl Into<Bytes>, within: Duration) -> Result<Bytes, CallError> {
+        Asked { within, ..self.ask(name, Ok(body.into()), true) }.run().await.map(for_released)
+    }
+
+    fn ask(&self, name: &str, body: Result<Bytes, String>, wants_reply: bool) -> Asked {
+        // Here and not when it is awaited, which may be in another task.
+        if let Ok(held) = &self.held {
+            held.access.exchange.note_dependency(held.to.scope(), held.to.id());
+        }
+        let request = ask(name, body, wants_reply);
+        Asked { held: self.held.clone(), request, within: WITHIN }
+    }
+}
+
+impl fmt::Debug for ChildRef {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("ChildRef").field(&self.id()).finish()
+    }
+}
+
+/// A request as it travels.
+fn ask(name: &str, body: Result<Bytes, String>, wants_reply: bool) -> Result<rpc::Request, Undelivered> {
+    let body = body.map_err(|why| Undelivered::Unwritable(why.into()))?;
+    let name = RequestName::new(name).ok_or(Undelivered::Name { bytes: name.len() })?;
+    Ok(rpc::Request { name, body, wants_reply })
+}
+
+pub(super) struct Asked {
+    pub(super) held: Result<Arc<Held>, SpecError>,
+    pub(super) request: Result<rpc::Request, Undelivered>,
+    within: Duration,
+}
+
+impl Asked {
+    async fn run(self) -> Result<Bytes, CallError> {
+        match self.start() {
+            Ok(mut call) => call.finish().await,
+            Err(error) => {
+                consume_budget().await;
+                Err(error)
+            }
+        }
+    }
+
+    /// Queues the request.
+    pub(super) fn start(self) -> Result<InFlight, CallError> {
+        let (held, request, within) = (self.held?, self.request?, self.within);
+        let exchange = &held.access.exchange;
+        if request.body.len() > exchange.body_bytes_max {
+            return Err(Undelivered::TooLarge { bytes: request.body.len(), max: exchange.body_bytes_max }.into());
+        }
+        let (caller, reply) = oneshot::channel();
+        let call = exchange
+            .with(|calls, now| calls.call((now, now + within), &held.to, request, caller, &exchange.check_mark()));
+        Ok(InFlight { held, call, reply, within, has_ended: false })
+    }
+}
+
+/// A call whose request is queued. If this is dropped, the call is given up.
+pub(super) struct InFlight {
+    held: Arc<Held>,
+    call: CallNo,
+    reply: oneshot::Receiver<Result<Bytes, CallError>>,
+    within: Duration,
+    has_ended: bool,
+}
+
+impl InFlight {
+    pub(super) async fn finish(&mut self) -> Result<Bytes, CallError> {
+        let (exchange, call) = (&self.held.access.exchange, self.call);
+        exchange.timers.keep_early_timer();
+        let last = WITHDRAWN_BEFORE.min(self.within / 10);
+        let mut ended = exchange.timers.timeout(self.within - last, &mut self.reply).await;
+        if ended.is_err() {
+            exchange.with(|calls, now| calls.withdraw(now, call));
+            ended = exchange.timers.timeout(last, &mut self.reply).await;
+        }
+        self.has_ended = true;
+        let ended = match ended {
+            Ok(ended) => ended,
+            Err(_) => {
+                exchange.with(|calls, now| calls.give_up(now, call));
+                (&mut self.reply).await
+            }
+        };
+        ended.map_err(|_| Unavailable::NodeGone)?.map_err(|error| self.held.explain(error))
+    }
+
+    /// The result, if the call has ended already.
+    pub(super) fn try_finish(&mut self) -> Option<Result<Bytes, CallError>> {
+        let ended = self.reply.try_recv().ok()?;
+        self.has_ended = true;
+        Some(ended)
+    }
+}
+
+impl Drop for InFlight {
+    fn drop(&mut self) {
+        if !self.has_ended {
+            self.held.access.exchange.with(|calls, now| calls.give_up(now, self.call));
+        }
+    }
+}
+
+impl Held {
+    /// Says why a child was not reached, if that is known.
+    fn explain(&self, error: CallError) -> CallError {
+        match self.access.gateway.as_ref().and_then(|gateway| gateway.outage()) {
+            Some(why) if error == Undelivered::NotReached.into() => Undelivered::NoNode(why).into(),
+            _ => self.access.exchange.explain(&self.to, error),
+        }
+    }
+}
+
+/// A [`call`](ChildRef::call) on its way; await it.
+#[must_use = "nothing happens until it is awaited"]
+pub struct CallChild<R> {
+    call: Asked,
+    reply: PhantomData<fn() -> R>,
+}
+
+impl<R> CallChild<R> {
+    /// Waits for so long at most, for everything together. Default: 5 s.
+    pub fn within(mut self, time: Duration) -> Self {
+        self.call.within = time;
+        self
+    }
+}
+
+impl<R: Request> IntoFuture for CallChild<R> {
+    type Output = Result<R::Reply, CallError>;
+    type IntoFuture = BoxCall<Self::Output>;
+
+    fn into_future(self) -> Self::IntoFuture {
+        Box::pin(async move {
+            let reply = self.call.run().await?;
+            request::read(&reply).map_err(|why| InDoubt::Unreadable(why.into()).into())
+        })
+    }
+}
+
+impl<R> fmt::Debug for CallChild<R> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("CallChild").field("within", &self.call.within).finish_non_exhaustive()
+    }
+}
+
+/// A [`send`](ChildRef::send) on its way; await it, or [`detach`](Self::detach) it.
+#[must_use = "nothing happens until it is awaited or detached"]
+pub struct SendToChild {
+    call: Asked,
+    within: Option<Duration>,
+}
+
+impl SendToChild {
+    /// Gives the child so much time to take it. Default: 5 s, or 60 s if it is [detached](Self::detach).
+    pub fn within(mut self, time: Duration) -> Self {
+        self.within = Some(time);
+        self
+    }
+
+    /// Sends without waiting: the request is queued when this returns, behind earlier requests of the handle and ahead of later ones.
+    /// Needs no `await` and no tokio runtime.
+    ///
+    /// The request is delivered at most once, and follows a child that moves. If it fails later, the node logs a warning and counts it in
+    /// [`Stats::detached_sends_failed`](crate::Stats::detached_sends_failed). A node that leaves waits for it, up to `leave_timeout`.
+    ///
+    /// # Errors
+    /// [`Undelivered::InboxFull`] while 1,024 detached sends of this node or client to this child are pending, or 16 MiB of them. Any other
+    /// [`CallError::Undelivered`] that is known at once, such as [`Undelivered::TooLarge`].
+    ///
+    /// # Example
+    /// ```
+    /// # use haulout::{CallError, ChildContext, Request};
+    /// # #[derive(serde::Serialize, serde::Deserialize)] struct Compact { level: u8 }
+    /// # impl Request for Compact { const NAME: &'static str = "compact"; type Reply = (); }
+    /// /// Queues more work for this child, behind what is in its inbox.
+    /// fn compact_later(ctx: &ChildContext) -> Result<(), CallError> {
+    ///     ctx.child(ctx.id()).send(Compact { level: 1 }).detach()
+    /// }
+    /// ```
+    #[doc(alias = "cast", alias = "try_send", alias = "fire_and_forget")]
+    pub fn detach(self) -> Result<(), CallError> {
+        detached::send(Asked { within: self.within.unwrap_or(DETACHED_WITHIN), ..self.call })
+    }
+}
+
+impl IntoFuture for SendToChild {
+    type Output = Result<(), CallError>;
+    type IntoFuture = BoxCall<Self::Output>;
+
+    fn into_future(self) -> Self::IntoFuture {
+        let call = Asked { within: self.within.unwrap_or(WITHIN), ..self.call };
+        Box::pin(async move { call.run().await.map(drop) })
+    }
+}
+
+impl fmt::Debug for SendToChild {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("SendToChild").field("within", &self.within).finish_non_exhaustive()
+    }
+}

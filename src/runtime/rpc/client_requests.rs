@@ -1,0 +1,116 @@
+//! Errands: what a client asks of its node itself. They travel as requests to children of a scope that can't exist, and may change as
+//! requests may: names of fields and variants stay, and new fields have a default.
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use super::request::Request;
+use crate::proto::{InstanceId, ScopeId};
+use crate::spec::{ChildId, ChildSpec, Encoding, Spec};
+use crate::status::{ChildInfo, ChildStatus};
+
+/// To which scope errands are addressed.
+pub(super) fn scope() -> ScopeId {
+    ScopeId::of("")
+}
+
+#[derive(Serialize, Deserialize)]
+pub(in crate::runtime) enum Change {
+    Start(ChildId, SentSpec),
+    Update(ChildId, SentSpec),
+    Terminate(ChildId),
+}
+
+/// A spec as a client of 0.1.1 sends it, with what only later nodes read. The client doesn't know yet which node will get it.
+#[derive(Serialize, Deserialize)]
+pub(in crate::runtime) struct SentSpec {
+    #[serde(flatten)]
+    spec: Spec,
+    /// The exact arguments, if they differ: how many bytes they share with the others, and the rest.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    exact_args: Option<(usize, Bytes)>,
+}
+
+impl From<ChildSpec> for SentSpec {
+    fn from(child: ChildSpec) -> Self {
+        let exact = child.desired(Encoding::Exact);
+        let Some(spec) = exact.reduced(Encoding::Named) else { return SentSpec { spec: exact, exact_args: None } };
+        let shared = spec.args.iter().zip(&exact.args).take_while(|(one, other)| one == other).count();
+        SentSpec { spec, exact_args: Some((shared, exact.args.slice(shared..))) }
+    }
+}
+
+impl From<SentSpec> for Spec {
+    fn from(SentSpec { mut spec, exact_args }: SentSpec) -> Self {
+        if let Some((shared, rest)) = exact_args {
+            spec.args = [spec.args.get(..shared).unwrap_or(&spec.args), &rest].concat().into();
+        }
+        spec
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+pub(in crate::runtime) enum Changed {
+    Done { is_new: bool },
+    AlreadyStarted(Box<Spec>),
+    NotFound,
+}
+
+impl Request for Change {
+    const NAME: &'static str = "change";
+    type Reply = Changed;
+}
+
+/// A part of a listing.
+#[derive(Serialize, Deserialize)]
+pub(in crate::runtime) struct List {
+    pub(in crate::runtime) end: Option<usize>,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(in crate::runtime) struct Listed {
+    /// Parts of different nodes do not fit together.
+    pub(in crate::runtime) by: InstanceId,
+    pub(in crate::runtime) children: Vec<ChildInfo>,
+    pub(in crate::runtime) next: Option<usize>,
+}
+
+impl Request for List {
+    const NAME: &'static str = "list";
+    type Reply = Listed;
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct Watch {
+    pub(super) id: ChildId,
+    pub(super) known: Option<ChildStatus>,
+}
+
+impl Request for Watch {
+    const NAME: &'static str = "watch";
+    type Reply = ChildStatus;
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::runtime::codec::values;
+    use crate::spec::Forms;
+
+    /// Goal: a node of 0.1.1 gets the spec that its own clients send, and a later one the exact spec. Method: arguments with and without
+    /// an order, written by either kind of client and read by either kind of node.
+    #[test]
+    fn a_spec_is_read_by_released_and_current_nodes() {
+        for order in [None, Some(&b"order"[..])] {
+            let args = Forms { plain: Some(b"plain"), named: Some(b"named"), order }.joined();
+            let exact = ChildSpec::raw("id", "kind", args).unwrap().spec;
+            let child = ChildSpec::of_desired(ChildId::new("id").unwrap(), &exact);
+            let (released, sent) = (child.to_desired(Encoding::Named), values::write(&SentSpec::from(child)).unwrap());
+            assert_eq!(Spec::from(values::read::<SentSpec>(&sent).unwrap()), exact);
+            assert_eq!(rmp_serde::from_slice::<Spec>(&sent).unwrap(), released);
+            let old = rmp_serde::to_vec_named(&released).unwrap();
+            assert_eq!(Spec::from(values::read::<SentSpec>(&old).unwrap()), released);
+            assert_eq!(sent == old, order.is_none());
+        }
+    }
+}

@@ -1,0 +1,173 @@
+//! The tasks that serve connections for calls, as the protocol loop sees them: it has them drained, closed and checked.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use tokio::sync::{Notify, mpsc, watch};
+use tokio::task::AbortHandle;
+use tokio::time::{sleep, timeout};
+
+use super::Exchange;
+use crate::proto::rpc::LINGER;
+use crate::proto::{ConnId, InstanceId};
+use crate::runtime::api::node::Call;
+
+/// How long a task waits before it confirms a check. A timer fires only after the runtime has polled its sockets too.
+const CONFIRM_AFTER: Duration = Duration::from_millis(50);
+
+/// See the module.
+#[derive(Default)]
+pub(super) struct Connections {
+    open: Mutex<BTreeMap<ConnId, Connection>>,
+    /// Rings when the last one has ended.
+    all_ended: Notify,
+}
+
+struct Connection {
+    task: Option<AbortHandle>,
+    peer: InstanceId,
+    checks: mpsc::Sender<Arc<Check>>,
+    drains: watch::Sender<bool>,
+}
+
+/// The task's end of a [`Connection`].
+pub(super) struct Signals {
+    pub(super) checks: mpsc::Receiver<Arc<Check>>,
+    pub(super) drains: watch::Receiver<bool>,
+}
+
+/// A member's question whether its connections are served. Each of their tasks holds it, and the last one to run answers.
+pub(super) struct Check {
+    caller: InstanceId,
+    token: u64,
+}
+
+impl Connections {
+    fn open(&self) -> MutexGuard<'_, BTreeMap<ConnId, Connection>> {
+        self.open.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Exchange {
+    /// Spawns the task of a connection, and keeps it to end it when the protocol says so.
+    pub(super) fn keep<F>(self: &Arc<Self>, conn: ConnId, peer: InstanceId, serve: impl FnOnce(Signals) -> F)
+    where
+        F: Future<Output = ()> + Send + 'static,
+    {
+        let ((checks, checked), (drains, drained)) = (mpsc::channel(1), watch::channel(false));
+        self.connections.open().insert(conn, Connection { task: None, peer, checks, drains });
+        let task = self.user.spawn(serve(Signals { checks: checked, drains: drained })).abort_handle();
+        // If it has ended already, its place is gone.
+        self.connections.open().entry(conn).and_modify(|kept| kept.task = Some(task));
+        if !self.with(|calls, _| calls.is_open(conn)) {
+            self.abort(conn);
+        }
+    }
+
+    /// The task of a connection has ended.
+    pub(super) fn ended(self: &Arc<Self>, conn: ConnId) {
+        let (ended, is_last) = {
+            let mut open = self.connections.open();
+            (open.remove(&conn), open.is_empty())
+        };
+        drop(ended);
+        self.with(|calls, now| calls.closed(now, conn));
+        self.order(Call::StreamEnded(conn));
+        if is_last {
+            self.connections.all_ended.notify_one();
+        }
+    }
+
+    pub(super) fn abort(&self, conn: ConnId) {
+        let task = self.connections.open().get(&conn).and_then(|open| open.task.clone());
+        task.into_iter().for_each(|task| task.abort());
+    }
+
+    /// Closes a connection, without waiting for a task whose thread may be blocked.
+    fn close(self: &Arc<Self>, conn: ConnId) {
+        self.with(|calls, now| calls.closed(now, conn));
+        self.abort(conn);
+    }
+
+    /// Drains a connection, if it is one for calls. Called by the protocol loop, which keeps the time.
+    pub(in crate::runtime) fn drain(self: &Arc<Self>, conn: ConnId) {
+        let Some(drains) = self.connections.open().get(&conn).map(|open| open.drains.clone()) else { return };
+        self.with(|calls, now| calls.part(now, conn));
+        if drains.send_replace(true) || !conn.is_accepted() {
+            return;
+        }
+        let exchange = self.clone();
+        tokio::spawn(async move {
+            let is_idle = || exchange.with(|calls, _| calls.is_idle(conn));
+            // The peer closes it, unless it has stalled.
+            loop {
+                let was_idle = is_idle();
+                sleep(if was_idle { LINGER } else { LINGER / 10 }).await;
+                if was_idle && is_idle() {
+                    return exchange.close(conn);
+                }
+            }
+        });
+    }
+
+    /// The node is about to leave: drains all calls.
+    pub(in crate::runtime) fn drain_all(self: &Arc<Self>) {
+        self.with(|calls, _| calls.drain()).into_iter().for_each(|conn| self.drain(conn));
+    }
+
+    /// A member is down. Called by the protocol loop, which keeps the time.
+    pub(in crate::runtime) fn member_down(self: &Arc<Self>, member: InstanceId, has_left: bool) {
+        for conn in self.with(|calls, now| calls.member_down(now, member, has_left)) {
+            let exchange = self.clone();
+            tokio::spawn(async move {
+                sleep(LINGER).await;
+                exchange.close(conn);
+            });
+        }
+    }
+
+    /// The node has left, or the client was dropped: what is still to be sent has a short time for that.
+    pub(in crate::runtime) async fn finish(self: &Arc<Self>) {
+        self.with(|calls, now| calls.leave(now));
+        let wait = async {
+            while !self.connections.open().is_empty() {
+                self.connections.all_ended.notified().await;
+            }
+        };
+        if timeout(LINGER, wait).await.is_err() {
+            let open: Vec<_> = self.connections.open().keys().copied().collect();
+            open.into_iter().for_each(|conn| self.abort(conn));
+        }
+    }
+
+    /// Has a member told when the tasks of all connections from it have run.
+    pub(in crate::runtime) fn check(&self, caller: InstanceId, token: u64) {
+        let check = Arc::new(Check { caller, token });
+        let tasks: Vec<_> = {
+            let open = self.connections.open();
+            let of_caller = open.iter().filter(|(conn, open)| conn.is_accepted() && open.peer == caller);
+            of_caller.map(|(_, open)| open.checks.clone()).collect()
+        };
+        // A task that has not even taken the previous check is not running.
+        if let Ok(places) = tasks.iter().map(mpsc::Sender::try_reserve).collect::<Result<Vec<_>, _>>() {
+            places.into_iter().for_each(|place| place.send(check.clone()));
+            self.confirm(check);
+        }
+    }
+
+    /// Confirms each check, as a part of the task that serves a connection. Never ends.
+    pub(super) async fn confirm_checks(&self, mut checks: mpsc::Receiver<Arc<Check>>) {
+        while let Some(check) = checks.recv().await {
+            sleep(CONFIRM_AFTER).await;
+            self.confirm(check);
+        }
+        std::future::pending().await
+    }
+
+    fn confirm(&self, check: Arc<Check>) {
+        if let Some(Check { caller, token }) = Arc::into_inner(check) {
+            self.order(Call::ConfirmCalls(caller, token));
+        }
+    }
+}

@@ -1,0 +1,50 @@
+//! Which calls come from an `init`. The protocol loop needs to know, so that the called child gets a start slot before more of
+//! its callers do.
+
+use std::cell::Cell;
+use std::future::Future;
+
+use super::Exchange;
+use crate::proto::rpc::Target;
+use crate::proto::{RunId, ScopeId, placement};
+use crate::runtime::api::node::Call;
+use crate::spec::ChildId;
+
+/// The `init` that a task runs.
+struct Init {
+    /// The address of its node's exchange: a process may have several nodes, and clients.
+    node: usize,
+    run: RunId,
+    /// A hash of the child that it called last. A loop of calls is reported once.
+    called: Cell<u64>,
+}
+
+tokio::task_local! {
+    static INIT: Init;
+}
+
+impl Exchange {
+    fn address(&self) -> usize {
+        std::ptr::from_ref(self).addr()
+    }
+
+    /// Runs the `init` of a run of this node.
+    pub(in crate::runtime) fn in_init<F: Future>(
+        &self,
+        run: RunId,
+        init: F,
+    ) -> impl Future<Output = F::Output> + use<F> {
+        INIT.scope(Init { node: self.address(), run, called: Cell::new(0) }, init)
+    }
+
+    /// The current task is about to wait for a child. Reports that, if the task is in an `init`.
+    pub(in crate::runtime) fn note_dependency(&self, scope: ScopeId, id: &ChildId) {
+        let is_news = |init: &Init| {
+            let called = placement::hash_key(id.as_bytes());
+            (init.node == self.address() && init.called.replace(called) != called).then_some(init.run)
+        };
+        if let Ok(Some(run)) = INIT.try_with(is_news) {
+            self.order(Call::Dependency(run, Target::new(scope, id.clone())));
+        }
+    }
+}

@@ -1,0 +1,267 @@
+//! A node's part in all calls, shared by who calls, who answers, and the tasks of the streams.
+
+use std::fmt;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::Waker;
+use std::time::Duration;
+
+use bytes::Bytes;
+use smallvec::SmallVec;
+use tokio::runtime::Handle;
+use tokio::sync::{mpsc, oneshot};
+
+use super::connections::Connections;
+use super::detached::Detached;
+use super::timers::Timers;
+use crate::error::{CallError, Unavailable, Undelivered};
+use crate::proto::rpc::{Answer, BODY_BYTES_MAX, CallOutput, Calls, MarkState, RunMark, Target};
+use crate::proto::{Command, Epoch, InstanceId, Node, Reply, RequestId, Rules, Stats, Time};
+use crate::runtime::api::node::{Call, answer_or_cancel, unexpected};
+use crate::runtime::clock::Clock;
+use crate::runtime::driver::shared_state::View;
+use crate::status::ChildStatus;
+
+/// Where the result of a call goes.
+pub(super) type Caller = oneshot::Sender<Result<Bytes, CallError>>;
+type Output = CallOutput<Caller, Waker>;
+
+/// The requests of this to the protocol loop; those of handles count up from 0.
+const FIRST_REQUEST: u64 = 1 << 61;
+
+/// After so long a child is sought anew, if anybody still waits for it.
+const SEEK_MAX: Duration = Duration::from_secs(10);
+
+/// See the module. One lock holds all of it: it is taken for less than a microsecond at a time, and none of the user's code runs
+/// meanwhile.
+pub(crate) struct Exchange {
+    calls: Mutex<Calls<Caller, Waker>>,
+    pub(super) clock: Clock,
+    pub(super) user: Handle,
+    view: View,
+    /// To the protocol loop, which lives on only for handles.
+    orders: mpsc::WeakUnboundedSender<Call>,
+    pub(super) connections: Connections,
+    requests: AtomicU64,
+    pub(super) timers: Timers,
+    pub(super) detached: Detached,
+    /// Until when runs may take requests, in nanoseconds.
+    allowed_until: AtomicU64,
+    pub(super) dead_connections: AtomicU64,
+    /// The largest request that is made here, and the largest reply.
+    pub(super) body_bytes_max: usize,
+    /// Where every request goes, if this is the part of a client.
+    gateway: Option<InstanceId>,
+}
+
+impl fmt::Debug for Exchange {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Exchange").finish_non_exhaustive()
+    }
+}
+
+impl Exchange {
+    /// What a client calls its node, whichever that is.
+    pub(in crate::runtime) const GATEWAY: InstanceId = InstanceId::new(2);
+
+    pub(in crate::runtime) fn new(
+        (me, rules): (InstanceId, Rules),
+        clock: Clock,
+        user: Handle,
+        view: View,
+        orders: mpsc::WeakUnboundedSender<Call>,
+        body_bytes_max: usize,
+    ) -> Self {
+        Exchange {
+            calls: Mutex::new(Calls::new(me, rules)),
+            clock,
+            timers: Timers::new(user.clone()),
+            user,
+            view,
+            orders,
+            connections: Connections::default(),
+            requests: AtomicU64::new(FIRST_REQUEST),
+            detached: Detached::default(),
+            allowed_until: AtomicU64::new(u64::MAX),
+            dead_connections: AtomicU64::new(0),
+            body_bytes_max,
+            gateway: None,
+        }
+    }
+
+    /// That of a client, whose orders go to whoever dials for it.
+    pub(in crate::runtime) fn of_client(user: Handle, orders: mpsc::WeakUnboundedSender<Call>) -> Arc<Self> {
+        let (me, gateway) = ((InstanceId::new(1), Rules::default()), Some(Self::GATEWAY));
+        Arc::new(Exchange {
+            gateway,
+            ..Exchange::new(me, Clock::start(), user, View::of_nobody(), orders, BODY_BYTES_MAX)
+        })
+    }
+
+    /// One that reaches nobody.
+    #[cfg(test)]
+    pub(in crate::runtime) fn of_nobody(user: Handle) -> Arc<Self> {
+        Exchange::of_client(user, mpsc::unbounded_channel().0.downgrade())
+    }
+
+    /// Has the state machine of the calls do something, and then does what it wants.
+    pub(in crate::runtime) fn with<T>(self: &Arc<Self>, act: impl FnOnce(&mut Calls<Caller, Waker>, Time) -> T) -> T {
+        let now = self.clock.now();
+        let mut outputs = SmallVec::<[Output; 4]>::new();
+        let done = {
+            let mut calls = self.calls();
+            let done = act(&mut calls, now);
+            while let Some(output) = calls.poll_output() {
+                outputs.push(output);
+            }
+            done
+        };
+        outputs.drain(..).for_each(|output| self.perform(output));
+        done
+    }
+
+    /// Renews the lease of [`Node::requests_allowed_until`], and wakes the runs that have found it expired.
+    pub(in crate::runtime) fn allow_requests_until(self: &Arc<Self>, until: Time) {
+        let before = Time::from_nanos(self.allowed_until.swap(until.as_nanos(), Ordering::SeqCst));
+        // The clock is read after the swap, so it is not behind that of a run which saw the old lease.
+        if until > before && before <= self.clock.now() {
+            self.with(|calls, now| calls.release_requests(now));
+        }
+    }
+
+    /// Whether runs may take requests. Ask it under the lock.
+    pub(super) fn allows_requests(&self, now: Time) -> bool {
+        now.as_nanos() < self.allowed_until.load(Ordering::SeqCst)
+    }
+
+    /// Adds what is counted here.
+    pub(in crate::runtime) fn measure(&self, stats: &mut Stats) {
+        stats.call_connections_dead += self.dead_connections.load(Ordering::Relaxed);
+        stats.detached_sends_failed += self.detached.failed.load(Ordering::Relaxed);
+    }
+
+    fn calls(&self) -> MutexGuard<'_, Calls<Caller, Waker>> {
+        // Only a bug panics while it is held.
+        self.calls.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn perform(self: &Arc<Self>, output: Output) {
+        match output {
+            CallOutput::Wake(waker) => waker.wake(),
+            // Fails only if nobody waits any more.
+            CallOutput::Ended { caller, result } => drop(caller.send(result)),
+            CallOutput::Seek { to, not, pause } => self.seek(to, not, pause),
+            CallOutput::Dial(host) => {
+                if !self.order(Call::Dial(host)) {
+                    self.with(|calls, now| calls.unreachable(now, host));
+                }
+            }
+            CallOutput::Outrun { to, epoch } => drop(self.order(Call::Outrun(to, epoch))),
+            CallOutput::Failed { from: (conn, call), to, error } => {
+                let error = self.explain(&to, error);
+                self.with(|calls, now| calls.answer(now, conn, Answer::Failed { call, error }));
+            }
+            CallOutput::Close(conn) => self.abort(conn),
+            CallOutput::Check { host, conn } => drop(self.order(Call::CheckCalls(host, conn))),
+        }
+    }
+
+    /// Whether the protocol loop is there to take it.
+    pub(super) fn order(&self, call: Call) -> bool {
+        self.orders.upgrade().is_some_and(|orders| orders.send(call).is_ok())
+    }
+
+    /// Finds out where a child runs: at once if that is known, else as soon as it is.
+    fn seek(self: &Arc<Self>, to: Target, not: Option<Epoch>, pause: Duration) {
+        if pause.is_zero()
+            && let Some(found) = self.look(&to, not)
+        {
+            return self.found(&to, found);
+        }
+        let exchange = self.clone();
+        self.user.spawn(async move {
+            if !pause.is_zero() {
+                exchange.timers.sleep(pause).await;
+            }
+            let found = match exchange.look(&to, not) {
+                Some(found) => found,
+                None => match exchange.ask_where(&to, not).await {
+                    Some(found) => found,
+                    None => return exchange.with(|calls, now| calls.sought_in_vain(now, &to)),
+                },
+            };
+            exchange.found(&to, found);
+        });
+    }
+
+    fn look(&self, to: &Target, not: Option<Epoch>) -> Option<Result<InstanceId, Undelivered>> {
+        self.gateway.map(Ok).or_else(|| self.view.peek(|node| node.host_of(to.scope(), to.id(), not)).flatten())
+    }
+
+    fn found(self: &Arc<Self>, to: &Target, found: Result<InstanceId, Undelivered>) {
+        self.with(|calls, now| calls.found(now, to, found, &self.check_mark()));
+    }
+
+    /// Has the protocol loop say it when it is known; `None` if that takes too long.
+    async fn ask_where(&self, to: &Target, not: Option<Epoch>) -> Option<Result<InstanceId, Undelivered>> {
+        let command = Command::Seek { scope: to.scope(), id: to.id().clone(), not };
+        match self.command(command, Some(SEEK_MAX)).await {
+            Ok(Reply::Found(found)) => Some(found),
+            Ok(_) => None,
+            Err(why) => Some(Err(why.into())),
+        }
+    }
+
+    /// Gives the protocol loop a command, without keeping the node from leaving.
+    pub(in crate::runtime) async fn command(
+        &self,
+        command: Command,
+        timeout: Option<Duration>,
+    ) -> Result<Reply, Unavailable> {
+        let request = RequestId(self.requests.fetch_add(1, Ordering::Relaxed));
+        let (reply, answer) = oneshot::channel();
+        self.order(Call::Command { request, command, timeout, reply });
+        answer_or_cancel(answer, || _ = self.order(Call::Cancel(request))).await
+    }
+
+    /// Waits until a child stands otherwise than is known.
+    pub(super) async fn watch(&self, to: &Target, known: Option<ChildStatus>) -> Result<ChildStatus, Unavailable> {
+        match self.command(Command::Watch { scope: to.scope(), id: to.id().clone(), known }, None).await? {
+            Reply::Status(status) => Ok(*status),
+            other => Err(unexpected(other)),
+        }
+    }
+
+    /// Says what the node knows about a run, as far as that can be looked up at once.
+    pub(super) fn check_mark(&self) -> impl Fn(&Target, &RunMark) -> MarkState + '_ {
+        |to, run| self.view.peek(|node| node.check_mark(to.scope(), to.id(), run)).unwrap_or(MarkState::Unsure)
+    }
+
+    /// Says why a child was not reached, if it does not run.
+    pub(super) fn explain(&self, to: &Target, error: CallError) -> CallError {
+        if error != CallError::Undelivered(Undelivered::NotReached) {
+            return error;
+        }
+        match self.view.peek(|node| node.why_not_running(to.scope(), to.id())) {
+            Some(Ok(Some(why))) => Undelivered::NotRunning(why).into(),
+            _ => error,
+        }
+    }
+
+    /// Reads the state machine of the node, by way of its loop if that is at work. `None` if it is gone.
+    pub(super) async fn read<T: Send + 'static>(
+        &self,
+        read: impl Fn(&Node) -> T + Clone + Send + 'static,
+    ) -> Option<T> {
+        if let Some(seen) = self.view.peek(&read) {
+            return Some(seen);
+        }
+        let (reply, answer) = oneshot::channel();
+        self.order(Call::Read(Box::new(move |node| drop(reply.send(read(node))))));
+        answer.await.ok()
+    }
+
+    pub(in crate::runtime) fn unreachable(self: &Arc<Self>, host: InstanceId) {
+        self.with(|calls, now| calls.unreachable(now, host));
+    }
+}

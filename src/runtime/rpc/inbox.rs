@@ -1,0 +1,272 @@
+//! The inbox of a child, and what it takes from there.
+
+use std::fmt;
+use std::future::{Future, poll_fn};
+use std::marker::PhantomData;
+use std::pin::pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use bytes::Bytes;
+use tokio::task::coop::consume_budget;
+
+use super::exchange::Exchange;
+use super::request::{self, Request};
+use crate::proto::Time;
+use crate::proto::rpc::{Back, Ended, RunMark, Taken, Target};
+use crate::proto::wire::values::for_released;
+use crate::runtime::child::context::ChildContext;
+
+/// How long a child may take one request after the other before it yields. tokio's budget counts operations, and 128 slow requests would
+/// hold their replies back for seconds.
+const TIME_SLICE: Duration = Duration::from_millis(2);
+
+/// What is asked of a child, in the order in which it came; from [`ChildContext::inbox`].
+///
+/// It is open from the first [`next`](Self::next) until the child is told to stop or ends. Up to 1,024 requests wait in it, with up to
+/// 16 MiB; who finds it full waits. What the child has not taken goes to its next run.
+pub struct Inbox {
+    ctx: ChildContext,
+    exchange: Arc<Exchange>,
+    seat: Option<Seat>,
+    /// Since when it has had a request each time it was asked.
+    busy_since: Option<Time>,
+}
+
+/// What a run does next.
+enum Step {
+    Take(Taken),
+    Yield,
+    End,
+}
+
+/// A run's place at its inbox.
+#[derive(Clone, Debug)]
+pub(crate) struct Seat {
+    pub(in crate::runtime) to: Target,
+    pub(in crate::runtime) run: RunMark,
+    /// How many inboxes the run had before this one.
+    pub(in crate::runtime) turn: u32,
+}
+
+impl Inbox {
+    pub(in crate::runtime) fn new(ctx: ChildContext, exchange: Arc<Exchange>) -> Self {
+        Inbox { ctx, exchange, seat: None, busy_since: None }
+    }
+
+    /// The next request. `None` when the child is to stop, or has made another inbox after this one. May be dropped before it resolves
+    /// and called again: nothing is lost, so it is safe in `select!`.
+    ///
+    /// While requests keep coming it yields to the runtime every 2 ms, so that replies are sent and other tasks run.
+    pub async fn next(&mut self) -> Option<Received> {
+        consume_budget().await;
+        if self.seat.is_none() && !self.ctx.is_stopping() {
+            self.seat = self.open().await;
+        }
+        let Inbox { ctx, exchange, seat, busy_since } = self;
+        let mut stopping = pin!(ctx.stopping());
+        while let Some(seat) = seat {
+            let step = poll_fn(|cx| match seat.poll_take(ctx, exchange, busy_since, cx) {
+                Poll::Pending => stopping.as_mut().poll(cx).map(|()| Step::End),
+                step => step,
+            });
+            match step.await {
+                Step::Take(taken) => return Some(Received { ctx: ctx.clone(), taken: Some(taken), unreadable: None }),
+                Step::Yield => tokio::task::yield_now().await,
+                Step::End => break,
+            }
+        }
+        if ctx.is_stopping() {
+            ctx.close_inbox();
+        }
+        None
+    }
+
+    /// `None` if the node is gone.
+    async fn open(&self) -> Option<Seat> {
+        let to = Target::new(self.ctx.scope_id(), self.ctx.id().clone());
+        let (scope, id) = (to.scope(), to.id().clone());
+        let run = self.exchange.read(move |node| node.own_run(scope, &id)).await??;
+        // If this has outlived its run, the node may have the next one by now.
+        self.ctx.open_inbox(to, run).filter(|seat| seat.run.epoch == self.ctx.epoch())
+    }
+}
+
+impl Seat {
+    fn poll_take(
+        &self,
+        ctx: &ChildContext,
+        exchange: &Arc<Exchange>,
+        busy_since: &mut Option<Time>,
+        cx: &Context<'_>,
+    ) -> Poll<Step> {
+        if !ctx.has_inbox(self.turn) {
+            return Poll::Ready(Step::End);
+        }
+        exchange.with(|calls, now| {
+            let since = busy_since.take().unwrap_or(now);
+            // In this order: after a pause, replaced runs are told to stop before requests are allowed again.
+            let is_allowed = exchange.allows_requests(now);
+            if ctx.is_stopping() {
+                Poll::Ready(Step::End)
+            } else if !is_allowed {
+                calls.hold_requests(&self.to, self.run, cx.waker().clone());
+                Poll::Pending
+            } else if now.since(since) >= TIME_SLICE {
+                Poll::Ready(Step::Yield)
+            } else {
+                let taken = calls.take(now, &self.to, self.run, || cx.waker().clone());
+                *busy_since = taken.is_some().then_some(since);
+                taken.map_or(Poll::Pending, |taken| Poll::Ready(Step::Take(taken)))
+            }
+        })
+    }
+}
+
+impl fmt::Debug for Inbox {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Inbox").field("of", self.ctx.id()).finish_non_exhaustive()
+    }
+}
+
+/// A request that a child has taken from its [`Inbox`].
+///
+/// Find out what it is by [`read`](Self::read), once for each type that the child knows. If it is dropped unread and the child goes on,
+/// whoever called learns that the child does not take such requests, and that nothing was done. If the run returns `Ok` instead, the next
+/// one gets it. If the run fails, it is not handed out again, and the caller gets [`Undelivered`](crate::Undelivered).
+pub struct Received {
+    ctx: ChildContext,
+    taken: Option<Taken>,
+    unreadable: Option<String>,
+}
+
+impl Received {
+    /// The request and where its reply goes, if it is an `R`; `None` if it is another one, or was read before.
+    pub fn read<R: Request>(&mut self) -> Option<(R, ReplyTo<R>)> {
+        let taken = self.taken.take_if(|taken| taken.request.name.as_bytes() == R::NAME.as_bytes())?;
+        match request::read(&taken.request.body) {
+            Ok(request) => Some((request, ReplyTo { back: self.answer(&taken), reply: PhantomData })),
+            Err(why) => {
+                self.unreadable = Some(why);
+                self.taken = Some(taken);
+                None
+            }
+        }
+    }
+
+    /// The name of the request; empty if it was read.
+    pub fn name(&self) -> &str {
+        let name = self.taken.as_ref().map(|taken| taken.request.name.as_bytes());
+        name.and_then(|name| std::str::from_utf8(name).ok()).unwrap_or_default()
+    }
+
+    /// The request as bytes, for a child that reads them itself; `None` if it was read. A typed request is MessagePack with field names.
+    pub fn into_raw(mut self) -> Option<(Bytes, ReplyTo<()>)> {
+        let taken = self.taken.take()?;
+        let back = self.answer(&taken);
+        Some((for_released(taken.request.body), ReplyTo { back, reply: PhantomData }))
+    }
+
+    /// Gives the request back: whoever called learns this reason, and that nothing was done.
+    pub fn refuse(mut self, why: impl fmt::Display) {
+        if let Some(taken) = self.taken.take() {
+            end(self.ctx.exchange(), taken.back, Err(Ended::Refused(why.to_string())));
+        }
+    }
+
+    /// The child has it now. Who wants no reply is told so.
+    fn answer(&self, taken: &Taken) -> Answering {
+        if !taken.request.wants_reply {
+            end(self.ctx.exchange(), taken.back, Ok(Bytes::new()));
+        }
+        Answering { exchange: self.ctx.exchange().clone(), back: taken.request.wants_reply.then_some(taken.back) }
+    }
+}
+
+fn end(exchange: &Arc<Exchange>, back: Back, how: Result<Bytes, Ended>) {
+    exchange.with(|calls, now| calls.reply(now, back, how));
+}
+
+impl Drop for Received {
+    fn drop(&mut self) {
+        if let Some(taken) = self.taken.take() {
+            let how = self.unreadable.take().map_or(Ended::Unknown, Ended::Unreadable);
+            self.ctx.leave_unread(taken.back, how);
+        }
+    }
+}
+
+impl fmt::Debug for Received {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Received").field("name", &self.name()).finish_non_exhaustive()
+    }
+}
+
+/// Where the reply to a request goes. If it is dropped, whoever called learns that there is none.
+#[must_use = "whoever called waits for a reply"]
+pub struct ReplyTo<R> {
+    back: Answering,
+    reply: PhantomData<fn(R)>,
+}
+
+struct Answering {
+    exchange: Arc<Exchange>,
+    /// `None` if nobody waits for a reply.
+    back: Option<Back>,
+}
+
+impl Answering {
+    fn send(&mut self, body: Result<Bytes, String>) {
+        let Some(back) = self.back.take() else { return };
+        let max = self.exchange.body_bytes_max;
+        let how = match body {
+            Ok(body) if body.len() > max => {
+                Err(Ended::Unsent(format!("it has {} bytes, and {max} are the most", body.len())))
+            }
+            Ok(body) => Ok(body),
+            Err(why) => Err(Ended::Unsent(why)),
+        };
+        end(&self.exchange, back, how);
+    }
+}
+
+impl Drop for Answering {
+    fn drop(&mut self) {
+        if let Some(back) = self.back.take() {
+            let how = if std::thread::panicking() { Ended::Crashed } else { Ended::Dropped };
+            end(&self.exchange, back, Err(how));
+        }
+    }
+}
+
+impl<R: Request> ReplyTo<R> {
+    /// Replies. Returns at once; nobody waits for who called.
+    pub fn send(mut self, reply: R::Reply) {
+        self.back.send(request::write(&reply));
+    }
+}
+
+impl<R> ReplyTo<R> {
+    /// Refuses the request for what it asks: whoever called learns this reason, and that nothing was done. See to it that nothing was.
+    ///
+    /// Whoever [sends](crate::ChildRef::send) and waits for no reply does not learn it.
+    pub fn refuse(mut self, why: impl fmt::Display) {
+        if let Some(back) = self.back.back.take() {
+            end(&self.back.exchange, back, Err(Ended::Refused(why.to_string())));
+        }
+    }
+}
+
+impl ReplyTo<()> {
+    /// Replies with bytes, to [`ChildRef::call_raw`](crate::ChildRef::call_raw).
+    pub fn send_raw(mut self, reply: impl Into<Bytes>) {
+        self.back.send(Ok(reply.into()));
+    }
+}
+
+impl<R> fmt::Debug for ReplyTo<R> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ReplyTo").finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,263 @@
+//! Streams for calls: two tasks' work in one, which moves messages both ways.
+
+use std::future::poll_fn;
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::Poll;
+use std::time::Duration;
+
+use bytes::{Buf, Bytes, BytesMut};
+use serde::de::DeserializeOwned;
+use socket2::{SockRef, TcpKeepalive};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tokio::task::yield_now;
+
+use super::Exchange;
+use super::client_server::Reception;
+use super::connections::Signals;
+use crate::logging::line;
+use crate::proto::crdt::Abilities;
+use crate::proto::rpc::{Answer, Hearing, Incoming, Malformed, Question, Seals, Sending};
+use crate::proto::{ConnId, InstanceId, ScopeId};
+use crate::runtime::net::frames::{self, Decoder};
+
+/// A client asks its node for a sign of life when it has heard nothing for so long.
+const PING_AFTER: Duration = Duration::from_millis(500);
+/// After so many in vain it gives the node up: a little later than members would, and within the usual time of a call.
+const PINGS_MAX: u32 = 5;
+/// After so long without a packet, the kernel probes an accepted connection. A caller that runs pings more often.
+const PROBE_AFTER: Duration = Duration::from_secs(5);
+
+/// A stream on which both ends have shaken hands, on its way from the protocol loop to here.
+pub(in crate::runtime) struct Handover {
+    pub(in crate::runtime) peer: InstanceId,
+    pub(in crate::runtime) abilities: Abilities,
+    pub(in crate::runtime) seals: Seals,
+    /// The scope, if either end is a client.
+    pub(in crate::runtime) client_of: Option<ScopeId>,
+    /// What came before the loop had given it away.
+    pub(in crate::runtime) early: Vec<Bytes>,
+    /// Whether the protocol has closed it meanwhile.
+    pub(in crate::runtime) is_closing: bool,
+}
+
+impl Handover {
+    /// Serves the stream from now on.
+    pub(in crate::runtime) fn complete(
+        self,
+        conn: ConnId,
+        stream: std::net::TcpStream,
+        rest: BytesMut,
+        exchange: &Arc<Exchange>,
+    ) {
+        // Before the task runs, so that whatever the protocol loop says next finds the connection.
+        exchange.with(|calls, now| match (conn.is_accepted(), self.client_of) {
+            (true, Some(_)) => calls.accepted_client(now, conn, self.peer, self.abilities),
+            (true, None) => calls.accepted(conn, self.peer, self.abilities),
+            (false, _) => calls.opened(now, self.peer, conn, self.abilities),
+        });
+        let held = Held { exchange: exchange.clone(), conn };
+        exchange.keep(conn, self.peer, |signals| async move {
+            if let Err(error) = serve(self, stream, rest, signals, &held).await {
+                line!([conn, error = error.to_string()], debug!(?conn, %error, "a stream for calls has ended"));
+            }
+        });
+    }
+}
+
+/// However the task of a stream ends, its calls end with it.
+struct Held {
+    exchange: Arc<Exchange>,
+    conn: ConnId,
+}
+
+impl Drop for Held {
+    fn drop(&mut self) {
+        self.exchange.ended(self.conn);
+    }
+}
+
+async fn serve(
+    handover: Handover,
+    stream: std::net::TcpStream,
+    rest: BytesMut,
+    signals: Signals,
+    held: &Held,
+) -> io::Result<()> {
+    let Held { exchange, conn } = held;
+    if conn.is_accepted() {
+        expect_keepalives(&stream, handover.client_of.is_some());
+    }
+    let mut stream = TcpStream::from_std(stream)?;
+    let Handover { seals: Seals { sending, hearing }, client_of, early, .. } = handover;
+    let (reader, writer) = stream.split();
+    let (is_crowded, has_heard) = (&AtomicBool::new(false), &AtomicBool::new(true));
+    let (decoder, incoming) = (Decoder::going_on(rest), Incoming::default());
+    let reader = Reader { reader, decoder, hearing, incoming, early, is_crowded, has_heard };
+    if conn.is_accepted() {
+        let mut reception = client_of.map(|scope| Reception::new(exchange.clone(), *conn, scope, signals.drains));
+        let check_mark = exchange.check_mark();
+        let hear = |question: &mut Vec<Question>, read| {
+            reception.iter_mut().for_each(|reception| reception.take_errands(question));
+            exchange.with(|calls, now| {
+                question.drain(..).for_each(|question| calls.handle_question(now, *conn, question, &check_mark));
+                calls.note_progress(now, *conn, read);
+            });
+        };
+        tokio::select! {
+            ended = reader.run(hear) => ended,
+            ended = write(writer, sending, exchange, *conn, is_crowded) => ended,
+            () = exchange.confirm_checks(signals.checks) => Ok(()),
+        }
+    } else {
+        let hear = |answers: &mut Vec<Answer>, _| {
+            if !answers.is_empty() {
+                exchange
+                    .with(|calls, now| answers.drain(..).for_each(|answer| calls.handle_answer(now, *conn, answer)));
+            }
+        };
+        tokio::select! {
+            ended = reader.run(hear) => ended,
+            ended = write(writer, sending, exchange, *conn, is_crowded) => ended,
+            () = silence(exchange, *conn, has_heard), if client_of.is_some() => Err(io::ErrorKind::TimedOut.into()),
+            () = death(exchange, *conn, has_heard), if client_of.is_none() => Err(io::ErrorKind::TimedOut.into()),
+        }
+    }
+}
+
+/// Has the kernel close an accepted connection whose peer has vanished. Its kernel answers for a peer that is only busy.
+///
+/// Keepalives cover an idle connection. With data in flight, a member replaces the connection itself; a client that has vanished can't, so
+/// it has 10 s to accept more of it.
+fn expect_keepalives(stream: &std::net::TcpStream, is_client: bool) {
+    let (socket, keepalive) = (SockRef::from(stream), TcpKeepalive::new().with_time(PROBE_AFTER));
+    #[cfg(any(target_os = "linux", target_os = "android", target_os = "macos", target_os = "freebsd"))]
+    let keepalive = keepalive.with_interval(Duration::from_secs(1)).with_retries(5);
+    // The connection works without either, so a system that refuses one is let be.
+    let _ = socket.set_tcp_keepalive(&keepalive);
+    if is_client {
+        #[cfg(any(target_os = "linux", target_os = "android"))]
+        let _ = socket.set_tcp_user_timeout(Some(2 * PROBE_AFTER));
+    }
+}
+
+/// Sleeps, and then lets the runtime poll its sockets: if it was blocked meanwhile, what has come is read before silence is judged.
+async fn pause(exchange: &Exchange, duration: Duration) {
+    exchange.timers.sleep(duration).await;
+    yield_now().await;
+}
+
+/// Ends when a connection to a member is dead.
+async fn death(exchange: &Arc<Exchange>, conn: ConnId, has_heard: &AtomicBool) {
+    while let Some(next) = exchange.with(|calls, now| calls.tick(now, conn, has_heard.swap(false, Ordering::Relaxed))) {
+        pause(exchange, next).await;
+    }
+    exchange.dead_connections.fetch_add(1, Ordering::Relaxed);
+    line!(
+        [conn],
+        warn!(?conn, "a connection for calls has gone dead and is replaced; check firewalls between the nodes")
+    );
+}
+
+/// Ends when the node of a client has fallen silent. Pings are counted and not time, so that a client that stood still blames nobody.
+async fn silence(exchange: &Arc<Exchange>, conn: ConnId, has_heard: &AtomicBool) {
+    let mut pings = 0;
+    while pings <= PINGS_MAX {
+        pause(exchange, PING_AFTER).await;
+        if has_heard.swap(false, Ordering::Relaxed) {
+            pings = 0;
+        } else {
+            pings += 1;
+            exchange.with(|calls, now| calls.ping(now, conn));
+        }
+    }
+}
+
+struct Reader<'a, R> {
+    reader: R,
+    decoder: Decoder,
+    hearing: Hearing,
+    incoming: Incoming,
+    early: Vec<Bytes>,
+    /// Whether several messages came at once.
+    is_crowded: &'a AtomicBool,
+    /// Set whenever bytes come.
+    has_heard: &'a AtomicBool,
+}
+
+impl<R: AsyncRead + Unpin> Reader<'_, R> {
+    /// Gives what comes to `hear`, all that was read at once together, with the number of bytes read.
+    async fn run<M: DeserializeOwned>(mut self, mut hear: impl FnMut(&mut Vec<M>, usize)) -> io::Result<()> {
+        let (mut opened, mut heard, mut read) = (Vec::new(), Vec::new(), 0);
+        for frame in std::mem::take(&mut self.early) {
+            self.take(&frame, &mut opened, &mut heard)?;
+        }
+        loop {
+            while let Some(frame) = self.decoder.next().map_err(|_| malformed())? {
+                self.take(&frame, &mut opened, &mut heard)?;
+            }
+            if !heard.is_empty() {
+                self.is_crowded.store(heard.len() > 1, Ordering::Relaxed);
+            }
+            hear(&mut heard, read);
+            read = self.reader.read_buf(self.decoder.buffer()).await?;
+            if read == 0 {
+                return Ok(());
+            }
+            self.has_heard.store(true, Ordering::Relaxed);
+        }
+    }
+
+    fn take<M: DeserializeOwned>(&mut self, frame: &[u8], opened: &mut Vec<u8>, heard: &mut Vec<M>) -> io::Result<()> {
+        let read = self.hearing.open(frame, opened);
+        read.and_then(|()| self.incoming.read(opened, |message| heard.push(message))).map_err(|Malformed| malformed())
+    }
+}
+
+fn malformed() -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, "no node of haulout sends this")
+}
+
+/// Sends what there is, as much at once as waits.
+async fn write(
+    mut writer: impl AsyncWrite + Unpin,
+    mut sending: Sending,
+    exchange: &Arc<Exchange>,
+    conn: ConnId,
+    is_crowded: &AtomicBool,
+) -> io::Result<()> {
+    loop {
+        let mut frame = next_frame(exchange, conn, is_crowded).await;
+        sending.seal(&mut frame);
+        let head = frames::head(&frame);
+        writer.write_all_buf(&mut Buf::chain(&head[..], &frame[..])).await?;
+    }
+}
+
+/// Waits for something to send.
+///
+/// What came last has woken tasks that are about to say something too, if it was more than one message. A worker of tokio runs who
+/// sends right after the first of them, so that each message would cost a system call here and another one at the other end. So
+/// the others are let through first.
+async fn next_frame(exchange: &Arc<Exchange>, conn: ConnId, is_crowded: &AtomicBool) -> Vec<u8> {
+    let mut has_waited = false;
+    loop {
+        let next = poll_fn(|cx| {
+            exchange.with(|calls, now| {
+                if !has_waited && is_crowded.load(Ordering::Relaxed) && calls.has_frame(conn) {
+                    return Poll::Ready(None);
+                }
+                calls
+                    .next_frame(now, conn, || cx.waker().clone())
+                    .map_or(Poll::Pending, |frame| Poll::Ready(Some(frame)))
+            })
+        });
+        match next.await {
+            Some(frame) => return frame,
+            None => yield_now().await,
+        }
+        has_waited = true;
+    }
+}

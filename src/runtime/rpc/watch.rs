@@ -1,0 +1,95 @@
+//! Watching a child: where it runs, and how it ends.
+
+use std::fmt;
+
+use tokio::task::coop::consume_budget;
+
+use super::child_ref::ChildRef;
+use crate::error::WatchError;
+use crate::runtime::api::supervisor::BoxCall;
+use crate::status::{ChildStatus, Outcome};
+
+impl ChildRef {
+    /// Watches where the child runs and how it ends, also if it is started only later. While the child is live that costs no message
+    /// between nodes; at its end each member is asked once.
+    ///
+    /// # Example
+    /// ```no_run
+    /// # async fn example(supervisor: haulout::Supervisor) -> Result<(), haulout::WatchError> {
+    /// let mut watch = supervisor.child("account-7").watch();
+    /// loop {
+    ///     println!("{}", watch.next().await?); // it runs on node-2 in epoch 4.1
+    /// }
+    /// # }
+    /// ```
+    pub fn watch(&self) -> ChildWatch {
+        ChildWatch { child: self.clone(), known: None, asked: None }
+    }
+
+    /// Waits until the child has ended for good, without a time limit, and says how its last run has. It may have ended before.
+    ///
+    /// `None` if it was terminated or never started, or if its outcome is lost. Only the node of the last run keeps that: for its last
+    /// 16,384 completed children of the scope, and until the id is used again.
+    ///
+    /// # Errors
+    /// [`WatchError`] if the node or client of this handle can't tell.
+    ///
+    /// # Example
+    /// ```no_run
+    /// # async fn example(supervisor: haulout::Supervisor) -> Result<(), haulout::BoxError> {
+    /// use haulout::{ChildSpec, Outcome, Restart};
+    ///
+    /// supervisor.start_child(ChildSpec::raw("export-7", "export", "2026")?.restart(Restart::Temporary)).await?;
+    /// let has_succeeded = supervisor.child("export-7").ended().await? == Some(Outcome::Success);
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub async fn ended(&self) -> Result<Option<Outcome>, WatchError> {
+        let mut watch = self.watch();
+        loop {
+            match watch.next().await? {
+                ChildStatus::Completed { outcome, .. } => return Ok(Some(outcome)),
+                ChildStatus::Gone => return Ok(None),
+                ChildStatus::Running(_) | ChildStatus::NotRunning(_) => {}
+            }
+        }
+    }
+
+    async fn status_after(self, known: Option<ChildStatus>) -> Result<ChildStatus, WatchError> {
+        consume_budget().await;
+        let held = self.held?;
+        Ok(match &held.access.gateway {
+            Some(gateway) => gateway.watch(held.to.id(), known).await?,
+            None => held.access.exchange.watch(&held.to, known).await?,
+        })
+    }
+}
+
+/// How a child stands, now and whenever that changes; from [`ChildRef::watch`].
+#[must_use = "nothing is watched until next is awaited"]
+pub struct ChildWatch {
+    child: ChildRef,
+    known: Option<ChildStatus>,
+    /// Kept if `next` is dropped, or a `select!` that turns quickly would never see the answer.
+    asked: Option<BoxCall<Result<ChildStatus, WatchError>>>,
+}
+
+impl ChildWatch {
+    /// The first time, how the child stands; after that it waits for a change. Changes do not queue up, so whoever is slow skips
+    /// some. Safe in `select!`.
+    ///
+    /// # Errors
+    /// [`WatchError`] if the node or client of this handle can't tell.
+    pub async fn next(&mut self) -> Result<ChildStatus, WatchError> {
+        let ask = || -> BoxCall<_> { Box::pin(self.child.clone().status_after(self.known.clone())) };
+        let status = self.asked.get_or_insert_with(ask).await;
+        self.asked = None;
+        Ok(self.known.insert(status?).clone())
+    }
+}
+
+impl fmt::Debug for ChildWatch {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ChildWatch").field("child", &self.child).field("known", &self.known).finish_non_exhaustive()
+    }
+}

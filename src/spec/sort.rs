@@ -1,0 +1,88 @@
+//! Puts long lists of large things in the order of their ids, without a second list of them.
+
+use super::ChildId;
+
+/// What is sorted are numbers of so many bytes of an id, and its place in the list in the remaining bits.
+const LEAD_BYTES: usize = 12;
+const PLACE_BITS: usize = 128 - 8 * LEAD_BYTES;
+/// About as many reads of memory as a processor has under way.
+const SWAPS_AT_ONCE: usize = 24;
+
+/// The places of a list in the order of its ids, and apart from them those whose id comes again later in the list.
+pub(super) fn order_by_id<T>(list: &[T], id: impl Fn(&T) -> &ChildId) -> (Vec<u32>, Vec<u32>) {
+    let Some(first) = list.first().map(|first| id(first).as_bytes()) else { return Default::default() };
+    let shared = list.iter().fold(first.len(), |shared, one| {
+        first[..shared].iter().zip(id(one).as_bytes()).take_while(|(one, other)| one == other).count()
+    });
+    // The bytes behind what all share nearly always decide. Here they lie side by side, as numbers.
+    let lead = |one: &T| {
+        let bytes = id(one).as_bytes()[shared..].iter().take(LEAD_BYTES).zip((0..16).rev());
+        bytes.fold(0, |lead, (byte, at)| lead | u128::from(*byte) << (8 * at))
+    };
+    let mut order: Vec<u128> = list.iter().zip(0..).map(|(one, place)| lead(one) | place).collect();
+    order.sort_unstable();
+    let id_of = |entry: &u128| id(&list[*entry as u32 as usize]);
+    let (mut places, mut repeated) = (Vec::with_capacity(list.len()), Vec::new());
+    for tied in order.chunk_by_mut(|one, other| one >> PLACE_BITS == other >> PLACE_BITS) {
+        tied.sort_unstable_by(|one, other| id_of(one).cmp(id_of(other)).then(other.cmp(one)));
+        for equal in tied.chunk_by(|one, other| id_of(one) == id_of(other)) {
+            places.push(equal[0] as u32);
+            repeated.extend(equal[1..].iter().map(|entry| *entry as u32));
+        }
+    }
+    (places, repeated)
+}
+
+/// Sorts by id. Of those with one id the last one stays.
+pub(crate) fn sort_by_id<T>(list: &mut Vec<T>, id: impl Fn(&T) -> &ChildId) {
+    let (mut places, repeated) = order_by_id(list, &id);
+    let len = places.len();
+    places.extend(repeated);
+    let mut swaps = Vec::new();
+    for start in 0..list.len() {
+        let mut to = start;
+        while let from = std::mem::replace(&mut places[to], to as u32) as usize
+            && from != start
+        {
+            swaps.push((std::mem::replace(&mut to, from), from));
+            if swaps.len() == SWAPS_AT_ONCE {
+                swap_all(list, &mut swaps, &id);
+            }
+        }
+    }
+    swap_all(list, &mut swaps, &id);
+    list.truncate(len);
+}
+
+/// All are read first, so that they wait for memory together.
+fn swap_all<T>(list: &mut [T], swaps: &mut Vec<(usize, usize)>, id: impl Fn(&T) -> &ChildId) {
+    for (_, from) in swaps.iter() {
+        std::hint::black_box(id(&list[*from]).as_bytes().len());
+    }
+    swaps.drain(..).for_each(|(to, from)| list.swap(to, from));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::proto::base::hash::fmix64;
+
+    /// Goal: the order is that of a plain sort. Method: lists of ids of two bytes, one of them 0, so that many are equal, begin alike
+    /// for longer than a lead, or differ only in length; behind beginnings of any length that all share.
+    #[test]
+    fn the_order_is_that_of_a_plain_sort() {
+        for len in 0..200 {
+            let id = |number: u64| {
+                let bits = fmix64(len << 32 | number);
+                let own = (0..=bits % 16).map(|at| u8::from((bits >> (8 + 3 * at)).is_multiple_of(8)));
+                ChildId::new((0..len as u8 % 30).chain(own).collect::<Vec<_>>()).unwrap()
+            };
+            let mut list: Vec<_> = (0..len).map(|number| (id(number), std::cmp::Reverse(number))).collect();
+            let mut expected = list.clone();
+            expected.sort();
+            expected.dedup_by_key(|(id, _)| id.clone());
+            sort_by_id(&mut list, |(id, _)| id);
+            assert_eq!(list, expected);
+        }
+    }
+}
