@@ -19,14 +19,32 @@ thread_local! {
     static TAKER: OnceCell<Box<dyn Fn(Line)>> = const { OnceCell::new() };
 }
 
-/// Writes a line: `line!([from, reason = error.reason()], debug!(%from, %reason, "a stream ended"))`. The macro of `tracing`
-/// decides about its level, fields, target and message, as everywhere else. In brackets is what of its surroundings the line
-/// needs: these values are copied, and only if the level is on.
+/// The log targets. Users filter on them, so they are stable and documented in the operator's guide.
+///
+/// None may begin with `haulout::child`: that is the target of the span around a child, and filters match by prefix.
+pub(crate) mod target {
+    /// Starting, leaving, configuration and the health of the process.
+    pub(crate) const NODE: &str = "haulout::node";
+    /// Seeds, joining and failure detection.
+    pub(crate) const MEMBERSHIP: &str = "haulout::membership";
+    /// Sockets, connections, handshakes and keys.
+    pub(crate) const NET: &str = "haulout::net";
+    /// The events of a scope: its members, its children and their state.
+    pub(crate) const SCOPE: &str = "haulout::scope";
+    /// Calls to children.
+    #[cfg(feature = "runtime")]
+    pub(crate) const CALLS: &str = "haulout::calls";
+}
+
+/// Writes a line: `line!(NET, [from, reason = error.reason()], debug!(%from, %reason, "a connection ended"))`.
+///
+/// The first argument names a [`target`]. The brackets list the values that the line captures; they are copied only if the level
+/// is enabled. The `tracing` macro gives the level, the fields and the message.
 macro_rules! line {
-    ([$($name:ident $(= $value:expr)?),*], $level:ident!($($line:tt)*)) => {
+    ($target:ident, [$($name:ident $(= $value:expr)?),*], $level:ident!($($line:tt)*)) => {
         if $crate::logging::is_on($crate::logging::line!(@level $level)) {
             $($crate::logging::line!(@copy $name $(= $value)?);)*
-            $crate::logging::write(move || tracing::$level!($($line)*));
+            $crate::logging::write(move || tracing::$level!(target: $crate::logging::target::$target, $($line)*));
         }
     };
     (@copy $name:ident) => { let $name = $name.to_owned(); };
@@ -82,6 +100,6 @@ mod tests {
     #[test]
     fn nothing_is_copied_for_a_line_that_nobody_wants() {
         let have = || -> u32 { unreachable!("it is not wanted") };
-        line!([value = have()], trace!(value, "a line"));
+        line!(NODE, [value = have()], trace!(value, "a line"));
     }
 }

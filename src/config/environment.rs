@@ -38,7 +38,11 @@ impl Config {
         let (config, unknown) = from_variables(std::env::vars_os());
         if !unknown.is_empty() {
             let names = unknown.join(", ");
-            line!([names], warn!(%names, "environment variables with our prefix are no settings; correct their names"));
+            line!(
+                NODE,
+                [names],
+                warn!(%names, "environment variables with our prefix are no settings; correct their names")
+            );
         }
         config
     }

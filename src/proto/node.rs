@@ -604,7 +604,7 @@ impl Node {
             has_changed = true;
             match change {
                 Change::Up(identity) => {
-                    line!([identity], info!(member = ?identity, "member up"));
+                    line!(NODE, [identity], info!(member = ?identity, "member up"));
                     let now = self.cx.now;
                     self.cx.peers.insert(
                         identity.instance,
@@ -617,11 +617,11 @@ impl Node {
                     self.send_roots(identity);
                 }
                 Change::Renamed(identity) => {
-                    line!([identity], debug!(member = ?identity, "member has a new identity"));
+                    line!(NODE, [identity], debug!(member = ?identity, "member has a new identity"));
                     self.send_roots(identity);
                 }
                 Change::Down(identity) => {
-                    line!([identity], info!(member = ?identity, "member down"));
+                    line!(NODE, [identity], info!(member = ?identity, "member down"));
                     gone.insert(identity.instance);
                 }
                 Change::Rejoined => self.rejoined(),
@@ -631,7 +631,11 @@ impl Node {
                     self.stop_what_was_taken_over();
                 }
                 Change::AddressConflict => {
-                    line!([], error!("another process speaks from this node's address; stop it, or give each its own"));
+                    line!(
+                        NODE,
+                        [],
+                        error!("another process speaks from this node's address; stop it, or give each its own")
+                    );
                     for scope in self.scopes.keys() {
                         self.cx.outputs.push_back(Output::Event { scope: *scope, event: Event::AddressConflict });
                     }
@@ -686,6 +690,7 @@ impl Node {
     /// The others had declared this node down.
     fn rejoined(&mut self) {
         line!(
+            NODE,
             [identity = self.cx.me()],
             warn!(
                 ?identity,

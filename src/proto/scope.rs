@@ -223,6 +223,7 @@ impl Scope {
         let lists = Lists::new(id, setup.children);
         if !record.add_abilities(cx.abilities(), lists.hash()) {
             line!(
+                SCOPE,
                 [scope = id],
                 warn!(
                     ?scope,

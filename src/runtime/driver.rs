@@ -317,6 +317,7 @@ impl Driver {
             Woken::RuntimeGone => {
                 self.exit.runtime_gone = true;
                 line!(
+                    NODE,
                     [node = self.name.clone()],
                     warn!(
                         node = &*node,
@@ -372,7 +373,7 @@ impl Driver {
     }
 
     async fn catch_up(&mut self, now: Time) {
-        line!([now], debug!(?now, "woken late; reading what waits before any timer fires"));
+        line!(NODE, [now], debug!(?now, "woken late; reading what waits before any timer fires"));
         while self.clock.now().since(now) < CATCH_UP_MAX {
             // One turn for the I/O driver, and the next for the streams that it woke.
             tokio::task::yield_now().await;
@@ -394,12 +395,12 @@ impl Driver {
             }
             match self.datagrams.try_recv_from(&mut self.scratch) {
                 Ok((length, from)) => {
-                    line!([from, length], trace!(%from, length, "datagram received"));
+                    line!(NODE, [from, length], trace!(%from, length, "datagram received"));
                     self.node.write().handle_datagram(now, from, &self.scratch[..length]);
                 }
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return taken,
                 // An earlier datagram of ours could not be delivered; the socket is as good as before.
-                Err(error) => line!([error = error.to_string()], trace!(%error, "receiving a datagram failed")),
+                Err(error) => line!(NODE, [error = error.to_string()], trace!(%error, "receiving a datagram failed")),
             }
         }
         BATCH_MAX
@@ -492,7 +493,7 @@ impl Driver {
             Inbound::Accepted { stream, from } => match self.streams.accept(stream) {
                 Some(conn) => self.node.write().handle_stream(now, conn, StreamEvent::Accepted { from }),
                 None => {
-                    line!([from], debug!(%from, "a stream is refused: limits.streams_max are open"));
+                    line!(NODE, [from], debug!(%from, "a stream is refused: limits.streams_max are open"));
                     self.counted.streams_refused += 1;
                 }
             },
@@ -528,11 +529,12 @@ impl Driver {
                 match ending {
                     Ending::Refused => event = StreamEvent::Refused,
                     Ending::Lost(error) => {
-                        line!([conn, error = error.to_string()], trace!(?conn, %error, "a stream ended"))
+                        line!(NODE, [conn, error = error.to_string()], trace!(?conn, %error, "a stream ended"))
                     }
                     Ending::HandedOver(_) => {}
                     Ending::Oversized(announced) => {
                         line!(
+                            NODE,
                             [conn, announced],
                             debug!(?conn, announced, "a stream is closed: it announced a frame that is too large")
                         );
@@ -562,9 +564,9 @@ impl Driver {
             while let Some(transmit) = self.node.write().poll_transmit(now) {
                 idle = false;
                 let (to, length) = (transmit.to, transmit.bytes.len());
-                line!([to, length], trace!(%to, length, "datagram sent"));
+                line!(NODE, [to, length], trace!(%to, length, "datagram sent"));
                 if let Err(error) = self.datagrams.try_send_to(transmit.bytes, to) {
-                    line!([to, error = error.to_string()], trace!(%to, %error, "a datagram could not be sent"));
+                    line!(NODE, [to, error = error.to_string()], trace!(%to, %error, "a datagram could not be sent"));
                     self.counted.datagrams_unsent += 1;
                 }
             }
@@ -715,6 +717,7 @@ impl Driver {
             Reply::Left(Ok(()) | Err(LeaveError::StatesLost { .. })) => return self.exit.left = true,
             Reply::Left(Err(LeaveError::StillRunning { children })) => {
                 line!(
+                    NODE,
                     [children],
                     warn!(
                         ?children,
@@ -725,7 +728,7 @@ impl Driver {
             // A user's own call to leave is under way.
             Reply::Left(Err(LeaveError::Unavailable(_))) | Reply::Unavailable(Unavailable::Leaving) => {}
             reply => {
-                line!([reply], warn!(?reply, "this node could not leave and tries again; see the reply"));
+                line!(NODE, [reply], warn!(?reply, "this node could not leave and tries again; see the reply"));
             }
         }
         self.exit.leave_at = Some(now + LEAVE_RETRY);

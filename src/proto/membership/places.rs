@@ -64,6 +64,7 @@ impl Membership {
         if free == 0 && self.places.tells(now, true) {
             let members_max = self.places.max;
             line!(
+                MEMBERSHIP,
                 [members_max],
                 warn!(members_max, "as many members live as limits.members_max allows, so others stay out; raise it")
             );
@@ -83,6 +84,7 @@ impl Membership {
         if self.known() < before && self.places.tells(now, false) {
             let members_max = self.places.max;
             line!(
+                MEMBERSHIP,
                 [members_max],
                 warn!(
                     members_max,

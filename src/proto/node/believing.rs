@@ -109,7 +109,7 @@ impl Node {
         self.cx.codec.set_keys(keys);
         let cx = &mut self.cx;
         cx.links.close_unkeyed(&cx.codec, &mut cx.outputs);
-        line!([count], info!(count, "the keyring was replaced"));
+        line!(NET, [count], info!(count, "the keyring was replaced"));
         Ok(())
     }
 

@@ -58,6 +58,7 @@ impl Node {
             let member = self.diallers.remove(&conn).map(|dialler| dialler.hello.name).unwrap_or_default();
             if self.cx.notices.note(self.cx.now, Notice::Stranger(from.ip())).is_some() {
                 line!(
+                    MEMBERSHIP,
                     [from, member, to],
                     warn!(%from, %member, addr = %to, "another node is not let in, since no datagram reaches it; open its port for UDP")
                 );

@@ -246,11 +246,13 @@ impl Node {
         match &self.cx.standing {
             Standing::Refused { by, reason } => {
                 line!(
+                    MEMBERSHIP,
                     [by, reason],
                     warn!(seed = %by, %reason, "a node refused this one, so it runs no children; see the reason")
                 );
             }
             Standing::Unheard { seed } => line!(
+                MEMBERSHIP,
                 [seed],
                 warn!(
                     %seed,
@@ -259,6 +261,7 @@ impl Node {
                 )
             ),
             Standing::OtherIpVersion { seed } => line!(
+                MEMBERSHIP,
                 [seed, addr = self.cx.me().addr],
                 warn!(
                     %seed,
@@ -268,6 +271,7 @@ impl Node {
                 )
             ),
             Standing::Alone if !seeds.is_empty() && self.has_had_members => line!(
+                MEMBERSHIP,
                 [seeds],
                 warn!(
                     ?seeds,
@@ -276,6 +280,7 @@ impl Node {
                 )
             ),
             Standing::Alone if !seeds.is_empty() => line!(
+                MEMBERSHIP,
                 [seeds],
                 warn!(
                     ?seeds,
@@ -283,8 +288,10 @@ impl Node {
                      check the seeds and that their port is open for UDP and TCP"
                 )
             ),
-            Standing::Alone => line!([], info!("this node has no seeds, and is alone until others join it")),
-            Standing::Looking => line!([seeds], info!(?seeds, "this node looks for its seeds")),
+            Standing::Alone => {
+                line!(MEMBERSHIP, [], info!("this node has no seeds, and is alone until others join it"))
+            }
+            Standing::Looking => line!(MEMBERSHIP, [seeds], info!(?seeds, "this node looks for its seeds")),
             Standing::Member => {}
         }
     }

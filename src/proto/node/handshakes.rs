@@ -179,6 +179,7 @@ impl Node {
             let is_news = !matches!(hello.purpose, Purpose::Watch | Purpose::Client(_));
             if is_news && self.cx.notices.note(self.cx.now, Notice::Stranger(from.ip())).is_some() {
                 line!(
+                    NET,
                     [from, name = hello.name.clone(), refusal],
                     warn!(%from, member = %name, ?refusal, "another node was refused; see the refusal")
                 );
@@ -430,7 +431,7 @@ impl Node {
         }
         // Where the whole cluster refuses it, the log says so already.
         if !matches!(self.cx.standing, Standing::Refused { .. }) {
-            line!([by, reason], warn!(seed = %by, %reason, "a node refused this one; see the reason"));
+            line!(NET, [by, reason], warn!(seed = %by, %reason, "a node refused this one; see the reason"));
         }
         for scope in self.scopes.keys() {
             let event = Event::JoinRefused { seed: by, reason: reason.into() };

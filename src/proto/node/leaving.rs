@@ -83,7 +83,7 @@ impl Node {
             self.look_whether_left();
             return;
         }
-        line!([], info!("leaving"));
+        line!(NODE, [], info!("leaving"));
         self.leaving = Some(Leaving {
             began: self.cx.now,
             requests: vec![request],
@@ -198,6 +198,7 @@ impl Node {
             Some((since, longest)) if runs_anything && now.since(since) >= longest.saturating_add(STUCK_AFTER) => {
                 let running: Vec<ChildId> = self.scopes.values().flat_map(|scope| scope.holding_here()).collect();
                 line!(
+                    NODE,
                     [running],
                     error!(children = ?running, "children have not ended although they were aborted; mend their code")
                 );
@@ -299,6 +300,7 @@ impl Node {
             let children = scope.last_copies();
             if children > 0 {
                 line!(
+                    NODE,
                     [scope = scope.id, children],
                     warn!(
                         ?scope,
@@ -332,7 +334,7 @@ impl Node {
             self.cx.reply(request, Reply::Left(result.clone()));
         }
         self.cx.outputs.push_back(Output::Left);
-        line!([], info!("left"));
+        line!(NODE, [], info!("left"));
     }
 }
 

@@ -81,7 +81,7 @@ impl Node {
 
     pub(super) fn tell_refusal(&mut self, from: SocketAddr, reason: RefusalReason) {
         let Some(count) = self.refusals.note(self.cx.now, reason) else { return };
-        line!([from, reason, count], warn!(%from, %reason, count, "input was refused; see the reason"));
+        line!(NET, [from, reason, count], warn!(%from, %reason, count, "input was refused; see the reason"));
         for scope in self.scopes.keys() {
             self.cx.event(*scope, Event::InputRefused { reason, count, from });
         }

@@ -45,7 +45,7 @@ impl Node {
         let has_paused = lateness >= pause_min && !self.has_left;
         if has_paused {
             self.cx.stats.pauses += 1;
-            line!([lateness], warn!(?lateness, "this process stood still; check the load of its host"));
+            line!(NODE, [lateness], warn!(?lateness, "this process stood still; check the load of its host"));
             self.begin_anew(lateness);
             self.hold_requests(gap);
         }

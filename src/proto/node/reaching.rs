@@ -22,6 +22,7 @@ impl Node {
         let (name, addr) = (known.first().map_or(String::new(), |(_, info)| info.name.to_string()), member.addr);
         match blocked {
             Blocked::DatagramsTo => line!(
+                MEMBERSHIP,
                 [name, addr],
                 warn!(
                     member = name,
@@ -30,6 +31,7 @@ impl Node {
                 )
             ),
             Blocked::DatagramsFrom => line!(
+                MEMBERSHIP,
                 [name, addr],
                 warn!(
                     member = name,
@@ -38,6 +40,7 @@ impl Node {
                 )
             ),
             Blocked::StreamsTo => line!(
+                MEMBERSHIP,
                 [name, addr],
                 warn!(member = name, %addr, "a member that is alive takes no streams of this node; open its port for TCP")
             ),

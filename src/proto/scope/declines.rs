@@ -233,6 +233,7 @@ impl Scope {
         let before = self.declines.kinds.insert(kind.clone(), experience).unwrap_or_default();
         if before.doubt.is_some() {
             line!(
+                SCOPE,
                 [kind = kind.clone()],
                 info!(%kind, "children of this kind start here again, so this node takes its share")
             );
@@ -407,6 +408,7 @@ impl Scope {
         let error = errors.last().unwrap_or_else(|| Arc::from("its starts fail"));
         let Some(experience) = self.declines.kinds.get_mut(kind) else { return };
         line!(
+            SCOPE,
             [scope = self.name.clone(), kind = kind.clone(), error = error.clone()],
             warn!(
                 scope = &*scope, %kind, %error,

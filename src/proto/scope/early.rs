@@ -194,6 +194,7 @@ impl Scope {
             return;
         }
         line!(
+            SCOPE,
             [id = key.id().clone(), error = error.clone()],
             warn!(child = %id, %error, "child can't start here, so it stays where it runs; see its error")
         );

@@ -119,6 +119,7 @@ impl Scope {
         if is_misfit && !group.is_misfit_told {
             let count = group.children.len() - group.spread.len();
             line!(
+                SCOPE,
                 [scope = self.name.clone(), group = name.to_owned(), count],
                 warn!(
                     scope = &*scope,

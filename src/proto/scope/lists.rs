@@ -213,6 +213,7 @@ impl Scope {
         let removed: Vec<ChildId> = std::mem::take(&mut self.lists.removed).into_iter().collect();
         if !removed.is_empty() {
             line!(
+                SCOPE,
                 [scope = self.name.clone(), removed],
                 warn!(
                     scope = &*scope,
@@ -299,6 +300,7 @@ impl Scope {
         if ended + replaced.len() > 0 {
             let (scope, replaced) = (self.name.clone(), replaced.len());
             line!(
+                SCOPE,
                 [scope, ended, replaced],
                 info!(scope = &*scope, ended, replaced, "start-up children follow the list")
             );

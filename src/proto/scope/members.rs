@@ -111,6 +111,7 @@ impl Scope {
                 if is_shadowed {
                     cx.stats.name_conflicts += 1;
                     line!(
+                        SCOPE,
                         [name, loser],
                         warn!(member = %name, addr = %loser, "two live members have one name; rename the one at addr")
                     );

@@ -157,7 +157,7 @@ impl Scope {
         cx.stats.refused_serial += 1;
         self.forged += 1;
         if self.forged.is_power_of_two() {
-            line!([dot], error!(%dot.n, "another process uses this node's instance id; stop one of them"));
+            line!(SCOPE, [dot], error!(%dot.n, "another process uses this node's instance id; stop one of them"));
         }
         if self.forged == 1 {
             cx.event(self.id, Event::SerialConflict);

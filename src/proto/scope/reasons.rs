@@ -87,6 +87,7 @@ impl Scope {
             let known = self.members.values().flat_map(|member| &member.record.kinds);
             let nearest = nearest(kind.as_str(), known.map(|kind| kind.as_str())).map(str::to_owned);
             line!(
+                SCOPE,
                 [scope = self.name.clone(), id = key.id().clone(), kind = kind.clone(), nearest],
                 warn!(
                     scope = &*scope, child = %id, %kind, nearest,

@@ -215,7 +215,7 @@ impl Scope {
         if self.settling.take().is_none() {
             return;
         }
-        line!([id = self.id], info!(scope = ?id, "settled"));
+        line!(SCOPE, [id = self.id], info!(scope = ?id, "settled"));
         self.drop_offers(cx);
         cx.entry.note_settled();
         let joined = self.owned.top() + 1;

@@ -105,6 +105,7 @@ fn keeps_state(old: &Record<Desired>, new: &Record<Desired>) -> bool {
 fn count_loss(cx: &mut Context, key: &ChildKey, reason: &'static str) {
     cx.stats.states_lost += 1;
     line!(
+        SCOPE,
         [id = key.id().clone(), reason],
         warn!(child = %id, reason, "the state that a child handed over is lost; see the reason")
     );
@@ -185,6 +186,7 @@ impl Scope {
         self.states.hold(key, run.epoch, Content::Missing(Missing::Counted), None);
         cx.stats.states_lost += 1;
         line!(
+            SCOPE,
             [id = key.id().clone(), error],
             warn!(child = %id, %error, "a child can't decode its state, so it starts again without it; see the error")
         );

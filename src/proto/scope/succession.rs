@@ -189,7 +189,7 @@ impl Scope {
         if self.has_older() && !cx.rules.lacks(Rule::PlacesAreTaken) {
             self.succession.waits_until = Some(cx.now + WAIT_MAX);
             cx.set_timer(LOOK_INTERVAL, Wakeup::Settle, Alarm::Place(self.id));
-            line!([scope = self.name.clone()], info!(scope = &*scope, "waiting for the place of an older node"));
+            line!(SCOPE, [scope = self.name.clone()], info!(scope = &*scope, "waiting for the place of an older node"));
             return Some("".into());
         }
         self.free_place()
@@ -251,7 +251,7 @@ impl Scope {
             && self.succession.waits_until.is_some()
             && !cx.draining
         {
-            line!([place], info!(%place, "taking the place of a node that leaves"));
+            line!(SCOPE, [place], info!(%place, "taking the place of a node that leaves"));
             self.take_place(cx, Some(place));
         }
     }

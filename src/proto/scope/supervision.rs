@@ -315,6 +315,7 @@ impl Scope {
     pub(super) fn tell_declined(&self, cx: &mut Context, key: &ChildKey, error: &Arc<str>) {
         cx.stats.declines += 1;
         line!(
+            SCOPE,
             [id = key.id().clone(), error = error.clone()],
             warn!(child = %id, %error, "child can't run here, so another node is tried; see its error")
         );
@@ -566,6 +567,7 @@ impl Scope {
         for key in wrong.iter().chain(&misplaced) {
             cx.stats.audit_repairs += 1;
             line!(
+                SCOPE,
                 [id = key.id().clone()],
                 error!(child = %id, "bug: the audit found a child in a wrong state and repaired it; report it")
             );

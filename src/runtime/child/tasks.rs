@@ -251,7 +251,11 @@ impl Tasks {
             let Some(overdue) = self.runs.get_mut(run) else { continue };
             overdue.deadline = None;
             let order = if overdue.phase == Phase::Stopping { Order::Abort } else { Order::GiveUp };
-            line!([id = overdue.ctx.id().clone(), order], debug!(child = %id, ?order, "a run is overdue and aborted"));
+            line!(
+                SCOPE,
+                [id = overdue.ctx.id().clone(), order],
+                debug!(child = %id, ?order, "a run is overdue and aborted")
+            );
             // Whoever was told to stop keeps that reason.
             overdue.ctx.give(order, Notice { reason: StopReason::StartTimeout, abort_at: Some(deadline) }).wake();
         }

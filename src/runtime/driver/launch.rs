@@ -140,6 +140,7 @@ fn run(launch: Launch) {
     let farewells =
         catch_unwind(AssertUnwindSafe(|| run_loop(launch, span, writing.clone()))).unwrap_or_else(|panic| {
             line!(
+                NODE,
                 [panic = panic_text(&*panic).to_owned()],
                 error!(
                     panic,
@@ -228,17 +229,19 @@ async fn drive(launch: Launch, span: NodeSpan, writing: Rc<Writing>) -> Option<F
     let _ = ready.send(Ok(Started { about, view, pulse, standing: standing_seen, exchange }));
     let farewells = driver.run().await;
     sentinel.abort();
-    line!([name], info!(node = name, "node has left"));
+    line!(NODE, [name], info!(node = name, "node has left"));
     Some(farewells)
 }
 
 fn log_start(about: &About, buffer_bytes: usize, wanted: usize) {
     line!(
+        NODE,
         [name = about.name.clone(), addr = about.addr, instance = about.instance],
         info!(node = name, %addr, %instance, "node starts")
     );
     if buffer_bytes < wanted {
         line!(
+            NODE,
             [granted = buffer_bytes, wanted],
             info!(
                 granted,

@@ -168,7 +168,7 @@ impl Streams {
                     serve(stream, link, None).await;
                 }
                 Err(error) => {
-                    line!([to, text = error.to_string()], debug!(%to, error = %text, "a node can't be dialled"));
+                    line!(NET, [to, text = error.to_string()], debug!(%to, error = %text, "a node can't be dialled"));
                     let is_refused = error.kind() == io::ErrorKind::ConnectionRefused;
                     let ending = if is_refused { Ending::Refused } else { Ending::Lost(error) };
                     let _ = link.inbox.send(Inbound::Closed(conn, ending)).await;
@@ -209,12 +209,14 @@ impl Streams {
         let backlog = open.backlog_bytes.fetch_add(length, Ordering::Relaxed) + length;
         if length > MAX_FRAME_BYTES {
             line!(
+                NET,
                 [length],
                 error!(length, "bug: a frame is too large for any member, so its stream is closed; report it")
             );
             self.abandon(conn);
         } else if backlog > self.backlog_bytes_max {
             line!(
+                NET,
                 [backlog],
                 warn!(backlog, "a member reads too slowly, so its stream is closed; look for an overloaded node")
             );
@@ -274,7 +276,11 @@ impl Streams {
             if let Err(error) = ended
                 && error.is_panic()
             {
-                line!([error = error.to_string()], error!(%error, "bug: the task of a stream panicked; report it"));
+                line!(
+                    NET,
+                    [error = error.to_string()],
+                    error!(%error, "bug: the task of a stream panicked; report it")
+                );
             }
         }
     }
@@ -286,7 +292,7 @@ impl Streams {
         self.conns.clear();
         let ended = timeout(within, async { while self.tasks.join_next().await.is_some() {} }).await;
         if ended.is_err() {
-            line!([], debug!("streams were closed with something still queued"));
+            line!(NET, [], debug!("streams were closed with something still queued"));
         }
     }
 }
@@ -336,6 +342,7 @@ async fn accept(listener: TcpListener, inbox: mpsc::Sender<Inbound>) {
             Err(error) => {
                 if shortage.is_to_be_told(Instant::now()) {
                     line!(
+                        NET,
                         [error = error.to_string()],
                         warn!(
                             %error,

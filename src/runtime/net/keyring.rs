@@ -72,6 +72,7 @@ fn warn_of_readers(path: &Path, file: &File) -> io::Result<()> {
     if metadata.is_file() && metadata.permissions().mode() & 0o004 != 0 {
         let file = path.display().to_string();
         line!(
+            NET,
             [file],
             warn!(%file, "everybody on this host can read the file of keys; let only the node's user read it")
         );

@@ -52,6 +52,7 @@ impl Seeds {
         let (seeds, bound) = (config.seeds.clone(), SocketAddr::new(config.bind.ip(), advertised.port()));
         for read in seeds.iter().filter_map(|seed| seed.parse().ok()).filter(HostPort::is_ambiguous) {
             line!(
+                MEMBERSHIP,
                 [read],
                 warn!(
                     seed = %read,
@@ -109,6 +110,7 @@ impl Seeds {
         if let Some((seed, source)) = other_source(advertised, seeds, |seed| source_towards(seed).ok()) {
             self.chosen = None;
             line!(
+                MEMBERSHIP,
                 [advertised, source, seed],
                 warn!(
                     %advertised,
@@ -126,6 +128,7 @@ impl Seeds {
             return;
         }
         line!(
+            MEMBERSHIP,
             [name = self.seeds[seed].clone(), error],
             warn!(seed = %name, %error, "seed does not resolve; correct it in the configuration, or check the name service")
         );

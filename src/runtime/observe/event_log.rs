@@ -15,7 +15,7 @@ const LINES_PER_SECOND_MAX: u32 = 50;
 macro_rules! say {
     ($log:ident, $needed:tt, $level:ident!($($line:tt)*)) => {
         if logging::is_on(line!(@level $level)) && $log.takes_one() {
-            line!($needed, $level!($($line)*));
+            line!(SCOPE, $needed, $level!($($line)*));
         }
     };
 }
@@ -50,6 +50,7 @@ impl Log {
         if now.since(self.since) >= Duration::from_secs(1) {
             if self.left_out > 0 {
                 line!(
+                    SCOPE,
                     [left_out = self.left_out],
                     warn!(left_out, "events were left out of the log; see the figures of this node")
                 );

@@ -143,6 +143,7 @@ impl Writing {
             self.untold.set(0);
             self.told.set(now);
             line!(
+                NODE,
                 [left_out],
                 warn!(left_out, "lines were left out because the log took none or too few; look at its reader")
             );

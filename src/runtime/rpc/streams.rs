@@ -61,7 +61,7 @@ impl Handover {
         let held = Held { exchange: exchange.clone(), conn };
         exchange.keep(conn, self.peer, |signals| async move {
             if let Err(error) = serve(self, stream, rest, signals, &held).await {
-                line!([conn, error = error.to_string()], debug!(?conn, %error, "a stream for calls has ended"));
+                line!(CALLS, [conn, error = error.to_string()], debug!(?conn, %error, "a stream for calls has ended"));
             }
         });
     }
@@ -156,6 +156,7 @@ async fn death(exchange: &Arc<Exchange>, conn: ConnId, has_heard: &AtomicBool) {
     }
     exchange.dead_connections.fetch_add(1, Ordering::Relaxed);
     line!(
+        CALLS,
         [conn],
         warn!(?conn, "a connection for calls has gone dead and is replaced; check firewalls between the nodes")
     );

@@ -393,6 +393,7 @@ impl Node {
             Conclusion::Told | Conclusion::Crashed => {}
         }
         line!(
+            MEMBERSHIP,
             [suspect, verdict, look = format!("{:?}", self.looks.get(number))],
             debug!(member = ?suspect, ?verdict, look = %look, "looked at a member")
         );

@@ -81,7 +81,7 @@ impl Node {
             self.cx.stats.obituaries_refuted += 1;
             self.end_obituary(from.instance);
             self.try_ports();
-            line!([from], debug!(member = ?from, "others hold a member for dead that answers"));
+            line!(MEMBERSHIP, [from], debug!(member = ?from, "others hold a member for dead that answers"));
             self.tell_down(from);
         }
         is_it

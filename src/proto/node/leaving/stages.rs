@@ -48,7 +48,7 @@ impl Node {
         let (now, stage) = (self.cx.now, self.cx.leave_stage);
         let Some(leaving) = &mut self.leaving else { return false };
         if now >= leaving.stages.until {
-            line!([stage], info!(stage, "a stage of the leave takes too long, so the next one begins"));
+            line!(NODE, [stage], info!(stage, "a stage of the leave takes too long, so the next one begins"));
             leaving.stages.patient_from = stage.saturating_add(1);
             return true;
         }

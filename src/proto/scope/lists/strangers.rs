@@ -56,6 +56,7 @@ impl Scope {
         }
         let kinds = member.record.kinds.iter().map(Kind::as_str).collect::<Vec<_>>().join(", ");
         line!(
+            SCOPE,
             [
                 scope = self.name.clone(),
                 id = key.id().clone(),

@@ -130,6 +130,7 @@ impl Scope {
         children.truncate(NAMED_MAX);
         if states > 0 {
             line!(
+                SCOPE,
                 [scope = self.name.clone(), states, children],
                 warn!(
                     scope = &*scope,

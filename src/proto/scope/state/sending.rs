@@ -175,6 +175,7 @@ impl Scope {
         }
         route.outgoing.abandon(key);
         line!(
+            SCOPE,
             [id = key.id().clone(), to = self.shown_name(asker.instance)],
             warn!(child = %id, %to, "a state transfer made no progress for state_timeout; check TCP between the nodes")
         );
