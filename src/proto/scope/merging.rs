@@ -157,7 +157,11 @@ impl Scope {
         cx.stats.refused_serial += 1;
         self.forged += 1;
         if self.forged.is_power_of_two() {
-            line!(SCOPE, [dot], error!(%dot.n, "another process uses this node's instance id; stop one of them"));
+            line!(
+                SCOPE,
+                [serial = dot.n],
+                error!(serial, "another process uses this node's instance id; stop one of them")
+            );
         }
         if self.forged == 1 {
             cx.event(self.id, Event::SerialConflict);
