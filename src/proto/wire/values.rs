@@ -30,6 +30,8 @@ pub(crate) enum Mark {
     TwoForms = 2,
     /// These 16 bytes are an `i128` or `u128`. Only used while a sender checks a value.
     Wide = 3,
+    /// Like `Some`, and the sender's type is an `Option<Option<_>>`. A reader that asks for a single `Option` adds the outer `Some` itself.
+    SomeOption = 4,
 }
 
 /// The first bytes of a value.
@@ -51,7 +53,7 @@ pub(crate) fn take_token<'a>(from: &mut &'a [u8]) -> Option<(Token, &'a [u8])> {
     let marker = *from.first()?;
     let (token, len) = match marker {
         MARK => {
-            let mark = [Mark::Some, Mark::TwoForms, Mark::Wide].get(length(1)?.checked_sub(1)?)?;
+            let mark = [Mark::Some, Mark::TwoForms, Mark::Wide, Mark::SomeOption].get(length(1)?.checked_sub(1)?)?;
             (Token::Mark(*mark), 2)
         }
         0x80..=0x8f => (Token::Map(usize::from(marker & 0x0f)), 1),
@@ -85,7 +87,7 @@ pub(crate) fn take_value<'a>(from: &mut &'a [u8]) -> Option<&'a [u8]> {
             Token::Scalar => 0,
             Token::Array(count) => count,
             Token::Map(count) => count.checked_mul(2)?,
-            Token::Mark(Mark::Some | Mark::Wide) => 1,
+            Token::Mark(Mark::Some | Mark::SomeOption | Mark::Wide) => 1,
             Token::Mark(Mark::TwoForms) => 2,
         };
         missing = (missing - 1).checked_add(inside)?;
@@ -107,7 +109,7 @@ fn without_marks(mut from: &[u8]) -> Option<Vec<u8>> {
     while !from.is_empty() {
         match take_token(&mut from)? {
             (Token::Mark(Mark::TwoForms), _) => drop(take_value(&mut from)?),
-            (Token::Mark(Mark::Some | Mark::Wide), _) => {}
+            (Token::Mark(Mark::Some | Mark::SomeOption | Mark::Wide), _) => {}
             (_, bytes) => to.extend_from_slice(bytes),
         }
     }

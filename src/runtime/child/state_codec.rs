@@ -102,6 +102,26 @@ mod tests {
         assert!(error.contains("`_offset`"), "{error}");
     }
 
+    /// Goal: state keeps all three values of a double option. Method: the usual `deserialize_with`, around a type that accepts nil.
+    #[test]
+    fn a_double_option_with_its_own_reader_arrives() {
+        use serde_json::Value;
+        fn present<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Option<Option<Value>>, D::Error> {
+            Option::deserialize(from).map(Some)
+        }
+        #[derive(Debug, PartialEq, Serialize, Deserialize)]
+        struct Pending {
+            #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "present")]
+            extra: Option<Option<Value>>,
+        }
+        for read_as in [None, Some(StateType::of::<Pending>())] {
+            for extra in [None, Some(None), Some(Some(Value::Null)), Some(Some(Value::from(7)))] {
+                let state = Pending { extra };
+                assert_eq!(read(&write(&state, read_as, 100).unwrap()), Ok(state));
+            }
+        }
+    }
+
     #[test]
     fn what_is_too_large_is_refused_by_name() {
         let error = write(&vec!['x'; 100], None, 100).expect_err("it is too large").to_string();

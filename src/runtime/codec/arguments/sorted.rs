@@ -38,7 +38,7 @@ fn values_in(token: Token) -> Result<usize, usize> {
         Token::Array(count) => Ok(count),
         Token::Map(count @ (0 | 1)) => Ok(2 * count),
         Token::Map(count) => Err(count),
-        Token::Mark(Mark::Some | Mark::Wide) => Ok(1),
+        Token::Mark(Mark::Some | Mark::SomeOption | Mark::Wide) => Ok(1),
         Token::Mark(Mark::TwoForms) => Ok(2),
     }
 }

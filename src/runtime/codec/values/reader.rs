@@ -1,5 +1,6 @@
 //! The deserializer for values with marks, which also tells in which field it failed. It leaves scalars to rmp-serde.
 
+use std::any::type_name;
 use std::cell::Cell;
 use std::collections::BTreeSet;
 
@@ -8,7 +9,7 @@ use serde::de::{
     self, DeserializeOwned, DeserializeSeed, Deserializer, EnumAccess, MapAccess, SeqAccess, VariantAccess, Visitor,
 };
 
-use super::{Step, field_name, in_field};
+use super::{Step, field_name, in_field, option_content};
 use crate::proto::wire::values::{DEPTH_MAX, Mark, NIL, Token, take_token, take_value};
 
 /// The search for fields that reject their marks reads a value at most so often, and about so many bytes in all.
@@ -98,6 +99,11 @@ struct Reader<'a, 'de> {
 
 type Scalar<'de> = rmp_serde::Deserializer<ReadRefReader<'de, [u8]>>;
 
+/// Whether `T` is an `Option` whose content is not another one.
+fn is_single_option<T>() -> bool {
+    option_content(type_name::<T>()).is_some_and(|content| option_content(content).is_none())
+}
+
 fn malformed() -> Error {
     de::Error::custom("the bytes are malformed or end early")
 }
@@ -137,7 +143,7 @@ impl<'de> Reader<'_, 'de> {
         loop {
             match self.take()? {
                 (Token::Mark(Mark::TwoForms), _) => self.skip_value()?,
-                (Token::Mark(Mark::Some | Mark::Wide), _) => {}
+                (Token::Mark(Mark::Some | Mark::SomeOption | Mark::Wide), _) => {}
                 token => return Ok(token),
             }
         }
@@ -218,10 +224,10 @@ impl<'de> Deserializer<'de> for &mut Reader<'_, 'de> {
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         loop {
             match self.take()? {
-                (Token::Mark(Mark::Some), _) if self.accepts_some() => {
+                (Token::Mark(Mark::Some | Mark::SomeOption), _) if self.accepts_some() => {
                     return self.deeper(|reader| visitor.visit_some(reader));
                 }
-                (Token::Mark(Mark::Some), _) => {}
+                (Token::Mark(Mark::Some | Mark::SomeOption), _) => {}
                 (Token::Mark(Mark::TwoForms), _) if self.was_asked.get() => self.skip_value()?,
                 (Token::Mark(Mark::TwoForms), _) => {
                     self.report.took_readable = true;
@@ -254,7 +260,9 @@ impl<'de> Deserializer<'de> for &mut Reader<'_, 'de> {
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         loop {
             match self.peek()? {
-                Token::Mark(Mark::Some) => {
+                // The usual `deserialize_with` for a double option reads the inner one, and wraps the result in `Some`.
+                Token::Mark(Mark::SomeOption) if is_single_option::<V::Value>() => drop(self.take()?),
+                Token::Mark(Mark::Some | Mark::SomeOption) => {
                     self.take()?;
                     if self.accepts_some() {
                         return visitor.visit_some(self);

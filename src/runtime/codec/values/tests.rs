@@ -156,7 +156,7 @@ fn the_encodings_are_what_they_were() {
     assert_eq!(steps.forms(), Forms { plain, named, order: Some(&[1, 0]) });
     assert_eq!(replicated(&steps, Encoding::Named).forms(), Forms { plain, named, order: None });
     let cleared = spec(Some(None::<u8>)).unwrap();
-    assert_eq!(cleared.forms().named, Some(&b"\xc1\xff\x68\x6c\x9d\xe4\x17\x01\x81\xa5value\xc1\x01\xc0\x00"[..]));
+    assert_eq!(cleared.forms().named, Some(&b"\xc1\xff\x68\x6c\x9d\xe4\x17\x01\x81\xa5value\xc1\x04\xc0\x00"[..]));
     assert_eq!(cleared.to_desired(Encoding::Named).args, b"\x01\x00"[..]);
 }
 

@@ -10,7 +10,7 @@ use serde::ser::{
     SerializeTupleVariant, Serializer,
 };
 
-use super::{Step, field_name, in_field};
+use super::{Step, field_name, in_field, option_content};
 use crate::proto::wire::values::{DEPTH_MAX, EXTENDED, MARK, Mark, NIL, take_value};
 
 /// Most values fit, so that their buffer need not grow.
@@ -46,7 +46,8 @@ pub(super) type Decide<'a> = &'a mut dyn FnMut(Place) -> Result<bool, &'static s
 
 /// Encodes a value. The error names the field.
 pub(super) fn write<T: Serialize + ?Sized>(value: &T, decide: Decide<'_>) -> Result<Vec<u8>, String> {
-    let mut out = Output { bytes: Vec::with_capacity(FIRST_BYTES), decide, is_extended: false, is_readable: false };
+    let bytes = Vec::with_capacity(FIRST_BYTES);
+    let mut out = Output { bytes, decide, decided: None, is_extended: false, is_readable: false };
     out.part(Position { path: 0, depth: 0 }, 0, value).map_err(|error| error.to_string())?;
     if out.is_extended {
         out.bytes.splice(..0, EXTENDED);
@@ -156,7 +157,7 @@ fn put<const N: usize>(bytes: &mut Vec<u8>, marker: u8, data: [u8; N]) {
 fn is_nil(value: &[u8]) -> bool {
     match value {
         [NIL, ..] => true,
-        [MARK, mark, ..] if *mark == Mark::Some as u8 => true,
+        [MARK, mark, ..] if *mark == Mark::Some as u8 || *mark == Mark::SomeOption as u8 => true,
         [MARK, mark, forms @ ..] if *mark == Mark::TwoForms as u8 => {
             let mut compact = forms;
             take_value(&mut compact).is_some_and(is_nil) || is_nil(compact)
@@ -168,6 +169,8 @@ fn is_nil(value: &[u8]) -> bool {
 struct Output<'d> {
     bytes: Vec<u8>,
     decide: Decide<'d>,
+    /// The last decision. The elements of a sequence share a place, so it is usually the next one too.
+    decided: Option<(Place, bool)>,
     /// Whether there is a mark in the bytes.
     is_extended: bool,
     /// Whether the human-readable form of a value is being written.
@@ -203,8 +206,19 @@ impl Output<'_> {
         Ok(())
     }
 
+    #[inline]
     fn wants_mark(&mut self, at: Position, risk: Risk) -> Result<bool, Error> {
-        (self.decide)(Place { path: at.path, risk }).map_err(ser::Error::custom)
+        let place = Place { path: at.path, risk };
+        match self.decided {
+            Some((last, is_marked)) if last == place => Ok(is_marked),
+            _ => self.decide_on(place),
+        }
+    }
+
+    fn decide_on(&mut self, place: Place) -> Result<bool, Error> {
+        let is_marked = (self.decide)(place).map_err(<Error as ser::Error>::custom)?;
+        self.decided = Some((place, is_marked));
+        Ok(is_marked)
     }
 
     fn insert_mark(&mut self, start: usize, mark: Mark) {
@@ -368,7 +382,8 @@ impl<'a, 'd> Serializer for Writer<'a, 'd> {
         self.out.part(self.at, 0, value)?;
         let content = &self.out.bytes[start..];
         if matches!(content, [NIL | MARK, ..]) && is_nil(content) && self.out.wants_mark(self.at, Risk::Nil)? {
-            self.out.insert_mark(start, Mark::Some);
+            let is_option = option_content(type_name::<T>()).is_some();
+            self.out.insert_mark(start, if is_option { Mark::SomeOption } else { Mark::Some });
         }
         Ok(())
     }
