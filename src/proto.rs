@@ -10,6 +10,7 @@
 
 mod admission;
 pub(crate) mod base;
+mod compat;
 mod context;
 pub mod crdt;
 mod io;

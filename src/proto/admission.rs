@@ -10,14 +10,13 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::compat::greeting::Greeting;
 use super::{ConnId, Identity, InstanceId, Rule, Rules, Time};
 use crate::config::Config;
 use crate::status::Standing;
 
-mod greeting;
 mod ip_versions;
 
-use greeting::Greeting;
 use ip_versions::Families;
 
 /// Addresses that are visited at once. A name may have hundreds: all have their turn, those first that had none.

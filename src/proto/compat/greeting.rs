@@ -25,7 +25,7 @@ const ASKED_ALONE: Duration = Duration::from_secs(2);
 
 /// See the module.
 #[derive(Debug, Default)]
-pub(super) struct Greeting {
+pub(crate) struct Greeting {
     /// Since when it is known that datagrams come for which this node had not asked.
     heard: Option<Time>,
     /// The seed that is asked by datagrams, and when it was asked first or answered last. A firewall lets in whatever comes from
@@ -40,17 +40,17 @@ pub(super) struct Greeting {
 
 impl Greeting {
     /// Whether datagrams came for which this node had not asked.
-    pub(super) fn is_heard(&self) -> bool {
+    pub(crate) fn is_heard(&self) -> bool {
         self.heard.is_some()
     }
 
     /// Whether this node has begun to find that out, and does not know it yet.
-    pub(super) fn is_awaited(&self) -> bool {
+    pub(crate) fn is_awaited(&self) -> bool {
         self.heard.is_none() && self.asked.is_some()
     }
 
     /// Whether this node takes part in nothing yet: it waits for a greeting, or is about to join after one.
-    pub(super) fn keeps_apart(&self, now: Time) -> bool {
+    pub(crate) fn keeps_apart(&self, now: Time) -> bool {
         self.asked.is_some_and(|(_, since)| match self.heard {
             None => now.since(since) < APART_WITHIN,
             Some(heard) => now.since(heard) < JOINED_WITHIN,
@@ -58,29 +58,29 @@ impl Greeting {
     }
 
     /// One came.
-    pub(super) fn hear(&mut self, now: Time) {
+    pub(crate) fn hear(&mut self, now: Time) {
         self.heard = Some(now);
         self.hosts = Vec::new();
     }
 
     /// A seed called back, so that no greeting is needed.
-    pub(super) fn hear_call(&mut self, now: Time) {
+    pub(crate) fn hear_call(&mut self, now: Time) {
         self.hear(now);
         self.asked.take_if(|_| self.gone.is_none());
     }
 
     /// This node says of its identity that it is gone.
-    pub(super) fn note_gone(&mut self, me: Identity) {
+    pub(crate) fn note_gone(&mut self, me: Identity) {
         self.gone = Some(me);
     }
 
     /// The identity under which this node can't join.
-    pub(super) fn take_gone(&mut self) -> Option<Identity> {
+    pub(crate) fn take_gone(&mut self) -> Option<Identity> {
         self.gone.take()
     }
 
     /// Whether a seed may be asked by a datagram: one at a time, as long as it answers.
-    pub(super) fn may_ask(&mut self, now: Time, seed: SocketAddr) -> bool {
+    pub(crate) fn may_ask(&mut self, now: Time, seed: SocketAddr) -> bool {
         match self.asked {
             Some((asked, since)) if asked != seed && now.since(since) < ASKED_ALONE => false,
             Some((asked, _)) if asked == seed => true,
@@ -92,12 +92,12 @@ impl Greeting {
     }
 
     /// A seed has answered a datagram.
-    pub(super) fn note_answer(&mut self, now: Time) {
+    pub(crate) fn note_answer(&mut self, now: Time) {
         self.asked = self.asked.map(|(seed, _)| (seed, now));
     }
 
     /// A seed tells of the members, itself among them. `draw` gives random numbers below a bound.
-    pub(super) fn choose_hosts(
+    pub(crate) fn choose_hosts(
         &mut self,
         seed: Identity,
         members: Vec<Identity>,
@@ -117,7 +117,7 @@ impl Greeting {
     }
 
     /// To whom this node presents itself now.
-    pub(super) fn present(&mut self, now: Time) -> Vec<Identity> {
+    pub(crate) fn present(&mut self, now: Time) -> Vec<Identity> {
         if self.presented.is_some_and(|presented| now.since(presented) < PRESENT_AGAIN) {
             return Vec::new();
         }
@@ -126,7 +126,7 @@ impl Greeting {
     }
 
     /// Whether a datagram of this member is a greeting, and no answer.
-    pub(super) fn is_of_host(&self, member: Identity) -> bool {
+    pub(crate) fn is_of_host(&self, member: Identity) -> bool {
         let is_asked = self.asked.is_some_and(|(asked, _)| asked == member.addr);
         !is_asked || self.hosts.iter().any(|host| host.instance == member.instance)
     }
