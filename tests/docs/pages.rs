@@ -9,10 +9,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The pages whose names of files and items are checked.
-const CHECKED: [&str; 4] = ["ARCHITECTURE.md", PROTOCOL, PROTOCOL_OF_CALLS, "docs/changing.md"];
+const CHECKED: [&str; 4] = ["ARCHITECTURE.md", PROTOCOL, PROTOCOL_OF_CALLS, "docs/internals/changing.md"];
 /// The pages that have every rule.
-const PROTOCOL: &str = "docs/protocol.md";
-const PROTOCOL_OF_CALLS: &str = "docs/protocol-of-calls.md";
+const PROTOCOL: &str = "docs/internals/protocol.md";
+const PROTOCOL_OF_CALLS: &str = "docs/internals/protocol-of-calls.md";
 /// Where the rules are declared.
 const RULES: &str = "src/proto/simulation/rules.rs";
 /// What a path in a page begins with.
