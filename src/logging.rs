@@ -16,7 +16,7 @@ use tracing::level_filters::{LevelFilter, STATIC_MAX_LEVEL};
 pub(crate) type Line = Box<dyn FnOnce() + Send>;
 
 thread_local! {
-    static TAKER: OnceCell<Box<dyn Fn(Line)>> = const { OnceCell::new() };
+    static SINK: OnceCell<Box<dyn Fn(Line)>> = const { OnceCell::new() };
 }
 
 /// The log targets. Users filter on them, so they are stable and documented in the operator's guide.
@@ -79,7 +79,7 @@ fn is_forwarded(level: Level) -> bool {
 /// Hands a line over to whoever takes those of this thread, or writes it.
 pub(crate) fn write(line: impl FnOnce() + Send + 'static) {
     // While a thread ends it has no taker any more.
-    let _ = TAKER.try_with(|taker| match taker.get() {
+    let _ = SINK.try_with(|sink| match sink.get() {
         Some(take) => take(Box::new(line)),
         None => line(),
     });
@@ -90,8 +90,8 @@ pub(crate) fn write(line: impl FnOnce() + Send + 'static) {
 /// # Panics
 /// If that was arranged before: a thread has one life.
 #[cfg(feature = "runtime")]
-pub(crate) fn hand_over_to(take: impl Fn(Line) + 'static) {
-    TAKER.with(|taker| assert!(taker.set(Box::new(take)).is_ok(), "the lines of this thread go elsewhere already"));
+pub(crate) fn redirect_to(take: impl Fn(Line) + 'static) {
+    SINK.with(|sink| assert!(sink.set(Box::new(take)).is_ok(), "the lines of this thread go elsewhere already"));
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use super::api::node::unexpected;
 use super::api::supervisor::Started;
-use super::rpc::{Access, CallEach, Change, Changed, ChildRef, Gateway, List, Request, WITHIN};
+use super::rpc::{Access, CALL_TIMEOUT, CallEach, Change, Changed, ChildRef, Gateway, List, Request};
 use crate::config::Config;
 use crate::config::key::Key;
 use crate::error::{ClientError, ConnectError, SetKeyringError, SpecError};
@@ -119,9 +119,9 @@ impl Client {
     /// [`ClientError`] if one of these is not answered within 5 s.
     pub async fn which_children(&self) -> Result<Vec<ChildInfo>, ClientError> {
         'anew: for _ in 0..LISTINGS_MAX {
-            let mut listed = self.gateway.ask(List { end: None }, WITHIN).await?;
+            let mut listed = self.gateway.ask(List { end: None }, CALL_TIMEOUT).await?;
             while listed.next.is_some() {
-                let more = self.gateway.ask(List { end: listed.next }, WITHIN).await?;
+                let more = self.gateway.ask(List { end: listed.next }, CALL_TIMEOUT).await?;
                 if more.by != listed.by || more.next >= listed.next {
                     continue 'anew;
                 }
@@ -139,7 +139,7 @@ impl Client {
     /// # Errors
     /// [`SetKeyringError`]; the old ring stays.
     pub async fn set_keyring(&self, keys: Vec<Key>) -> Result<(), SetKeyringError> {
-        match self.access().exchange.command(Command::SetKeyring { keys }, None).await? {
+        match self.access().dispatcher.command(Command::SetKeyring { keys }, None).await? {
             Reply::KeyringSet(result) => result,
             other => Err(unexpected(other).into()),
         }
@@ -147,7 +147,7 @@ impl Client {
 
     /// Says whether anything was changed.
     async fn change(&self, change: Change) -> Result<bool, ClientError> {
-        match self.gateway.ask(change, WITHIN).await? {
+        match self.gateway.ask(change, CALL_TIMEOUT).await? {
             Changed::Done { is_new } => Ok(is_new),
             Changed::AlreadyStarted(existing) => Err(ClientError::AlreadyStarted { existing }),
             Changed::NotFound => Err(ClientError::NotFound),

@@ -7,9 +7,9 @@
 //! a node it also examines who asks in its turn, at the address that the other one advertises, and sends back what it
 //! found. Both need what a node needs: the configuration, and the keys.
 
+mod endpoint;
 mod examination;
-mod reception;
-mod station;
+mod responder;
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -20,9 +20,9 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
+use self::endpoint::Endpoint;
 use self::examination::{Examined, examine};
-use self::reception::receive;
-use self::station::Station;
+use self::responder::respond;
 use crate::config::Config;
 use crate::error::StartNodeError;
 use crate::runtime::net::seeds::{local_among, reachable, resolve};
@@ -138,21 +138,21 @@ impl fmt::Display for Finding {
 /// # Ok(())
 /// # }
 /// ```
-pub async fn check(config: Config, mut tell: impl FnMut(&Finding)) -> Result<usize, StartNodeError> {
+pub async fn check(config: Config, mut report: impl FnMut(&Finding)) -> Result<usize, StartNodeError> {
     let seeds = config.seeds.clone();
-    let (station, listener) = Station::open(config)?;
+    let (endpoint, listener) = Endpoint::open(config)?;
     let mut failed = 0;
     let mut note = |finding: &Finding| {
         failed += usize::from(finding.outcome == Outcome::Failed);
-        tell(finding);
+        report(finding);
     };
-    note(&station.describe());
-    let station = Arc::new(station);
+    note(&endpoint.describe());
+    let endpoint = Arc::new(endpoint);
     // What is found of others on their request is theirs to print.
     let (found, _) = mpsc::unbounded_channel();
     tokio::select! {
-        () = examine_all(&station, seeds, &mut note) => {}
-        () = receive(&station, listener, found) => {}
+        () = examine_all(&endpoint, seeds, &mut note) => {}
+        () = respond(&endpoint, listener, found) => {}
     }
     Ok(failed)
 }
@@ -163,38 +163,38 @@ pub async fn check(config: Config, mut tell: impl FnMut(&Finding)) -> Result<usi
 ///
 /// # Errors
 /// [`StartNodeError`] where the node could not start with this configuration, and where it runs already.
-pub async fn serve(config: Config, mut tell: impl FnMut(&Finding)) -> Result<(), StartNodeError> {
+pub async fn serve(config: Config, mut report: impl FnMut(&Finding)) -> Result<(), StartNodeError> {
     let addr = config.bind;
-    let (station, Some(listener)) = Station::open(config)? else {
+    let (endpoint, Some(listener)) = Endpoint::open(config)? else {
         return Err(StartNodeError::AddressInUse { addr });
     };
-    tell(&station.describe());
+    report(&endpoint.describe());
     let (found, mut findings) = mpsc::unbounded_channel();
-    let station = Arc::new(station);
-    let telling = async {
+    let endpoint = Arc::new(endpoint);
+    let reporting = async {
         while let Some(finding) = findings.recv().await {
-            tell(&finding);
+            report(&finding);
         }
     };
     tokio::select! {
-        () = receive(&station, Some(listener), found) => {}
-        () = telling => {}
+        () = respond(&endpoint, Some(listener), found) => {}
+        () = reporting => {}
     }
     Ok(())
 }
 
 /// The seeds first, then the members that they tell of.
-async fn examine_all(station: &Arc<Station>, seeds: Vec<String>, note: &mut impl FnMut(&Finding)) {
-    let mut known = BTreeSet::from([station.addr()]);
+async fn examine_all(endpoint: &Arc<Endpoint>, seeds: Vec<String>, note: &mut impl FnMut(&Finding)) {
+    let mut known = BTreeSet::from([endpoint.addr()]);
     let mut next = BTreeSet::new();
     let lookups: JoinSet<_> = seeds.into_iter().map(|seed| async { (resolve(&seed).await, seed) }).collect();
     let mut unusable = None;
     for (addrs, seed) in lookups.join_all().await {
         let found = addrs.as_deref().unwrap_or_default();
-        let local = local_among(station.addr(), found).await;
-        let is_unusable = |addr: &SocketAddr| addr.is_ipv4() != station.addr().is_ipv4() && !local.contains(addr);
+        let local = local_among(endpoint.addr(), found).await;
+        let is_unusable = |addr: &SocketAddr| addr.is_ipv4() != endpoint.addr().is_ipv4() && !local.contains(addr);
         unusable = unusable.or(found.iter().copied().find(is_unusable));
-        match addrs.and_then(|addrs| reachable(station.addr(), addrs)) {
+        match addrs.and_then(|addrs| reachable(endpoint.addr(), addrs)) {
             Ok(addrs) => next.extend(addrs),
             Err(error) => {
                 let detail = format!("{seed:?} does not resolve: {error}; correct seeds, or the name service");
@@ -202,7 +202,7 @@ async fn examine_all(station: &Arc<Station>, seeds: Vec<String>, note: &mut impl
             }
         }
     }
-    next.remove(&station.addr());
+    next.remove(&endpoint.addr());
     if let Some(addr) = unusable.filter(|_| next.is_empty()) {
         let detail = format!("seeds names other nodes only by another IP version than bind, such as {addr}: use one");
         note(&Finding::here(Check::Seed, Outcome::Failed, detail));
@@ -214,7 +214,7 @@ async fn examine_all(station: &Arc<Station>, seeds: Vec<String>, note: &mut impl
         let room = ADDRS_MAX.saturating_sub(known.len());
         let addrs: Vec<_> =
             std::mem::take(&mut next).into_iter().filter(|addr| known.insert(*addr)).take(room).collect();
-        for Examined { findings, members } in examine_at_once(station, addrs).await {
+        for Examined { findings, members } in examine_at_once(endpoint, addrs).await {
             findings.iter().for_each(&mut *note);
             next.extend(members.into_iter().filter(|member| !known.contains(member)));
         }
@@ -222,11 +222,11 @@ async fn examine_all(station: &Arc<Station>, seeds: Vec<String>, note: &mut impl
 }
 
 /// In the order of the addresses.
-async fn examine_at_once(station: &Arc<Station>, addrs: Vec<SocketAddr>) -> Vec<Examined> {
+async fn examine_at_once(endpoint: &Arc<Endpoint>, addrs: Vec<SocketAddr>) -> Vec<Examined> {
     let mut tasks = JoinSet::new();
     for (place, addr) in addrs.into_iter().enumerate() {
-        let station = station.clone();
-        tasks.spawn(async move { (place, examine(&station, addr, true).await) });
+        let endpoint = endpoint.clone();
+        tasks.spawn(async move { (place, examine(&endpoint, addr, true).await) });
     }
     let mut examined = tasks.join_all().await;
     examined.sort_by_key(|(place, _)| *place);

@@ -21,20 +21,20 @@ use std::time::Duration;
 use tokio::net::UdpSocket;
 use tokio::sync::{mpsc, oneshot, watch};
 
-use self::loop_lag::Pulse;
-use self::shared_state::State;
-use super::api::node::Call;
+use self::loop_lag::LoopLag;
+use self::shared_state::SharedState;
+use super::api::node::LoopRequest;
 use super::api::scope_builder::ScopeParts;
 use super::child::kinds::Runner;
 use super::child::tasks::Tasks;
 use super::clock::{Clock, DueTimer};
-use super::net::connections::{Ending, Inbound, Streams};
+use super::net::connections::{Connections, Ending, Inbound};
 use super::net::seeds::Seeds;
-use super::observe::event_log::Log;
-use super::observe::event_queue::{self, News};
-use super::observe::log_writer::Writing;
-use super::observe::workers::{Couriers, Route};
-use super::rpc::{Exchange, Handover};
+use super::observe::event_log::EventLog;
+use super::observe::event_queue::{self, EventQueue};
+use super::observe::log_writer::LogWriter;
+use super::observe::workers::{DeliveryQueue, Workers};
+use super::rpc::{Dispatcher, Upgrade};
 use crate::config::Config;
 use crate::error::{LeaveError, Unavailable, WaitError};
 use crate::logging::line;
@@ -62,7 +62,7 @@ const CATCH_UP_MAX: Duration = Duration::from_millis(50);
 const BATCH_TIME_MAX: Duration = Duration::from_millis(5);
 
 /// How long streams may take to send what is queued when the node has left.
-const FAREWELL: Duration = Duration::from_secs(1);
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How soon a node that nobody holds any more tries again to leave.
 const LEAVE_RETRY: Duration = Duration::from_secs(1);
@@ -79,17 +79,17 @@ const UNREGISTERED: &str = "its kind is not registered on this node";
 
 /// What the loop owns.
 pub(super) struct Driver {
-    node: State,
+    node: SharedState,
     name: Arc<str>,
     clock: Clock,
-    pulse: Pulse,
+    lag: LoopLag,
     config: Config,
     datagrams: UdpSocket,
     scratch: Vec<u8>,
-    streams: Streams,
-    exchange: Arc<Exchange>,
+    connections: Connections,
+    dispatcher: Arc<Dispatcher>,
     /// Streams that are on their way there.
-    handovers: BTreeMap<ConnId, Handover>,
+    upgrades: BTreeMap<ConnId, Upgrade>,
     seeds: Seeds,
     tasks: Tasks,
     scopes: BTreeMap<ScopeId, ScopeParts>,
@@ -98,37 +98,37 @@ pub(super) struct Driver {
     waits: BTreeSet<(Time, RequestId)>,
     /// What this side counts, beside the state machine's own figures.
     counted: Stats,
-    log: Log,
-    news: News,
-    outlets: Outlets,
+    log: EventLog,
+    event_queue: EventQueue,
+    observers: Observers,
     inputs: Inputs,
     exit: Exit,
 }
 
 /// What goes to users of the whole node by way of couriers.
-pub(super) struct Outlets {
-    writing: Rc<Writing>,
-    standing: Route<Standing>,
+pub(super) struct Observers {
+    log_writer: Rc<LogWriter>,
+    standing: DeliveryQueue<Standing>,
     #[cfg(feature = "metrics")]
     metrics: super::observe::metrics::Metrics,
 }
 
-impl Outlets {
+impl Observers {
     #[cfg_attr(not(feature = "metrics"), allow(unused_variables, reason = "only metrics are labelled with the name"))]
     pub(super) fn new(
-        couriers: &Couriers,
-        writing: Rc<Writing>,
+        workers: &Workers,
+        log_writer: Rc<LogWriter>,
         standing: watch::Sender<Standing>,
         name: &str,
     ) -> Self {
-        Outlets {
-            writing,
-            standing: couriers.route(move |now| {
+        Observers {
+            log_writer,
+            standing: workers.queue(move |now| {
                 // The first one may be known already.
                 standing.send_if_modified(|known| std::mem::replace(known, now) != *known);
             }),
             #[cfg(feature = "metrics")]
-            metrics: super::observe::metrics::Metrics::new(name.into(), couriers),
+            metrics: super::observe::metrics::Metrics::new(name.into(), workers),
         }
     }
 }
@@ -138,7 +138,7 @@ pub(super) struct Inputs {
     /// Rings when something is due.
     pub(super) timer: DueTimer,
     /// From handles; closed when all of them are dropped.
-    pub(super) calls: mpsc::UnboundedReceiver<Call>,
+    pub(super) requests: mpsc::UnboundedReceiver<LoopRequest>,
     /// From runs of children.
     pub(super) reports: mpsc::UnboundedReceiver<(RunId, ChildEvent)>,
     /// From streams.
@@ -165,13 +165,13 @@ struct Exit {
     /// Whether the state machine waits to hear that the calls are drained.
     drains_calls: bool,
     left: bool,
-    farewells: Vec<(oneshot::Sender<Reply>, Reply)>,
+    leave_replies: Vec<(oneshot::Sender<Reply>, Reply)>,
 }
 
 /// Calls to `leave` that are answered when the sockets are closed.
-pub(super) struct Farewells(Vec<(oneshot::Sender<Reply>, Reply)>);
+pub(super) struct LeaveReplies(Vec<(oneshot::Sender<Reply>, Reply)>);
 
-impl Farewells {
+impl LeaveReplies {
     pub(super) fn send(self) {
         for (caller, reply) in self.0 {
             let _ = caller.send(reply);
@@ -180,8 +180,8 @@ impl Farewells {
 }
 
 /// What woke the loop.
-enum Woken {
-    Call(Option<Call>),
+enum Wakeup {
+    Request(Option<LoopRequest>),
     Report(RunId, ChildEvent),
     Inbound(Inbound),
     RuntimeGone,
@@ -193,13 +193,13 @@ enum Woken {
 
 impl Driver {
     pub(super) fn new(
-        node: State,
-        (clock, pulse): (Clock, Pulse),
+        node: SharedState,
+        (clock, lag): (Clock, LoopLag),
         config: Config,
         (datagrams, datagram_buffer_bytes): (UdpSocket, usize),
-        (streams, exchange): (Streams, Arc<Exchange>),
+        (connections, dispatcher): (Connections, Arc<Dispatcher>),
         tasks: Tasks,
-        (inputs, outlets): (Inputs, Outlets),
+        (inputs, observers): (Inputs, Observers),
     ) -> Self {
         let name: Arc<str> = node.read().name().into();
         let seeds = Seeds::new(&config, node.read().identity().addr);
@@ -207,36 +207,36 @@ impl Driver {
             node,
             name,
             clock,
-            pulse,
+            lag,
             seeds,
             config,
             datagrams,
             scratch: vec![0; READ_BYTES],
-            streams,
-            exchange,
-            handovers: BTreeMap::new(),
+            connections,
+            dispatcher,
+            upgrades: BTreeMap::new(),
             tasks,
             scopes: BTreeMap::new(),
             pending: BTreeMap::new(),
             waits: BTreeSet::new(),
             counted: Stats { datagram_buffer_bytes: datagram_buffer_bytes as u64, ..Stats::default() },
-            log: Log::default(),
-            news: News::default(),
-            outlets,
+            log: EventLog::default(),
+            event_queue: EventQueue::default(),
+            observers,
             inputs,
             exit: Exit::default(),
         }
     }
 
     /// Runs until the node has left.
-    pub(super) async fn run(mut self) -> Farewells {
+    pub(super) async fn run(mut self) -> LeaveReplies {
         self.flush();
         while !self.exit.left {
             let due = self.next_deadline();
-            self.pulse.waits(due);
-            let woken = self.wait(due).await;
-            let is_timer = matches!(woken, Woken::Timer);
-            self.take(woken);
+            self.lag.note_waiting(due);
+            let wakeup = self.wait(due).await;
+            let is_timer = matches!(wakeup, Wakeup::Timer);
+            self.take(wakeup);
             if !is_timer {
                 // Lets the I/O driver and the streams bring what has come, so that one drain answers all of it. Most
                 // timers find nothing, and in an idle node this turn would cost as much as everything else.
@@ -252,38 +252,42 @@ impl Driver {
                     now = self.clock.now();
                 }
             }
-            self.name_blockers(now, late.unwrap_or_default());
+            self.report_blocking_children(now, late.unwrap_or_default());
             // By the time that was found not to be late: whoever is stopped right here finds it out in the next turn.
             self.fire_timers(now);
             self.flush();
-            self.send_news(now);
-            self.outlets.writing.tell_left_out(now);
-            self.streams.reap();
+            self.send_queued_events(now);
+            self.observers.log_writer.report_dropped(now);
+            self.connections.reap();
             #[cfg(feature = "metrics")]
             self.publish(now);
         }
-        self.tasks.bursts.finish();
+        self.tasks.wake_batches.finish();
         // Nothing more is answered. Clients have to hear that while their streams stand, so that they ask elsewhere.
-        drop((self.inputs.calls, self.pending));
-        let written = tokio::time::timeout(event_queue::PATIENCE, self.outlets.writing.done());
+        drop((self.inputs.requests, self.pending));
+        let written = tokio::time::timeout(event_queue::LOG_WAIT_MAX, self.observers.log_writer.done());
         // However far the log has come, no event is lost.
-        let _ = tokio::join!(self.exchange.finish(), self.streams.finish(FAREWELL, self.inputs.inbox), written);
-        while let Some((scope, event)) = self.news.pop() {
+        let _ =
+            tokio::join!(self.dispatcher.finish(), self.connections.finish(FLUSH_TIMEOUT, self.inputs.inbox), written);
+        while let Some((scope, event)) = self.event_queue.pop() {
             send(&self.scopes, scope, event);
         }
-        Farewells(self.exit.farewells)
+        LeaveReplies(self.exit.leave_replies)
     }
 
     fn next_deadline(&self) -> Option<Time> {
         let protocol = self.node.read().poll_timeout().map(|(deadline, _why)| deadline);
         let wait = self.waits.first().map(|(deadline, _)| *deadline);
-        let (news, bursts) = (self.news.poll_timeout(), self.tasks.bursts.poll_timeout());
-        [protocol, wait, news, bursts, self.tasks.poll_timeout(), self.exit.leave_at].into_iter().flatten().min()
+        let (event_queue, wake_batches) = (self.event_queue.poll_timeout(), self.tasks.wake_batches.poll_timeout());
+        [protocol, wait, event_queue, wake_batches, self.tasks.poll_timeout(), self.exit.leave_at]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
-    async fn wait(&mut self, due: Option<Time>) -> Woken {
-        if self.streams.has_broken() {
-            return Woken::Other;
+    async fn wait(&mut self, due: Option<Time>) -> Wakeup {
+        if self.connections.has_broken() {
+            return Wakeup::Other;
         }
         let inputs = &mut self.inputs;
         let is_due = due.is_some_and(|due| due <= self.clock.now());
@@ -291,30 +295,30 @@ impl Driver {
             inputs.timer.set(&self.clock, due);
         }
         tokio::select! {
-            call = inputs.calls.recv(), if !self.exit.handles_gone => Woken::Call(call),
-            Some((run, event)) = inputs.reports.recv() => Woken::Report(run, event),
-            Some(inbound) = inputs.inbox.recv() => Woken::Inbound(inbound),
-            _ = &mut inputs.user_runtime, if !self.exit.runtime_gone => Woken::RuntimeGone,
-            _ = self.datagrams.readable() => Woken::Other,
-            () = self.outlets.writing.progress(), if !self.news.is_empty() => Woken::Other,
-            () = inputs.timer.rung(), if !is_due => Woken::Timer,
+            request = inputs.requests.recv(), if !self.exit.handles_gone => Wakeup::Request(request),
+            Some((run, event)) = inputs.reports.recv() => Wakeup::Report(run, event),
+            Some(inbound) = inputs.inbox.recv() => Wakeup::Inbound(inbound),
+            _ = &mut inputs.user_runtime, if !self.exit.runtime_gone => Wakeup::RuntimeGone,
+            _ = self.datagrams.readable() => Wakeup::Other,
+            () = self.observers.log_writer.progress(), if !self.event_queue.is_empty() => Wakeup::Other,
+            () = inputs.timer.rung(), if !is_due => Wakeup::Timer,
             // Nobody has waited, so the I/O driver has not had its turn.
-            () = std::future::ready(()), if is_due => Woken::Other,
+            () = std::future::ready(()), if is_due => Wakeup::Other,
         }
     }
 
-    fn take(&mut self, woken: Woken) {
+    fn take(&mut self, wakeup: Wakeup) {
         let now = self.clock.now();
-        self.pulse.works(now);
-        match woken {
-            Woken::Call(Some(call)) => self.on_call(now, call),
-            Woken::Call(None) => {
+        self.lag.note_working(now);
+        match wakeup {
+            Wakeup::Request(Some(request)) => self.on_request(now, request),
+            Wakeup::Request(None) => {
                 self.exit.handles_gone = true;
                 self.leave(now, self.config.leave_timeout);
             }
-            Woken::Report(run, event) => self.on_report(now, run, event),
-            Woken::Inbound(inbound) => self.on_inbound(now, inbound),
-            Woken::RuntimeGone => {
+            Wakeup::Report(run, event) => self.on_report(now, run, event),
+            Wakeup::Inbound(inbound) => self.on_inbound(now, inbound),
+            Wakeup::RuntimeGone => {
                 self.exit.runtime_gone = true;
                 line!(
                     NODE,
@@ -326,7 +330,7 @@ impl Driver {
                 );
                 self.leave(now, Duration::ZERO);
             }
-            Woken::Timer | Woken::Other => {}
+            Wakeup::Timer | Wakeup::Other => {}
         }
     }
 
@@ -334,7 +338,7 @@ impl Driver {
     fn take_waiting(&mut self) -> usize {
         let now = self.clock.now();
         let began = now;
-        for conn in self.streams.take_broken() {
+        for conn in self.connections.take_broken() {
             self.counted.refused_limit += 1;
             self.node.write().handle_stream(now, conn, StreamEvent::Closed);
         }
@@ -346,8 +350,8 @@ impl Driver {
             if now.since(began) >= BATCH_TIME_MAX {
                 break;
             }
-            let Ok(call) = self.inputs.calls.try_recv() else { break };
-            self.on_call(now, call);
+            let Ok(request) = self.inputs.requests.try_recv() else { break };
+            self.on_request(now, request);
             taken += 1;
         }
         let began = self.clock.now();
@@ -416,7 +420,7 @@ impl Driver {
             if let Some((scope, id, reason)) = awaited
                 && let Some(parts) = self.scopes.get(&scope)
             {
-                self.log.late(now, &parts.name, &id, &reason);
+                self.log.wait_timed_out(now, &parts.name, &id, &reason);
             }
             self.node.write().cancel(request);
             if let Some(Pending { reply, .. }) = self.pending.remove(&request) {
@@ -431,27 +435,27 @@ impl Driver {
         }
     }
 
-    fn on_call(&mut self, now: Time, call: Call) {
-        match call {
-            Call::Command { request, command, timeout, reply } => {
+    fn on_request(&mut self, now: Time, request: LoopRequest) {
+        match request {
+            LoopRequest::Command { request, command, timeout, reply } => {
                 let deadline = timeout.map(|timeout| now + timeout);
                 self.waits.extend(deadline.map(|deadline| (deadline, request)));
                 self.pending.insert(request, Pending { reply, deadline, joining: None });
                 self.node.write().command(now, request, command);
             }
-            Call::Join { request, setup, parts, reply } => self.on_join(now, request, setup, parts, reply),
-            Call::Cancel(request) => {
+            LoopRequest::Join { request, setup, parts, reply } => self.on_join(now, request, setup, parts, reply),
+            LoopRequest::Cancel(request) => {
                 self.forget(request);
                 self.node.write().cancel(request);
             }
-            Call::Read(read) => read(&self.node.read()),
-            Call::Dial(host) => self.node.write().dial_for_calls(now, host),
-            Call::StreamEnded(conn) => self.node.write().handle_stream(now, conn, StreamEvent::Closed),
-            Call::Outrun(to, epoch) => self.node.write().outrun(now, to.scope(), to.id(), epoch),
-            Call::CheckCalls(host, conn) => self.node.write().check_calls(now, host, conn),
-            Call::ConfirmCalls(caller, token) => self.node.write().confirm_calls(now, caller, token),
-            Call::Dependency(run, to) => self.node.write().note_dependency(now, run, to.scope(), to.id()),
-            Call::Stats(reply) => {
+            LoopRequest::Read(read) => read(&self.node.read()),
+            LoopRequest::Dial(host) => self.node.write().dial_for_calls(now, host),
+            LoopRequest::ConnectionEnded(conn) => self.node.write().handle_stream(now, conn, StreamEvent::Closed),
+            LoopRequest::Outrun(to, epoch) => self.node.write().outrun(now, to.scope(), to.id(), epoch),
+            LoopRequest::CheckCalls(host, conn) => self.node.write().check_calls(now, host, conn),
+            LoopRequest::ConfirmCalls(caller, token) => self.node.write().confirm_calls(now, caller, token),
+            LoopRequest::Dependency(run, to) => self.node.write().note_dependency(now, run, to.scope(), to.id()),
+            LoopRequest::Stats(reply) => {
                 let _ = reply.send(self.stats());
             }
         }
@@ -490,36 +494,36 @@ impl Driver {
 
     fn on_inbound(&mut self, now: Time, inbound: Inbound) {
         match inbound {
-            Inbound::Accepted { stream, from } => match self.streams.accept(stream) {
+            Inbound::Accepted { stream, from } => match self.connections.accept(stream) {
                 Some(conn) => self.node.write().handle_stream(now, conn, StreamEvent::Accepted { from }),
                 None => {
                     line!(NODE, [from], debug!(%from, "a stream is refused: limits.streams_max are open"));
                     self.counted.streams_refused += 1;
                 }
             },
-            Inbound::Connected(conn) if self.streams.is_open(conn) => {
+            Inbound::Connected(conn) if self.connections.is_open(conn) => {
                 self.node.write().handle_stream(now, conn, StreamEvent::Connected);
             }
-            Inbound::Frame(conn, bytes) if self.handovers.contains_key(&conn) => {
-                self.handovers.entry(conn).and_modify(|handover| handover.early.push(bytes));
+            Inbound::Frame(conn, bytes) if self.upgrades.contains_key(&conn) => {
+                self.upgrades.entry(conn).and_modify(|upgrade| upgrade.early.push(bytes));
             }
-            Inbound::HandedOver(conn, stream, rest) => {
-                self.streams.ended(conn);
-                if let Some(handover) = self.handovers.remove(&conn) {
-                    let is_closing = handover.is_closing;
-                    handover.complete(conn, stream, rest, &self.exchange);
+            Inbound::Upgraded(conn, stream, rest) => {
+                self.connections.ended(conn);
+                if let Some(upgrade) = self.upgrades.remove(&conn) {
+                    let is_closing = upgrade.is_closing;
+                    upgrade.complete(conn, stream, rest, &self.dispatcher);
                     if is_closing {
-                        self.exchange.drain(conn);
+                        self.dispatcher.drain(conn);
                     }
                 }
             }
-            Inbound::Frame(conn, bytes) if self.handovers.get(&conn).is_some_and(|handover| handover.is_closing) => {
-                self.handovers.entry(conn).and_modify(|handover| handover.early.push(bytes));
+            Inbound::Frame(conn, bytes) if self.upgrades.get(&conn).is_some_and(|upgrade| upgrade.is_closing) => {
+                self.upgrades.entry(conn).and_modify(|upgrade| upgrade.early.push(bytes));
             }
-            Inbound::Frame(conn, bytes) if self.streams.is_open(conn) => {
+            Inbound::Frame(conn, bytes) if self.connections.is_open(conn) => {
                 self.node.write().handle_stream(now, conn, StreamEvent::Frame(&bytes));
-                if self.streams.is_stranger(conn) && self.node.read().has_shaken_hands(conn) {
-                    self.streams.trust(conn);
+                if self.connections.is_untrusted(conn) && self.node.read().has_shaken_hands(conn) {
+                    self.connections.trust(conn);
                 }
             }
             // Closed by this side meanwhile.
@@ -531,7 +535,7 @@ impl Driver {
                     Ending::Lost(error) => {
                         line!(NODE, [conn, error = error.to_string()], trace!(?conn, %error, "a stream ended"))
                     }
-                    Ending::HandedOver(_) => {}
+                    Ending::Upgraded(_) => {}
                     Ending::Oversized(announced) => {
                         line!(
                             NODE,
@@ -541,8 +545,8 @@ impl Driver {
                         self.counted.refused_limit += 1;
                     }
                 }
-                self.handover_failed(conn);
-                if self.streams.ended(conn) {
+                self.upgrade_failed(conn);
+                if self.connections.ended(conn) {
                     self.node.write().handle_stream(now, conn, event);
                 }
             }
@@ -576,46 +580,46 @@ impl Driver {
                 idle = false;
                 self.perform(now, output);
             }
-            if self.exit.drains_calls && self.exchange.with(|calls, _| calls.is_drained()) {
+            if self.exit.drains_calls && self.dispatcher.with(|calls, _| calls.is_drained()) {
                 self.exit.drains_calls = false;
                 self.node.write().calls_drained(now);
             } else if idle {
                 let until = self.node.read().requests_allowed_until();
-                self.exchange.allow_requests_until(until);
-                return self.tasks.bursts.end_turn(now);
+                self.dispatcher.allow_requests_until(until);
+                return self.tasks.wake_batches.end_turn(now);
             }
         }
     }
 
     fn perform(&mut self, now: Time, output: Output) {
         match output {
-            Output::Connect { conn, to } => self.streams.connect(conn, to),
-            Output::Frame { conn, bytes } => self.streams.send(conn, bytes),
+            Output::Connect { conn, to } => self.connections.connect(conn, to),
+            Output::Frame { conn, bytes } => self.connections.send(conn, bytes),
             // The caller may have sent requests already, so the connection is drained once it is served.
-            Output::Close { conn } if conn.is_accepted() && self.handovers.contains_key(&conn) => {
-                self.handovers.entry(conn).and_modify(|handover| handover.is_closing = true);
+            Output::Close { conn } if conn.is_accepted() && self.upgrades.contains_key(&conn) => {
+                self.upgrades.entry(conn).and_modify(|upgrade| upgrade.is_closing = true);
             }
             Output::Close { conn } => {
-                self.handover_failed(conn);
-                self.streams.close(conn);
-                self.exchange.drain(conn);
+                self.upgrade_failed(conn);
+                self.connections.close(conn);
+                self.dispatcher.drain(conn);
             }
             Output::Calls { conn, peer, abilities, seals, client_of } => {
-                self.handovers
-                    .insert(conn, Handover { peer, abilities, seals, client_of, early: Vec::new(), is_closing: false });
-                self.streams.hand_over(conn);
+                self.upgrades
+                    .insert(conn, Upgrade { peer, abilities, seals, client_of, early: Vec::new(), is_closing: false });
+                self.connections.upgrade(conn);
             }
             Output::CallFrame { conn, bytes } => {
-                self.handovers.entry(conn).and_modify(|handover| handover.early.push(bytes.into()));
+                self.upgrades.entry(conn).and_modify(|upgrade| upgrade.early.push(bytes.into()));
             }
-            Output::NoCalls { host } => self.exchange.unreachable(host),
-            Output::MemberDown { member, has_left } => self.exchange.member_down(member, has_left),
+            Output::NoCalls { host } => self.dispatcher.unreachable(host),
+            Output::MemberDown { member, has_left } => self.dispatcher.member_down(member, has_left),
             Output::DrainCalls => {
                 self.exit.drains_calls = true;
-                self.exchange.drain_all();
+                self.dispatcher.drain_all();
             }
-            Output::CheckCalls { caller, token } => self.exchange.check(caller, token),
-            Output::CallsServed { conn } => self.exchange.with(|calls, _| calls.peer_is_running(conn)),
+            Output::CheckCalls { caller, token } => self.dispatcher.check(caller, token),
+            Output::CallsServed { conn } => self.dispatcher.with(|calls, _| calls.peer_is_running(conn)),
             Output::ResolveSeeds => self.seeds.resolve(&self.inputs.inbox_sender),
             Output::StartChild(start) => self.start_child(now, start),
             Output::PrepareChild(start) => self.prepare_child(now, start),
@@ -624,47 +628,47 @@ impl Driver {
             Output::StopChild { run, shutdown, reason } => self.tasks.stop(now, run, shutdown, reason),
             Output::Reply { request: OWN_LEAVE, reply } => self.on_own_leave(now, reply),
             Output::Reply { request, reply } => self.on_reply(request, reply),
-            Output::Event { scope, event } => self.tell(now, scope, event),
+            Output::Event { scope, event } => self.emit_event(now, scope, event),
             Output::Members { scope } => {
                 if let Some(parts) = self.scopes.get(&scope) {
                     let members = self.node.read().members(scope);
                     parts.members.replace(members);
                 }
             }
-            Output::Standing(standing) => self.outlets.standing.replace(standing),
+            Output::Standing(standing) => self.observers.standing.replace(standing),
             Output::Left => self.exit.left = true,
         }
     }
 
     /// A stream for calls has ended before it could be one.
-    fn handover_failed(&mut self, conn: ConnId) {
-        if let Some(Handover { peer, .. }) = self.handovers.remove(&conn)
+    fn upgrade_failed(&mut self, conn: ConnId) {
+        if let Some(Upgrade { peer, .. }) = self.upgrades.remove(&conn)
             && !conn.is_accepted()
         {
-            self.exchange.unreachable(peer);
+            self.dispatcher.unreachable(peer);
         }
     }
 
-    fn tell(&mut self, now: Time, scope: ScopeId, event: Event) {
+    fn emit_event(&mut self, now: Time, scope: ScopeId, event: Event) {
         let Some(parts) = self.scopes.get(&scope) else { return };
         self.log.event(now, &parts.name, &event);
-        if let Some(event) = self.news.add(now, &self.outlets.writing, scope, event) {
+        if let Some(event) = self.event_queue.add(now, &self.observers.log_writer, scope, event) {
             send(&self.scopes, scope, event);
         }
     }
 
     /// Sends the events whose lines are written by now, or have waited for long enough.
-    fn send_news(&mut self, now: Time) {
-        while let Some((scope, event)) = self.news.next(now, &self.outlets.writing) {
+    fn send_queued_events(&mut self, now: Time) {
+        while let Some((scope, event)) = self.event_queue.next(now, &self.observers.log_writer) {
             send(&self.scopes, scope, event);
         }
     }
 
     /// Names the children that block a thread of the user's runtime.
-    fn name_blockers(&mut self, now: Time, late: Duration) {
+    fn report_blocking_children(&mut self, now: Time, late: Duration) {
         for (ctx, lasted) in self.tasks.blocking(now, late) {
             self.counted.blocks_noticed += 1;
-            self.tell(now, ScopeId::of(ctx.scope()), Event::ChildBlocks { id: ctx.id().clone(), lasted });
+            self.emit_event(now, ScopeId::of(ctx.scope()), Event::ChildBlocks { id: ctx.id().clone(), lasted });
         }
     }
 
@@ -694,7 +698,7 @@ impl Driver {
         match (&reply, pending.joining) {
             (Reply::Left(Ok(()) | Err(LeaveError::StatesLost { .. })), _) => {
                 self.exit.left = true;
-                return self.exit.farewells.push((pending.reply, reply));
+                return self.exit.leave_replies.push((pending.reply, reply));
             }
             (Reply::Joined(Ok(_)), _) | (_, None) => {}
             (_, Some(scope)) => {
@@ -702,7 +706,7 @@ impl Driver {
             }
         }
         // Fails only if the caller has gone, whose cancellation is then on its way.
-        self.tasks.bursts.add(|_| drop(pending.reply.send(reply)));
+        self.tasks.wake_batches.add(|_| drop(pending.reply.send(reply)));
     }
 
     /// Leaves because nobody holds the node any more.
@@ -737,23 +741,24 @@ impl Driver {
     /// Publishes every figure, once a second at most. An idle node wakes often enough by itself.
     #[cfg(feature = "metrics")]
     fn publish(&mut self, now: Time) {
-        if self.outlets.metrics.is_due(now) {
+        if self.observers.metrics.is_due(now) {
             let scopes = self
                 .scopes
                 .iter()
                 .filter_map(|(id, parts)| Some((parts.name.clone(), self.node.read().measured_scope(*id)?)));
             let snapshot = super::observe::metrics::Snapshot { scopes: scopes.collect(), stats: self.stats() };
-            self.outlets.metrics.publish(now, snapshot);
+            self.observers.metrics.publish(now, snapshot);
         }
     }
 
     fn stats(&self) -> Stats {
         let mut stats = self.node.read().measured();
         stats.add(&self.counted);
-        self.exchange.measure(&mut stats);
-        stats.log_lines_left_out += self.outlets.writing.left_out();
-        stats.stream_backlog_bytes += self.streams.backlog_bytes() as u64;
-        stats.inputs_waiting = (self.inputs.calls.len() + self.inputs.reports.len() + self.inputs.inbox.len()) as u64;
+        self.dispatcher.measure(&mut stats);
+        stats.log_lines_left_out += self.observers.log_writer.left_out();
+        stats.stream_backlog_bytes += self.connections.backlog_bytes() as u64;
+        stats.inputs_waiting =
+            (self.inputs.requests.len() + self.inputs.reports.len() + self.inputs.inbox.len()) as u64;
         stats
     }
 }

@@ -17,10 +17,10 @@ use crate::error::{LeaveError, SetKeyringError, StartNodeError, Unavailable};
 use crate::proto::rpc::Target;
 use crate::proto::{self, Command, ConnId, Epoch, InstanceId, Reply, RequestId, Rules, RunId, ScopeSetup, Stats};
 use crate::runtime::driver::launch::{self, Started};
-use crate::runtime::driver::loop_lag::Pulse;
-use crate::runtime::driver::shared_state::View;
-use crate::runtime::observe::workers::Couriers;
-use crate::runtime::rpc::Exchange;
+use crate::runtime::driver::loop_lag::LoopLag;
+use crate::runtime::driver::shared_state::StateView;
+use crate::runtime::observe::workers::Workers;
+use crate::runtime::rpc::Dispatcher;
 use crate::status::Standing;
 
 /// A node of a cluster in this process: one UDP socket and one TCP listener on one port, a thread of its own for the protocol, and two
@@ -39,12 +39,12 @@ struct Inner {
     about: About,
     leave_timeout: Duration,
     next_request: AtomicU64,
-    view: View,
-    pulse: Pulse,
+    view: StateView,
+    lag: LoopLag,
     standing: watch::Receiver<Standing>,
-    calls: mpsc::UnboundedSender<Call>,
-    couriers: Couriers,
-    exchange: Arc<Exchange>,
+    calls: mpsc::UnboundedSender<LoopRequest>,
+    workers: Workers,
+    dispatcher: Arc<Dispatcher>,
 }
 
 /// What is fixed for the life of a node.
@@ -55,21 +55,21 @@ pub(crate) struct About {
 }
 
 /// What handles ask of the protocol loop.
-pub(crate) enum Call {
+pub(crate) enum LoopRequest {
     /// A command, and where its answer goes. At its timeout a wait is cancelled.
     Command { request: RequestId, command: Command, timeout: Option<Duration>, reply: oneshot::Sender<Reply> },
     /// Joins a scope.
     Join { request: RequestId, setup: ScopeSetup, parts: ScopeParts, reply: oneshot::Sender<Reply> },
     /// Nobody waits for the answer any more.
     Cancel(RequestId),
-    /// Reads what [`View::peek`] could not, because the loop was at work.
+    /// Reads what [`StateView::peek`] could not, because the loop was at work.
     Read(Box<dyn FnOnce(&proto::Node) + Send>),
     /// The figures.
     Stats(oneshot::Sender<Stats>),
     /// Opens a stream for calls to this node.
     Dial(InstanceId),
     /// A stream for calls has ended.
-    StreamEnded(ConnId),
+    ConnectionEnded(ConnId),
     /// A child of this node has to start anew, above this run.
     Outrun(Target, Epoch),
     /// A connection to this member has been silent.
@@ -142,10 +142,10 @@ impl NodeBuilder {
     /// [`StartNodeError`], which says what to change; nothing is left behind.
     pub async fn start(self) -> Result<Node, StartNodeError> {
         let leave_timeout = self.config.leave_timeout;
-        let (started, calls, couriers) = launch::node(self.config, self.choices).await?;
-        let Started { about, view, pulse, standing, exchange } = started;
+        let (started, calls, workers) = launch::node(self.config, self.choices).await?;
+        let Started { about, view, lag, standing, dispatcher } = started;
         let next_request = AtomicU64::new(0);
-        let inner = Inner { about, leave_timeout, next_request, view, pulse, standing, calls, couriers, exchange };
+        let inner = Inner { about, leave_timeout, next_request, view, lag, standing, calls, workers, dispatcher };
         Ok(Node { inner: Arc::new(inner) })
     }
 }
@@ -215,7 +215,7 @@ impl Node {
     /// # }
     /// ```
     pub fn lateness(&self) -> Result<Duration, Unavailable> {
-        if self.inner.calls.is_closed() { Err(Unavailable::NodeGone) } else { Ok(self.inner.pulse.lateness()) }
+        if self.inner.calls.is_closed() { Err(Unavailable::NodeGone) } else { Ok(self.inner.lag.lateness()) }
     }
 
     /// What the node has counted since it started, and how it stands. Costs a walk over the members, so ask once a
@@ -225,7 +225,7 @@ impl Node {
     /// [`Unavailable::NodeGone`] if it has left.
     pub async fn stats(&self) -> Result<Stats, Unavailable> {
         let (reply, answer) = oneshot::channel();
-        self.send(Call::Stats(reply));
+        self.send(LoopRequest::Stats(reply));
         answer.await.map_err(|_| Unavailable::NodeGone)
     }
 
@@ -288,27 +288,30 @@ impl Node {
 
     /// Sends a command to the protocol loop and waits for its answer, telling the loop if this future is dropped.
     pub(crate) async fn call(&self, command: Command, timeout: Option<Duration>) -> Result<Reply, Unavailable> {
-        self.ask(|request, reply| Call::Command { request, command, timeout, reply }).await
+        self.ask(|request, reply| LoopRequest::Command { request, command, timeout, reply }).await
     }
 
     pub(crate) async fn join(&self, setup: ScopeSetup, parts: ScopeParts) -> Result<Reply, Unavailable> {
-        self.ask(|request, reply| Call::Join { request, setup, parts, reply }).await
+        self.ask(|request, reply| LoopRequest::Join { request, setup, parts, reply }).await
     }
 
-    async fn ask(&self, call: impl FnOnce(RequestId, oneshot::Sender<Reply>) -> Call) -> Result<Reply, Unavailable> {
+    async fn ask(
+        &self,
+        call: impl FnOnce(RequestId, oneshot::Sender<Reply>) -> LoopRequest,
+    ) -> Result<Reply, Unavailable> {
         let request = RequestId(self.inner.next_request.fetch_add(1, Ordering::Relaxed));
         let (reply, answer) = oneshot::channel();
         self.send(call(request, reply));
-        answer_or_cancel(answer, || self.send(Call::Cancel(request))).await
+        answer_or_cancel(answer, || self.send(LoopRequest::Cancel(request))).await
     }
 
     /// This node's part in calls to children.
-    pub(crate) fn exchange(&self) -> &Arc<Exchange> {
-        &self.inner.exchange
+    pub(crate) fn dispatcher(&self) -> &Arc<Dispatcher> {
+        &self.inner.dispatcher
     }
 
-    pub(crate) fn couriers(&self) -> &Couriers {
-        &self.inner.couriers
+    pub(crate) fn workers(&self) -> &Workers {
+        &self.inner.workers
     }
 
     /// Reads the state machine at once; `None` if the loop is at work just now or gone.
@@ -335,12 +338,12 @@ impl Node {
     ) -> Result<T, Unavailable> {
         let (reply, answer) = oneshot::channel();
         // Fails only if the caller has gone.
-        self.send(Call::Read(Box::new(move |node| drop(reply.send(read(node))))));
+        self.send(LoopRequest::Read(Box::new(move |node| drop(reply.send(read(node))))));
         answer.await.map_err(|_| Unavailable::NodeGone)
     }
 
     /// If the node is gone the call is dropped, which its answer shows. Awaiting that spends the task's budget, as returning early would not.
-    fn send(&self, call: Call) {
+    fn send(&self, call: LoopRequest) {
         let _ = self.inner.calls.send(call);
     }
 }

@@ -14,7 +14,7 @@ use crate::error::JoinScopeError;
 use crate::proto::{Reply, ScopeSetup};
 use crate::runtime::child::context::{BoxError, Child, ChildContext};
 use crate::runtime::child::kinds::{self, Runner};
-use crate::runtime::observe::workers::{Kept, Route};
+use crate::runtime::observe::workers::{DeferredDrop, DeliveryQueue};
 use crate::spec::{ChildSpec, Kind};
 use crate::status::{Event, MemberInfo};
 
@@ -31,10 +31,10 @@ pub struct ScopeBuilder {
 pub(crate) struct ScopeParts {
     pub(crate) name: Arc<str>,
     /// With what users' closures have captured.
-    pub(crate) runners: Kept<BTreeMap<Kind, Runner>>,
+    pub(crate) runners: DeferredDrop<BTreeMap<Kind, Runner>>,
     pub(crate) events: broadcast::Sender<Event>,
     /// To the receivers of users, who may have the list borrowed.
-    pub(crate) members: Route<Vec<MemberInfo>>,
+    pub(crate) members: DeliveryQueue<Vec<MemberInfo>>,
 }
 
 impl ScopeBuilder {
@@ -226,12 +226,12 @@ impl ScopeBuilder {
         let members = Arc::new(members);
         let first_members = members.clone();
         let source = events.downgrade();
-        let couriers = node.couriers();
+        let workers = node.workers();
         let parts = ScopeParts {
             name: name.as_str().into(),
-            runners: couriers.keep(runners),
+            runners: workers.defer_drop(runners),
             events,
-            members: couriers.route(move |infos| drop(members.send_replace(infos))),
+            members: workers.queue(move |infos| drop(members.send_replace(infos))),
         };
         let scope = match node.join(setup, parts).await? {
             Reply::Joined(result) => result?,

@@ -347,7 +347,7 @@ impl Supervisor {
     }
 
     fn access(&self) -> Access {
-        Access::of_node(self.inner.node.exchange(), self.inner.scope)
+        Access::of_node(self.inner.node.dispatcher(), self.inner.scope)
     }
 
     /// Says why a child does not run, as this node knows it; `None` if it runs. Answered from local state, usually within
@@ -401,7 +401,7 @@ impl Supervisor {
     }
 
     async fn until_running(&self, id: ChildId, timeout: Duration) -> Result<Location, WaitError> {
-        self.inner.node.exchange().note_dependency(self.inner.scope, &id);
+        self.inner.node.dispatcher().note_dependency(self.inner.scope, &id);
         let command = Command::WaitUntilRunning { scope: self.inner.scope, id };
         match self.inner.node.call(command, Some(timeout)).await? {
             Reply::Running(result) => result,

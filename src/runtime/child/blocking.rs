@@ -12,10 +12,10 @@ use std::time::Duration;
 use crate::proto::{RunId, Time};
 
 /// From when on a poll is told of: far above what any poll should take, so that whoever is told has something to mend.
-const BLOCKS: Duration = Duration::from_secs(1);
+const BLOCKING_THRESHOLD: Duration = Duration::from_secs(1);
 
 /// How often threads are looked at, at most. The loop wakes often enough by itself.
-const LOOK_INTERVAL: Duration = Duration::from_millis(200);
+const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The threads on which children of one node are polled.
 #[derive(Debug, Default)]
@@ -33,14 +33,14 @@ struct Thread {
 }
 
 thread_local! {
-    static MINE: RefCell<Vec<(Weak<Polls>, Arc<Thread>)>> = const { RefCell::new(Vec::new()) };
+    static LOCAL: RefCell<Vec<(Weak<Polls>, Arc<Thread>)>> = const { RefCell::new(Vec::new()) };
 }
 
 /// One poll, until it is dropped.
 struct Poll {
     thread: Arc<Thread>,
     /// The run in whose poll this one began: a child may run others itself.
-    around: Option<u64>,
+    outer: Option<u64>,
 }
 
 impl Polls {
@@ -52,21 +52,21 @@ impl Polls {
 
     /// `None` while this thread ends.
     fn begin(self: &Arc<Self>, run: RunId) -> Option<Poll> {
-        let thread = MINE.try_with(|mine| self.thread(&mut mine.borrow_mut())).ok()?;
+        let thread = LOCAL.try_with(|local| self.thread(&mut local.borrow_mut())).ok()?;
         let turn = thread.turn.load(Ordering::Relaxed);
-        let around = (turn % 2 == 1).then(|| thread.run.load(Ordering::Relaxed));
+        let outer = (turn % 2 == 1).then(|| thread.run.load(Ordering::Relaxed));
         thread.run.store(run.0, Ordering::Relaxed);
-        thread.turn.store(turn + if around.is_some() { 2 } else { 1 }, Ordering::Release);
-        Some(Poll { thread, around })
+        thread.turn.store(turn + if outer.is_some() { 2 } else { 1 }, Ordering::Release);
+        Some(Poll { thread, outer })
     }
 
-    fn thread(self: &Arc<Self>, mine: &mut Vec<(Weak<Polls>, Arc<Thread>)>) -> Arc<Thread> {
-        if let Some((_, thread)) = mine.iter().find(|(polls, _)| polls.as_ptr() == Arc::as_ptr(self)) {
+    fn thread(self: &Arc<Self>, local: &mut Vec<(Weak<Polls>, Arc<Thread>)>) -> Arc<Thread> {
+        if let Some((_, thread)) = local.iter().find(|(polls, _)| polls.as_ptr() == Arc::as_ptr(self)) {
             return thread.clone();
         }
-        mine.retain(|(polls, _)| polls.strong_count() > 0);
+        local.retain(|(polls, _)| polls.strong_count() > 0);
         let thread = Arc::<Thread>::default();
-        mine.push((Arc::downgrade(self), thread.clone()));
+        local.push((Arc::downgrade(self), thread.clone()));
         self.new.lock().unwrap_or_else(PoisonError::into_inner).push(Arc::downgrade(&thread));
         thread
     }
@@ -75,10 +75,10 @@ impl Polls {
 impl Drop for Poll {
     fn drop(&mut self) {
         let turn = self.thread.turn.load(Ordering::Relaxed);
-        if let Some(around) = self.around {
-            self.thread.run.store(around, Ordering::Relaxed);
+        if let Some(outer) = self.outer {
+            self.thread.run.store(outer, Ordering::Relaxed);
         }
-        self.thread.turn.store(turn + if self.around.is_some() { 2 } else { 1 }, Ordering::Release);
+        self.thread.turn.store(turn + if self.outer.is_some() { 2 } else { 1 }, Ordering::Release);
     }
 }
 
@@ -87,7 +87,7 @@ impl Drop for Poll {
 pub(crate) struct Threads {
     polls: Arc<Polls>,
     seen: Vec<Seen>,
-    looked: Time,
+    last_check: Time,
 }
 
 #[derive(Debug)]
@@ -97,7 +97,7 @@ struct Seen {
     /// Since when it is known to be in this turn.
     since: Time,
     /// After how long it was told of.
-    told: Duration,
+    reported: Duration,
 }
 
 impl Threads {
@@ -106,18 +106,18 @@ impl Threads {
     }
 
     /// This process stood still: nobody is to blame for the time.
-    pub(crate) fn forgive(&mut self, now: Time) {
+    pub(crate) fn discount_pause(&mut self, now: Time) {
         self.seen.iter_mut().for_each(|seen| seen.since = now);
     }
 
     /// The runs that block a thread, and for how long at least; each again when that has doubled.
-    pub(crate) fn look(&mut self, now: Time) -> Vec<(RunId, Duration)> {
-        if now.since(self.looked) < LOOK_INTERVAL {
+    pub(crate) fn check(&mut self, now: Time) -> Vec<(RunId, Duration)> {
+        if now.since(self.last_check) < CHECK_INTERVAL {
             return Vec::new();
         }
-        self.looked = now;
+        self.last_check = now;
         let new = std::mem::take(&mut *self.polls.new.lock().unwrap_or_else(PoisonError::into_inner));
-        let seen = |thread| Seen { thread, turn: 0, since: now, told: Duration::ZERO };
+        let seen = |thread| Seen { thread, turn: 0, since: now, reported: Duration::ZERO };
         self.seen.extend(new.into_iter().map(seen));
         let mut blocking = Vec::new();
         self.seen.retain_mut(|seen| {
@@ -125,11 +125,11 @@ impl Threads {
             let turn = thread.turn.load(Ordering::Acquire);
             let run = thread.run.load(Ordering::Relaxed);
             if turn != seen.turn || thread.turn.load(Ordering::Acquire) != turn {
-                *seen = Seen { thread: seen.thread.clone(), turn, since: now, told: Duration::ZERO };
+                *seen = Seen { thread: seen.thread.clone(), turn, since: now, reported: Duration::ZERO };
             }
             let lasted = now.since(seen.since);
-            if turn % 2 == 1 && lasted >= BLOCKS.max(seen.told * 2) {
-                seen.told = lasted;
+            if turn % 2 == 1 && lasted >= BLOCKING_THRESHOLD.max(seen.reported * 2) {
+                seen.reported = lasted;
                 blocking.push((RunId(run), lasted));
             }
             true
@@ -157,16 +157,16 @@ mod tests {
         let mut threads = Threads::default();
         let polls = threads.polls();
         for turn in 1..20 {
-            polls.during(RunId(7), || assert_eq!(threads.look(at(turn * 500)), []));
+            polls.during(RunId(7), || assert_eq!(threads.check(at(turn * 500)), []));
         }
         polls.during(RunId(8), || {
-            assert_eq!(threads.look(at(10_000)), []);
-            assert_eq!(threads.look(at(10_900)), []);
-            assert_eq!(seconds(threads.look(at(11_100))), [(8, 1.1)]);
-            assert_eq!(threads.look(at(12_000)), [], "not again before it has doubled");
-            assert_eq!(seconds(threads.look(at(12_300))), [(8, 2.3)]);
+            assert_eq!(threads.check(at(10_000)), []);
+            assert_eq!(threads.check(at(10_900)), []);
+            assert_eq!(seconds(threads.check(at(11_100))), [(8, 1.1)]);
+            assert_eq!(threads.check(at(12_000)), [], "not again before it has doubled");
+            assert_eq!(seconds(threads.check(at(12_300))), [(8, 2.3)]);
         });
-        assert_eq!(threads.look(at(60_000)), [], "it is over");
+        assert_eq!(threads.check(at(60_000)), [], "it is over");
     }
 
     /// Goal: a child that polls another one blocks in its own name again when that one is done. Method: one poll in another.
@@ -175,9 +175,9 @@ mod tests {
         let mut threads = Threads::default();
         let polls = threads.polls();
         polls.during(RunId(1), || {
-            polls.during(RunId(2), || assert_eq!(threads.look(at(1_000)), []));
-            assert_eq!(threads.look(at(2_000)), []);
-            assert_eq!(seconds(threads.look(at(3_000))), [(1, 1.0)]);
+            polls.during(RunId(2), || assert_eq!(threads.check(at(1_000)), []));
+            assert_eq!(threads.check(at(2_000)), []);
+            assert_eq!(seconds(threads.check(at(3_000))), [(1, 1.0)]);
         });
     }
 
@@ -188,17 +188,17 @@ mod tests {
         let mut threads = Threads::default();
         let polls = threads.polls();
         polls.during(RunId(1), || {
-            threads.look(at(1_000));
-            threads.forgive(at(9_000));
-            assert_eq!(threads.look(at(9_500)), []);
-            assert_eq!(seconds(threads.look(at(10_000))), [(1, 1.0)]);
+            threads.check(at(1_000));
+            threads.discount_pause(at(9_000));
+            assert_eq!(threads.check(at(9_500)), []);
+            assert_eq!(seconds(threads.check(at(10_000))), [(1, 1.0)]);
         });
         std::thread::scope(|scope| {
             // Joined, because a scope waits for what a thread does and not until it is gone.
             scope.spawn(|| polls.during(RunId(2), || {})).join().expect("it ends");
         });
-        threads.look(at(20_000));
-        threads.look(at(21_000));
+        threads.check(at(20_000));
+        threads.check(at(21_000));
         assert_eq!(threads.seen.len(), 1);
     }
 }

@@ -17,14 +17,14 @@ use tracing::{Span, error_span};
 use super::blocking::Polls;
 use super::state_codec::{self, StateType};
 use super::state_use::{Reading, StateUse};
-use super::stop_signal::{Notice, Order, Orders, Unread, Unwoken};
+use super::stop_signal::{PendingWakes, StopLevel, StopNotice, StopSignal, Unread};
 use super::tasks::shortened;
 use crate::error::{SpecError, StateError};
 use crate::proto::rpc::{Back, Ended, RunMark, Target};
 use crate::proto::{ChildEvent, Epoch, RunId, ScopeId, StartChild};
 use crate::runtime::clock::Clock;
 use crate::runtime::observe::log_writer::NodeSpan;
-use crate::runtime::rpc::{Access, ChildRef, Exchange, Inbox, Seat};
+use crate::runtime::rpc::{Access, ChildRef, Dispatcher, Inbox, InboxReader};
 use crate::spec::ChildId;
 use crate::status::reasons::{StartReason, StateStatus, StopReason};
 
@@ -120,15 +120,15 @@ struct Inner {
     id: ChildId,
     epoch: Epoch,
     run: RunId,
-    orders: Orders,
+    signal: StopSignal,
     /// As what the run has first read its state.
     state_type: OnceLock<&'static StateType>,
-    home: Arc<Home>,
+    start_info: Arc<StartInfo>,
 }
 
 /// What runs have in common that were started in one scope of a node, for one reason.
 #[derive(Debug)]
-pub(crate) struct Home {
+pub(crate) struct StartInfo {
     pub(crate) scope: Arc<str>,
     pub(crate) reason: StartReason,
     /// What the run before has left. Such a run shares this with no other.
@@ -136,7 +136,7 @@ pub(crate) struct Home {
     pub(crate) state_status: StateStatus,
     /// Whether the run waits for a permission after its `init`. Nor does such a run share this.
     pub(crate) permission: Option<OnceLock<Permission>>,
-    pub(crate) desk: Arc<Desk>,
+    pub(crate) services: Arc<NodeServices>,
 }
 
 /// What has become of a run that was prepared before it was permitted.
@@ -148,7 +148,7 @@ pub(crate) struct Permission {
     pub(crate) state_status: StateStatus,
 }
 
-impl Home {
+impl StartInfo {
     fn permitted(&self) -> Option<&Permission> {
         self.permission.as_ref()?.get()
     }
@@ -156,7 +156,7 @@ impl Home {
 
 /// Where the runs of a node report.
 #[derive(Debug)]
-pub(crate) struct Desk {
+pub(crate) struct NodeServices {
     pub(crate) clock: Clock,
     pub(crate) node: NodeSpan,
     pub(crate) reports: mpsc::UnboundedSender<(RunId, ChildEvent)>,
@@ -165,15 +165,22 @@ pub(crate) struct Desk {
     /// Who is polled where.
     pub(crate) polls: Arc<Polls>,
     /// Where requests for its children come in.
-    pub(crate) exchange: Arc<Exchange>,
+    pub(crate) dispatcher: Arc<Dispatcher>,
     pub(crate) state_bytes_max: usize,
 }
 
 impl ChildContext {
-    pub(crate) fn new(start: &StartChild, home: Arc<Home>) -> Self {
+    pub(crate) fn new(start: &StartChild, start_info: Arc<StartInfo>) -> Self {
         let (id, epoch, run) = (start.id.clone(), start.epoch, start.run);
         ChildContext {
-            inner: Arc::new(Inner { id, epoch, run, orders: Orders::new(), state_type: OnceLock::new(), home }),
+            inner: Arc::new(Inner {
+                id,
+                epoch,
+                run,
+                signal: StopSignal::new(),
+                state_type: OnceLock::new(),
+                start_info,
+            }),
         }
     }
 
@@ -181,18 +188,18 @@ impl ChildContext {
     ///
     /// Not for the protocol loop: the subscriber is told of each span, and may block.
     pub(crate) fn span(&self) -> Option<Box<Span>> {
-        let Inner { id, epoch, home, .. } = &*self.inner;
-        let node = home.desk.node.get();
+        let Inner { id, epoch, start_info, .. } = &*self.inner;
+        let node = start_info.services.node.get();
         // Of the severest level, so that whatever a filter lets through of what the child logs has it around.
         let span = error_span!(
-            target: "haulout::child", parent: node, "child", scope = &*home.scope, child = %id, epoch = %epoch
+            target: "haulout::child", parent: node, "child", scope = &*start_info.scope, child = %id, epoch = %epoch
         );
         (!span.is_disabled()).then(|| Box::new(span))
     }
 
     /// Polls the child on this thread, which counts that.
     pub(crate) fn polled<T>(&self, poll: impl FnOnce() -> T) -> T {
-        self.inner.home.desk.polls.during(self.inner.run, poll)
+        self.inner.start_info.services.polls.during(self.inner.run, poll)
     }
 
     /// The child's id.
@@ -205,17 +212,17 @@ impl ChildContext {
     ///
     /// Where `init` [runs first](crate::ChildSpec::init_first) it is final only when that has returned.
     pub fn epoch(&self) -> Epoch {
-        self.inner.home.permitted().map_or(self.inner.epoch, |permission| permission.epoch)
+        self.inner.start_info.permitted().map_or(self.inner.epoch, |permission| permission.epoch)
     }
 
     /// The name of the node that runs it.
     pub fn node(&self) -> &str {
-        self.inner.home.desk.node.name()
+        self.inner.start_info.services.node.name()
     }
 
     /// The name of its scope.
     pub fn scope(&self) -> &str {
-        &self.inner.home.scope
+        &self.inner.start_info.scope
     }
 
     /// Why this run was started: what became of the run before. Known from the beginning of `init`; see
@@ -236,7 +243,7 @@ impl ChildContext {
     /// }
     /// ```
     pub fn start_reason(&self) -> &StartReason {
-        self.inner.home.permitted().map_or(&self.inner.home.reason, |permission| &permission.reason)
+        self.inner.start_info.permitted().map_or(&self.inner.start_info.reason, |permission| &permission.reason)
     }
 
     /// Resolves when the child is to end; at once if it was told so before.
@@ -244,12 +251,12 @@ impl ChildContext {
     /// From then on it has [as long](Self::time_left) as its [`Shutdown`](crate::Shutdown) policy says before its future is dropped.
     /// [`stop_reason`](Self::stop_reason) says why. Safe to use in `select!` and from any number of tasks.
     pub fn stopping(&self) -> impl Future<Output = ()> + Send {
-        self.inner.orders.stopping()
+        self.inner.signal.stopping()
     }
 
     /// Whether the child is to end.
     pub fn is_stopping(&self) -> bool {
-        self.order() != Order::Run
+        self.stop_level() != StopLevel::Run
     }
 
     /// Why the child is to end; `None` until it is told to. Later reasons do not change the first one.
@@ -274,7 +281,7 @@ impl ChildContext {
     /// }
     /// ```
     pub fn stop_reason(&self) -> Option<StopReason> {
-        Some(self.inner.orders.notice()?.reason)
+        Some(self.inner.signal.notice()?.reason)
     }
 
     /// How long the child still has until it is aborted, zero if that is over. `None` until it is told to stop, and if it then has all the
@@ -282,8 +289,8 @@ impl ChildContext {
     ///
     /// Before a child is told to stop, only its `init` has a limit, `start_timeout`, which is not shown here.
     pub fn time_left(&self) -> Option<Duration> {
-        let abort_at = self.inner.orders.notice()?.abort_at?;
-        Some(abort_at.since(self.inner.home.desk.clock.now()))
+        let abort_at = self.inner.signal.notice()?.abort_at?;
+        Some(abort_at.since(self.inner.start_info.services.clock.now()))
     }
 
     /// Leaves state to the next run of this child, wherever that starts: [`inherited`](Self::inherited) gives it there.
@@ -328,9 +335,9 @@ impl ChildContext {
     /// ```
     pub fn hand_over<S: Serialize + ?Sized>(&self, state: &S) -> Result<(), StateError> {
         let read_as = self.inner.state_type.get().copied();
-        let written = state_codec::write(state, read_as, self.inner.home.desk.state_bytes_max);
-        let written = written.inspect_err(|_| self.inner.orders.use_state(StateUse::note_refusal))?;
-        self.inner.orders.use_state(|state| state.hand_over(written));
+        let written = state_codec::write(state, read_as, self.inner.start_info.services.state_bytes_max);
+        let written = written.inspect_err(|_| self.inner.signal.use_state(StateUse::note_refusal))?;
+        self.inner.signal.use_state(|state| state.hand_over(written));
         Ok(())
     }
 
@@ -345,16 +352,16 @@ impl ChildContext {
     /// [arguments may](Child#how-arguments-may-change).
     pub fn inherited<S: DeserializeOwned>(&self) -> Result<Option<S>, StateError> {
         self.inner.state_type.get_or_init(StateType::of::<S>);
-        let home = &self.inner.home;
-        let inherited = home.permitted().map_or(&home.inherited, |permission| &permission.inherited);
+        let start_info = &self.inner.start_info;
+        let inherited = start_info.permitted().map_or(&start_info.inherited, |permission| &permission.inherited);
         let state = inherited.as_deref().map(state_codec::read).transpose();
         let reading = match &state {
             Ok(None) => Reading::Absent,
             Ok(Some(_)) => Reading::Decoded,
             Err(error) => Reading::Failed(shortened(&error.to_string())),
         };
-        if self.inner.orders.use_state(|state| state.note_reading(reading)) {
-            let _ = home.desk.reports.send((self.inner.run, ChildEvent::UsesState));
+        if self.inner.signal.use_state(|state| state.note_reading(reading)) {
+            let _ = start_info.services.reports.send((self.inner.run, ChildEvent::UsesState));
         }
         state
     }
@@ -376,24 +383,24 @@ impl ChildContext {
     /// ```
     #[doc(alias = "state_lost")]
     pub fn state_status(&self) -> StateStatus {
-        let home = &self.inner.home;
-        home.permitted().map_or(home.state_status, |permission| permission.state_status)
+        let start_info = &self.inner.start_info;
+        start_info.permitted().map_or(start_info.state_status, |permission| permission.state_status)
     }
 
-    pub(crate) fn order(&self) -> Order {
-        self.inner.orders.get()
+    pub(crate) fn stop_level(&self) -> StopLevel {
+        self.inner.signal.get()
     }
 
-    pub(crate) fn give(&self, order: Order, notice: Notice) -> Unwoken {
-        self.inner.orders.give(order, notice)
+    pub(crate) fn raise(&self, stop_level: StopLevel, notice: StopNotice) -> PendingWakes {
+        self.inner.signal.raise(stop_level, notice)
     }
 
     pub(crate) fn spawned(&self, task: AbortHandle) {
-        self.inner.orders.spawned(task);
+        self.inner.signal.spawned(task);
     }
 
     pub(crate) fn start_timeout(&self) -> Duration {
-        self.inner.home.desk.start_timeout
+        self.inner.start_info.services.start_timeout
     }
 
     /// The inbox of this child: what others [ask](crate::ChildRef::call) of it.
@@ -438,7 +445,7 @@ impl ChildContext {
     /// }
     /// ```
     pub fn inbox(&self) -> Inbox {
-        Inbox::new(self.clone(), self.inner.home.desk.exchange.clone())
+        Inbox::new(self.clone(), self.inner.start_info.services.dispatcher.clone())
     }
 
     /// A handle to call another child of this scope by, wherever that runs. An id that can't be one is told by the first call.
@@ -460,12 +467,12 @@ impl ChildContext {
         I: TryInto<ChildId>,
         SpecError: From<I::Error>,
     {
-        Access::of_node(&self.inner.home.desk.exchange, self.scope_id()).child(id)
+        Access::of_node(&self.inner.start_info.services.dispatcher, self.scope_id()).child(id)
     }
 
     /// Runs the child's `init`, whose calls count as its dependencies.
     pub(crate) fn in_init<F: Future>(&self, init: F) -> impl Future<Output = F::Output> + use<F> {
-        self.inner.home.desk.exchange.in_init(self.inner.run, init)
+        self.inner.start_info.services.dispatcher.in_init(self.inner.run, init)
     }
 
     pub(crate) fn scope_id(&self) -> ScopeId {
@@ -473,30 +480,30 @@ impl ChildContext {
     }
 
     /// Takes a place at the inbox of this run; `None` if the run has ended.
-    pub(crate) fn open_inbox(&self, to: Target, run: RunMark) -> Option<Seat> {
-        let seat = self.inner.orders.take_seat(to, run)?;
-        let exchange = &self.inner.home.desk.exchange;
-        exchange.with(|calls, now| calls.open_inbox(now, seat.to.clone(), run));
-        Some(seat)
+    pub(crate) fn open_inbox(&self, to: Target, run: RunMark) -> Option<InboxReader> {
+        let reader = self.inner.signal.open_inbox(to, run)?;
+        let dispatcher = &self.inner.start_info.services.dispatcher;
+        dispatcher.with(|calls, now| calls.open_inbox(now, reader.to.clone(), run));
+        Some(reader)
     }
 
     /// Whether the inbox is still that of this place.
-    pub(crate) fn has_inbox(&self, turn: u32) -> bool {
-        self.inner.orders.turn() == Some(turn)
+    pub(crate) fn has_inbox(&self, generation: u32) -> bool {
+        self.inner.signal.generation() == Some(generation)
     }
 
     /// Takes no more requests. Those that wait go to the next run.
     pub(crate) fn close_inbox(&self) {
-        if let Some(Seat { to, run, .. }) = self.inner.orders.leave_seat() {
-            self.inner.home.desk.exchange.with(|calls, now| calls.close_inbox(now, &to, run, false));
+        if let Some(InboxReader { to, run, .. }) = self.inner.signal.close_inbox() {
+            self.inner.start_info.services.dispatcher.with(|calls, now| calls.close_inbox(now, &to, run, false));
         }
     }
 
     /// The run has ended, which decides what becomes of the requests that it has dropped unread. Only the first call counts.
     pub(crate) fn end_inbox(&self, has_failed: bool) {
-        let (seat, unread) = self.inner.orders.end_seat(has_failed);
-        if let Some(Seat { to, run, .. }) = seat {
-            self.exchange().with(|calls, now| calls.close_inbox(now, &to, run, has_failed));
+        let (reader, unread) = self.inner.signal.end_inbox(has_failed);
+        if let Some(InboxReader { to, run, .. }) = reader {
+            self.dispatcher().with(|calls, now| calls.close_inbox(now, &to, run, has_failed));
         }
         unread.into_iter().for_each(|(back, how)| self.leave_unread(back, how));
     }
@@ -505,51 +512,51 @@ impl ChildContext {
     pub(crate) fn leave_unread(&self, back: Back, how: Ended) {
         let to = Target::new(self.scope_id(), self.id().clone());
         // Decided under the lock of the calls, so that the inbox is not closed in between.
-        self.exchange().with(|calls, now| match self.inner.orders.leave_unread(back, how) {
+        self.dispatcher().with(|calls, now| match self.inner.signal.leave_unread(back, how) {
             Unread::ToInbox(how) => calls.leave_unread(now, &to, back, how),
             Unread::Failed(how) => calls.reply(now, back, Err(how.after_failure())),
             Unread::Kept => {}
         });
     }
 
-    pub(crate) fn exchange(&self) -> &Arc<Exchange> {
-        &self.inner.home.desk.exchange
+    pub(crate) fn dispatcher(&self) -> &Arc<Dispatcher> {
+        &self.inner.start_info.services.dispatcher
     }
 
     /// Reports what this run, which ends now, leaves to the next one.
     pub(crate) fn report_state(&self, has_failed: bool) {
-        if let Some(event) = self.inner.orders.take_state_use().and_then(|state| state.into_event(has_failed)) {
-            let _ = self.inner.home.desk.reports.send((self.inner.run, event));
+        if let Some(event) = self.inner.signal.take_state_use().and_then(|state| state.into_event(has_failed)) {
+            let _ = self.inner.start_info.services.reports.send((self.inner.run, event));
         }
     }
 
     /// Reports what happened to this run. Fails only if the node has gone, which nobody needs to hear then.
     pub(crate) fn report(&self, event: ChildEvent) {
-        let reports = &self.inner.home.desk.reports;
+        let reports = &self.inner.start_info.services.reports;
         if !matches!(event, ChildEvent::Started | ChildEvent::Prepared) {
             // Before anybody hears of the end: the next run may be on this node.
-            self.end_inbox(self.order() == Order::GiveUp);
+            self.end_inbox(self.stop_level() == StopLevel::StartTimeout);
         }
         let _ = reports.send((self.inner.run, event));
     }
 
     /// Permits a run that was prepared.
     pub(crate) fn permit(&self, permission: Permission) {
-        if let Some(place) = &self.inner.home.permission {
+        if let Some(place) = &self.inner.start_info.permission {
             let _ = place.set(permission);
-            self.inner.orders.wake();
+            self.inner.signal.wake();
         }
     }
 
     /// Reports that `init` is done, and waits for the permission to go on where one is needed; `false` if the child was told to stop
     /// meanwhile and is not to run.
     pub(crate) async fn begins(&self) -> bool {
-        if self.inner.home.permission.is_some() {
+        if self.inner.start_info.permission.is_some() {
             self.report(ChildEvent::Prepared);
-            let mut stopping = self.inner.orders.stopping();
+            let mut stopping = self.inner.signal.stopping();
             // In this order: a permission that comes in between finds the waker.
             poll_fn(|cx| match Pin::new(&mut stopping).poll(cx) {
-                Poll::Pending if self.inner.home.permitted().is_none() => Poll::Pending,
+                Poll::Pending if self.inner.start_info.permitted().is_none() => Poll::Pending,
                 _ => Poll::Ready(()),
             })
             .await;
@@ -574,7 +581,7 @@ impl fmt::Debug for ChildContext {
             .field("epoch", &self.inner.epoch)
             .field("scope", &self.scope())
             .field("node", &self.node())
-            .field("order", &self.order())
+            .field("order", &self.stop_level())
             .finish()
     }
 }

@@ -14,12 +14,12 @@ use tokio::task::coop::consume_budget;
 use super::state_use::StateUse;
 use crate::proto::Time;
 use crate::proto::rpc::{Back, Ended, RunMark, Target};
-use crate::runtime::rpc::Seat;
+use crate::runtime::rpc::InboxReader;
 use crate::status::reasons::StopReason;
 
 /// What the supervisor wants of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Order {
+pub(crate) enum StopLevel {
     /// To go on.
     Run = 0,
     /// To end by itself.
@@ -27,15 +27,15 @@ pub(crate) enum Order {
     /// Aborted after it was told to stop, or instead.
     Abort = 2,
     /// Aborted because its `init` took too long.
-    GiveUp = 3,
+    StartTimeout = 3,
 }
 
 /// Who waits, each in a place of its own. Most children wait once.
-type Waiting = SmallVec<[Option<Waker>; 1]>;
+type Wakers = SmallVec<[Option<Waker>; 1]>;
 
 /// What goes with the order to end.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Notice {
+pub(crate) struct StopNotice {
     pub(crate) reason: StopReason,
     /// When the run is aborted; `None` if it has all the time that it needs.
     pub(crate) abort_at: Option<Time>,
@@ -43,19 +43,19 @@ pub(crate) struct Notice {
 
 /// What most runs have none of for as long as they last.
 #[derive(Debug, Default)]
-struct Ending {
-    notice: Option<Notice>,
+struct Extras {
+    notice: Option<StopNotice>,
     state: StateUse,
-    inbox: Seats,
+    inbox: InboxState,
 }
 
 /// Who reads the inbox of a run.
 #[derive(Debug, Default)]
-enum Seats {
+enum InboxState {
     /// Nobody so far.
     #[default]
-    Free,
-    Taken(Seat),
+    Unopened,
+    Open(InboxReader),
     /// Nobody any more, but the run goes on. What it has dropped unread since then waits for its end.
     Closed(Vec<(Back, Ended)>),
     /// The run has ended.
@@ -70,211 +70,211 @@ pub(crate) enum Unread {
     ToInbox(Ended),
     /// The run has failed.
     Failed(Ended),
-    /// [`Orders::end_seat`] returns it.
+    /// [`StopSignal::end_inbox`] returns it.
     Kept,
 }
 
 #[derive(Debug, Default)]
-struct Inside {
-    waiting: Waiting,
-    ending: Option<Box<Ending>>,
+struct Inner {
+    wakers: Wakers,
+    extras: Option<Box<Extras>>,
     /// From when the run is spawned until it is aborted.
     task: Option<AbortHandle>,
 }
 
 /// Those who have to hear of an order that was given. They are woken without the lock: a waker runs code of whoever waits.
 #[must_use = "nobody is woken, and nothing is aborted"]
-pub(crate) struct Unwoken {
-    waiting: Waiting,
+pub(crate) struct PendingWakes {
+    wakers: Wakers,
     to_abort: Option<AbortHandle>,
 }
 
-impl Unwoken {
+impl PendingWakes {
     pub(crate) fn wake(self) {
-        self.waiting.into_iter().flatten().for_each(Waker::wake);
+        self.wakers.into_iter().flatten().for_each(Waker::wake);
         self.to_abort.inspect(AbortHandle::abort);
     }
 }
 
 /// The order that a run is under.
 #[derive(Debug)]
-pub(crate) struct Orders {
-    order: AtomicU8,
-    inside: Mutex<Inside>,
+pub(crate) struct StopSignal {
+    stop_level: AtomicU8,
+    inner: Mutex<Inner>,
 }
 
-impl Orders {
+impl StopSignal {
     pub(crate) fn new() -> Self {
-        Orders { order: AtomicU8::new(Order::Run as u8), inside: Mutex::default() }
+        StopSignal { stop_level: AtomicU8::new(StopLevel::Run as u8), inner: Mutex::default() }
     }
 
-    pub(crate) fn get(&self) -> Order {
-        match self.order.load(Ordering::Acquire) {
-            0 => Order::Run,
-            1 => Order::Stop,
-            2 => Order::Abort,
-            _ => Order::GiveUp,
+    pub(crate) fn get(&self) -> StopLevel {
+        match self.stop_level.load(Ordering::Acquire) {
+            0 => StopLevel::Run,
+            1 => StopLevel::Stop,
+            2 => StopLevel::Abort,
+            _ => StopLevel::StartTimeout,
         }
     }
 
     /// Gives an order to end. It only ever gets stricter; of several reasons the first one stays.
-    pub(crate) fn give(&self, order: Order, notice: Notice) -> Unwoken {
-        let mut inside = self.inside();
-        match &mut inside.ending.get_or_insert_default().notice {
+    pub(crate) fn raise(&self, stop_level: StopLevel, notice: StopNotice) -> PendingWakes {
+        let mut inner = self.inner();
+        match &mut inner.extras.get_or_insert_default().notice {
             Some(known) => known.abort_at = notice.abort_at,
             none => *none = Some(notice),
         }
         // Whoever sees the order finds the notice.
-        self.order.fetch_max(order as u8, Ordering::AcqRel);
-        Unwoken {
-            waiting: std::mem::take(&mut inside.waiting),
-            to_abort: inside.task.take_if(|_| order >= Order::Abort),
+        self.stop_level.fetch_max(stop_level as u8, Ordering::AcqRel);
+        PendingWakes {
+            wakers: std::mem::take(&mut inner.wakers),
+            to_abort: inner.task.take_if(|_| stop_level >= StopLevel::Abort),
         }
     }
 
     /// The run has become this task. The order to abort it may have come before.
     pub(crate) fn spawned(&self, task: AbortHandle) {
-        let mut inside = self.inside();
-        if self.get() < Order::Abort {
-            inside.task = Some(task);
+        let mut inner = self.inner();
+        if self.get() < StopLevel::Abort {
+            inner.task = Some(task);
         } else {
-            drop(inside);
+            drop(inner);
             task.abort();
         }
     }
 
     /// Wakes everybody who waits, to look again at something else than the order.
     pub(crate) fn wake(&self) {
-        let waiting: Waiting = self.inside().waiting.iter_mut().map(Option::take).collect();
-        waiting.into_iter().flatten().for_each(Waker::wake);
+        let wakers: Wakers = self.inner().wakers.iter_mut().map(Option::take).collect();
+        wakers.into_iter().flatten().for_each(Waker::wake);
     }
 
     /// What the run was told when it was to end.
-    pub(crate) fn notice(&self) -> Option<Notice> {
-        self.inside().ending.as_ref()?.notice.clone()
+    pub(crate) fn notice(&self) -> Option<StopNotice> {
+        self.inner().extras.as_ref()?.notice.clone()
     }
 
     /// Notes what the run does with state. What `note` returns is dropped without the lock, so it may be large.
     pub(crate) fn use_state<T>(&self, note: impl FnOnce(&mut StateUse) -> T) -> T {
-        note(&mut self.inside().ending.get_or_insert_default().state)
+        note(&mut self.inner().extras.get_or_insert_default().state)
     }
 
     /// What the run, which ends now, has done with state.
     pub(crate) fn take_state_use(&self) -> Option<StateUse> {
-        Some(std::mem::take(&mut self.inside().ending.as_mut()?.state))
+        Some(std::mem::take(&mut self.inner().extras.as_mut()?.state))
     }
 
     /// Whoever reads the inbox from now on, in place of who did so before; `None` if it is closed.
-    pub(crate) fn take_seat(&self, to: Target, run: RunMark) -> Option<Seat> {
-        let mut inside = self.inside();
-        let seats = &mut inside.ending.get_or_insert_default().inbox;
-        let turn = match seats {
-            Seats::Free => 0,
-            Seats::Taken(seat) => seat.turn + 1,
-            Seats::Closed(_) | Seats::Ended { .. } => return None,
+    pub(crate) fn open_inbox(&self, to: Target, run: RunMark) -> Option<InboxReader> {
+        let mut inner = self.inner();
+        let inbox = &mut inner.extras.get_or_insert_default().inbox;
+        let generation = match inbox {
+            InboxState::Unopened => 0,
+            InboxState::Open(reader) => reader.generation + 1,
+            InboxState::Closed(_) | InboxState::Ended { .. } => return None,
         };
-        let seat = Seat { to, run, turn };
-        *seats = Seats::Taken(seat.clone());
-        Some(seat)
+        let reader = InboxReader { to, run, generation };
+        *inbox = InboxState::Open(reader.clone());
+        Some(reader)
     }
 
     /// Nobody reads the inbox any more; who did.
-    pub(crate) fn leave_seat(&self) -> Option<Seat> {
-        let mut inside = self.inside();
+    pub(crate) fn close_inbox(&self) -> Option<InboxReader> {
+        let mut inner = self.inner();
         // A run that never took one needs no memory for that: what it was is gone with it.
-        let ending = inside.ending.as_mut()?;
-        if matches!(ending.inbox, Seats::Closed(_) | Seats::Ended { .. }) {
+        let extras = inner.extras.as_mut()?;
+        if matches!(extras.inbox, InboxState::Closed(_) | InboxState::Ended { .. }) {
             return None;
         }
-        match std::mem::replace(&mut ending.inbox, Seats::Closed(Vec::new())) {
-            Seats::Taken(seat) => Some(seat),
+        match std::mem::replace(&mut extras.inbox, InboxState::Closed(Vec::new())) {
+            InboxState::Open(reader) => Some(reader),
             _ => None,
         }
     }
 
     /// The run has ended. Returns who read its inbox, or what it has dropped unread since that was closed.
-    pub(crate) fn end_seat(&self, has_failed: bool) -> (Option<Seat>, Vec<(Back, Ended)>) {
-        let mut inside = self.inside();
-        let seats = inside.ending.as_mut().map(|ending| &mut ending.inbox);
-        let seats = seats.filter(|seats| !matches!(seats, Seats::Ended { .. }));
-        match seats.map(|seats| std::mem::replace(seats, Seats::Ended { has_failed })) {
-            Some(Seats::Taken(seat)) => (Some(seat), Vec::new()),
-            Some(Seats::Closed(unread)) => (None, unread),
+    pub(crate) fn end_inbox(&self, has_failed: bool) -> (Option<InboxReader>, Vec<(Back, Ended)>) {
+        let mut inner = self.inner();
+        let inbox = inner.extras.as_mut().map(|extras| &mut extras.inbox);
+        let inbox = inbox.filter(|inbox| !matches!(inbox, InboxState::Ended { .. }));
+        match inbox.map(|inbox| std::mem::replace(inbox, InboxState::Ended { has_failed })) {
+            Some(InboxState::Open(reader)) => (Some(reader), Vec::new()),
+            Some(InboxState::Closed(unread)) => (None, unread),
             _ => (None, Vec::new()),
         }
     }
 
     /// The run has dropped a request unread.
     pub(crate) fn leave_unread(&self, back: Back, how: Ended) -> Unread {
-        match self.inside().ending.as_mut().map(|ending| &mut ending.inbox) {
-            Some(Seats::Closed(unread)) => {
+        match self.inner().extras.as_mut().map(|extras| &mut extras.inbox) {
+            Some(InboxState::Closed(unread)) => {
                 unread.push((back, how));
                 Unread::Kept
             }
-            Some(Seats::Ended { has_failed: true }) => Unread::Failed(how),
+            Some(InboxState::Ended { has_failed: true }) => Unread::Failed(how),
             _ => Unread::ToInbox(how),
         }
     }
 
     /// The place from which the inbox is read now.
-    pub(crate) fn turn(&self) -> Option<u32> {
-        match self.inside().ending.as_ref()?.inbox {
-            Seats::Taken(Seat { turn, .. }) => Some(turn),
-            Seats::Free | Seats::Closed(_) | Seats::Ended { .. } => None,
+    pub(crate) fn generation(&self) -> Option<u32> {
+        match self.inner().extras.as_ref()?.inbox {
+            InboxState::Open(InboxReader { generation, .. }) => Some(generation),
+            InboxState::Unopened | InboxState::Closed(_) | InboxState::Ended { .. } => None,
         }
     }
 
     /// Resolves when the run is to end, in whichever way.
     pub(crate) fn stopping(&self) -> Stopping<'_> {
-        Stopping { orders: self, place: None }
+        Stopping { signal: self, slot: None }
     }
 
-    fn inside(&self) -> MutexGuard<'_, Inside> {
+    fn inner(&self) -> MutexGuard<'_, Inner> {
         // Nothing panics while it is held.
-        self.inside.lock().unwrap_or_else(PoisonError::into_inner)
+        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// See [`Orders::stopping`].
+/// See [`StopSignal::stopping`].
 pub(crate) struct Stopping<'a> {
-    orders: &'a Orders,
+    signal: &'a StopSignal,
     /// Where its waker is kept.
-    place: Option<u32>,
+    slot: Option<u32>,
 }
 
 impl Future for Stopping<'_> {
     type Output = ();
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
-        let orders = self.orders;
+        let signal = self.signal;
         let waker = cx.waker().clone();
-        let mut inside = orders.inside();
+        let mut inner = signal.inner();
         // Looked at under the lock: an order that comes now finds the waker.
-        if orders.get() != Order::Run {
-            drop(inside);
+        if signal.get() != StopLevel::Run {
+            drop(inner);
             // A child that loops on this has to yield, or it could not even be aborted.
             return pin!(consume_budget()).poll(cx);
         }
-        let waiting = &mut inside.waiting;
-        let place = self.place.map(|place| place as usize).or_else(|| waiting.iter().position(Option::is_none));
-        let place = place.unwrap_or_else(|| {
-            waiting.push(None);
-            waiting.len() - 1
+        let wakers = &mut inner.wakers;
+        let slot = self.slot.map(|slot| slot as usize).or_else(|| wakers.iter().position(Option::is_none));
+        let slot = slot.unwrap_or_else(|| {
+            wakers.push(None);
+            wakers.len() - 1
         });
-        let old = waiting[place].replace(waker);
+        let old = wakers[slot].replace(waker);
         // A waker that is dropped may run code as well.
-        drop(inside);
+        drop(inner);
         drop(old);
-        self.place = Some(place as u32);
+        self.slot = Some(slot as u32);
         Poll::Pending
     }
 }
 
 impl Drop for Stopping<'_> {
     fn drop(&mut self) {
-        let Some(place) = self.place else { return };
+        let Some(slot) = self.slot else { return };
         // Gone with all others if an order was given.
-        let waker = self.orders.inside().waiting.get_mut(place as usize).and_then(Option::take);
+        let waker = self.signal.inner().wakers.get_mut(slot as usize).and_then(Option::take);
         drop(waker);
     }
 }
@@ -296,9 +296,9 @@ mod tests {
         }
     }
 
-    fn notice(secs: u64) -> Notice {
+    fn notice(secs: u64) -> StopNotice {
         let reason = StopReason::Moved { to: secs.to_string().into() };
-        Notice { reason, abort_at: Some(Time::from_nanos(secs * 1_000_000_000)) }
+        StopNotice { reason, abort_at: Some(Time::from_nanos(secs * 1_000_000_000)) }
     }
 
     fn poll(stopping: &mut Stopping<'_>, counter: &Arc<Counter>) -> Poll<()> {
@@ -309,20 +309,20 @@ mod tests {
     /// one of them was polled twice, one is dropped before the order.
     #[test]
     fn everybody_who_waits_is_woken_once() {
-        let (orders, counters) = (Orders::new(), [(); 3].map(|()| Arc::new(Counter::default())));
-        let mut waiting = [(); 3].map(|()| orders.stopping());
-        for (stopping, counter) in waiting.iter_mut().zip(&counters) {
+        let (signal, counters) = (StopSignal::new(), [(); 3].map(|()| Arc::new(Counter::default())));
+        let mut wakers = [(); 3].map(|()| signal.stopping());
+        for (stopping, counter) in wakers.iter_mut().zip(&counters) {
             assert!(poll(stopping, counter).is_pending());
         }
-        let [mut first, second, mut third] = waiting;
+        let [mut first, second, mut third] = wakers;
         assert!(poll(&mut first, &counters[0]).is_pending());
         drop(second);
-        orders.give(Order::Stop, notice(1)).wake();
+        signal.raise(StopLevel::Stop, notice(1)).wake();
         assert_eq!(counters.each_ref().map(|counter| counter.0.load(Ordering::SeqCst)), [1, 0, 1]);
         assert!(poll(&mut first, &counters[0]).is_ready());
-        orders.give(Order::Abort, notice(2)).wake();
+        signal.raise(StopLevel::Abort, notice(2)).wake();
         assert!(poll(&mut third, &counters[2]).is_ready());
-        assert!(poll(&mut orders.stopping(), &counters[1]).is_ready());
+        assert!(poll(&mut signal.stopping(), &counters[1]).is_ready());
         assert_eq!(counters.each_ref().map(|counter| counter.0.load(Ordering::SeqCst)), [1, 0, 1]);
     }
 
@@ -330,13 +330,13 @@ mod tests {
     /// a thousand futures one after the other beside one that stays.
     #[test]
     fn places_are_used_again() {
-        let (orders, counter) = (Orders::new(), Arc::new(Counter::default()));
-        let mut stays = orders.stopping();
+        let (signal, counter) = (StopSignal::new(), Arc::new(Counter::default()));
+        let mut stays = signal.stopping();
         assert!(poll(&mut stays, &counter).is_pending());
         for _ in 0..1_000 {
-            assert!(poll(&mut orders.stopping(), &counter).is_pending());
+            assert!(poll(&mut signal.stopping(), &counter).is_pending());
         }
-        assert_eq!(orders.inside().waiting.len(), 2);
+        assert_eq!(signal.inner().wakers.len(), 2);
         assert_eq!(Arc::strong_count(&counter), 2);
     }
 
@@ -344,12 +344,12 @@ mod tests {
     /// Method: milder ones after a strict one.
     #[test]
     fn an_order_only_gets_stricter() {
-        let orders = Orders::new();
-        assert_eq!(orders.notice(), None);
-        for (secs, given) in (1..).zip([Order::Abort, Order::Stop, Order::Stop]) {
-            orders.give(given, notice(secs)).wake();
-            assert_eq!(orders.get(), Order::Abort);
-            assert_eq!(orders.notice(), Some(Notice { reason: notice(1).reason, ..notice(secs) }));
+        let signal = StopSignal::new();
+        assert_eq!(signal.notice(), None);
+        for (secs, given) in (1..).zip([StopLevel::Abort, StopLevel::Stop, StopLevel::Stop]) {
+            signal.raise(given, notice(secs)).wake();
+            assert_eq!(signal.get(), StopLevel::Abort);
+            assert_eq!(signal.notice(), Some(StopNotice { reason: notice(1).reason, ..notice(secs) }));
         }
     }
 }

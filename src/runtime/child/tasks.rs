@@ -16,15 +16,15 @@ use tokio::sync::mpsc;
 use tracing::{Span, warn};
 
 use super::blocking::Threads;
-use super::context::{ChildContext, Desk, Home, Permission};
+use super::context::{ChildContext, NodeServices, Permission, StartInfo};
 use super::kinds::{Failure, Runner, panic_text};
-use super::stop_signal::{Notice, Order};
+use super::stop_signal::{StopLevel, StopNotice};
 use crate::logging::line;
 use crate::proto::{ChildEvent, RunId, Runs, StartChild, Time};
 use crate::runtime::clock::Clock;
-use crate::runtime::driver::wake_batches::Bursts;
+use crate::runtime::driver::wake_batches::WakeBatches;
 use crate::runtime::observe::log_writer::NodeSpan;
-use crate::runtime::rpc::Exchange;
+use crate::runtime::rpc::Dispatcher;
 use crate::spec::{Shutdown, Spec};
 use crate::status::Outcome;
 use crate::status::reasons::{StartReason, StopReason};
@@ -33,23 +33,23 @@ use crate::status::reasons::{StartReason, StopReason};
 const ERROR_BYTES_MAX: usize = 256;
 
 /// A loop that is woken so late was held up by what held up the children too.
-const STOOD_STILL: Duration = Duration::from_millis(500);
+const PAUSE_THRESHOLD: Duration = Duration::from_millis(500);
 
 /// So much of what runs share is kept for later ones: more only where children come from more nodes than that.
-const HOMES_MAX: usize = 64;
+const START_INFOS_MAX: usize = 64;
 
 /// The runs of children on this node. Dropped, it aborts them: a node that is gone takes its children with it.
 #[derive(Debug)]
 pub(crate) struct Tasks {
     user: Handle,
-    desk: Arc<Desk>,
+    services: Arc<NodeServices>,
     /// What runs share, the most frequent first.
-    homes: Vec<Arc<Home>>,
+    start_infos: Vec<Arc<StartInfo>>,
     runs: Runs<Run>,
     deadlines: BTreeSet<(Time, RunId)>,
     threads: Threads,
     /// Whoever starts and stops runs ends its turns.
-    pub(crate) bursts: Bursts,
+    pub(crate) wake_batches: WakeBatches,
 }
 
 #[derive(Debug)]
@@ -68,37 +68,52 @@ enum Phase {
 
 impl Tasks {
     pub(crate) fn new(
-        (clock, exchange, state_bytes_max): (Clock, Arc<Exchange>, usize),
+        (clock, dispatcher, state_bytes_max): (Clock, Arc<Dispatcher>, usize),
         node: NodeSpan,
         user: Handle,
         reports: mpsc::UnboundedSender<(RunId, ChildEvent)>,
         start_timeout: Duration,
     ) -> Self {
         let threads = Threads::default();
-        let desk =
-            Arc::new(Desk { clock, node, reports, start_timeout, polls: threads.polls(), exchange, state_bytes_max });
-        let bursts = Bursts::new(user.clone());
-        Tasks { user, desk, homes: Vec::new(), runs: Runs::default(), deadlines: BTreeSet::new(), threads, bursts }
+        let services = Arc::new(NodeServices {
+            clock,
+            node,
+            reports,
+            start_timeout,
+            polls: threads.polls(),
+            dispatcher,
+            state_bytes_max,
+        });
+        let wake_batches = WakeBatches::new(user.clone());
+        Tasks {
+            user,
+            services,
+            start_infos: Vec::new(),
+            runs: Runs::default(),
+            deadlines: BTreeSet::new(),
+            threads,
+            wake_batches,
+        }
     }
 
     /// Runs a child of the scope of this name.
     pub(crate) fn start(&mut self, now: Time, start: StartChild, runner: &Runner, scope: &Arc<str>) {
-        let home = self.home(scope, &start);
-        self.begin(now, start, runner, home);
+        let start_info = self.start_info(scope, &start);
+        self.begin(now, start, runner, start_info);
     }
 
     /// Runs the `init` of a child, which then waits until it is permitted to go on.
     pub(crate) fn prepare(&mut self, now: Time, start: StartChild, runner: &Runner, scope: &Arc<str>) {
-        let (scope, reason, desk) = (scope.clone(), start.reason.clone(), self.desk.clone());
-        let home = Home {
+        let (scope, reason, services) = (scope.clone(), start.reason.clone(), self.services.clone());
+        let start_info = StartInfo {
             scope,
             reason,
             inherited: None,
             state_status: start.state_status,
             permission: Some(OnceLock::new()),
-            desk,
+            services,
         };
-        self.begin(now, start, runner, Arc::new(home));
+        self.begin(now, start, runner, Arc::new(start_info));
     }
 
     /// Permits a run that was prepared.
@@ -109,45 +124,47 @@ impl Tasks {
         }
     }
 
-    fn begin(&mut self, now: Time, start: StartChild, runner: &Runner, home: Arc<Home>) {
-        let ctx = ChildContext::new(&start, home);
+    fn begin(&mut self, now: Time, start: StartChild, runner: &Runner, start_info: Arc<StartInfo>) {
+        let ctx = ChildContext::new(&start, start_info);
         let (report, spawn) = (Report::new(ctx.clone()), runner.run.clone());
-        self.bursts.add(move |user| {
+        self.wake_batches.add(move |user| {
             let ctx = report.ctx.clone();
-            if ctx.order() < Order::Abort {
+            if ctx.stop_level() < StopLevel::Abort {
                 ctx.spawned(spawn(user, report, start.spec));
             }
         });
-        let deadline = now + self.desk.start_timeout;
+        let deadline = now + self.services.start_timeout;
         self.deadlines.insert((deadline, start.run));
         self.runs.insert(start.run, Run { ctx, phase: Phase::Starting, deadline: Some(deadline) });
     }
 
     /// What a run shares with others of its scope that were started for the same reason. Nearly all of them are.
-    fn home(&mut self, scope: &Arc<str>, start: &StartChild) -> Arc<Home> {
+    fn start_info(&mut self, scope: &Arc<str>, start: &StartChild) -> Arc<StartInfo> {
         let (reason, state_status) = (&start.reason, start.state_status);
-        let is_same =
-            |home: &&Arc<Home>| home.reason == *reason && home.state_status == state_status && home.scope == *scope;
-        if let Some(home) = self.homes.iter().find(is_same).filter(|_| start.inherited.is_none()) {
-            return home.clone();
+        let is_same = |start_info: &&Arc<StartInfo>| {
+            start_info.reason == *reason && start_info.state_status == state_status && start_info.scope == *scope
+        };
+        if let Some(start_info) = self.start_infos.iter().find(is_same).filter(|_| start.inherited.is_none()) {
+            return start_info.clone();
         }
-        let (scope, inherited, desk) = (scope.clone(), start.inherited.clone(), self.desk.clone());
-        let home = Arc::new(Home { scope, reason: reason.clone(), inherited, state_status, permission: None, desk });
+        let (scope, inherited, services) = (scope.clone(), start.inherited.clone(), self.services.clone());
+        let start_info =
+            Arc::new(StartInfo { scope, reason: reason.clone(), inherited, state_status, permission: None, services });
         // Errors differ from child to child.
         if start.inherited.is_none() && !matches!(reason, StartReason::Restarted { .. }) {
-            if self.homes.len() >= HOMES_MAX {
-                self.homes.retain(|home| Arc::strong_count(home) > 1);
-                self.homes.truncate(HOMES_MAX / 2);
+            if self.start_infos.len() >= START_INFOS_MAX {
+                self.start_infos.retain(|start_info| Arc::strong_count(start_info) > 1);
+                self.start_infos.truncate(START_INFOS_MAX / 2);
             }
-            self.homes.push(home.clone());
+            self.start_infos.push(start_info.clone());
         }
-        home
+        start_info
     }
 
     /// Finds out whether the arguments of a child can be read. That is code of users, so it is done on their runtime.
     pub(crate) fn read(&self, run: RunId, runner: &Runner, spec: Arc<Spec>) {
-        let Some(read) = runner.read else { return drop(self.desk.reports.send((run, ChildEvent::Readable))) };
-        let desk = self.desk.clone();
+        let Some(read) = runner.read else { return drop(self.services.reports.send((run, ChildEvent::Readable))) };
+        let services = self.services.clone();
         self.user.spawn(async move {
             let result = catch_unwind(AssertUnwindSafe(|| read(&spec)));
             let event = match result.unwrap_or_else(|panic| Err(panic_text(&*panic).to_owned())) {
@@ -155,13 +172,13 @@ impl Tasks {
                 Err(why) => ChildEvent::Declined(shortened(&why)),
             };
             // Fails only if the node is gone.
-            let _ = desk.reports.send((run, event));
+            let _ = services.reports.send((run, event));
         });
     }
 
     /// Reports a child that can't be run here.
     pub(crate) fn decline(&mut self, run: RunId, why: &str) {
-        let _ = self.desk.reports.send((run, ChildEvent::Declined(shortened(why))));
+        let _ = self.services.reports.send((run, ChildEvent::Declined(shortened(why))));
     }
 
     /// Stops a run by a shutdown policy; a later call with another policy overrides. A run that ended is no error.
@@ -171,17 +188,17 @@ impl Tasks {
         *phase = Phase::Stopping;
         let new_deadline = match shutdown {
             Shutdown::Brutal => {
-                ctx.give(Order::Abort, Notice { reason, abort_at: Some(now) }).wake();
+                ctx.raise(StopLevel::Abort, StopNotice { reason, abort_at: Some(now) }).wake();
                 None
             }
             Shutdown::Timeout(_) | Shutdown::Infinity => {
                 let abort_at = match shutdown {
-                    Shutdown::Timeout(patience) => Some(now + patience),
+                    Shutdown::Timeout(timeout) => Some(now + timeout),
                     // However patient the policy, an `init` has its own bound.
                     _ => deadline.filter(|_| starting),
                 };
-                let unwoken = ctx.give(Order::Stop, Notice { reason, abort_at });
-                self.bursts.add(|_| unwoken.wake());
+                let pending_wakes = ctx.raise(StopLevel::Stop, StopNotice { reason, abort_at });
+                self.wake_batches.add(|_| pending_wakes.wake());
                 abort_at
             }
         };
@@ -230,10 +247,10 @@ impl Tasks {
     /// The children that block a thread, and for how long at least: each after a second and whenever that has doubled. Call
     /// it whenever the loop is awake, with how late it was woken: who stood still itself blames nobody.
     pub(crate) fn blocking(&mut self, now: Time, late: Duration) -> Vec<(ChildContext, Duration)> {
-        if late >= STOOD_STILL {
-            self.threads.forgive(now);
+        if late >= PAUSE_THRESHOLD {
+            self.threads.discount_pause(now);
         }
-        let blocking = self.threads.look(now).into_iter();
+        let blocking = self.threads.check(now).into_iter();
         blocking.filter_map(|(run, lasted)| Some((self.runs.get(run)?.ctx.clone(), lasted))).collect()
     }
 
@@ -250,14 +267,17 @@ impl Tasks {
             self.deadlines.remove(&(deadline, run));
             let Some(overdue) = self.runs.get_mut(run) else { continue };
             overdue.deadline = None;
-            let order = if overdue.phase == Phase::Stopping { Order::Abort } else { Order::GiveUp };
+            let stop_level = if overdue.phase == Phase::Stopping { StopLevel::Abort } else { StopLevel::StartTimeout };
             line!(
                 SCOPE,
-                [id = overdue.ctx.id().clone(), order],
-                debug!(child = %id, ?order, "a run is overdue and aborted")
+                [id = overdue.ctx.id().clone(), stop_level],
+                debug!(child = %id, ?stop_level, "a run is overdue and aborted")
             );
             // Whoever was told to stop keeps that reason.
-            overdue.ctx.give(order, Notice { reason: StopReason::StartTimeout, abort_at: Some(deadline) }).wake();
+            overdue
+                .ctx
+                .raise(stop_level, StopNotice { reason: StopReason::StartTimeout, abort_at: Some(deadline) })
+                .wake();
         }
     }
 }
@@ -265,8 +285,8 @@ impl Tasks {
 impl Drop for Tasks {
     fn drop(&mut self) {
         for run in self.runs.values() {
-            let notice = Notice { reason: StopReason::Leaving { to: None }, abort_at: Some(Time::ZERO) };
-            run.ctx.give(Order::Abort, notice).wake();
+            let notice = StopNotice { reason: StopReason::Leaving { to: None }, abort_at: Some(Time::ZERO) };
+            run.ctx.raise(StopLevel::Abort, notice).wake();
         }
     }
 }
@@ -347,10 +367,10 @@ impl Report {
             Ok(Err(Failure::Error(error))) => Outcome::Error(shortened(&error.to_string())),
             Err(panic) => Outcome::Panic(shortened(&panic)),
         };
-        ChildEvent::Exited(match self.ctx.order() {
-            Order::Run => outcome,
-            Order::GiveUp => self.not_started(),
-            Order::Stop | Order::Abort => {
+        ChildEvent::Exited(match self.ctx.stop_level() {
+            StopLevel::Run => outcome,
+            StopLevel::StartTimeout => self.not_started(),
+            StopLevel::Stop | StopLevel::Abort => {
                 if let Some(error) = outcome.error() {
                     warn!(child = %self.ctx.id(), %error, "child failed while it was stopping; see its error");
                 }
@@ -374,9 +394,9 @@ impl Report {
 impl Drop for Report {
     fn drop(&mut self) {
         if !self.is_sent {
-            let outcome = match self.ctx.order() {
-                Order::GiveUp => self.not_started(),
-                Order::Run | Order::Stop | Order::Abort => Outcome::Aborted,
+            let outcome = match self.ctx.stop_level() {
+                StopLevel::StartTimeout => self.not_started(),
+                StopLevel::Run | StopLevel::Stop | StopLevel::Abort => Outcome::Aborted,
             };
             self.send(ChildEvent::Exited(outcome), true);
         }

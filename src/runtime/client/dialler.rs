@@ -17,10 +17,10 @@ use crate::config::key::{KEYS_MAX, Key};
 use crate::config::{Config, ConfigError, Security};
 use crate::error::{ConnectError, SetKeyringError, StartNodeError};
 use crate::proto::{Command, ConnId, InstanceId, Reply, ScopeId};
-use crate::runtime::api::node::Call;
+use crate::runtime::api::node::LoopRequest;
 use crate::runtime::driver::launch;
 use crate::runtime::net::keyring;
-use crate::runtime::rpc::{Exchange, Gateway, Handover};
+use crate::runtime::rpc::{Dispatcher, Gateway, Upgrade};
 
 /// How long a node may take to let a client in.
 const HANDSHAKE_MAX: Duration = Duration::from_secs(3);
@@ -32,7 +32,7 @@ const PAUSE: Duration = Duration::from_millis(250);
 struct Dialler {
     caller: Caller,
     seeds: Vec<String>,
-    exchange: Arc<Exchange>,
+    dispatcher: Arc<Dispatcher>,
     outage: watch::Sender<Option<Arc<str>>>,
     dialled: u64,
 }
@@ -42,14 +42,14 @@ pub(super) async fn connect(config: Config, scope: ScopeId) -> Result<Arc<Gatewa
     let Config { cluster, seeds, security, .. } = usable(config)?;
     let user = Handle::try_current().map_err(|_| StartNodeError::NoRuntime)?;
     let instance = InstanceId::new(u64::from_be_bytes(launch::random()?));
-    let ((orders, ordered), (outage, told)) = (mpsc::unbounded_channel(), watch::channel(None));
-    let exchange = Exchange::of_client(user.clone(), orders.downgrade());
+    let ((to_loop, requests), (outage, outage_receiver)) = (mpsc::unbounded_channel(), watch::channel(None));
+    let dispatcher = Dispatcher::of_client(user.clone(), to_loop.downgrade());
     let caller = Caller { cluster, scope, security, instance };
-    let mut dialler = Dialler { caller, seeds, exchange: exchange.clone(), outage, dialled: 0 };
-    exchange.with(|calls, _| calls.dialling(Exchange::GATEWAY));
+    let mut dialler = Dialler { caller, seeds, dispatcher: dispatcher.clone(), outage, dialled: 0 };
+    dispatcher.with(|calls, _| calls.dialling(Dispatcher::GATEWAY));
     dialler.dial().await.map_err(ConnectError::NoNode)?;
-    user.spawn(dialler.run(ordered));
-    Ok(Gateway::new(exchange, told, orders))
+    user.spawn(dialler.run(requests));
+    Ok(Gateway::new(dispatcher, outage_receiver, to_loop))
 }
 
 /// What a client needs of a configuration, checked and with its keys.
@@ -71,25 +71,25 @@ enum Step {
 }
 
 impl Dialler {
-    async fn run(mut self, mut orders: mpsc::UnboundedReceiver<Call>) {
-        while let Some(order) = orders.recv().await {
-            match order {
-                Call::Dial(host) => {
+    async fn run(mut self, mut requests: mpsc::UnboundedReceiver<LoopRequest>) {
+        while let Some(request) = requests.recv().await {
+            match request {
+                LoopRequest::Dial(host) => {
                     let outage = self.dial().await.err();
                     self.outage.send_if_modified(|known| std::mem::replace(known, outage.clone()) != outage);
                     if outage.is_some() {
                         sleep(PAUSE).await;
-                        self.exchange.unreachable(host);
+                        self.dispatcher.unreachable(host);
                     }
                 }
-                Call::Command { command: Command::SetKeyring { keys }, reply, .. } => {
+                LoopRequest::Command { command: Command::SetKeyring { keys }, reply, .. } => {
                     // Fails only if nobody waits any more.
                     let _ = reply.send(Reply::KeyringSet(self.set_keyring(keys)));
                 }
                 _ => {}
             }
         }
-        self.exchange.finish().await;
+        self.dispatcher.finish().await;
     }
 
     fn set_keyring(&mut self, ring: Vec<Key>) -> Result<(), SetKeyringError> {
@@ -104,22 +104,22 @@ impl Dialler {
     async fn dial(&mut self) -> Result<(), Arc<str>> {
         self.dialled += 1;
         let Opened { stream, rest, seals, abilities } = self.search().await?;
-        let handover = Handover {
-            peer: Exchange::GATEWAY,
+        let upgrade = Upgrade {
+            peer: Dispatcher::GATEWAY,
             abilities,
             seals,
             client_of: Some(self.caller.scope),
             early: Vec::new(),
             is_closing: false,
         };
-        handover.complete(ConnId(self.dialled), stream, rest, &self.exchange);
+        upgrade.complete(ConnId(self.dialled), stream, rest, &self.dispatcher);
         Ok(())
     }
 
     /// Tries the seeds and their addresses until one lets the client in; if none does, says what is wrong with each.
     async fn search(&self) -> Result<Opened, Arc<str>> {
         let (mut seeds, mut addrs) = (self.shuffled(self.seeds.clone()), Vec::new());
-        let (mut steps, mut troubles) = (JoinSet::new(), BTreeSet::new());
+        let (mut steps, mut errors) = (JoinSet::new(), BTreeSet::new());
         loop {
             if let Some(addr) = addrs.pop() {
                 steps.spawn(open(self.caller.clone(), addr));
@@ -127,11 +127,11 @@ impl Dialler {
                 steps.spawn(resolve(seed));
             }
             let Ok(step) = timeout(HEAD_START, steps.join_next()).await else { continue };
-            let Some(Ok(step)) = step else { return Err(Vec::from_iter(troubles).join("; ").into()) };
+            let Some(Ok(step)) = step else { return Err(Vec::from_iter(errors).join("; ").into()) };
             match step {
                 Ok(Step::Resolved(found)) => addrs.extend(self.shuffled(found)),
                 Ok(Step::Opened(opened)) => return Ok(*opened),
-                Err(trouble) => drop(troubles.insert(trouble)),
+                Err(error) => drop(errors.insert(error)),
             }
         }
     }

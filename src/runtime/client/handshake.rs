@@ -13,7 +13,7 @@ use crate::proto::wire::{Hello, Message, Purpose, encode, encode_sender};
 use crate::proto::{Identity, InstanceId, ScopeId, placement};
 use crate::runtime::BoxError;
 use crate::runtime::driver::launch::random;
-use crate::runtime::net::framed::Talk;
+use crate::runtime::net::framed::FramedConnection;
 
 const BEYOND_LOOPBACK: &str = "it is not on loopback, and security is plaintext: give this client the keys of the cluster, or \
                                set allow_beyond_loopback";
@@ -49,17 +49,17 @@ impl Caller {
         // Each codec counts its nonces from the start, so each has a salt of its own.
         let sender = Sender { instance: self.instance, salt: random()? };
         let mut codec = Codec::keyed(&self.cluster, self.security.keys().unwrap_or_default(), sender);
-        let mut talk = Talk::dial(addr).await?;
-        let me = Identity { addr: talk.local_addr()?, bump: 0, instance: self.instance };
+        let mut connection = FramedConnection::dial(addr).await?;
+        let me = Identity { addr: connection.local_addr()?, bump: 0, instance: self.instance };
         let (cluster, purpose, dialler) = (self.cluster.clone(), Purpose::Client(self.scope), random()?);
         let hello =
             Hello { cluster, placement: placement::fingerprint(), name: "client".into(), purpose, nonce: dialler };
-        talk.send(&frame(&mut codec, me, &Message::Hello(hello), Binding::Hello)).await?;
-        let (acceptor, abilities) = self.read_welcome(&codec, &talk.next().await?.ok_or(HUNG_UP)?, dialler)?;
+        connection.send(&frame(&mut codec, me, &Message::Hello(hello), Binding::Hello)).await?;
+        let (acceptor, abilities) = self.read_welcome(&codec, &connection.next().await?.ok_or(HUNG_UP)?, dialler)?;
         let binding = Binding::Dialled(Turn { dialler, acceptor, number: 0 });
-        talk.send(&frame(&mut codec, me, &Message::Abilities(Abilities::ALL), binding)).await?;
+        connection.send(&frame(&mut codec, me, &Message::Abilities(Abilities::ALL), binding)).await?;
         let seals = Seals::new(codec.call_keys(0, (dialler, acceptor)).map(|(_, keys)| keys), true);
-        let (stream, rest) = talk.into_parts()?;
+        let (stream, rest) = connection.into_parts()?;
         Ok(Opened { stream, rest, seals, abilities })
     }
 

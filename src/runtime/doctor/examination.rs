@@ -6,14 +6,14 @@ use std::time::Duration;
 
 use tokio::time::timeout;
 
-use super::reception::Request;
-use super::station::{QUESTION_BYTES_MIN, Station};
+use super::endpoint::{Endpoint, QUESTION_BYTES_MIN};
+use super::responder::Request;
 use super::{Check, Finding, Outcome};
 use crate::proto::placement;
 use crate::proto::transport::packet::{Binding, DATAGRAM_BYTES_MAX, Refused, Turn};
 use crate::proto::wire::refusal_hint::Hint;
 use crate::proto::wire::{Hello, Message, Purpose, TableState, Welcome};
-use crate::runtime::net::framed::Talk;
+use crate::runtime::net::framed::FramedConnection;
 
 /// How long an answer to the handshake may take.
 const HANDSHAKE_MAX: Duration = Duration::from_secs(5);
@@ -45,19 +45,19 @@ enum Visit {
     /// Who did is no node that this one can speak with.
     Refused,
     /// A node, or who takes the place of one.
-    Welcomed { talk: Talk, turn: Turn, members: Vec<SocketAddr> },
+    Welcomed { connection: FramedConnection, turn: Turn, members: Vec<SocketAddr> },
 }
 
 /// Looks at one address; `wants_return`: asks whoever is there to look back.
-pub(super) async fn examine(station: &Station, addr: SocketAddr, wants_return: bool) -> Examined {
+pub(super) async fn examine(endpoint: &Endpoint, addr: SocketAddr, wants_return: bool) -> Examined {
     let mut notes = Notes { way: format!("to {addr}"), findings: Vec::new() };
-    let visit = visit(station, addr, &mut notes).await;
-    examine_datagrams(station, addr, &visit, &mut notes).await;
+    let visit = visit(endpoint, addr, &mut notes).await;
+    examine_datagrams(endpoint, addr, &visit, &mut notes).await;
     let mut members = Vec::new();
-    if let Visit::Welcomed { talk, turn, members: told } = visit {
+    if let Visit::Welcomed { connection, turn, members: told } = visit {
         members = told;
         if wants_return {
-            notes.findings.extend(examined_by(station, addr, talk, turn).await);
+            notes.findings.extend(examined_by(endpoint, addr, connection, turn).await);
         }
     }
     Examined { findings: notes.findings, members }
@@ -75,17 +75,17 @@ impl Notes {
     }
 }
 
-async fn visit(station: &Station, addr: SocketAddr, notes: &mut Notes) -> Visit {
-    let mut talk = match Talk::dial(addr).await {
-        Ok(talk) => talk,
+async fn visit(endpoint: &Endpoint, addr: SocketAddr, notes: &mut Notes) -> Visit {
+    let mut connection = match FramedConnection::dial(addr).await {
+        Ok(connection) => connection,
         Err(error) => {
-            notes.add(Check::Tcp, Outcome::Failed, undialled(addr, &error));
+            notes.add(Check::Tcp, Outcome::Failed, explain_dial_error(addr, &error));
             notes.add(Check::Handshake, Outcome::Skipped, "there is no stream to shake hands on");
             return Visit::Unreached;
         }
     };
     notes.add(Check::Tcp, Outcome::Passed, "its port takes streams");
-    match timeout(HANDSHAKE_MAX, shake_hands(station, &mut talk)).await {
+    match timeout(HANDSHAKE_MAX, shake_hands(endpoint, &mut connection)).await {
         Ok(Ok((welcome, turn))) => {
             let is_there = |state| matches!(state, TableState::Alive | TableState::Suspect);
             let there = welcome.table.iter().filter(|entry| is_there(entry.state));
@@ -96,7 +96,7 @@ async fn visit(station: &Station, addr: SocketAddr, notes: &mut Notes) -> Visit 
                 count => format!("{name:?} knows {count} live members, itself among them"),
             };
             notes.add(Check::Handshake, Outcome::Passed, who);
-            Visit::Welcomed { talk, turn, members }
+            Visit::Welcomed { connection, turn, members }
         }
         Ok(Err(why)) => {
             notes.add(Check::Handshake, Outcome::Failed, why);
@@ -112,7 +112,7 @@ async fn visit(station: &Station, addr: SocketAddr, notes: &mut Notes) -> Visit 
     }
 }
 
-fn undialled(addr: SocketAddr, error: &io::Error) -> String {
+fn explain_dial_error(addr: SocketAddr, error: &io::Error) -> String {
     let port = addr.port();
     match error.kind() {
         io::ErrorKind::ConnectionRefused => {
@@ -126,30 +126,30 @@ fn undialled(addr: SocketAddr, error: &io::Error) -> String {
 }
 
 /// What the other end says of itself, and how the frames that follow are sealed; or why not, with what to do.
-async fn shake_hands(station: &Station, talk: &mut Talk) -> Result<(Welcome, Turn), String> {
+async fn shake_hands(endpoint: &Endpoint, connection: &mut FramedConnection) -> Result<(Welcome, Turn), String> {
     let ended = |error: Option<io::Error>| {
         let why = error.map_or("it ended the stream without an answer".to_owned(), |error| error.to_string());
         format!("{why}: something else than haulout has this port, or another revision of it")
     };
-    let nonce = station.stream_nonce();
+    let nonce = endpoint.stream_nonce();
     let hello = Message::Hello(Hello {
-        cluster: station.cluster.clone(),
+        cluster: endpoint.cluster.clone(),
         placement: placement::fingerprint(),
-        name: station.name.clone(),
+        name: endpoint.name.clone(),
         purpose: Purpose::Examine,
         nonce,
     });
-    talk.send(&station.packet(&hello, 0, Binding::Hello)).await.map_err(|error| ended(Some(error)))?;
-    let frame = talk.next().await.map_err(|error| ended(Some(error)))?.ok_or_else(|| ended(None))?;
+    connection.send(&endpoint.packet(&hello, 0, Binding::Hello)).await.map_err(|error| ended(Some(error)))?;
+    let frame = connection.next().await.map_err(|error| ended(Some(error)))?.ok_or_else(|| ended(None))?;
     if let Some(hint) = Hint::from_frame(&frame) {
         return Err(hint.explain());
     }
-    match station.read(&frame, Binding::Welcome(nonce)) {
+    match endpoint.read(&frame, Binding::Welcome(nonce)) {
         Ok((_, Message::Welcome(welcome))) => {
             let turn = Turn { dialler: nonce, acceptor: welcome.nonce, number: 0 };
             Ok((welcome, turn))
         }
-        Ok((_, Message::Refuse(refusal))) => Err(refusal.explain(&station.cluster)),
+        Ok((_, Message::Refuse(refusal))) => Err(refusal.explain(&endpoint.cluster)),
         Err(Refused::UnknownKey) => {
             Err("it seals with a key that this node's keyring lacks: add it here before it is put first there".into())
         }
@@ -157,9 +157,9 @@ async fn shake_hands(station: &Station, talk: &mut Talk) -> Result<(Welcome, Tur
     }
 }
 
-async fn examine_datagrams(station: &Station, addr: SocketAddr, visit: &Visit, notes: &mut Notes) {
+async fn examine_datagrams(endpoint: &Endpoint, addr: SocketAddr, visit: &Visit, notes: &mut Notes) {
     let port = addr.port();
-    let small = station.ask(addr, QUESTION_BYTES_MIN, ATTEMPTS).await;
+    let small = endpoint.ask(addr, QUESTION_BYTES_MIN, ATTEMPTS).await;
     let answer = match small {
         Ok(Some(answer)) => answer,
         Ok(None) if matches!(visit, Visit::Refused) => {
@@ -179,10 +179,10 @@ async fn examine_datagrams(station: &Station, addr: SocketAddr, visit: &Visit, n
     };
     let millis = answer.round_trip.as_secs_f64() * 1e3;
     notes.add(Check::Udp, Outcome::Passed, format!("{QUESTION_BYTES_MIN} bytes there and back in {millis:.1} ms"));
-    match station.ask(addr, DATAGRAM_BYTES_MAX, ATTEMPTS).await {
+    match endpoint.ask(addr, DATAGRAM_BYTES_MAX, ATTEMPTS).await {
         Ok(Some(_)) => notes.add(Check::Size, Outcome::Passed, format!("{DATAGRAM_BYTES_MAX} bytes there and back")),
         Ok(None) => {
-            let largest = largest_that_passes(station, addr).await;
+            let largest = largest_that_passes(endpoint, addr).await;
             let why = format!(
                 "datagrams of {DATAGRAM_BYTES_MAX} bytes are lost, those of about {largest} bytes arrive: a tunnel on \
                  the way drops long packets; raise its MTU to 1,450 or more, or let it pass fragments"
@@ -206,11 +206,11 @@ async fn examine_datagrams(station: &Station, addr: SocketAddr, visit: &Visit, n
 }
 
 /// By halving what is between a size that passed and one that did not.
-async fn largest_that_passes(station: &Station, addr: SocketAddr) -> usize {
+async fn largest_that_passes(endpoint: &Endpoint, addr: SocketAddr) -> usize {
     let (mut passes, mut fails) = (QUESTION_BYTES_MIN, DATAGRAM_BYTES_MAX);
     while fails - passes > SIZE_STEP_BYTES {
         let bytes = passes.midpoint(fails);
-        match station.ask(addr, bytes, SIZE_ATTEMPTS).await {
+        match endpoint.ask(addr, bytes, SIZE_ATTEMPTS).await {
             Ok(Some(_)) => passes = bytes,
             Ok(None) | Err(_) => fails = bytes,
         }
@@ -219,20 +219,25 @@ async fn largest_that_passes(station: &Station, addr: SocketAddr) -> usize {
 }
 
 /// Has this node examined from there, if who is there does that.
-async fn examined_by(station: &Station, addr: SocketAddr, mut talk: Talk, turn: Turn) -> Vec<Finding> {
+async fn examined_by(
+    endpoint: &Endpoint,
+    addr: SocketAddr,
+    mut connection: FramedConnection,
+    turn: Turn,
+) -> Vec<Finding> {
     let way = format!("from {addr}");
     let skipped = |why: &str| vec![Finding::new(Check::Return, Outcome::Skipped, way.clone(), why)];
-    if !station.has_port {
+    if !endpoint.has_port {
         return skipped("the node has its port itself, so it can't be examined from there while it runs");
     }
-    let request = station.packet(&Request::ExamineMe, 0, Binding::Dialled(turn));
+    let request = endpoint.packet(&Request::ExamineMe, 0, Binding::Dialled(turn));
     let answer = async {
-        talk.send(&request).await?;
-        talk.next().await
+        connection.send(&request).await?;
+        connection.next().await
     };
     match timeout(RETURN_MAX, answer).await {
-        Ok(Ok(Some(frame))) => match station.read::<Vec<Finding>>(&frame, Binding::Accepted(turn)) {
-            Ok((_, findings)) => findings.into_iter().map(|finding| of_another(finding, &way)).collect(),
+        Ok(Ok(Some(frame))) => match endpoint.read::<Vec<Finding>>(&frame, Binding::Accepted(turn)) {
+            Ok((_, findings)) => findings.into_iter().map(|finding| sanitized(finding, &way)).collect(),
             Err(_) => skipped("its findings can't be read: run the same revision on both sides"),
         },
         Ok(_) => skipped("a node runs there, which examines nobody: run haulout-doctor serve in its place for that"),
@@ -241,7 +246,7 @@ async fn examined_by(station: &Station, addr: SocketAddr, mut talk: Talk, turn: 
 }
 
 /// Whoever sent it, it is one line.
-fn of_another(finding: Finding, way: &str) -> Finding {
+fn sanitized(finding: Finding, way: &str) -> Finding {
     let detail = finding.detail.chars().filter(|char| !char.is_control()).collect();
     Finding { way: way.to_owned(), detail, ..finding }
 }

@@ -13,36 +13,36 @@ use tokio::runtime::{self, Handle};
 use tokio::sync::{mpsc, oneshot, watch};
 use tracing::info;
 
-use super::loop_lag::Pulse;
-use super::shared_state::{State, View};
-use super::{Driver, Farewells, Inputs, Outlets};
+use super::loop_lag::LoopLag;
+use super::shared_state::{SharedState, StateView};
+use super::{Driver, Inputs, LeaveReplies, Observers};
 use crate::config::{Config, ConfigError};
 use crate::error::StartNodeError;
 use crate::logging::line;
 use crate::proto::{Birth, Fanout, FaultSites, InstanceId, Node};
-use crate::runtime::api::node::{About, Call};
+use crate::runtime::api::node::{About, LoopRequest};
 use crate::runtime::api::node_options::Choices;
 use crate::runtime::child::kinds::panic_text;
 use crate::runtime::child::tasks::Tasks;
 use crate::runtime::clock::{self, Clock, DueTimer};
-use crate::runtime::net::connections::{INBOX_MAX, Streams};
+use crate::runtime::net::connections::{Connections, INBOX_MAX};
 use crate::runtime::net::keyring;
 use crate::runtime::net::sockets::{self, Sockets};
-use crate::runtime::observe::log_writer::{NodeSpan, Writing};
-use crate::runtime::observe::workers::Couriers;
-use crate::runtime::rpc::Exchange;
+use crate::runtime::observe::log_writer::{LogWriter, NodeSpan};
+use crate::runtime::observe::workers::Workers;
+use crate::runtime::rpc::Dispatcher;
 use crate::status::Standing;
 
 /// How long a node that has left waits for users who hold its couriers up, by a log that takes nothing for instance.
-const LAST_ERRANDS: Duration = Duration::from_secs(1);
+const WORKERS_FINISH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// What handles need of a node that was started.
 pub(crate) struct Started {
     pub(crate) about: About,
-    pub(crate) view: View,
-    pub(crate) pulse: Pulse,
+    pub(crate) view: StateView,
+    pub(crate) lag: LoopLag,
     pub(crate) standing: watch::Receiver<Standing>,
-    pub(crate) exchange: Arc<Exchange>,
+    pub(crate) dispatcher: Arc<Dispatcher>,
 }
 
 /// Everything that the thread of a protocol loop takes with it.
@@ -53,10 +53,10 @@ struct Launch {
     clock: Clock,
     birth: Birth,
     user: Handle,
-    calls: mpsc::UnboundedReceiver<Call>,
+    requests: mpsc::UnboundedReceiver<LoopRequest>,
     /// Their other end, which does not keep the node.
-    orders: mpsc::WeakUnboundedSender<Call>,
-    couriers: Couriers,
+    to_loop: mpsc::WeakUnboundedSender<LoopRequest>,
+    workers: Workers,
     ready: oneshot::Sender<Result<Started, StartNodeError>>,
 }
 
@@ -64,7 +64,7 @@ struct Launch {
 pub(crate) async fn node(
     mut config: Config,
     choices: Choices,
-) -> Result<(Started, mpsc::UnboundedSender<Call>, Couriers), StartNodeError> {
+) -> Result<(Started, mpsc::UnboundedSender<LoopRequest>, Workers), StartNodeError> {
     config.check()?;
     choices.check()?;
     keyring::load(&mut config.security)?;
@@ -80,19 +80,19 @@ pub(crate) async fn node(
         fault_sites: FaultSites::default(),
         fanout: Fanout::default(),
     };
-    let (calls_sender, calls) = mpsc::unbounded_channel();
+    let (requests_sender, requests) = mpsc::unbounded_channel();
     let (ready, started) = oneshot::channel();
     let no_thread = |source| StartNodeError::System { what: "a thread", source };
-    let couriers = Couriers::hire(birth.addr.port()).map_err(no_thread)?;
-    let orders = calls_sender.downgrade();
+    let workers = Workers::start(birth.addr.port()).map_err(no_thread)?;
+    let to_loop = requests_sender.downgrade();
     let launch =
-        Launch { config, choices, sockets, clock, birth, user, calls, orders, couriers: couriers.clone(), ready };
+        Launch { config, choices, sockets, clock, birth, user, requests, to_loop, workers: workers.clone(), ready };
     if let Err(source) = spawn(launch) {
-        couriers.finish(Duration::ZERO);
+        workers.finish(Duration::ZERO);
         return Err(no_thread(source));
     }
     let started = started.await.map_err(|_| StartNodeError::Crashed)??;
-    Ok((started, calls_sender, couriers))
+    Ok((started, requests_sender, workers))
 }
 
 /// The address that others are told; a port of 0 in it means the bound port. Where every interface is bound and nothing is said,
@@ -131,14 +131,14 @@ fn spawn(launch: Launch) -> io::Result<()> {
 
 /// If the loop panics, its sockets close and its children are aborted; the other nodes notice a crash like any other.
 fn run(launch: Launch) {
-    let couriers = launch.couriers.clone();
+    let workers = launch.workers.clone();
     // The last handle of a runtime that was shut down drops what its owner gave it, callbacks of threads for instance.
-    let user = couriers.keep(launch.user.clone());
+    let user = workers.defer_drop(launch.user.clone());
     let name = launch.config.name.clone().unwrap_or_else(|| launch.birth.addr.to_string());
     let span = NodeSpan::new(name.into());
-    let writing = Writing::begin(&couriers, span.clone());
-    let farewells =
-        catch_unwind(AssertUnwindSafe(|| run_loop(launch, span, writing.clone()))).unwrap_or_else(|panic| {
+    let log_writer = LogWriter::begin(&workers, span.clone());
+    let leave_replies =
+        catch_unwind(AssertUnwindSafe(|| run_loop(launch, span, log_writer.clone()))).unwrap_or_else(|panic| {
             line!(
                 NODE,
                 [panic = panic_text(&*panic).to_owned()],
@@ -149,14 +149,14 @@ fn run(launch: Launch) {
             );
             None
         });
-    drop((writing, user));
-    couriers.finish(LAST_ERRANDS);
-    if let Some(farewells) = farewells {
-        farewells.send();
+    drop((log_writer, user));
+    workers.finish(WORKERS_FINISH_TIMEOUT);
+    if let Some(leave_replies) = leave_replies {
+        leave_replies.send();
     }
 }
 
-fn run_loop(launch: Launch, span: NodeSpan, writing: Rc<Writing>) -> Option<Farewells> {
+fn run_loop(launch: Launch, span: NodeSpan, log_writer: Rc<LogWriter>) -> Option<LeaveReplies> {
     let runtime = match runtime::Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => runtime,
         Err(source) => {
@@ -164,14 +164,14 @@ fn run_loop(launch: Launch, span: NodeSpan, writing: Rc<Writing>) -> Option<Fare
             return None;
         }
     };
-    let farewells = runtime.block_on(drive(launch, span, writing));
+    let leave_replies = runtime.block_on(drive(launch, span, log_writer));
     // Closes the sockets. A look-up of a seed may still hang in the name service; it is not waited for.
     runtime.shutdown_background();
-    farewells
+    leave_replies
 }
 
-async fn drive(launch: Launch, span: NodeSpan, writing: Rc<Writing>) -> Option<Farewells> {
-    let Launch { config, choices, sockets, clock, birth, user, calls, orders, couriers, ready } = launch;
+async fn drive(launch: Launch, span: NodeSpan, log_writer: Rc<LogWriter>) -> Option<LeaveReplies> {
+    let Launch { config, choices, sockets, clock, birth, user, requests, to_loop, workers, ready } = launch;
     let me = (birth.instance, birth.rules);
     let (addr, buffer_bytes) = (sockets.addr, sockets.datagram_buffer_bytes);
     let opened = (UdpSocket::from_std(sockets.datagrams), TcpListener::from_std(sockets.listener));
@@ -202,35 +202,35 @@ async fn drive(launch: Launch, span: NodeSpan, writing: Rc<Writing>) -> Option<F
 
     let (inbox_sender, inbox) = mpsc::channel(INBOX_MAX);
     let (reports_sender, reports) = mpsc::unbounded_channel();
-    let mut streams = Streams::new(&config.limits, inbox_sender.clone());
-    streams.listen(listener);
+    let mut connections = Connections::new(&config.limits, inbox_sender.clone());
+    connections.listen(listener);
     let (sentinel, user_runtime) = watch_runtime(&user);
-    let inputs = Inputs { timer, calls, reports, inbox, inbox_sender, user_runtime };
+    let inputs = Inputs { timer, requests, reports, inbox, inbox_sender, user_runtime };
     let (standing, standing_seen) = watch::channel(node.standing());
-    let outlets = Outlets::new(&couriers, writing, standing, &about.name);
-    let state = State::new(node);
+    let observers = Observers::new(&workers, log_writer, standing, &about.name);
+    let state = SharedState::new(node);
     let view = state.view();
-    let exchange =
-        Arc::new(Exchange::new(me, clock.clone(), user.clone(), view.clone(), orders, choices.call_bytes_max));
-    let home = (clock.clone(), exchange.clone(), choices.state_bytes_max);
-    let tasks = Tasks::new(home, span, user, reports_sender, config.start_timeout);
-    let pulse = Pulse::start(&clock);
+    let dispatcher =
+        Arc::new(Dispatcher::new(me, clock.clone(), user.clone(), view.clone(), to_loop, choices.call_bytes_max));
+    let services = (clock.clone(), dispatcher.clone(), choices.state_bytes_max);
+    let tasks = Tasks::new(services, span, user, reports_sender, config.start_timeout);
+    let lag = LoopLag::start(&clock);
     let driver = Driver::new(
         state,
-        (clock, pulse.clone()),
+        (clock, lag.clone()),
         config,
         (datagrams, buffer_bytes),
-        (streams, exchange.clone()),
+        (connections, dispatcher.clone()),
         tasks,
-        (inputs, outlets),
+        (inputs, observers),
     );
     let name = about.name.clone();
     // Fails if the caller gave up; the loop then finds that it has no handles, and leaves.
-    let _ = ready.send(Ok(Started { about, view, pulse, standing: standing_seen, exchange }));
-    let farewells = driver.run().await;
+    let _ = ready.send(Ok(Started { about, view, lag, standing: standing_seen, dispatcher }));
+    let leave_replies = driver.run().await;
     sentinel.abort();
     line!(NODE, [name], info!(node = name, "node has left"));
-    Some(farewells)
+    Some(leave_replies)
 }
 
 fn log_start(about: &About, buffer_bytes: usize, wanted: usize) {

@@ -9,31 +9,31 @@ use crate::runtime::clock::Clock;
 
 /// Shared by the loop, which writes it twice in each turn, and the handles.
 #[derive(Clone, Debug)]
-pub(crate) struct Pulse {
+pub(crate) struct LoopLag {
     clock: Clock,
     /// While the loop waits: when it wakes at the latest. While it works: since when.
-    turns_at: Arc<AtomicU64>,
+    due_at: Arc<AtomicU64>,
 }
 
-impl Pulse {
+impl LoopLag {
     /// Of a loop that begins now.
     pub(crate) fn start(clock: &Clock) -> Self {
-        Pulse { clock: clock.clone(), turns_at: Arc::new(AtomicU64::new(clock.now().as_nanos())) }
+        LoopLag { clock: clock.clone(), due_at: Arc::new(AtomicU64::new(clock.now().as_nanos())) }
     }
 
     /// The loop waits until then, or for a message.
-    pub(crate) fn waits(&self, until: Option<Time>) {
-        self.turns_at.store(until.map_or(u64::MAX, Time::as_nanos), Ordering::Relaxed);
+    pub(crate) fn note_waiting(&self, until: Option<Time>) {
+        self.due_at.store(until.map_or(u64::MAX, Time::as_nanos), Ordering::Relaxed);
     }
 
     /// The loop has woken.
-    pub(crate) fn works(&self, since: Time) {
-        self.turns_at.store(since.as_nanos(), Ordering::Relaxed);
+    pub(crate) fn note_working(&self, since: Time) {
+        self.due_at.store(since.as_nanos(), Ordering::Relaxed);
     }
 
     /// For how long the loop has been overdue; zero while it waits.
     pub(crate) fn lateness(&self) -> Duration {
-        self.clock.now().since(Time::from_nanos(self.turns_at.load(Ordering::Relaxed)))
+        self.clock.now().since(Time::from_nanos(self.due_at.load(Ordering::Relaxed)))
     }
 }
 
@@ -46,16 +46,16 @@ mod tests {
     #[test]
     fn a_loop_is_late_from_when_it_should_have_turned() {
         let clock = Clock::start();
-        let pulse = Pulse::start(&clock);
+        let lag = LoopLag::start(&clock);
         while clock.now() < Time::from_nanos(2_000_000) {}
-        assert!(pulse.lateness() >= Duration::from_millis(1), "it has not turned once");
-        pulse.waits(None);
-        assert_eq!(pulse.lateness(), Duration::ZERO);
-        pulse.waits(Some(clock.now() + Duration::from_secs(3_600)));
-        assert_eq!(pulse.lateness(), Duration::ZERO);
-        pulse.waits(Some(Time::ZERO));
-        assert!(pulse.lateness() >= Duration::from_millis(2), "it sleeps past its time");
-        pulse.works(Time::from_nanos(1_000_000));
-        assert!(pulse.lateness() >= Duration::from_millis(1), "it is stuck in its work");
+        assert!(lag.lateness() >= Duration::from_millis(1), "it has not turned once");
+        lag.note_waiting(None);
+        assert_eq!(lag.lateness(), Duration::ZERO);
+        lag.note_waiting(Some(clock.now() + Duration::from_secs(3_600)));
+        assert_eq!(lag.lateness(), Duration::ZERO);
+        lag.note_waiting(Some(Time::ZERO));
+        assert!(lag.lateness() >= Duration::from_millis(2), "it sleeps past its time");
+        lag.note_working(Time::from_nanos(1_000_000));
+        assert!(lag.lateness() >= Duration::from_millis(1), "it is stuck in its work");
     }
 }

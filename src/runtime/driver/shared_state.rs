@@ -16,15 +16,15 @@ use crate::proto::Node;
 
 /// The loop's end. When it is dropped there is nothing to read any more.
 #[derive(Debug)]
-pub(crate) struct State(Arc<RwLock<Node>>);
+pub(crate) struct SharedState(Arc<RwLock<Node>>);
 
-impl State {
+impl SharedState {
     pub(crate) fn new(node: Node) -> Self {
-        State(Arc::new(RwLock::new(node)))
+        SharedState(Arc::new(RwLock::new(node)))
     }
 
-    pub(crate) fn view(&self) -> View {
-        View(Arc::downgrade(&self.0))
+    pub(crate) fn view(&self) -> StateView {
+        StateView(Arc::downgrade(&self.0))
     }
 
     /// For looking on: does not wait for readers.
@@ -41,12 +41,12 @@ impl State {
 
 /// A handle's end.
 #[derive(Clone, Debug)]
-pub(crate) struct View(Weak<RwLock<Node>>);
+pub(crate) struct StateView(Weak<RwLock<Node>>);
 
-impl View {
+impl StateView {
     /// Of no node.
-    pub(crate) fn of_nobody() -> Self {
-        View(Weak::new())
+    pub(crate) fn disconnected() -> Self {
+        StateView(Weak::new())
     }
 
     /// Reads at once, or not at all: if the loop is at work just now, is gone, or has panicked.

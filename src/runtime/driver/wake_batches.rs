@@ -14,7 +14,7 @@ use crate::proto::Time;
 /// So much of each turn of the loop is done at once: a single start and its answer wait for nothing.
 const AT_ONCE_MAX: usize = 2;
 /// Longer than a busy runtime takes to get to a new task.
-const PATIENCE: Duration = Duration::from_millis(10);
+const FALLBACK_AFTER: Duration = Duration::from_millis(10);
 
 type Job = Box<dyn FnOnce(&Handle) + Send>;
 
@@ -27,14 +27,14 @@ impl Offered {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn work_off(&self, user: &Handle) {
+    fn run_all(&self, user: &Handle) {
         let jobs = std::mem::take(&mut *self.jobs());
         jobs.into_iter().for_each(|job| job(user));
     }
 }
 
 /// See the module. Dropped, it does all that is left.
-pub(crate) struct Bursts {
+pub(crate) struct WakeBatches {
     user: Handle,
     done_at_once: usize,
     gathered: Vec<Job>,
@@ -43,9 +43,9 @@ pub(crate) struct Bursts {
     due: Option<Time>,
 }
 
-impl Bursts {
+impl WakeBatches {
     pub(crate) fn new(user: Handle) -> Self {
-        Bursts { user, done_at_once: 0, gathered: Vec::new(), offered: Arc::default(), due: None }
+        WakeBatches { user, done_at_once: 0, gathered: Vec::new(), offered: Arc::default(), due: None }
     }
 
     /// Does something now, or soon after [`end_turn`](Self::end_turn).
@@ -62,7 +62,7 @@ impl Bursts {
     pub(crate) fn end_turn(&mut self, now: Time) {
         self.done_at_once = 0;
         if self.due.take_if(|due| *due <= now).is_some() {
-            self.offered.work_off(&self.user);
+            self.offered.run_all(&self.user);
         }
         if self.gathered.is_empty() {
             return;
@@ -72,9 +72,9 @@ impl Bursts {
         offered.append(&mut self.gathered);
         drop(offered);
         if is_first {
-            self.due = Some(now + PATIENCE);
+            self.due = Some(now + FALLBACK_AFTER);
             let (offered, user) = (self.offered.clone(), self.user.clone());
-            self.user.spawn(async move { offered.work_off(&user) });
+            self.user.spawn(async move { offered.run_all(&user) });
         }
     }
 
@@ -86,17 +86,17 @@ impl Bursts {
     /// Does all that is left.
     pub(crate) fn finish(&mut self) {
         self.offered.jobs().append(&mut self.gathered);
-        self.offered.work_off(&self.user);
+        self.offered.run_all(&self.user);
     }
 }
 
-impl Drop for Bursts {
+impl Drop for WakeBatches {
     fn drop(&mut self) {
         self.finish();
     }
 }
 
-impl fmt::Debug for Bursts {
+impl fmt::Debug for WakeBatches {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Bursts").field("due", &self.due).finish_non_exhaustive()
     }
@@ -113,29 +113,29 @@ mod tests {
     #[test]
     fn jobs_are_done_whatever_the_runtime_does() {
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
-        let mut bursts = Bursts::new(runtime.handle().clone());
+        let mut wake_batches = WakeBatches::new(runtime.handle().clone());
         let (sender, receiver) = mpsc::channel();
         let done = || receiver.try_iter().collect::<Vec<_>>();
-        let add_five = |bursts: &mut Bursts, now| {
+        let add_five = |wake_batches: &mut WakeBatches, now| {
             for (n, sender) in (0..5).map(|n| (n, sender.clone())) {
-                bursts.add(move |_| sender.send(n).unwrap());
+                wake_batches.add(move |_| sender.send(n).unwrap());
             }
-            bursts.end_turn(now);
+            wake_batches.end_turn(now);
             assert_eq!(done(), [0, 1]);
         };
-        add_five(&mut bursts, Time::ZERO);
+        add_five(&mut wake_batches, Time::ZERO);
         runtime.block_on(runtime.spawn(async {})).unwrap();
         assert_eq!(done(), [2, 3, 4]);
 
-        add_five(&mut bursts, Time::ZERO);
-        add_five(&mut bursts, Time::ZERO + PATIENCE / 2);
-        assert_eq!(bursts.poll_timeout(), Some(Time::ZERO + PATIENCE));
-        bursts.end_turn(Time::ZERO + PATIENCE);
-        assert_eq!((done(), bursts.poll_timeout()), (vec![2, 3, 4, 2, 3, 4], None));
+        add_five(&mut wake_batches, Time::ZERO);
+        add_five(&mut wake_batches, Time::ZERO + FALLBACK_AFTER / 2);
+        assert_eq!(wake_batches.poll_timeout(), Some(Time::ZERO + FALLBACK_AFTER));
+        wake_batches.end_turn(Time::ZERO + FALLBACK_AFTER);
+        assert_eq!((done(), wake_batches.poll_timeout()), (vec![2, 3, 4, 2, 3, 4], None));
 
         drop(runtime);
-        add_five(&mut bursts, Time::ZERO + PATIENCE);
-        drop(bursts);
+        add_five(&mut wake_batches, Time::ZERO + FALLBACK_AFTER);
+        drop(wake_batches);
         assert_eq!(done(), [2, 3, 4]);
     }
 }

@@ -39,7 +39,7 @@ const FLUSH_MAX: Duration = Duration::from_secs(5);
 const LINGER: Duration = Duration::from_secs(1);
 
 /// How often the operator is told of a shortage that lasts, and how long none may fail before the next one is another.
-const TOLD_EVERY: Duration = Duration::from_secs(60);
+const WARN_INTERVAL: Duration = Duration::from_secs(60);
 const SHORTAGE_OVER: Duration = Duration::from_secs(1);
 
 /// The pause after an accept that failed for want of something, of file descriptors usually.
@@ -47,7 +47,7 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// How long a stream is idle before the kernel asks the other end for a sign of life. Firewalls forget connections that carry
 /// nothing, some after 350 seconds; two such signs come in that time.
-const KEPT_ALIVE_EVERY: Duration = Duration::from_secs(150);
+const KEEPALIVE_IDLE: Duration = Duration::from_secs(150);
 
 /// Small frames are put together into writes of at least this size where enough are queued.
 const WRITE_BYTES: usize = 128 * 1024;
@@ -61,10 +61,10 @@ pub(crate) enum Inbound {
     Connected(ConnId),
     /// A frame arrived.
     Frame(ConnId, Bytes),
-    /// A stream ended, other than by [`Streams::close`].
+    /// A stream ended, other than by [`Connections::close`].
     Closed(ConnId, Ending),
-    /// A stream that was [handed over](Streams::hand_over), with what was read of it behind the last whole frame.
-    HandedOver(ConnId, std::net::TcpStream, BytesMut),
+    /// A stream that was [handed over](Connections::upgrade), with what was read of it behind the last whole frame.
+    Upgraded(ConnId, std::net::TcpStream, BytesMut),
     /// An attempt to resolve the seeds ended.
     Seed(Resolved),
 }
@@ -79,12 +79,12 @@ pub(crate) enum Ending {
     /// The peer announced a frame that is too large.
     Oversized(usize),
     /// It goes on elsewhere; this was read behind the last whole frame.
-    HandedOver(BytesMut),
+    Upgraded(BytesMut),
 }
 
 /// The streams of a node, as the protocol loop sees them.
 #[derive(Debug)]
-pub(crate) struct Streams {
+pub(crate) struct Connections {
     inbox: mpsc::Sender<Inbound>,
     conns: BTreeMap<ConnId, Conn>,
     /// Closed by this side for a reason that the state machine has not been told.
@@ -105,13 +105,13 @@ struct Conn {
     /// To be told when the other end of an accepted stream has shaken hands.
     trusted: Option<oneshot::Sender<()>>,
     /// To be told when the stream is to go on elsewhere.
-    given: Option<oneshot::Sender<()>>,
+    upgrade_signal: Option<oneshot::Sender<()>>,
     has_sent: bool,
 }
 
-impl Streams {
+impl Connections {
     pub(crate) fn new(limits: &Limits, inbox: mpsc::Sender<Inbound>) -> Self {
-        Streams {
+        Connections {
             inbox,
             conns: BTreeMap::new(),
             broken: Vec::new(),
@@ -147,7 +147,7 @@ impl Streams {
     }
 
     /// Whether a stream's other end still has to shake hands, as far as this knows.
-    pub(crate) fn is_stranger(&self, conn: ConnId) -> bool {
+    pub(crate) fn is_untrusted(&self, conn: ConnId) -> bool {
         self.conns.get(&conn).is_some_and(|open| open.trusted.is_some())
     }
 
@@ -183,20 +183,24 @@ impl Streams {
     {
         let (queue, queued) = mpsc::unbounded_channel();
         let backlog_bytes = Arc::new(AtomicUsize::new(0));
-        let (given, give) = oneshot::channel();
-        let link = Link { conn, inbox: self.inbox.clone(), queued, backlog_bytes: backlog_bytes.clone(), give };
+        let (upgrade_signal, upgrade_requested) = oneshot::channel();
+        let link =
+            Link { conn, inbox: self.inbox.clone(), queued, backlog_bytes: backlog_bytes.clone(), upgrade_requested };
         let task = self.tasks.spawn(task(link));
-        self.conns.insert(conn, Conn { queue, backlog_bytes, task, trusted, given: Some(given), has_sent: false });
+        self.conns.insert(
+            conn,
+            Conn { queue, backlog_bytes, task, trusted, upgrade_signal: Some(upgrade_signal), has_sent: false },
+        );
     }
 
-    /// Gives a stream away when what is queued has been sent. [`Inbound::HandedOver`] follows all frames that were read, or
+    /// Gives a stream away when what is queued has been sent. [`Inbound::Upgraded`] follows all frames that were read, or
     /// [`Inbound::Closed`] if it ends before.
-    pub(crate) fn hand_over(&mut self, conn: ConnId) {
+    pub(crate) fn upgrade(&mut self, conn: ConnId) {
         if let Some(open) = self.conns.get_mut(&conn)
-            && let Some(given) = open.given.take()
+            && let Some(upgrade_signal) = open.upgrade_signal.take()
         {
             // In this order: who writes ends when the queue is gone, and must not take that for the end of the stream.
-            let _ = given.send(());
+            let _ = upgrade_signal.send(());
             open.queue = mpsc::unbounded_channel().0;
         }
     }
@@ -304,23 +308,23 @@ struct Link {
     queued: mpsc::UnboundedReceiver<Vec<u8>>,
     backlog_bytes: Arc<AtomicUsize>,
     /// Rings when the stream is to go on elsewhere.
-    give: oneshot::Receiver<()>,
+    upgrade_requested: oneshot::Receiver<()>,
 }
 
 /// When streams could not be accepted.
 #[derive(Default)]
 struct Shortage {
     last: Option<Instant>,
-    told: Option<Instant>,
+    warned: Option<Instant>,
 }
 
 impl Shortage {
     /// Notes another failure. The first one of a shortage is told, and then one a minute.
-    fn is_to_be_told(&mut self, now: Instant) -> bool {
+    fn should_warn(&mut self, now: Instant) -> bool {
         let is_new = self.last.replace(now).is_none_or(|last| now.duration_since(last) > SHORTAGE_OVER);
-        let is_due = is_new || self.told.is_none_or(|told| now.duration_since(told) >= TOLD_EVERY);
+        let is_due = is_new || self.warned.is_none_or(|warned| now.duration_since(warned) >= WARN_INTERVAL);
         if is_due {
-            self.told = Some(now);
+            self.warned = Some(now);
         }
         is_due
     }
@@ -340,7 +344,7 @@ async fn accept(listener: TcpListener, inbox: mpsc::Sender<Inbound>) {
                 }
             }
             Err(error) => {
-                if shortage.is_to_be_told(Instant::now()) {
+                if shortage.should_warn(Instant::now()) {
                     line!(
                         NET,
                         [error = error.to_string()],
@@ -369,30 +373,30 @@ pub(crate) async fn dial(to: SocketAddr) -> io::Result<TcpStream> {
 pub(crate) fn prepare(stream: &TcpStream) {
     // Frames are put together here, so the kernel need not wait for more.
     let _ = stream.set_nodelay(true);
-    let _ = SockRef::from(stream).set_tcp_keepalive(&TcpKeepalive::new().with_time(KEPT_ALIVE_EVERY));
+    let _ = SockRef::from(stream).set_tcp_keepalive(&TcpKeepalive::new().with_time(KEEPALIVE_IDLE));
 }
 
 async fn serve(mut stream: TcpStream, link: Link, trust: Option<oneshot::Receiver<()>>) {
     prepare(&stream);
-    let Link { conn, inbox, queued, backlog_bytes, give } = link;
+    let Link { conn, inbox, queued, backlog_bytes, upgrade_requested } = link;
     let ending = {
         let (reader, writer) = stream.split();
         let mut writing = pin!(write_frames(writer, queued, &backlog_bytes));
         let ending = tokio::select! {
             biased;
-            ending = read_frames(reader, conn, (trust, give), &inbox) => Some(ending),
+            ending = read_frames(reader, conn, (trust, upgrade_requested), &inbox) => Some(ending),
             flushed = &mut writing => flushed.err().map(Ending::Lost),
         };
         match ending {
-            Some(Ending::HandedOver(_)) => writing.await.err().map(Ending::Lost).or(ending),
+            Some(Ending::Upgraded(_)) => writing.await.err().map(Ending::Lost).or(ending),
             ending => ending,
         }
     };
     // Either fails only if nobody is left to care.
     match ending {
-        Some(Ending::HandedOver(rest)) => {
-            let given = stream.into_std().map(|stream| Inbound::HandedOver(conn, stream, rest));
-            drop(inbox.send(given.unwrap_or_else(|error| Inbound::Closed(conn, Ending::Lost(error)))).await);
+        Some(Ending::Upgraded(rest)) => {
+            let upgrade_signal = stream.into_std().map(|stream| Inbound::Upgraded(conn, stream, rest));
+            drop(inbox.send(upgrade_signal.unwrap_or_else(|error| Inbound::Closed(conn, Ending::Lost(error)))).await);
         }
         Some(ending) => drop(inbox.send(Inbound::Closed(conn, ending)).await),
         None => drop(timeout(LINGER, discard(stream)).await),
@@ -404,21 +408,21 @@ async fn serve(mut stream: TcpStream, link: Link, trust: Option<oneshot::Receive
 async fn read_frames(
     mut reader: impl AsyncRead + Unpin,
     conn: ConnId,
-    (mut trust, give): (Option<oneshot::Receiver<()>>, oneshot::Receiver<()>),
+    (mut trust, upgrade_requested): (Option<oneshot::Receiver<()>>, oneshot::Receiver<()>),
     inbox: &mpsc::Sender<Inbound>,
 ) -> Ending {
-    let mut given = pin!(async move {
-        if give.await.is_err() {
+    let mut upgrade_signal = pin!(async move {
+        if upgrade_requested.await.is_err() {
             // It is closed instead.
             std::future::pending::<()>().await;
         }
     });
-    let mut decoder = if trust.is_some() { Decoder::of_stranger() } else { Decoder::of_peer() };
+    let mut decoder = if trust.is_some() { Decoder::untrusted() } else { Decoder::trusted() };
     let mut has_spoken = false;
     loop {
         let read = tokio::select! {
             biased;
-            () = &mut given => return Ending::HandedOver(decoder.into_rest()),
+            () = &mut upgrade_signal => return Ending::Upgraded(decoder.into_rest()),
             read = reader.read_buf(decoder.buffer()) => read,
         };
         match read {

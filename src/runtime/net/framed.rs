@@ -11,22 +11,22 @@ use crate::runtime::net::connections;
 use crate::runtime::net::frames::{self, Decoder};
 
 /// See the module.
-pub(crate) struct Talk {
+pub(crate) struct FramedConnection {
     stream: TcpStream,
     decoder: Decoder,
 }
 
-impl Talk {
+impl FramedConnection {
     pub(crate) async fn dial(to: SocketAddr) -> io::Result<Self> {
         let stream = connections::dial(to).await?;
         connections::prepare(&stream);
-        Ok(Talk { stream, decoder: Decoder::of_peer() })
+        Ok(FramedConnection { stream, decoder: Decoder::trusted() })
     }
 
     /// Of somebody who may be anybody.
     #[cfg(feature = "doctor")]
     pub(crate) fn accepted(stream: TcpStream) -> Self {
-        Talk { stream, decoder: Decoder::of_stranger() }
+        FramedConnection { stream, decoder: Decoder::untrusted() }
     }
 
     pub(crate) fn local_addr(&self) -> io::Result<SocketAddr> {

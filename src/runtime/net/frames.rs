@@ -10,7 +10,7 @@ const LENGTH_BYTES: usize = 4;
 pub(crate) const READ_BYTES: usize = 64 * 1024;
 
 /// The same for a stream whose other end has not shaken hands.
-const STRANGER_READ_BYTES: usize = LENGTH_BYTES + HELLO_BYTES_MAX;
+const UNTRUSTED_READ_BYTES: usize = LENGTH_BYTES + HELLO_BYTES_MAX;
 
 /// Cuts what is read from a stream into frames.
 ///
@@ -31,18 +31,18 @@ pub(crate) struct Oversized {
 
 impl Decoder {
     /// For a stream that this node dialled, or whose other end has shaken hands.
-    pub(crate) fn of_peer() -> Self {
+    pub(crate) fn trusted() -> Self {
         Decoder { buffer: BytesMut::new(), frame_bytes_max: MAX_FRAME_BYTES, read_bytes: READ_BYTES }
     }
 
     /// For a stream that anybody may have opened: takes nothing that is larger than a Hello.
-    pub(crate) fn of_stranger() -> Self {
-        Decoder { buffer: BytesMut::new(), frame_bytes_max: HELLO_BYTES_MAX, read_bytes: STRANGER_READ_BYTES }
+    pub(crate) fn untrusted() -> Self {
+        Decoder { buffer: BytesMut::new(), frame_bytes_max: HELLO_BYTES_MAX, read_bytes: UNTRUSTED_READ_BYTES }
     }
 
     /// The other end has shaken hands; what was read stays.
     pub(crate) fn trust(&mut self) {
-        *self = Decoder { buffer: std::mem::take(&mut self.buffer), ..Decoder::of_peer() };
+        *self = Decoder { buffer: std::mem::take(&mut self.buffer), ..Decoder::trusted() };
     }
 
     /// Where to put the next bytes read, with room for as much as is read at once.
@@ -57,8 +57,8 @@ impl Decoder {
     }
 
     /// The same for who goes on with a stream from there.
-    pub(crate) fn going_on(buffer: BytesMut) -> Self {
-        Decoder { buffer, ..Decoder::of_peer() }
+    pub(crate) fn resume(buffer: BytesMut) -> Self {
+        Decoder { buffer, ..Decoder::trusted() }
     }
 
     /// The next whole frame, if it is there.
@@ -93,7 +93,7 @@ mod tests {
     use super::*;
 
     fn decode_in_pieces(bytes: &[u8], piece: usize) -> Result<Vec<Bytes>, Oversized> {
-        let mut decoder = Decoder::of_peer();
+        let mut decoder = Decoder::trusted();
         let mut frames = Vec::new();
         for piece in bytes.chunks(piece) {
             decoder.buffer().extend_from_slice(piece);
@@ -127,7 +127,7 @@ mod tests {
 
     #[test]
     fn an_announced_length_allocates_nothing() {
-        let mut decoder = Decoder::of_peer();
+        let mut decoder = Decoder::trusted();
         decoder.buffer().extend_from_slice(&(MAX_FRAME_BYTES as u32).to_be_bytes());
         assert_eq!(decoder.next(), Ok(None));
         assert!(decoder.buffer().capacity() <= 2 * READ_BYTES + LENGTH_BYTES);
@@ -138,8 +138,8 @@ mod tests {
         let (mut bytes, large) = (Vec::new(), vec![3; HELLO_BYTES_MAX + 1]);
         encode(&[1; HELLO_BYTES_MAX], &mut bytes);
         encode(&large, &mut bytes);
-        let mut decoder = Decoder::of_stranger();
-        assert!(decoder.buffer().capacity() <= STRANGER_READ_BYTES);
+        let mut decoder = Decoder::untrusted();
+        assert!(decoder.buffer().capacity() <= UNTRUSTED_READ_BYTES);
         decoder.buffer().extend_from_slice(&bytes);
         assert_eq!(decoder.next().unwrap().unwrap().len(), HELLO_BYTES_MAX);
         assert_eq!(decoder.next(), Err(Oversized { announced: large.len() }));

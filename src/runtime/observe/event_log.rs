@@ -12,9 +12,9 @@ use crate::status::{Event, MemberInfo, NotRunning};
 const LINES_PER_SECOND_MAX: u32 = 50;
 
 /// Writes a line about an event if its level is on and there is room for it.
-macro_rules! say {
+macro_rules! log_event {
     ($log:ident, $needed:tt, $level:ident!($($line:tt)*)) => {
-        if logging::is_on(line!(@level $level)) && $log.takes_one() {
+        if logging::is_on(line!(@level $level)) && $log.try_acquire() {
             line!(SCOPE, $needed, $level!($($line)*));
         }
     };
@@ -22,23 +22,23 @@ macro_rules! say {
 
 /// The lines about events of one node.
 #[derive(Debug, Default)]
-pub(crate) struct Log {
+pub(crate) struct EventLog {
     since: Time,
     lines: u32,
     left_out: u64,
 }
 
-impl Log {
+impl EventLog {
     /// Logs an event of a scope.
     pub(crate) fn event(&mut self, now: Time, scope: &str, event: &Event) {
-        self.follow(now);
+        self.advance(now);
         self.write(scope, event);
     }
 
     /// Logs that a call has waited in vain for a child to run: its error can't hold the reason.
-    pub(crate) fn late(&mut self, now: Time, scope: &str, id: &ChildId, reason: &NotRunning) {
-        self.follow(now);
-        say!(
+    pub(crate) fn wait_timed_out(&mut self, now: Time, scope: &str, id: &ChildId, reason: &NotRunning) {
+        self.advance(now);
+        log_event!(
             self,
             [scope, id, reason],
             info!(scope, child = %id, %reason, "a call has waited in vain for a child to run; see the reason")
@@ -46,7 +46,7 @@ impl Log {
     }
 
     /// Makes room for the lines of another second.
-    fn follow(&mut self, now: Time) {
+    fn advance(&mut self, now: Time) {
         if now.since(self.since) >= Duration::from_secs(1) {
             if self.left_out > 0 {
                 line!(
@@ -55,12 +55,12 @@ impl Log {
                     warn!(left_out, "events were left out of the log; see the figures of this node")
                 );
             }
-            *self = Log { since: now, ..Log::default() };
+            *self = EventLog { since: now, ..EventLog::default() };
         }
     }
 
     /// Whether there is room for a line that somebody wants.
-    fn takes_one(&mut self) -> bool {
+    fn try_acquire(&mut self) -> bool {
         let has_room = self.lines < LINES_PER_SECOND_MAX;
         if has_room {
             self.lines += 1;
@@ -72,53 +72,57 @@ impl Log {
 
     fn write(&mut self, scope: &str, event: &Event) {
         match event {
-            Event::Settled => say!(self, [scope], info!(scope, "settled")),
-            Event::MembersMissing { missing } => say!(
+            Event::Settled => log_event!(self, [scope], info!(scope, "settled")),
+            Event::MembersMissing { missing } => log_event!(
                 self,
                 [scope, missing],
                 warn!(scope, missing, "no child runs before more nodes have joined; start them, or lower members_min")
             ),
             Event::ChildStarted { id, epoch } => {
-                say!(self, [scope, id, epoch], debug!(scope, child = %id, %epoch, "child runs"));
+                log_event!(self, [scope, id, epoch], debug!(scope, child = %id, %epoch, "child runs"));
             }
-            Event::StartedUnconfirmed { id, epoch, silent } => say!(
+            Event::StartedUnconfirmed { id, epoch, silent } => log_event!(
                 self,
                 [scope, id, epoch, silent = silent.iter().map(|member| member.name.clone()).collect::<Vec<_>>()],
                 warn!(scope, child = %id, %epoch, ?silent, "child starts although members are silent, so it may run twice")
             ),
             Event::ChildExited { id, epoch, outcome } => match outcome.error() {
-                Some(error) => say!(
+                Some(error) => log_event!(
                     self,
                     [scope, id, epoch, error],
                     warn!(scope, child = %id, %epoch, %error, "child failed; see its error")
                 ),
                 None => {
-                    say!(self, [scope, id, epoch, outcome], debug!(scope, child = %id, %epoch, ?outcome, "child ended"))
+                    log_event!(
+                        self,
+                        [scope, id, epoch, outcome],
+                        debug!(scope, child = %id, %epoch, ?outcome, "child ended")
+                    )
                 }
             },
             Event::StartsUnderWay { left, running, waited } => {
-                say!(
+                log_event!(
                     self,
                     [scope, left, running, waited],
                     info!(scope, left, running, ?waited, "children are starting")
                 );
             }
-            Event::ChildStartFailed { id, epoch, error } => say!(
+            Event::ChildStartFailed { id, epoch, error } => log_event!(
                 self,
                 [scope, id, epoch, error],
                 warn!(scope, child = %id, %epoch, %error, "child could not be started; see its error")
             ),
-            Event::ChildBlocks { id, lasted } => say!(
+            Event::ChildBlocks { id, lasted } => log_event!(
                 self,
                 [scope, id, lasted],
                 warn!(scope, child = %id, ?lasted, "child blocks its thread; let it await, or use spawn_blocking")
             ),
-            Event::ChildBackoff { id, delay } => say!(
+            Event::ChildBackoff { id, delay } => log_event!(
                 self,
                 [scope, id, delay],
                 warn!(scope, child = %id, ?delay, "child is started again only after a pause; see why its last runs ended")
             ),
-            Event::PermanentReturned { id } => say!(
+            Event::PermanentReturned { id } => log_event!(
                 self,
                 [scope, id],
                 info!(
@@ -127,60 +131,60 @@ impl Log {
                 )
             ),
             Event::ChildCompleted { id, outcome } => {
-                say!(self, [scope, id, outcome], info!(scope, child = %id, ?outcome, "child is done"));
+                log_event!(self, [scope, id, outcome], info!(scope, child = %id, ?outcome, "child is done"));
             }
-            Event::ChildDeclined { id, error } => say!(
+            Event::ChildDeclined { id, error } => log_event!(
                 self,
                 [scope, id, error],
                 warn!(scope, child = %id, %error, "child can't run here, so another node is tried; see its error")
             ),
-            Event::DuplicateResolved { id, lasted } => say!(
+            Event::DuplicateResolved { id, lasted } => log_event!(
                 self,
                 [scope, id, lasted],
                 warn!(scope, child = %id, ?lasted, "child ran on two nodes, or may have; check the network")
             ),
-            Event::StartLost { id, .. } => say!(
+            Event::StartLost { id, .. } => log_event!(
                 self,
                 [scope, id],
                 warn!(scope, child = %id, "a start lost to a concurrent start with another spec; use one spec for each id")
             ),
-            Event::StartupDiffers { id } => say!(
+            Event::StartupDiffers { id } => log_event!(
                 self,
                 [scope, id],
                 info!(scope, child = %id, "start-up child runs with another spec, until all members list the same")
             ),
             Event::MemberUp(MemberInfo { name, addr, .. }) => {
-                say!(self, [scope, name, addr], info!(scope, member = %name, %addr, "member is up"));
+                log_event!(self, [scope, name, addr], info!(scope, member = %name, %addr, "member is up"));
             }
             Event::MemberCrashed(MemberInfo { name, addr, .. }) => {
-                say!(
+                log_event!(
                     self,
                     [scope, name, addr],
                     info!(scope, member = %name, %addr, "the process of a member has ended")
                 );
             }
             Event::MemberDown(MemberInfo { name, addr, .. }) => {
-                say!(self, [scope, name, addr], info!(scope, member = %name, %addr, "member is down"));
+                log_event!(self, [scope, name, addr], info!(scope, member = %name, %addr, "member is down"));
             }
             // Said once for the node, and not for each scope.
             Event::MemberUnreached { member: MemberInfo { name, .. }, blocked } => {
-                say!(
+                log_event!(
                     self,
                     [scope, name, blocked],
                     debug!(scope, member = %name, ?blocked, "a member is reached in part")
                 );
             }
-            Event::NameConflict { name, loser } => say!(
+            Event::NameConflict { name, loser } => log_event!(
                 self,
                 [scope, name, loser],
                 warn!(scope, member = %name, addr = %loser, "two live members have one name; rename the one at addr")
             ),
-            Event::AddressConflict => say!(
+            Event::AddressConflict => log_event!(
                 self,
                 [scope],
                 warn!(scope, "another process speaks from this node's address; stop it, or give each its own")
             ),
-            Event::Rejoined => say!(
+            Event::Rejoined => log_event!(
                 self,
                 [scope],
                 warn!(
@@ -189,7 +193,7 @@ impl Log {
                 )
             ),
             Event::JoinRefused { seed, reason } => {
-                say!(
+                log_event!(
                     self,
                     [scope, seed, reason],
                     warn!(scope, %seed, %reason, "a node refused this one; see the reason")
@@ -197,22 +201,34 @@ impl Log {
             }
             // Said once for the node, and not for each scope.
             Event::Standing(standing) => {
-                say!(self, [scope, standing], debug!(scope, ?standing, "this node stands otherwise to its cluster"));
+                log_event!(
+                    self,
+                    [scope, standing],
+                    debug!(scope, ?standing, "this node stands otherwise to its cluster")
+                );
             }
             // Said where it was refused, once and not for each scope.
             Event::InputRefused { reason, count, from } => {
-                say!(self, [scope, reason, count, from], debug!(scope, ?reason, count, %from, "input was refused"));
+                log_event!(
+                    self,
+                    [scope, reason, count, from],
+                    debug!(scope, ?reason, count, %from, "input was refused")
+                );
             }
             Event::LeaveUnderWay { left, of, waits_for: None } => {
-                say!(self, [scope, left, of], info!(scope, left, of, "leaving: children are handed over"));
+                log_event!(self, [scope, left, of], info!(scope, left, of, "leaving: children are handed over"));
             }
-            Event::LeaveUnderWay { left, of, waits_for: Some(id) } => say!(
+            Event::LeaveUnderWay { left, of, waits_for: Some(id) } => log_event!(
                 self,
                 [scope, left, of, id],
                 info!(scope, left, of, child = %id, "leaving: a child was told to stop and has not ended")
             ),
             Event::SerialConflict => {
-                say!(self, [scope], error!(scope, "another process uses this node's instance id; stop one of them"));
+                log_event!(
+                    self,
+                    [scope],
+                    error!(scope, "another process uses this node's instance id; stop one of them")
+                );
             }
         }
     }
@@ -226,13 +242,13 @@ mod tests {
     /// second, then one in the next.
     #[test]
     fn a_second_has_so_many_lines_and_no_more() {
-        let mut log = Log::default();
+        let mut log = EventLog::default();
         let now = Time::from_nanos(5_000_000_000);
-        log.follow(now);
-        let taken = (0..LINES_PER_SECOND_MAX + 7).filter(|_| log.takes_one()).count();
+        log.advance(now);
+        let taken = (0..LINES_PER_SECOND_MAX + 7).filter(|_| log.try_acquire()).count();
         assert_eq!((taken, log.left_out), (LINES_PER_SECOND_MAX as usize, 7));
-        log.follow(now + Duration::from_secs(1));
-        assert!(log.takes_one());
+        log.advance(now + Duration::from_secs(1));
+        assert!(log.try_acquire());
         assert_eq!(log.left_out, 0);
     }
 
@@ -240,7 +256,7 @@ mod tests {
     /// subscriber.
     #[test]
     fn a_line_that_nobody_wants_takes_no_room() {
-        let mut log = Log::default();
+        let mut log = EventLog::default();
         log.event(Time::ZERO, "jobs", &Event::Settled);
         assert_eq!((log.lines, log.left_out), (0, 0));
     }

@@ -6,17 +6,17 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use super::log_writer::Writing;
+use super::log_writer::LogWriter;
 use crate::proto::{ScopeId, Time};
 use crate::runtime::api::supervisor::EVENTS_KEPT;
 use crate::status::Event;
 
 /// How long an event waits for the log at most: far longer than a log takes that works, and less than a user should be without news.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(1);
+pub(crate) const LOG_WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// The events of a node that wait for their lines.
 #[derive(Debug, Default)]
-pub(crate) struct News {
+pub(crate) struct EventQueue {
     waiting: VecDeque<Waiting>,
     /// The log is blocked until so many lines are written.
     blocked_until: u64,
@@ -31,23 +31,23 @@ struct Waiting {
     event: Event,
 }
 
-impl News {
+impl EventQueue {
     /// Takes an event, whose line has been handed over. Gives it back if it can go at once.
-    pub(crate) fn add(&mut self, now: Time, writing: &Writing, scope: ScopeId, event: Event) -> Option<Event> {
-        let written = writing.written();
-        if self.waiting.is_empty() && (written < self.blocked_until || written == writing.handed_over()) {
+    pub(crate) fn add(&mut self, now: Time, writer: &LogWriter, scope: ScopeId, event: Event) -> Option<Event> {
+        let written = writer.written();
+        if self.waiting.is_empty() && (written < self.blocked_until || written == writer.submitted()) {
             return Some(event);
         }
-        self.waiting.push_back(Waiting { since: now, lines: writing.handed_over(), scope, event });
+        self.waiting.push_back(Waiting { since: now, lines: writer.submitted(), scope, event });
         None
     }
 
     /// The next event that may go.
-    pub(crate) fn next(&mut self, now: Time, writing: &Writing) -> Option<(ScopeId, Event)> {
+    pub(crate) fn next(&mut self, now: Time, writer: &LogWriter) -> Option<(ScopeId, Event)> {
         let first = self.waiting.front()?;
-        let written = writing.written();
-        if written < first.lines && now.since(first.since) >= PATIENCE {
-            self.blocked_until = writing.handed_over();
+        let written = writer.written();
+        if written < first.lines && now.since(first.since) >= LOG_WAIT_MAX {
+            self.blocked_until = writer.submitted();
         }
         // No receiver keeps more than so many: if they waited longer, that would only lose them.
         let may_go = written >= first.lines || written < self.blocked_until || self.waiting.len() > EVENTS_KEPT;
@@ -65,7 +65,7 @@ impl News {
 
     /// When [`next`](Self::next) has one at the latest.
     pub(crate) fn poll_timeout(&self) -> Option<Time> {
-        self.waiting.front().map(|first| first.since + PATIENCE)
+        self.waiting.front().map(|first| first.since + LOG_WAIT_MAX)
     }
 }
 
@@ -76,7 +76,7 @@ mod tests {
     use super::*;
     use crate::logging;
     use crate::runtime::observe::log_writer::NodeSpan;
-    use crate::runtime::observe::workers::Couriers;
+    use crate::runtime::observe::workers::Workers;
 
     const LONG: Duration = Duration::from_secs(30);
 
@@ -88,9 +88,9 @@ mod tests {
     /// not at all until it has caught up. Method: lines that are written when the test lets them, at chosen times.
     #[test]
     fn events_wait_for_their_lines_and_not_for_a_blocked_log() {
-        let couriers = Couriers::hire(0).unwrap();
-        let writing = Writing::begin(&couriers, NodeSpan::new("seal".into()));
-        let (scope, mut news) = (ScopeId::of("jobs"), News::default());
+        let workers = Workers::start(0).unwrap();
+        let writer = LogWriter::begin(&workers, NodeSpan::new("seal".into()));
+        let (scope, mut event_queue) = (ScopeId::of("jobs"), EventQueue::default());
         let line = || {
             let (go_on, told) = mpsc::channel::<()>();
             logging::write(move || {
@@ -99,41 +99,49 @@ mod tests {
             go_on
         };
         let wait_until_written = |lines| {
-            while writing.written() < lines {
+            while writer.written() < lines {
                 std::thread::yield_now();
             }
         };
-        assert_eq!(news.add(at(0), &writing, scope, Event::Settled), Some(Event::Settled), "nothing is to be written");
+        assert_eq!(
+            event_queue.add(at(0), &writer, scope, Event::Settled),
+            Some(Event::Settled),
+            "nothing is to be written"
+        );
 
         let (first, second) = (line(), line());
-        assert_eq!(news.add(at(0), &writing, scope, Event::Settled), None);
-        assert_eq!(news.add(at(0), &writing, scope, Event::Rejoined), None, "it stays behind the other one");
-        assert_eq!(news.next(at(999), &writing), None);
+        assert_eq!(event_queue.add(at(0), &writer, scope, Event::Settled), None);
+        assert_eq!(event_queue.add(at(0), &writer, scope, Event::Rejoined), None, "it stays behind the other one");
+        assert_eq!(event_queue.next(at(999), &writer), None);
         drop((first, second));
         wait_until_written(2);
-        assert_eq!(news.next(at(999), &writing), Some((scope, Event::Settled)));
-        assert_eq!(news.next(at(999), &writing), Some((scope, Event::Rejoined)));
+        assert_eq!(event_queue.next(at(999), &writer), Some((scope, Event::Settled)));
+        assert_eq!(event_queue.next(at(999), &writer), Some((scope, Event::Rejoined)));
 
         let blocked = line();
-        assert_eq!(news.add(at(2_000), &writing, scope, Event::Settled), None);
-        assert_eq!(news.poll_timeout(), Some(at(3_000)));
-        assert_eq!(news.next(at(3_000), &writing), Some((scope, Event::Settled)));
+        assert_eq!(event_queue.add(at(2_000), &writer, scope, Event::Settled), None);
+        assert_eq!(event_queue.poll_timeout(), Some(at(3_000)));
+        assert_eq!(event_queue.next(at(3_000), &writer), Some((scope, Event::Settled)));
         assert_eq!(
-            news.add(at(3_000), &writing, scope, Event::Rejoined),
+            event_queue.add(at(3_000), &writer, scope, Event::Rejoined),
             Some(Event::Rejoined),
             "it is known to be blocked"
         );
         drop(blocked);
         wait_until_written(3);
         let last = line();
-        assert_eq!(news.add(at(4_000), &writing, scope, Event::Settled), None, "it has caught up, so they wait again");
+        assert_eq!(
+            event_queue.add(at(4_000), &writer, scope, Event::Settled),
+            None,
+            "it has caught up, so they wait again"
+        );
         for _ in 0..EVENTS_KEPT {
-            assert_eq!(news.add(at(4_000), &writing, scope, Event::Rejoined), None);
+            assert_eq!(event_queue.add(at(4_000), &writer, scope, Event::Rejoined), None);
         }
-        assert_eq!(news.next(at(4_000), &writing), Some((scope, Event::Settled)), "no receiver keeps as many");
-        assert_eq!(news.next(at(4_000), &writing), None);
+        assert_eq!(event_queue.next(at(4_000), &writer), Some((scope, Event::Settled)), "no receiver keeps as many");
+        assert_eq!(event_queue.next(at(4_000), &writer), None);
         drop(last);
-        drop(writing);
-        couriers.finish(LONG);
+        drop(writer);
+        workers.finish(LONG);
     }
 }

@@ -12,7 +12,7 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tracing::{Span, error_span};
 
-use super::workers::{Couriers, Route};
+use super::workers::{DeliveryQueue, Workers};
 use crate::logging::{self, Line, line};
 use crate::proto::Time;
 
@@ -20,7 +20,7 @@ use crate::proto::Time;
 const WAITING_MAX: u64 = 4_096;
 
 /// How often the log says that lines are missing.
-const TOLD_EVERY: Duration = Duration::from_secs(1);
+const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The span around all lines of a node. Made by whoever needs it first, which is never the protocol loop: a subscriber may write
 /// something about spans, too.
@@ -47,14 +47,14 @@ impl NodeSpan {
 }
 
 /// Belongs to the thread of the protocol loop.
-pub(crate) struct Writing {
-    route: Route<Line>,
-    handed_over: Cell<u64>,
+pub(crate) struct LogWriter {
+    queue: DeliveryQueue<Line>,
+    submitted: Cell<u64>,
     written: Arc<Written>,
     left_out: Cell<u64>,
     /// How many of those that were left out the log does not know of.
-    untold: Cell<u64>,
-    told: Cell<Time>,
+    unreported: Cell<u64>,
+    last_report: Cell<Time>,
 }
 
 #[derive(Default)]
@@ -74,39 +74,40 @@ impl Drop for Counted<'_> {
     }
 }
 
-impl Writing {
+impl LogWriter {
     /// From now on a courier writes the lines of this thread.
-    pub(crate) fn begin(couriers: &Couriers, span: NodeSpan) -> Rc<Self> {
+    pub(crate) fn begin(workers: &Workers, span: NodeSpan) -> Rc<Self> {
         let written = Arc::<Written>::default();
         let counts = written.clone();
-        let route = couriers.route(move |line: Line| {
+        let queue = workers.queue(move |line: Line| {
             let _counted = Counted(&counts);
             span.get().in_scope(line);
         });
-        let (handed_over, left_out, untold) = (Cell::new(0), Cell::new(0), Cell::new(0));
-        let writing = Rc::new(Writing { route, handed_over, written, left_out, untold, told: Cell::default() });
-        let takes = Rc::downgrade(&writing);
-        logging::hand_over_to(move |line| {
-            if let Some(writing) = takes.upgrade() {
-                writing.take(line);
+        let (submitted, left_out, unreported) = (Cell::new(0), Cell::new(0), Cell::new(0));
+        let writer =
+            Rc::new(LogWriter { queue, submitted, written, left_out, unreported, last_report: Cell::default() });
+        let takes = Rc::downgrade(&writer);
+        logging::redirect_to(move |line| {
+            if let Some(writer) = takes.upgrade() {
+                writer.take(line);
             }
         });
-        writing
+        writer
     }
 
     fn take(&self, line: Line) {
-        if self.handed_over() - self.written() < WAITING_MAX {
-            self.handed_over.set(self.handed_over() + 1);
-            self.route.push(line);
+        if self.submitted() - self.written() < WAITING_MAX {
+            self.submitted.set(self.submitted() + 1);
+            self.queue.push(line);
         } else {
             self.left_out.set(self.left_out() + 1);
-            self.untold.set(self.untold.get() + 1);
+            self.unreported.set(self.unreported.get() + 1);
         }
     }
 
     /// How many lines there were so far, without those that were left out.
-    pub(crate) fn handed_over(&self) -> u64 {
-        self.handed_over.get()
+    pub(crate) fn submitted(&self) -> u64 {
+        self.submitted.get()
     }
 
     /// How many of them are written.
@@ -115,7 +116,7 @@ impl Writing {
     }
 
     pub(crate) fn is_done(&self) -> bool {
-        self.written() == self.handed_over()
+        self.written() == self.submitted()
     }
 
     /// How many lines were left out.
@@ -136,12 +137,12 @@ impl Writing {
     }
 
     /// Tells the reader of the log what is missing, if there is room for that.
-    pub(crate) fn tell_left_out(&self, now: Time) {
-        let left_out = self.untold.get();
-        let has_room = self.handed_over() - self.written() < WAITING_MAX;
-        if left_out > 0 && has_room && now.since(self.told.get()) >= TOLD_EVERY {
-            self.untold.set(0);
-            self.told.set(now);
+    pub(crate) fn report_dropped(&self, now: Time) {
+        let left_out = self.unreported.get();
+        let has_room = self.submitted() - self.written() < WAITING_MAX;
+        if left_out > 0 && has_room && now.since(self.last_report.get()) >= REPORT_INTERVAL {
+            self.unreported.set(0);
+            self.last_report.set(now);
             line!(
                 NODE,
                 [left_out],
@@ -161,8 +162,8 @@ mod tests {
     /// Method: more lines than may wait behind one that blocks.
     #[test]
     fn what_a_blocked_log_does_not_take_is_left_out_and_counted() {
-        let couriers = Couriers::hire(0).unwrap();
-        let writing = Writing::begin(&couriers, NodeSpan::new("seal".into()));
+        let workers = Workers::start(0).unwrap();
+        let writer = LogWriter::begin(&workers, NodeSpan::new("seal".into()));
         let (go_on, told) = mpsc::channel::<()>();
         logging::write(move || {
             let _ = told.recv();
@@ -172,18 +173,18 @@ mod tests {
             let writes = writes.clone();
             logging::write(move || writes.send(number).unwrap());
         }
-        assert_eq!((writing.handed_over(), writing.left_out()), (WAITING_MAX, 7));
-        let now = Time::ZERO + TOLD_EVERY;
-        writing.tell_left_out(now);
-        assert_eq!(writing.untold.get(), 7, "there is no room to tell it");
+        assert_eq!((writer.submitted(), writer.left_out()), (WAITING_MAX, 7));
+        let now = Time::ZERO + REPORT_INTERVAL;
+        writer.report_dropped(now);
+        assert_eq!(writer.unreported.get(), 7, "there is no room to tell it");
         drop((go_on, writes));
         assert!(written.iter().eq(1..WAITING_MAX), "the others are written, in their order");
-        while !writing.is_done() {
+        while !writer.is_done() {
             std::thread::yield_now();
         }
-        writing.tell_left_out(now);
-        assert_eq!((writing.untold.get(), writing.left_out()), (0, 7));
-        drop(writing);
-        couriers.finish(TOLD_EVERY);
+        writer.report_dropped(now);
+        assert_eq!((writer.unreported.get(), writer.left_out()), (0, 7));
+        drop(writer);
+        workers.finish(REPORT_INTERVAL);
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use metrics::{Label, SharedString, Unit, counter, describe_counter, describe_gauge, gauge};
 
-use super::workers::{Couriers, Route};
+use super::workers::{DeliveryQueue, Workers};
 use crate::proto::{Figure, FigureKind, ScopeStats, Stats, Time};
 
 /// How often figures are published at most: scrapers come less often.
@@ -24,15 +24,15 @@ pub(crate) struct Snapshot {
 
 /// Has the figures of one node published: by a courier, because the recorder is the user's code.
 pub(crate) struct Metrics {
-    recorder: Route<Snapshot>,
+    recorder: DeliveryQueue<Snapshot>,
     published: Option<Time>,
 }
 
 impl Metrics {
-    pub(crate) fn new(node: Arc<str>, couriers: &Couriers) -> Self {
+    pub(crate) fn new(node: Arc<str>, workers: &Workers) -> Self {
         let mut is_described = false;
         let mut before = None;
-        let recorder = couriers.route(move |snapshot| {
+        let recorder = workers.queue(move |snapshot| {
             if !std::mem::replace(&mut is_described, true) {
                 Stats::default().figures().chain(ScopeStats::default().figures()).for_each(describe);
             }

@@ -11,7 +11,7 @@ use futures_core::Stream;
 use tokio::task::JoinSet;
 use tokio::task::coop::consume_budget;
 
-use super::child_ref::{Access, WITHIN};
+use super::child_ref::{Access, CALL_TIMEOUT};
 use super::request::{self, Request};
 use crate::error::{CallError, Unavailable};
 use crate::runtime::api::supervisor::BoxCall;
@@ -35,8 +35,8 @@ pub struct CallEach<R: Request, E = Unavailable> {
 
 impl<R: Request, E> CallEach<R, E> {
     pub(in crate::runtime) fn new(access: Access, request: &R, listing: BoxCall<Result<Vec<ChildInfo>, E>>) -> Self {
-        let (body, unasked, calls) = (request::write(request), Vec::new().into_iter(), JoinSet::new());
-        let replies = Replies { access, body, unasked, calls, at_once: AT_ONCE, within: WITHIN };
+        let (body, remaining, calls) = (request::write(request), Vec::new().into_iter(), JoinSet::new());
+        let replies = Replies { access, body, remaining, calls, at_once: AT_ONCE, within: CALL_TIMEOUT };
         CallEach { listing, kinds: Vec::new(), prefix: Vec::new(), replies }
     }
 
@@ -72,13 +72,13 @@ impl<R: Request, E: 'static> IntoFuture for CallEach<R, E> {
 
     fn into_future(self) -> Self::IntoFuture {
         let CallEach { listing, kinds, prefix, replies } = self;
-        let is_meant = move |child: &ChildInfo| {
+        let matches = move |child: &ChildInfo| {
             child.id.as_bytes().starts_with(&prefix)
                 && (kinds.is_empty() || kinds.iter().any(|kind| kind == child.kind.as_str()))
         };
         Box::pin(async move {
-            let ids: Vec<_> = listing.await?.into_iter().filter(is_meant).map(|child| child.id).collect();
-            Ok(Replies { unasked: ids.into_iter(), ..replies })
+            let ids: Vec<_> = listing.await?.into_iter().filter(matches).map(|child| child.id).collect();
+            Ok(Replies { remaining: ids.into_iter(), ..replies })
         })
     }
 }
@@ -96,7 +96,7 @@ impl<R: Request, E> fmt::Debug for CallEach<R, E> {
 pub struct Replies<R: Request> {
     access: Access,
     body: Result<Bytes, String>,
-    unasked: std::vec::IntoIter<ChildId>,
+    remaining: std::vec::IntoIter<ChildId>,
     calls: JoinSet<Replied<R>>,
     at_once: usize,
     within: Duration,
@@ -110,7 +110,7 @@ impl<R: Request> Replies<R> {
 
     /// How many results are still to come.
     pub fn left(&self) -> usize {
-        self.unasked.len() + self.calls.len()
+        self.remaining.len() + self.calls.len()
     }
 }
 
@@ -119,11 +119,11 @@ impl<R: Request> Stream for Replies<R> {
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         while self.calls.len() < self.at_once
-            && let Some(id) = self.unasked.next()
+            && let Some(id) = self.remaining.next()
         {
             let call = self.access.clone().child(&id).call_written::<R>(self.body.clone()).within(self.within);
             let Replies { calls, access, .. } = &mut *self;
-            calls.spawn_on(async move { (id, call.await) }, &access.exchange.user);
+            calls.spawn_on(async move { (id, call.await) }, &access.dispatcher.user);
         }
         if self.calls.is_empty() {
             ready!(pin!(consume_budget()).poll(cx));

@@ -11,7 +11,7 @@ use tokio::sync::oneshot;
 use tokio::task::coop::consume_budget;
 
 use super::detached;
-use super::exchange::Exchange;
+use super::dispatcher::Dispatcher;
 use super::gateway::Gateway;
 use super::request::{self, Request};
 use crate::error::{CallError, InDoubt, SpecError, Unavailable, Undelivered};
@@ -22,10 +22,10 @@ use crate::runtime::api::supervisor::BoxCall;
 use crate::spec::ChildId;
 
 /// How long a call waits for its reply if nothing is said.
-pub(in crate::runtime) const WITHIN: Duration = Duration::from_secs(5);
+pub(in crate::runtime) const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How long a detached send waits for its child if nothing is said. Nobody is held up by it, and nobody would send it again.
-const DETACHED_WITHIN: Duration = Duration::from_secs(60);
+const DETACHED_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// So much before the time of a call is up, at most a tenth of it, the node of the child is asked whether it has taken the request: so
 /// that the error can say it.
@@ -39,21 +39,21 @@ const WITHDRAWN_BEFORE: Duration = Duration::from_millis(100);
 /// it is.
 #[derive(Clone)]
 pub struct ChildRef {
-    pub(super) held: Result<Arc<Held>, SpecError>,
+    pub(super) handle: Result<Arc<ChildHandle>, SpecError>,
 }
 
 /// How the children of a scope are reached.
 #[derive(Clone, Debug)]
 pub(in crate::runtime) struct Access {
-    pub(in crate::runtime) exchange: Arc<Exchange>,
+    pub(in crate::runtime) dispatcher: Arc<Dispatcher>,
     pub(in crate::runtime) scope: ScopeId,
     /// For a client.
     pub(in crate::runtime) gateway: Option<Arc<Gateway>>,
 }
 
 impl Access {
-    pub(in crate::runtime) fn of_node(exchange: &Arc<Exchange>, scope: ScopeId) -> Self {
-        Access { exchange: exchange.clone(), scope, gateway: None }
+    pub(in crate::runtime) fn of_node(dispatcher: &Arc<Dispatcher>, scope: ScopeId) -> Self {
+        Access { dispatcher: dispatcher.clone(), scope, gateway: None }
     }
 
     pub(in crate::runtime) fn child<I>(self, id: I) -> ChildRef
@@ -63,29 +63,29 @@ impl Access {
     {
         let hold = |id| {
             let to = Target::new(self.scope, id);
-            self.exchange.with(|calls, _| calls.hold(&to));
-            Arc::new(Held { access: self, to })
+            self.dispatcher.with(|calls, _| calls.hold(&to));
+            Arc::new(ChildHandle { access: self, to })
         };
-        ChildRef { held: id.try_into().map(hold).map_err(SpecError::from) }
+        ChildRef { handle: id.try_into().map(hold).map_err(SpecError::from) }
     }
 }
 
 /// What is known of a child is kept for as long as there are handles of it.
-pub(super) struct Held {
+pub(super) struct ChildHandle {
     pub(super) access: Access,
     pub(super) to: Target,
 }
 
-impl Drop for Held {
+impl Drop for ChildHandle {
     fn drop(&mut self) {
-        self.access.exchange.with(|calls, _| calls.release(&self.to));
+        self.access.dispatcher.with(|calls, _| calls.release(&self.to));
     }
 }
 
 impl ChildRef {
     /// The id of the child; `None` if what was given can't be one, which every call says.
     pub fn id(&self) -> Option<&ChildId> {
-        self.held.as_ref().ok().map(|held| held.to.id())
+        self.handle.as_ref().ok().map(|handle| handle.to.id())
     }
 
     /// Asks the child something and waits for its reply.
@@ -134,16 +134,16 @@ impl ChildRef {
     /// # Errors
     /// As for [`call`](Self::call), and [`Undelivered::Name`] if the name can't be one.
     pub async fn call_raw(&self, name: &str, body: impl Into<Bytes>, within: Duration) -> Result<Bytes, CallError> {
-        Asked { within, ..self.ask(name, Ok(body.into()), true) }.run().await.map(for_released)
+        PreparedCall { within, ..self.ask(name, Ok(body.into()), true) }.run().await.map(for_released)
     }
 
-    fn ask(&self, name: &str, body: Result<Bytes, String>, wants_reply: bool) -> Asked {
+    fn ask(&self, name: &str, body: Result<Bytes, String>, wants_reply: bool) -> PreparedCall {
         // Here and not when it is awaited, which may be in another task.
-        if let Ok(held) = &self.held {
-            held.access.exchange.note_dependency(held.to.scope(), held.to.id());
+        if let Ok(handle) = &self.handle {
+            handle.access.dispatcher.note_dependency(handle.to.scope(), handle.to.id());
         }
         let request = ask(name, body, wants_reply);
-        Asked { held: self.held.clone(), request, within: WITHIN }
+        PreparedCall { handle: self.handle.clone(), request, within: CALL_TIMEOUT }
     }
 }
 
@@ -160,13 +160,13 @@ fn ask(name: &str, body: Result<Bytes, String>, wants_reply: bool) -> Result<rpc
     Ok(rpc::Request { name, body, wants_reply })
 }
 
-pub(super) struct Asked {
-    pub(super) held: Result<Arc<Held>, SpecError>,
+pub(super) struct PreparedCall {
+    pub(super) handle: Result<Arc<ChildHandle>, SpecError>,
     pub(super) request: Result<rpc::Request, Undelivered>,
     within: Duration,
 }
 
-impl Asked {
+impl PreparedCall {
     async fn run(self) -> Result<Bytes, CallError> {
         match self.start() {
             Ok(mut call) => call.finish().await,
@@ -179,21 +179,21 @@ impl Asked {
 
     /// Queues the request.
     pub(super) fn start(self) -> Result<InFlight, CallError> {
-        let (held, request, within) = (self.held?, self.request?, self.within);
-        let exchange = &held.access.exchange;
-        if request.body.len() > exchange.body_bytes_max {
-            return Err(Undelivered::TooLarge { bytes: request.body.len(), max: exchange.body_bytes_max }.into());
+        let (handle, request, within) = (self.handle?, self.request?, self.within);
+        let dispatcher = &handle.access.dispatcher;
+        if request.body.len() > dispatcher.body_bytes_max {
+            return Err(Undelivered::TooLarge { bytes: request.body.len(), max: dispatcher.body_bytes_max }.into());
         }
         let (caller, reply) = oneshot::channel();
-        let call = exchange
-            .with(|calls, now| calls.call((now, now + within), &held.to, request, caller, &exchange.check_mark()));
-        Ok(InFlight { held, call, reply, within, has_ended: false })
+        let call = dispatcher
+            .with(|calls, now| calls.call((now, now + within), &handle.to, request, caller, &dispatcher.check_mark()));
+        Ok(InFlight { handle, call, reply, within, has_ended: false })
     }
 }
 
 /// A call whose request is queued. If this is dropped, the call is given up.
 pub(super) struct InFlight {
-    held: Arc<Held>,
+    handle: Arc<ChildHandle>,
     call: CallNo,
     reply: oneshot::Receiver<Result<Bytes, CallError>>,
     within: Duration,
@@ -202,23 +202,23 @@ pub(super) struct InFlight {
 
 impl InFlight {
     pub(super) async fn finish(&mut self) -> Result<Bytes, CallError> {
-        let (exchange, call) = (&self.held.access.exchange, self.call);
-        exchange.timers.keep_early_timer();
+        let (dispatcher, call) = (&self.handle.access.dispatcher, self.call);
+        dispatcher.timers.keep_early_timer();
         let last = WITHDRAWN_BEFORE.min(self.within / 10);
-        let mut ended = exchange.timers.timeout(self.within - last, &mut self.reply).await;
+        let mut ended = dispatcher.timers.timeout(self.within - last, &mut self.reply).await;
         if ended.is_err() {
-            exchange.with(|calls, now| calls.withdraw(now, call));
-            ended = exchange.timers.timeout(last, &mut self.reply).await;
+            dispatcher.with(|calls, now| calls.withdraw(now, call));
+            ended = dispatcher.timers.timeout(last, &mut self.reply).await;
         }
         self.has_ended = true;
         let ended = match ended {
             Ok(ended) => ended,
             Err(_) => {
-                exchange.with(|calls, now| calls.give_up(now, call));
+                dispatcher.with(|calls, now| calls.give_up(now, call));
                 (&mut self.reply).await
             }
         };
-        ended.map_err(|_| Unavailable::NodeGone)?.map_err(|error| self.held.explain(error))
+        ended.map_err(|_| Unavailable::NodeGone)?.map_err(|error| self.handle.explain(error))
     }
 
     /// The result, if the call has ended already.
@@ -232,17 +232,17 @@ impl InFlight {
 impl Drop for InFlight {
     fn drop(&mut self) {
         if !self.has_ended {
-            self.held.access.exchange.with(|calls, now| calls.give_up(now, self.call));
+            self.handle.access.dispatcher.with(|calls, now| calls.give_up(now, self.call));
         }
     }
 }
 
-impl Held {
+impl ChildHandle {
     /// Says why a child was not reached, if that is known.
     fn explain(&self, error: CallError) -> CallError {
         match self.access.gateway.as_ref().and_then(|gateway| gateway.outage()) {
             Some(why) if error == Undelivered::NotReached.into() => Undelivered::NoNode(why).into(),
-            _ => self.access.exchange.explain(&self.to, error),
+            _ => self.access.dispatcher.explain(&self.to, error),
         }
     }
 }
@@ -250,7 +250,7 @@ impl Held {
 /// A [`call`](ChildRef::call) on its way; await it.
 #[must_use = "nothing happens until it is awaited"]
 pub struct CallChild<R> {
-    call: Asked,
+    call: PreparedCall,
     reply: PhantomData<fn() -> R>,
 }
 
@@ -283,7 +283,7 @@ impl<R> fmt::Debug for CallChild<R> {
 /// A [`send`](ChildRef::send) on its way; await it, or [`detach`](Self::detach) it.
 #[must_use = "nothing happens until it is awaited or detached"]
 pub struct SendToChild {
-    call: Asked,
+    call: PreparedCall,
     within: Option<Duration>,
 }
 
@@ -316,7 +316,7 @@ impl SendToChild {
     /// ```
     #[doc(alias = "cast", alias = "try_send", alias = "fire_and_forget")]
     pub fn detach(self) -> Result<(), CallError> {
-        detached::send(Asked { within: self.within.unwrap_or(DETACHED_WITHIN), ..self.call })
+        detached::send(PreparedCall { within: self.within.unwrap_or(DETACHED_TIMEOUT), ..self.call })
     }
 }
 
@@ -325,7 +325,7 @@ impl IntoFuture for SendToChild {
     type IntoFuture = BoxCall<Self::Output>;
 
     fn into_future(self) -> Self::IntoFuture {
-        let call = Asked { within: self.within.unwrap_or(WITHIN), ..self.call };
+        let call = PreparedCall { within: self.within.unwrap_or(CALL_TIMEOUT), ..self.call };
         Box::pin(async move { call.run().await.map(drop) })
     }
 }

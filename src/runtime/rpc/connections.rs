@@ -8,17 +8,17 @@ use tokio::sync::{Notify, mpsc, watch};
 use tokio::task::AbortHandle;
 use tokio::time::{sleep, timeout};
 
-use super::Exchange;
+use super::Dispatcher;
 use crate::proto::rpc::LINGER;
 use crate::proto::{ConnId, InstanceId};
-use crate::runtime::api::node::Call;
+use crate::runtime::api::node::LoopRequest;
 
 /// How long a task waits before it confirms a check. A timer fires only after the runtime has polled its sockets too.
 const CONFIRM_AFTER: Duration = Duration::from_millis(50);
 
 /// See the module.
 #[derive(Default)]
-pub(super) struct Connections {
+pub(super) struct CallConnections {
     open: Mutex<BTreeMap<ConnId, Connection>>,
     /// Rings when the last one has ended.
     all_ended: Notify,
@@ -43,16 +43,20 @@ pub(super) struct Check {
     token: u64,
 }
 
-impl Connections {
+impl CallConnections {
     fn open(&self) -> MutexGuard<'_, BTreeMap<ConnId, Connection>> {
         self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Exchange {
+impl Dispatcher {
     /// Spawns the task of a connection, and keeps it to end it when the protocol says so.
-    pub(super) fn keep<F>(self: &Arc<Self>, conn: ConnId, peer: InstanceId, serve: impl FnOnce(Signals) -> F)
-    where
+    pub(super) fn spawn_connection<F>(
+        self: &Arc<Self>,
+        conn: ConnId,
+        peer: InstanceId,
+        serve: impl FnOnce(Signals) -> F,
+    ) where
         F: Future<Output = ()> + Send + 'static,
     {
         let ((checks, checked), (drains, drained)) = (mpsc::channel(1), watch::channel(false));
@@ -73,7 +77,7 @@ impl Exchange {
         };
         drop(ended);
         self.with(|calls, now| calls.closed(now, conn));
-        self.order(Call::StreamEnded(conn));
+        self.send_to_loop(LoopRequest::ConnectionEnded(conn));
         if is_last {
             self.connections.all_ended.notify_one();
         }
@@ -97,15 +101,15 @@ impl Exchange {
         if drains.send_replace(true) || !conn.is_accepted() {
             return;
         }
-        let exchange = self.clone();
+        let dispatcher = self.clone();
         tokio::spawn(async move {
-            let is_idle = || exchange.with(|calls, _| calls.is_idle(conn));
+            let is_idle = || dispatcher.with(|calls, _| calls.is_idle(conn));
             // The peer closes it, unless it has stalled.
             loop {
                 let was_idle = is_idle();
                 sleep(if was_idle { LINGER } else { LINGER / 10 }).await;
                 if was_idle && is_idle() {
-                    return exchange.close(conn);
+                    return dispatcher.close(conn);
                 }
             }
         });
@@ -119,10 +123,10 @@ impl Exchange {
     /// A member is down. Called by the protocol loop, which keeps the time.
     pub(in crate::runtime) fn member_down(self: &Arc<Self>, member: InstanceId, has_left: bool) {
         for conn in self.with(|calls, now| calls.member_down(now, member, has_left)) {
-            let exchange = self.clone();
+            let dispatcher = self.clone();
             tokio::spawn(async move {
                 sleep(LINGER).await;
-                exchange.close(conn);
+                dispatcher.close(conn);
             });
         }
     }
@@ -167,7 +171,7 @@ impl Exchange {
 
     fn confirm(&self, check: Arc<Check>) {
         if let Some(Check { caller, token }) = Arc::into_inner(check) {
-            self.order(Call::ConfirmCalls(caller, token));
+            self.send_to_loop(LoopRequest::ConfirmCalls(caller, token));
         }
     }
 }

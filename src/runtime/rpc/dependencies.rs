@@ -4,10 +4,10 @@
 use std::cell::Cell;
 use std::future::Future;
 
-use super::Exchange;
+use super::Dispatcher;
 use crate::proto::rpc::Target;
 use crate::proto::{RunId, ScopeId, placement};
-use crate::runtime::api::node::Call;
+use crate::runtime::api::node::LoopRequest;
 use crate::spec::ChildId;
 
 /// The `init` that a task runs.
@@ -23,7 +23,7 @@ tokio::task_local! {
     static INIT: Init;
 }
 
-impl Exchange {
+impl Dispatcher {
     fn address(&self) -> usize {
         std::ptr::from_ref(self).addr()
     }
@@ -39,12 +39,12 @@ impl Exchange {
 
     /// The current task is about to wait for a child. Reports that, if the task is in an `init`.
     pub(in crate::runtime) fn note_dependency(&self, scope: ScopeId, id: &ChildId) {
-        let is_news = |init: &Init| {
+        let is_new = |init: &Init| {
             let called = placement::hash_key(id.as_bytes());
             (init.node == self.address() && init.called.replace(called) != called).then_some(init.run)
         };
-        if let Ok(Some(run)) = INIT.try_with(is_news) {
-            self.order(Call::Dependency(run, Target::new(scope, id.clone())));
+        if let Ok(Some(run)) = INIT.try_with(is_new) {
+            self.send_to_loop(LoopRequest::Dependency(run, Target::new(scope, id.clone())));
         }
     }
 }

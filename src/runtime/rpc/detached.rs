@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tracing::warn;
 
-use super::child_ref::{Asked, Held};
+use super::child_ref::{ChildHandle, PreparedCall};
 use crate::error::{CallError, Undelivered};
 use crate::proto::Time;
 use crate::proto::rpc::{REQUESTS_MAX, Target, WAITING_BYTES_MAX};
@@ -31,57 +31,57 @@ impl Detached {
 }
 
 /// The room that one send takes, until it is dropped.
-struct Room {
-    held: Arc<Held>,
+struct Reservation {
+    handle: Arc<ChildHandle>,
     bytes: usize,
 }
 
-impl Room {
-    fn take(held: Arc<Held>, bytes: usize) -> Result<Room, Undelivered> {
-        let mut pending = held.access.exchange.detached.pending();
-        let (count, total) = pending.entry(held.to.clone()).or_default();
+impl Reservation {
+    fn take(handle: Arc<ChildHandle>, bytes: usize) -> Result<Reservation, Undelivered> {
+        let mut pending = handle.access.dispatcher.detached.pending();
+        let (count, total) = pending.entry(handle.to.clone()).or_default();
         if *count >= REQUESTS_MAX || *total >= WAITING_BYTES_MAX {
             return Err(Undelivered::InboxFull);
         }
         (*count, *total) = (*count + 1, *total + bytes);
         drop(pending);
-        Ok(Room { held, bytes })
+        Ok(Reservation { handle, bytes })
     }
 
     fn report(&self, error: &CallError) {
-        let exchange = &self.held.access.exchange;
-        let failed = exchange.detached.failed.fetch_add(1, Ordering::Relaxed) + 1;
-        let now = exchange.clock.now();
-        let mut warned = exchange.detached.warned.lock().unwrap_or_else(PoisonError::into_inner);
+        let dispatcher = &self.handle.access.dispatcher;
+        let failed = dispatcher.detached.failed.fetch_add(1, Ordering::Relaxed) + 1;
+        let now = dispatcher.clock.now();
+        let mut warned = dispatcher.detached.warned.lock().unwrap_or_else(PoisonError::into_inner);
         if warned.is_none_or(|warned| now.since(warned) >= WARN_INTERVAL) {
             *warned = Some(now);
             drop(warned);
-            warn!(child = %self.held.to.id(), %error, failed, "a detached send has failed; see the error");
+            warn!(child = %self.handle.to.id(), %error, failed, "a detached send has failed; see the error");
         }
     }
 }
 
-impl Drop for Room {
+impl Drop for Reservation {
     fn drop(&mut self) {
-        let mut pending = self.held.access.exchange.detached.pending();
-        match pending.get_mut(&self.held.to) {
+        let mut pending = self.handle.access.dispatcher.detached.pending();
+        match pending.get_mut(&self.handle.to) {
             Some((count, total)) if *count > 1 => (*count, *total) = (*count - 1, *total - self.bytes),
-            _ => drop(pending.remove(&self.held.to)),
+            _ => drop(pending.remove(&self.handle.to)),
         }
     }
 }
 
 /// Queues a request now, so that it keeps its place in the order, and leaves the waiting to a task.
-pub(super) fn send(asked: Asked) -> Result<(), CallError> {
+pub(super) fn send(asked: PreparedCall) -> Result<(), CallError> {
     let bytes = asked.request.as_ref().map_or(0, |request| request.body.len());
-    let room = Room::take(asked.held.clone()?, bytes)?;
+    let reservation = Reservation::take(asked.handle.clone()?, bytes)?;
     let mut call = asked.start()?;
     if let Some(ended) = call.try_finish() {
         return ended.map(drop);
     }
-    room.held.access.exchange.user.clone().spawn(async move {
+    reservation.handle.access.dispatcher.user.clone().spawn(async move {
         if let Err(error) = call.finish().await {
-            room.report(&error);
+            reservation.report(&error);
         }
     });
     Ok(())

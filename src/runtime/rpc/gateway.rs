@@ -6,38 +6,38 @@ use std::time::Duration;
 
 use tokio::sync::{mpsc, watch};
 
-use super::child_ref::{Access, WITHIN};
+use super::child_ref::{Access, CALL_TIMEOUT};
 use super::client_requests::{self, Watch};
-use super::exchange::Exchange;
+use super::dispatcher::Dispatcher;
 use super::request::Request;
 use crate::error::ClientError;
 use crate::proto::ScopeId;
-use crate::runtime::api::node::Call;
+use crate::runtime::api::node::LoopRequest;
 use crate::spec::ChildId;
 use crate::status::ChildStatus;
 
 /// See the module.
 #[derive(Debug)]
 pub(in crate::runtime) struct Gateway {
-    exchange: Arc<Exchange>,
+    dispatcher: Arc<Dispatcher>,
     /// Why no node has let the client in when it tried last.
     outage: watch::Receiver<Option<Arc<str>>>,
-    errands: AtomicU64,
+    next_request: AtomicU64,
     /// Whoever dials for the client ends when this is dropped.
-    _orders: mpsc::UnboundedSender<Call>,
+    _to_loop: mpsc::UnboundedSender<LoopRequest>,
 }
 
 impl Gateway {
     pub(in crate::runtime) fn new(
-        exchange: Arc<Exchange>,
+        dispatcher: Arc<Dispatcher>,
         outage: watch::Receiver<Option<Arc<str>>>,
-        orders: mpsc::UnboundedSender<Call>,
+        to_loop: mpsc::UnboundedSender<LoopRequest>,
     ) -> Arc<Self> {
-        Arc::new(Gateway { exchange, outage, errands: AtomicU64::new(0), _orders: orders })
+        Arc::new(Gateway { dispatcher, outage, next_request: AtomicU64::new(0), _to_loop: to_loop })
     }
 
     pub(in crate::runtime) fn access(self: &Arc<Self>, scope: ScopeId) -> Access {
-        Access { exchange: self.exchange.clone(), scope, gateway: Some(self.clone()) }
+        Access { dispatcher: self.dispatcher.clone(), scope, gateway: Some(self.clone()) }
     }
 
     pub(super) fn outage(&self) -> Option<Arc<str>> {
@@ -47,11 +47,11 @@ impl Gateway {
     /// Has the node run an errand. Each has an id of its own, so that none waits behind another.
     pub(in crate::runtime) async fn ask<R: Request>(
         self: &Arc<Self>,
-        errand: R,
+        request: R,
         within: Duration,
     ) -> Result<R::Reply, ClientError> {
-        let id = self.errands.fetch_add(1, Ordering::Relaxed).to_be_bytes();
-        self.access(client_requests::scope()).child(&id[..]).call(errand).within(within).await.map_err(ClientError::of)
+        let id = self.next_request.fetch_add(1, Ordering::Relaxed).to_be_bytes();
+        self.access(client_requests::scope()).child(&id[..]).call(request).within(within).await.map_err(ClientError::of)
     }
 
     /// Waits until a child stands otherwise than is known, through one node after the other.
@@ -61,12 +61,12 @@ impl Gateway {
         known: Option<ChildStatus>,
     ) -> Result<ChildStatus, ClientError> {
         loop {
-            let told = tokio::select! {
-                told = self.ask(Watch { id: id.clone(), known: known.clone() }, Duration::MAX) => told,
+            let result = tokio::select! {
+                result = self.ask(Watch { id: id.clone(), known: known.clone() }, Duration::MAX) => result,
                 why = self.long_outage() => Err(ClientError::NoNode(why)),
             };
-            if told != Err(ClientError::Unanswered) {
-                return told;
+            if result != Err(ClientError::Unanswered) {
+                return result;
             }
         }
     }
@@ -74,7 +74,7 @@ impl Gateway {
     async fn long_outage(&self) -> Arc<str> {
         let mut outage = self.outage.clone();
         while outage.wait_for(Option::is_some).await.is_ok() && outage.has_changed().is_ok() {
-            let lasts = self.exchange.timers.timeout(WITHIN, outage.wait_for(Option::is_none)).await.is_err();
+            let lasts = self.dispatcher.timers.timeout(CALL_TIMEOUT, outage.wait_for(Option::is_none)).await.is_err();
             if let Some(why) = self.outage().filter(|_| lasts) {
                 return why;
             }

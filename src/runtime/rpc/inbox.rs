@@ -11,7 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::task::coop::consume_budget;
 
-use super::exchange::Exchange;
+use super::dispatcher::Dispatcher;
 use super::request::{self, Request};
 use crate::proto::Time;
 use crate::proto::rpc::{Back, Ended, RunMark, Taken, Target};
@@ -28,8 +28,8 @@ const TIME_SLICE: Duration = Duration::from_millis(2);
 /// 16 MiB; who finds it full waits. What the child has not taken goes to its next run.
 pub struct Inbox {
     ctx: ChildContext,
-    exchange: Arc<Exchange>,
-    seat: Option<Seat>,
+    dispatcher: Arc<Dispatcher>,
+    reader: Option<InboxReader>,
     /// Since when it has had a request each time it was asked.
     busy_since: Option<Time>,
 }
@@ -43,16 +43,16 @@ enum Step {
 
 /// A run's place at its inbox.
 #[derive(Clone, Debug)]
-pub(crate) struct Seat {
+pub(crate) struct InboxReader {
     pub(in crate::runtime) to: Target,
     pub(in crate::runtime) run: RunMark,
     /// How many inboxes the run had before this one.
-    pub(in crate::runtime) turn: u32,
+    pub(in crate::runtime) generation: u32,
 }
 
 impl Inbox {
-    pub(in crate::runtime) fn new(ctx: ChildContext, exchange: Arc<Exchange>) -> Self {
-        Inbox { ctx, exchange, seat: None, busy_since: None }
+    pub(in crate::runtime) fn new(ctx: ChildContext, dispatcher: Arc<Dispatcher>) -> Self {
+        Inbox { ctx, dispatcher, reader: None, busy_since: None }
     }
 
     /// The next request. `None` when the child is to stop, or has made another inbox after this one. May be dropped before it resolves
@@ -61,13 +61,13 @@ impl Inbox {
     /// While requests keep coming it yields to the runtime every 2 ms, so that replies are sent and other tasks run.
     pub async fn next(&mut self) -> Option<Received> {
         consume_budget().await;
-        if self.seat.is_none() && !self.ctx.is_stopping() {
-            self.seat = self.open().await;
+        if self.reader.is_none() && !self.ctx.is_stopping() {
+            self.reader = self.open().await;
         }
-        let Inbox { ctx, exchange, seat, busy_since } = self;
+        let Inbox { ctx, dispatcher, reader, busy_since } = self;
         let mut stopping = pin!(ctx.stopping());
-        while let Some(seat) = seat {
-            let step = poll_fn(|cx| match seat.poll_take(ctx, exchange, busy_since, cx) {
+        while let Some(reader) = reader {
+            let step = poll_fn(|cx| match reader.poll_take(ctx, dispatcher, busy_since, cx) {
                 Poll::Pending => stopping.as_mut().poll(cx).map(|()| Step::End),
                 step => step,
             });
@@ -84,30 +84,30 @@ impl Inbox {
     }
 
     /// `None` if the node is gone.
-    async fn open(&self) -> Option<Seat> {
+    async fn open(&self) -> Option<InboxReader> {
         let to = Target::new(self.ctx.scope_id(), self.ctx.id().clone());
         let (scope, id) = (to.scope(), to.id().clone());
-        let run = self.exchange.read(move |node| node.own_run(scope, &id)).await??;
+        let run = self.dispatcher.read(move |node| node.own_run(scope, &id)).await??;
         // If this has outlived its run, the node may have the next one by now.
-        self.ctx.open_inbox(to, run).filter(|seat| seat.run.epoch == self.ctx.epoch())
+        self.ctx.open_inbox(to, run).filter(|reader| reader.run.epoch == self.ctx.epoch())
     }
 }
 
-impl Seat {
+impl InboxReader {
     fn poll_take(
         &self,
         ctx: &ChildContext,
-        exchange: &Arc<Exchange>,
+        dispatcher: &Arc<Dispatcher>,
         busy_since: &mut Option<Time>,
         cx: &Context<'_>,
     ) -> Poll<Step> {
-        if !ctx.has_inbox(self.turn) {
+        if !ctx.has_inbox(self.generation) {
             return Poll::Ready(Step::End);
         }
-        exchange.with(|calls, now| {
+        dispatcher.with(|calls, now| {
             let since = busy_since.take().unwrap_or(now);
             // In this order: after a pause, replaced runs are told to stop before requests are allowed again.
-            let is_allowed = exchange.allows_requests(now);
+            let is_allowed = dispatcher.allows_requests(now);
             if ctx.is_stopping() {
                 Poll::Ready(Step::End)
             } else if !is_allowed {
@@ -171,21 +171,21 @@ impl Received {
     /// Gives the request back: whoever called learns this reason, and that nothing was done.
     pub fn refuse(mut self, why: impl fmt::Display) {
         if let Some(taken) = self.taken.take() {
-            end(self.ctx.exchange(), taken.back, Err(Ended::Refused(why.to_string())));
+            end(self.ctx.dispatcher(), taken.back, Err(Ended::Refused(why.to_string())));
         }
     }
 
     /// The child has it now. Who wants no reply is told so.
     fn answer(&self, taken: &Taken) -> Answering {
         if !taken.request.wants_reply {
-            end(self.ctx.exchange(), taken.back, Ok(Bytes::new()));
+            end(self.ctx.dispatcher(), taken.back, Ok(Bytes::new()));
         }
-        Answering { exchange: self.ctx.exchange().clone(), back: taken.request.wants_reply.then_some(taken.back) }
+        Answering { dispatcher: self.ctx.dispatcher().clone(), back: taken.request.wants_reply.then_some(taken.back) }
     }
 }
 
-fn end(exchange: &Arc<Exchange>, back: Back, how: Result<Bytes, Ended>) {
-    exchange.with(|calls, now| calls.reply(now, back, how));
+fn end(dispatcher: &Arc<Dispatcher>, back: Back, how: Result<Bytes, Ended>) {
+    dispatcher.with(|calls, now| calls.reply(now, back, how));
 }
 
 impl Drop for Received {
@@ -211,7 +211,7 @@ pub struct ReplyTo<R> {
 }
 
 struct Answering {
-    exchange: Arc<Exchange>,
+    dispatcher: Arc<Dispatcher>,
     /// `None` if nobody waits for a reply.
     back: Option<Back>,
 }
@@ -219,7 +219,7 @@ struct Answering {
 impl Answering {
     fn send(&mut self, body: Result<Bytes, String>) {
         let Some(back) = self.back.take() else { return };
-        let max = self.exchange.body_bytes_max;
+        let max = self.dispatcher.body_bytes_max;
         let how = match body {
             Ok(body) if body.len() > max => {
                 Err(Ended::Unsent(format!("it has {} bytes, and {max} are the most", body.len())))
@@ -227,7 +227,7 @@ impl Answering {
             Ok(body) => Ok(body),
             Err(why) => Err(Ended::Unsent(why)),
         };
-        end(&self.exchange, back, how);
+        end(&self.dispatcher, back, how);
     }
 }
 
@@ -235,7 +235,7 @@ impl Drop for Answering {
     fn drop(&mut self) {
         if let Some(back) = self.back.take() {
             let how = if std::thread::panicking() { Ended::Crashed } else { Ended::Dropped };
-            end(&self.exchange, back, Err(how));
+            end(&self.dispatcher, back, Err(how));
         }
     }
 }
@@ -253,7 +253,7 @@ impl<R> ReplyTo<R> {
     /// Whoever [sends](crate::ChildRef::send) and waits for no reply does not learn it.
     pub fn refuse(mut self, why: impl fmt::Display) {
         if let Some(back) = self.back.back.take() {
-            end(&self.back.exchange, back, Err(Ended::Refused(why.to_string())));
+            end(&self.back.dispatcher, back, Err(Ended::Refused(why.to_string())));
         }
     }
 }

@@ -57,10 +57,10 @@ impl ChildRef {
 
     async fn status_after(self, known: Option<ChildStatus>) -> Result<ChildStatus, WatchError> {
         consume_budget().await;
-        let held = self.held?;
-        Ok(match &held.access.gateway {
-            Some(gateway) => gateway.watch(held.to.id(), known).await?,
-            None => held.access.exchange.watch(&held.to, known).await?,
+        let handle = self.handle?;
+        Ok(match &handle.access.gateway {
+            Some(gateway) => gateway.watch(handle.to.id(), known).await?,
+            None => handle.access.dispatcher.watch(&handle.to, known).await?,
         })
     }
 }

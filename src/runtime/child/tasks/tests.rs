@@ -91,8 +91,8 @@ impl Bench {
 
     fn on(user: Handle) -> Self {
         let (sender, reports) = mpsc::unbounded_channel();
-        let home = (Clock::start(), Exchange::of_nobody(user.clone()), crate::proto::STATE_BYTES_MAX);
-        Bench { tasks: Tasks::new(home, NodeSpan::new("node".into()), user, sender, START_TIMEOUT), reports }
+        let start_info = (Clock::start(), Dispatcher::disconnected(user.clone()), crate::proto::STATE_BYTES_MAX);
+        Bench { tasks: Tasks::new(start_info, NodeSpan::new("node".into()), user, sender, START_TIMEOUT), reports }
     }
 
     fn act(&mut self, act: &Act) {
@@ -117,7 +117,7 @@ impl Bench {
     }
 
     async fn report(&mut self) -> (RunId, ChildEvent) {
-        self.tasks.bursts.end_turn(Time::ZERO);
+        self.tasks.wake_batches.end_turn(Time::ZERO);
         let report = timeout(Duration::from_secs(20), self.reports.recv()).await.expect("a report in time");
         let (run, event) = report.expect("the channel is open");
         self.tasks.observe(run, &event);

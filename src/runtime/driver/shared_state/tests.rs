@@ -5,7 +5,7 @@ use super::*;
 use crate::config::Config;
 use crate::proto::{Birth, Fanout, FaultSites, InstanceId, Rules, Time};
 
-fn state() -> State {
+fn state() -> SharedState {
     let birth = Birth {
         addr: ([127, 0, 0, 1], 7946).into(),
         instance: InstanceId::new(1),
@@ -16,7 +16,7 @@ fn state() -> State {
         fanout: Fanout::default(),
     };
     let config = Config { name: Some("seal".into()), ..Config::default() };
-    State::new(Node::new(&config, birth, Time::ZERO + Duration::from_secs(1)).unwrap())
+    SharedState::new(Node::new(&config, birth, Time::ZERO + Duration::from_secs(1)).unwrap())
 }
 
 fn name(node: &Node) -> String {

@@ -7,7 +7,7 @@ use super::*;
 const SOON: Duration = Duration::from_secs(20);
 
 struct Bench {
-    streams: Streams,
+    connections: Connections,
     inbox: Receiver<Inbound>,
     addr: SocketAddr,
 }
@@ -15,11 +15,11 @@ struct Bench {
 impl Bench {
     async fn new(limits: Limits) -> Self {
         let (sender, inbox) = mpsc::channel(INBOX_MAX);
-        let mut streams = Streams::new(&limits, sender);
+        let mut connections = Connections::new(&limits, sender);
         let listener = TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
         let addr = listener.local_addr().unwrap();
-        streams.listen(listener);
-        Bench { streams, inbox, addr }
+        connections.listen(listener);
+        Bench { connections, inbox, addr }
     }
 
     async fn inbound(&mut self) -> Inbound {
@@ -30,7 +30,7 @@ impl Bench {
     async fn peer(&mut self) -> (TcpStream, Option<ConnId>) {
         let peer = TcpStream::connect(self.addr).await.unwrap();
         let Inbound::Accepted { stream, .. } = self.inbound().await else { panic!("not accepted") };
-        (peer, self.streams.accept(stream))
+        (peer, self.connections.accept(stream))
     }
 }
 
@@ -45,13 +45,13 @@ async fn two_nodes_exchange_frames_in_order() {
     let mut left = Bench::new(Limits::default()).await;
     let mut right = Bench::new(Limits::default()).await;
     let dialled = ConnId(1);
-    left.streams.connect(dialled, right.addr);
+    left.connections.connect(dialled, right.addr);
     let Inbound::Accepted { stream, .. } = right.inbound().await else { panic!("not accepted") };
-    let accepted = right.streams.accept(stream).unwrap();
+    let accepted = right.connections.accept(stream).unwrap();
     assert!(matches!(left.inbound().await, Inbound::Connected(conn) if conn == dialled));
     for n in 0..300_u32 {
-        left.streams.send(dialled, vec![1; n as usize]);
-        right.streams.send(accepted, n.to_be_bytes().to_vec());
+        left.connections.send(dialled, vec![1; n as usize]);
+        right.connections.send(accepted, n.to_be_bytes().to_vec());
     }
     for n in 0..300_u32 {
         assert!(matches!(right.inbound().await, Inbound::Frame(_, bytes) if bytes == vec![1; n as usize]));
@@ -67,10 +67,10 @@ async fn closing_sends_what_is_queued_first_and_tells_nobody() {
     // Never read by this side: a careless close would reset the stream.
     peer.write_all(&[0, 0]).await.unwrap();
     for _ in 0..8 {
-        bench.streams.send(conn, vec![7; 1 << 20]);
+        bench.connections.send(conn, vec![7; 1 << 20]);
     }
-    bench.streams.close(conn);
-    assert!(!bench.streams.is_open(conn));
+    bench.connections.close(conn);
+    assert!(!bench.connections.is_open(conn));
     assert_eq!(read_all(peer).await.len(), 8 * ((1 << 20) + 4));
     assert!(bench.inbox.try_recv().is_err());
 }
@@ -79,9 +79,9 @@ async fn closing_sends_what_is_queued_first_and_tells_nobody() {
 async fn finishing_sends_what_is_queued_and_closes_the_port() {
     let mut bench = Bench::new(Limits::default()).await;
     let (peer, conn) = bench.peer().await;
-    bench.streams.send(conn.unwrap(), vec![7; 1 << 20]);
+    bench.connections.send(conn.unwrap(), vec![7; 1 << 20]);
     let reading = tokio::spawn(read_all(peer));
-    bench.streams.finish(SOON, bench.inbox).await;
+    bench.connections.finish(SOON, bench.inbox).await;
     assert_eq!(reading.await.unwrap().len(), (1 << 20) + 4);
     assert!(TcpStream::connect(bench.addr).await.is_err());
 }
@@ -110,9 +110,9 @@ async fn a_stranger_sends_no_large_frame_before_it_has_shaken_hands() {
     frames::encode(&[2; 100_000], &mut bytes);
     polite.write_all(&bytes).await.unwrap();
     assert!(matches!(bench.inbound().await, Inbound::Frame(_, bytes) if bytes.len() == 100));
-    assert!(bench.streams.is_stranger(conn));
-    bench.streams.trust(conn);
-    assert!(!bench.streams.is_stranger(conn));
+    assert!(bench.connections.is_untrusted(conn));
+    bench.connections.trust(conn);
+    assert!(!bench.connections.is_untrusted(conn));
     assert!(matches!(bench.inbound().await, Inbound::Frame(_, bytes) if bytes.len() == 100_000));
 }
 
@@ -120,10 +120,10 @@ async fn a_stranger_sends_no_large_frame_before_it_has_shaken_hands() {
 async fn a_stream_on_which_nothing_was_sent_is_gone_as_soon_as_it_is_closed() {
     let mut bench = Bench::new(Limits::default()).await;
     let (peer, conn) = bench.peer().await;
-    bench.streams.close(conn.unwrap());
+    bench.connections.close(conn.unwrap());
     assert!(read_all(peer).await.is_empty());
     timeout(SOON, async {
-        while Arc::strong_count(&bench.streams.slots) > 1 {
+        while Arc::strong_count(&bench.connections.slots) > 1 {
             tokio::task::yield_now().await;
         }
     })
@@ -147,7 +147,7 @@ async fn streams_beyond_the_limit_are_refused_until_one_ends() {
     let (first, accepted) = bench.peer().await;
     assert!(accepted.is_some());
     let mut others = Vec::new();
-    for _ in 1..bench.streams.accepted_max {
+    for _ in 1..bench.connections.accepted_max {
         let (peer, accepted) = bench.peer().await;
         assert!(accepted.is_some());
         others.push(peer);
@@ -172,18 +172,18 @@ async fn a_peer_that_takes_too_little_loses_its_stream() {
     let (_peer, conn) = bench.peer().await;
     let conn = conn.unwrap();
     for _ in 0..11 {
-        bench.streams.send(conn, vec![0; 1_000]);
+        bench.connections.send(conn, vec![0; 1_000]);
     }
-    assert!(bench.streams.has_broken());
-    assert_eq!(bench.streams.take_broken(), [conn]);
-    assert!(!bench.streams.has_broken() && !bench.streams.is_open(conn));
+    assert!(bench.connections.has_broken());
+    assert_eq!(bench.connections.take_broken(), [conn]);
+    assert!(!bench.connections.has_broken() && !bench.connections.is_open(conn));
 }
 
 #[tokio::test]
 async fn a_port_where_nobody_listens_takes_no_stream() {
     let mut bench = Bench::new(Limits::default()).await;
     let nobody = std::net::TcpListener::bind(("127.0.0.1", 0)).unwrap().local_addr().unwrap();
-    bench.streams.connect(ConnId(3), nobody);
+    bench.connections.connect(ConnId(3), nobody);
     assert!(matches!(bench.inbound().await, Inbound::Closed(ConnId(3), Ending::Refused)));
 }
 
@@ -191,7 +191,7 @@ async fn a_port_where_nobody_listens_takes_no_stream() {
 async fn a_reader_that_nobody_empties_slows_its_peer_and_loses_nothing() {
     let mut bench = Bench::new(Limits::default()).await;
     let (mut peer, conn) = bench.peer().await;
-    bench.streams.trust(conn.unwrap());
+    bench.connections.trust(conn.unwrap());
     // Far more than the sockets' buffers hold beside a full inbox.
     let frames = INBOX_MAX + 96;
     let length = |number| if number < INBOX_MAX { 1 + number } else { 1 << 20 };
@@ -231,12 +231,12 @@ async fn the_kernel_keeps_idle_streams_alive() {
 #[test]
 fn each_shortage_is_told_when_it_begins_and_once_a_minute() {
     let (mut shortage, began) = (Shortage::default(), Instant::now());
-    let mut told = |after: &[u64]| {
+    let mut warned = |after: &[u64]| {
         let at = after.iter().map(|millis| began + Duration::from_millis(*millis));
-        at.map(|now| shortage.is_to_be_told(now)).collect::<Vec<_>>()
+        at.map(|now| shortage.should_warn(now)).collect::<Vec<_>>()
     };
-    assert_eq!(told(&[0, 100, 200]), [true, false, false]);
-    assert_eq!(told(&[9_000, 9_100]), [true, false], "another one");
+    assert_eq!(warned(&[0, 100, 200]), [true, false, false]);
+    assert_eq!(warned(&[9_000, 9_100]), [true, false], "another one");
     let lasting: Vec<u64> = (9_200..129_200).step_by(100).collect();
-    assert_eq!(told(&lasting).into_iter().filter(|told| *told).count(), 2);
+    assert_eq!(warned(&lasting).into_iter().filter(|warned| *warned).count(), 2);
 }

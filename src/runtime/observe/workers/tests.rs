@@ -6,51 +6,51 @@ use super::*;
 const LONG: Duration = Duration::from_secs(30);
 
 /// A route that says when it begins with a thing, and does it only when it is let.
-fn held(couriers: &Couriers) -> (Route<u32>, mpsc::Receiver<u32>, mpsc::Sender<()>) {
+fn held(workers: &Workers) -> (DeliveryQueue<u32>, mpsc::Receiver<u32>, mpsc::Sender<()>) {
     let (begins, begun) = mpsc::channel();
     let (go_on, told) = mpsc::channel();
-    let route = couriers.route(move |thing| {
-        let _ = begins.send(thing);
+    let queue = workers.queue(move |item| {
+        let _ = begins.send(item);
         let _ = told.recv();
     });
-    (route, begun, go_on)
+    (queue, begun, go_on)
 }
 
-fn couriers_left(couriers: &Couriers) -> usize {
-    lock(&couriers.0.work).couriers
+fn workers_left(workers: &Workers) -> usize {
+    lock(&workers.0.work).workers
 }
 
 /// Goal: things arrive in their order, and whoever holds one of them up holds up nothing else. Method: one route is held up
 /// while another one delivers a thousand things.
 #[test]
 fn one_route_that_is_held_up_leaves_the_others_alone() {
-    let couriers = Couriers::hire(0).unwrap();
-    let (held, begun, go_on) = held(&couriers);
+    let workers = Workers::start(0).unwrap();
+    let (held, begun, go_on) = held(&workers);
     held.push(1);
     assert_eq!(begun.recv_timeout(LONG), Ok(1));
     let (sender, arrived) = mpsc::channel();
-    let free = couriers.route(move |thing| sender.send(thing).unwrap());
-    (0..1_000).for_each(|thing| free.push(thing));
+    let free = workers.queue(move |item| sender.send(item).unwrap());
+    (0..1_000).for_each(|item| free.push(item));
     drop(free);
     assert!(arrived.iter().eq(0..1_000), "all arrive in their order, then the route ends");
     go_on.send(()).unwrap();
     drop((held, go_on));
-    couriers.finish(LONG);
-    assert_eq!(couriers_left(&couriers), 0);
+    workers.finish(LONG);
+    assert_eq!(workers_left(&workers), 0);
 }
 
 /// Goal: of what only the newest counts, no more than that waits. Method: three values while the first one is held up.
 #[test]
 fn only_the_newest_value_waits() {
-    let couriers = Couriers::hire(0).unwrap();
-    let (route, begun, go_on) = held(&couriers);
-    route.replace(1);
+    let workers = Workers::start(0).unwrap();
+    let (queue, begun, go_on) = held(&workers);
+    queue.replace(1);
     assert_eq!(begun.recv_timeout(LONG), Ok(1));
-    (2..5).for_each(|value| route.replace(value));
+    (2..5).for_each(|value| queue.replace(value));
     go_on.send(()).unwrap();
     assert_eq!(begun.recv_timeout(LONG), Ok(4));
-    drop((route, go_on));
-    couriers.finish(LONG);
+    drop((queue, go_on));
+    workers.finish(LONG);
     assert_eq!(begun.iter().count(), 0);
 }
 
@@ -65,13 +65,13 @@ impl Drop for Tells {
 /// Goal: a user's value is dropped by a courier while there are any, and never forgotten. Method: one before the end, one after.
 #[test]
 fn what_is_kept_is_dropped_by_a_courier() {
-    let couriers = Couriers::hire(0).unwrap();
+    let workers = Workers::start(0).unwrap();
     let (tells, told) = mpsc::channel();
-    let (first, second) = (couriers.keep(Tells(tells.clone())), couriers.keep(Tells(tells)));
+    let (first, second) = (workers.defer_drop(Tells(tells.clone())), workers.defer_drop(Tells(tells)));
     drop(first);
     let name = told.recv_timeout(LONG).unwrap().expect("it has a name");
     assert!(name.starts_with("haulout-0-"), "{name}");
-    couriers.finish(LONG);
+    workers.finish(LONG);
     drop(second);
     assert_eq!(told.recv_timeout(LONG).unwrap().as_deref(), thread::current().name());
 }
@@ -80,14 +80,14 @@ fn what_is_kept_is_dropped_by_a_courier() {
 /// Method: a user's function that panics, then one that blocks beyond the end.
 #[test]
 fn a_courier_that_is_held_up_ends_later() {
-    let couriers = Couriers::hire(0).unwrap();
-    couriers.route(|()| panic!("a user's code panics, as it should")).push(());
-    let (route, begun, go_on) = held(&couriers);
-    route.push(1);
+    let workers = Workers::start(0).unwrap();
+    workers.queue(|()| panic!("a user's code panics, as it should")).push(());
+    let (queue, begun, go_on) = held(&workers);
+    queue.push(1);
     assert_eq!(begun.recv_timeout(LONG), Ok(1));
-    couriers.finish(Duration::from_millis(1));
-    assert!(couriers_left(&couriers) > 0);
-    drop((route, go_on));
-    couriers.finish(LONG);
-    assert_eq!(couriers_left(&couriers), 0);
+    workers.finish(Duration::from_millis(1));
+    assert!(workers_left(&workers) > 0);
+    drop((queue, go_on));
+    workers.finish(LONG);
+    assert_eq!(workers_left(&workers), 0);
 }

@@ -13,12 +13,12 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::Finding;
+use super::endpoint::Endpoint;
 use super::examination::examine;
-use super::station::Station;
 use crate::proto::transport::packet::{Binding, Turn};
 use crate::proto::wire::refusal_hint::Hint;
 use crate::proto::wire::{Message, Purpose, Welcome};
-use crate::runtime::net::framed::Talk;
+use crate::runtime::net::framed::FramedConnection;
 
 /// Streams that are answered at once; more than one cluster's operators need.
 const VISITS_MAX: usize = 64;
@@ -37,8 +37,8 @@ pub(super) enum Request {
 }
 
 /// Answers for as long as it is polled.
-pub(super) async fn receive(
-    station: &Arc<Station>,
+pub(super) async fn respond(
+    endpoint: &Arc<Endpoint>,
     listener: Option<TcpListener>,
     found: mpsc::UnboundedSender<Finding>,
 ) {
@@ -47,16 +47,16 @@ pub(super) async fn receive(
     let listener = listener.and_then(|listener| tokio::net::TcpListener::from_std(listener).ok());
     loop {
         tokio::select! {
-            received = station.datagrams.recv_from(&mut scratch) => {
+            received = endpoint.datagrams.recv_from(&mut scratch) => {
                 if let Ok((length, from)) = received
-                    && let Some(answer) = station.take_datagram(&scratch[..length])
+                    && let Some(answer) = endpoint.take_datagram(&scratch[..length])
                 {
                     // What is lost on its way is asked again.
-                    let _ = station.datagrams.send_to(&answer, from).await;
+                    let _ = endpoint.datagrams.send_to(&answer, from).await;
                 }
             }
             Some((stream, _)) = accept(listener.as_ref()), if visits.len() < VISITS_MAX => {
-                let visit = host(station.clone(), stream, found.clone());
+                let visit = host(endpoint.clone(), stream, found.clone());
                 visits.spawn(async move { drop(timeout(VISIT_MAX, visit).await) });
             }
             Some(_) = visits.join_next() => {}
@@ -72,35 +72,35 @@ async fn accept(listener: Option<&tokio::net::TcpListener>) -> Option<(TcpStream
 }
 
 /// Answers one stream. It ends where the other end says something that has no place here.
-async fn host(station: Arc<Station>, stream: TcpStream, found: mpsc::UnboundedSender<Finding>) -> Option<()> {
-    let mut talk = Talk::accepted(stream);
-    let frame = talk.next().await.ok()??;
-    let (visitor, hello) = match station.read(&frame, Binding::Hello) {
+async fn host(endpoint: Arc<Endpoint>, stream: TcpStream, found: mpsc::UnboundedSender<Finding>) -> Option<()> {
+    let mut connection = FramedConnection::accepted(stream);
+    let frame = connection.next().await.ok()??;
+    let (visitor, hello) = match endpoint.read(&frame, Binding::Hello) {
         // A node that dials must not take this for a member.
         Ok((visitor, Message::Hello(hello))) if hello.purpose == Purpose::Examine => (visitor, hello),
         Ok(_) => return None,
         Err(refused) => {
             let hint = Hint::about(refused, false)?;
-            return talk.send(&hint.to_frame()).await.ok();
+            return connection.send(&hint.to_frame()).await.ok();
         }
     };
-    let nonce = station.stream_nonce();
-    let misfit = hello.misfit(&station.cluster);
+    let nonce = endpoint.stream_nonce();
+    let misfit = hello.misfit(&endpoint.cluster);
     let is_over = misfit.is_some();
-    let welcome = || Message::Welcome(Welcome { name: station.name.clone(), table: Vec::new(), nonce });
+    let welcome = || Message::Welcome(Welcome { name: endpoint.name.clone(), table: Vec::new(), nonce });
     let answer = misfit.map_or_else(welcome, Message::Refuse);
-    talk.send(&station.packet(&answer, 0, Binding::Welcome(hello.nonce))).await.ok()?;
+    connection.send(&endpoint.packet(&answer, 0, Binding::Welcome(hello.nonce))).await.ok()?;
     if is_over {
         return None;
     }
     let turn = Turn { dialler: hello.nonce, acceptor: nonce, number: 0 };
-    let frame = talk.next().await.ok()??;
+    let frame = connection.next().await.ok()??;
     // Sealed for this stream: whoever sends it is no recording.
-    let (_, Request::ExamineMe) = station.read(&frame, Binding::Dialled(turn)).ok()?;
-    let examined = examine(&station, visitor.addr, false).await;
+    let (_, Request::ExamineMe) = endpoint.read(&frame, Binding::Dialled(turn)).ok()?;
+    let examined = examine(&endpoint, visitor.addr, false).await;
     for finding in &examined.findings {
         // Fails only if nobody prints them.
         let _ = found.send(finding.clone());
     }
-    talk.send(&station.packet(&examined.findings, 0, Binding::Accepted(turn))).await.ok()
+    connection.send(&endpoint.packet(&examined.findings, 0, Binding::Accepted(turn))).await.ok()
 }

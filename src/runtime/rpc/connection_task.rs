@@ -14,8 +14,8 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::task::yield_now;
 
-use super::Exchange;
-use super::client_server::Reception;
+use super::Dispatcher;
+use super::client_server::ClientServer;
 use super::connections::Signals;
 use crate::logging::line;
 use crate::proto::crdt::Abilities;
@@ -31,7 +31,7 @@ const PINGS_MAX: u32 = 5;
 const PROBE_AFTER: Duration = Duration::from_secs(5);
 
 /// A stream on which both ends have shaken hands, on its way from the protocol loop to here.
-pub(in crate::runtime) struct Handover {
+pub(in crate::runtime) struct Upgrade {
     pub(in crate::runtime) peer: InstanceId,
     pub(in crate::runtime) abilities: Abilities,
     pub(in crate::runtime) seals: Seals,
@@ -43,24 +43,24 @@ pub(in crate::runtime) struct Handover {
     pub(in crate::runtime) is_closing: bool,
 }
 
-impl Handover {
+impl Upgrade {
     /// Serves the stream from now on.
     pub(in crate::runtime) fn complete(
         self,
         conn: ConnId,
         stream: std::net::TcpStream,
         rest: BytesMut,
-        exchange: &Arc<Exchange>,
+        dispatcher: &Arc<Dispatcher>,
     ) {
         // Before the task runs, so that whatever the protocol loop says next finds the connection.
-        exchange.with(|calls, now| match (conn.is_accepted(), self.client_of) {
+        dispatcher.with(|calls, now| match (conn.is_accepted(), self.client_of) {
             (true, Some(_)) => calls.accepted_client(now, conn, self.peer, self.abilities),
             (true, None) => calls.accepted(conn, self.peer, self.abilities),
             (false, _) => calls.opened(now, self.peer, conn, self.abilities),
         });
-        let held = Held { exchange: exchange.clone(), conn };
-        exchange.keep(conn, self.peer, |signals| async move {
-            if let Err(error) = serve(self, stream, rest, signals, &held).await {
+        let guard = CloseGuard { dispatcher: dispatcher.clone(), conn };
+        dispatcher.spawn_connection(conn, self.peer, |signals| async move {
+            if let Err(error) = serve(self, stream, rest, signals, &guard).await {
                 line!(CALLS, [conn, error = error.to_string()], debug!(?conn, %error, "a stream for calls has ended"));
             }
         });
@@ -68,61 +68,61 @@ impl Handover {
 }
 
 /// However the task of a stream ends, its calls end with it.
-struct Held {
-    exchange: Arc<Exchange>,
+struct CloseGuard {
+    dispatcher: Arc<Dispatcher>,
     conn: ConnId,
 }
 
-impl Drop for Held {
+impl Drop for CloseGuard {
     fn drop(&mut self) {
-        self.exchange.ended(self.conn);
+        self.dispatcher.ended(self.conn);
     }
 }
 
 async fn serve(
-    handover: Handover,
+    upgrade: Upgrade,
     stream: std::net::TcpStream,
     rest: BytesMut,
     signals: Signals,
-    held: &Held,
+    guard: &CloseGuard,
 ) -> io::Result<()> {
-    let Held { exchange, conn } = held;
+    let CloseGuard { dispatcher, conn } = guard;
     if conn.is_accepted() {
-        expect_keepalives(&stream, handover.client_of.is_some());
+        expect_keepalives(&stream, upgrade.client_of.is_some());
     }
     let mut stream = TcpStream::from_std(stream)?;
-    let Handover { seals: Seals { sending, hearing }, client_of, early, .. } = handover;
+    let Upgrade { seals: Seals { sending, hearing }, client_of, early, .. } = upgrade;
     let (reader, writer) = stream.split();
-    let (is_crowded, has_heard) = (&AtomicBool::new(false), &AtomicBool::new(true));
-    let (decoder, incoming) = (Decoder::going_on(rest), Incoming::default());
-    let reader = Reader { reader, decoder, hearing, incoming, early, is_crowded, has_heard };
+    let (is_batching, has_received) = (&AtomicBool::new(false), &AtomicBool::new(true));
+    let (decoder, incoming) = (Decoder::resume(rest), Incoming::default());
+    let reader = Reader { reader, decoder, hearing, incoming, early, is_batching, has_received };
     if conn.is_accepted() {
-        let mut reception = client_of.map(|scope| Reception::new(exchange.clone(), *conn, scope, signals.drains));
-        let check_mark = exchange.check_mark();
-        let hear = |question: &mut Vec<Question>, read| {
-            reception.iter_mut().for_each(|reception| reception.take_errands(question));
-            exchange.with(|calls, now| {
+        let mut server = client_of.map(|scope| ClientServer::new(dispatcher.clone(), *conn, scope, signals.drains));
+        let check_mark = dispatcher.check_mark();
+        let handle = |question: &mut Vec<Question>, read| {
+            server.iter_mut().for_each(|server| server.take_requests(question));
+            dispatcher.with(|calls, now| {
                 question.drain(..).for_each(|question| calls.handle_question(now, *conn, question, &check_mark));
                 calls.note_progress(now, *conn, read);
             });
         };
         tokio::select! {
-            ended = reader.run(hear) => ended,
-            ended = write(writer, sending, exchange, *conn, is_crowded) => ended,
-            () = exchange.confirm_checks(signals.checks) => Ok(()),
+            ended = reader.run(handle) => ended,
+            ended = write(writer, sending, dispatcher, *conn, is_batching) => ended,
+            () = dispatcher.confirm_checks(signals.checks) => Ok(()),
         }
     } else {
-        let hear = |answers: &mut Vec<Answer>, _| {
+        let handle = |answers: &mut Vec<Answer>, _| {
             if !answers.is_empty() {
-                exchange
+                dispatcher
                     .with(|calls, now| answers.drain(..).for_each(|answer| calls.handle_answer(now, *conn, answer)));
             }
         };
         tokio::select! {
-            ended = reader.run(hear) => ended,
-            ended = write(writer, sending, exchange, *conn, is_crowded) => ended,
-            () = silence(exchange, *conn, has_heard), if client_of.is_some() => Err(io::ErrorKind::TimedOut.into()),
-            () = death(exchange, *conn, has_heard), if client_of.is_none() => Err(io::ErrorKind::TimedOut.into()),
+            ended = reader.run(handle) => ended,
+            ended = write(writer, sending, dispatcher, *conn, is_batching) => ended,
+            () = gateway_timeout(dispatcher, *conn, has_received), if client_of.is_some() => Err(io::ErrorKind::TimedOut.into()),
+            () = member_timeout(dispatcher, *conn, has_received), if client_of.is_none() => Err(io::ErrorKind::TimedOut.into()),
         }
     }
 }
@@ -144,17 +144,19 @@ fn expect_keepalives(stream: &std::net::TcpStream, is_client: bool) {
 }
 
 /// Sleeps, and then lets the runtime poll its sockets: if it was blocked meanwhile, what has come is read before silence is judged.
-async fn pause(exchange: &Exchange, duration: Duration) {
-    exchange.timers.sleep(duration).await;
+async fn pause(dispatcher: &Dispatcher, duration: Duration) {
+    dispatcher.timers.sleep(duration).await;
     yield_now().await;
 }
 
 /// Ends when a connection to a member is dead.
-async fn death(exchange: &Arc<Exchange>, conn: ConnId, has_heard: &AtomicBool) {
-    while let Some(next) = exchange.with(|calls, now| calls.tick(now, conn, has_heard.swap(false, Ordering::Relaxed))) {
-        pause(exchange, next).await;
+async fn member_timeout(dispatcher: &Arc<Dispatcher>, conn: ConnId, has_received: &AtomicBool) {
+    while let Some(next) =
+        dispatcher.with(|calls, now| calls.tick(now, conn, has_received.swap(false, Ordering::Relaxed)))
+    {
+        pause(dispatcher, next).await;
     }
-    exchange.dead_connections.fetch_add(1, Ordering::Relaxed);
+    dispatcher.dead_connections.fetch_add(1, Ordering::Relaxed);
     line!(
         CALLS,
         [conn],
@@ -163,15 +165,15 @@ async fn death(exchange: &Arc<Exchange>, conn: ConnId, has_heard: &AtomicBool) {
 }
 
 /// Ends when the node of a client has fallen silent. Pings are counted and not time, so that a client that stood still blames nobody.
-async fn silence(exchange: &Arc<Exchange>, conn: ConnId, has_heard: &AtomicBool) {
+async fn gateway_timeout(dispatcher: &Arc<Dispatcher>, conn: ConnId, has_received: &AtomicBool) {
     let mut pings = 0;
     while pings <= PINGS_MAX {
-        pause(exchange, PING_AFTER).await;
-        if has_heard.swap(false, Ordering::Relaxed) {
+        pause(dispatcher, PING_AFTER).await;
+        if has_received.swap(false, Ordering::Relaxed) {
             pings = 0;
         } else {
             pings += 1;
-            exchange.with(|calls, now| calls.ping(now, conn));
+            dispatcher.with(|calls, now| calls.ping(now, conn));
         }
     }
 }
@@ -183,37 +185,43 @@ struct Reader<'a, R> {
     incoming: Incoming,
     early: Vec<Bytes>,
     /// Whether several messages came at once.
-    is_crowded: &'a AtomicBool,
+    is_batching: &'a AtomicBool,
     /// Set whenever bytes come.
-    has_heard: &'a AtomicBool,
+    has_received: &'a AtomicBool,
 }
 
 impl<R: AsyncRead + Unpin> Reader<'_, R> {
     /// Gives what comes to `hear`, all that was read at once together, with the number of bytes read.
-    async fn run<M: DeserializeOwned>(mut self, mut hear: impl FnMut(&mut Vec<M>, usize)) -> io::Result<()> {
-        let (mut opened, mut heard, mut read) = (Vec::new(), Vec::new(), 0);
+    async fn run<M: DeserializeOwned>(mut self, mut handle: impl FnMut(&mut Vec<M>, usize)) -> io::Result<()> {
+        let (mut opened, mut messages, mut read) = (Vec::new(), Vec::new(), 0);
         for frame in std::mem::take(&mut self.early) {
-            self.take(&frame, &mut opened, &mut heard)?;
+            self.take(&frame, &mut opened, &mut messages)?;
         }
         loop {
             while let Some(frame) = self.decoder.next().map_err(|_| malformed())? {
-                self.take(&frame, &mut opened, &mut heard)?;
+                self.take(&frame, &mut opened, &mut messages)?;
             }
-            if !heard.is_empty() {
-                self.is_crowded.store(heard.len() > 1, Ordering::Relaxed);
+            if !messages.is_empty() {
+                self.is_batching.store(messages.len() > 1, Ordering::Relaxed);
             }
-            hear(&mut heard, read);
+            handle(&mut messages, read);
             read = self.reader.read_buf(self.decoder.buffer()).await?;
             if read == 0 {
                 return Ok(());
             }
-            self.has_heard.store(true, Ordering::Relaxed);
+            self.has_received.store(true, Ordering::Relaxed);
         }
     }
 
-    fn take<M: DeserializeOwned>(&mut self, frame: &[u8], opened: &mut Vec<u8>, heard: &mut Vec<M>) -> io::Result<()> {
+    fn take<M: DeserializeOwned>(
+        &mut self,
+        frame: &[u8],
+        opened: &mut Vec<u8>,
+        messages: &mut Vec<M>,
+    ) -> io::Result<()> {
         let read = self.hearing.open(frame, opened);
-        read.and_then(|()| self.incoming.read(opened, |message| heard.push(message))).map_err(|Malformed| malformed())
+        read.and_then(|()| self.incoming.read(opened, |message| messages.push(message)))
+            .map_err(|Malformed| malformed())
     }
 }
 
@@ -225,12 +233,12 @@ fn malformed() -> io::Error {
 async fn write(
     mut writer: impl AsyncWrite + Unpin,
     mut sending: Sending,
-    exchange: &Arc<Exchange>,
+    dispatcher: &Arc<Dispatcher>,
     conn: ConnId,
-    is_crowded: &AtomicBool,
+    is_batching: &AtomicBool,
 ) -> io::Result<()> {
     loop {
-        let mut frame = next_frame(exchange, conn, is_crowded).await;
+        let mut frame = next_frame(dispatcher, conn, is_batching).await;
         sending.seal(&mut frame);
         let head = frames::head(&frame);
         writer.write_all_buf(&mut Buf::chain(&head[..], &frame[..])).await?;
@@ -242,12 +250,12 @@ async fn write(
 /// What came last has woken tasks that are about to say something too, if it was more than one message. A worker of tokio runs who
 /// sends right after the first of them, so that each message would cost a system call here and another one at the other end. So
 /// the others are let through first.
-async fn next_frame(exchange: &Arc<Exchange>, conn: ConnId, is_crowded: &AtomicBool) -> Vec<u8> {
+async fn next_frame(dispatcher: &Arc<Dispatcher>, conn: ConnId, is_batching: &AtomicBool) -> Vec<u8> {
     let mut has_waited = false;
     loop {
         let next = poll_fn(|cx| {
-            exchange.with(|calls, now| {
-                if !has_waited && is_crowded.load(Ordering::Relaxed) && calls.has_frame(conn) {
+            dispatcher.with(|calls, now| {
+                if !has_waited && is_batching.load(Ordering::Relaxed) && calls.has_frame(conn) {
                     return Poll::Ready(None);
                 }
                 calls

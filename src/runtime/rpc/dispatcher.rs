@@ -11,15 +11,15 @@ use smallvec::SmallVec;
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
 
-use super::connections::Connections;
+use super::connections::CallConnections;
 use super::detached::Detached;
 use super::timers::Timers;
 use crate::error::{CallError, Unavailable, Undelivered};
 use crate::proto::rpc::{Answer, BODY_BYTES_MAX, CallOutput, Calls, MarkState, RunMark, Target};
 use crate::proto::{Command, Epoch, InstanceId, Node, Reply, RequestId, Rules, Stats, Time};
-use crate::runtime::api::node::{Call, answer_or_cancel, unexpected};
+use crate::runtime::api::node::{LoopRequest, answer_or_cancel, unexpected};
 use crate::runtime::clock::Clock;
-use crate::runtime::driver::shared_state::View;
+use crate::runtime::driver::shared_state::StateView;
 use crate::status::ChildStatus;
 
 /// Where the result of a call goes.
@@ -34,14 +34,14 @@ const SEEK_MAX: Duration = Duration::from_secs(10);
 
 /// See the module. One lock holds all of it: it is taken for less than a microsecond at a time, and none of the user's code runs
 /// meanwhile.
-pub(crate) struct Exchange {
+pub(crate) struct Dispatcher {
     calls: Mutex<Calls<Caller, Waker>>,
     pub(super) clock: Clock,
     pub(super) user: Handle,
-    view: View,
+    view: StateView,
     /// To the protocol loop, which lives on only for handles.
-    orders: mpsc::WeakUnboundedSender<Call>,
-    pub(super) connections: Connections,
+    to_loop: mpsc::WeakUnboundedSender<LoopRequest>,
+    pub(super) connections: CallConnections,
     requests: AtomicU64,
     pub(super) timers: Timers,
     pub(super) detached: Detached,
@@ -54,13 +54,13 @@ pub(crate) struct Exchange {
     gateway: Option<InstanceId>,
 }
 
-impl fmt::Debug for Exchange {
+impl fmt::Debug for Dispatcher {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Exchange").finish_non_exhaustive()
     }
 }
 
-impl Exchange {
+impl Dispatcher {
     /// What a client calls its node, whichever that is.
     pub(in crate::runtime) const GATEWAY: InstanceId = InstanceId::new(2);
 
@@ -68,18 +68,18 @@ impl Exchange {
         (me, rules): (InstanceId, Rules),
         clock: Clock,
         user: Handle,
-        view: View,
-        orders: mpsc::WeakUnboundedSender<Call>,
+        view: StateView,
+        to_loop: mpsc::WeakUnboundedSender<LoopRequest>,
         body_bytes_max: usize,
     ) -> Self {
-        Exchange {
+        Dispatcher {
             calls: Mutex::new(Calls::new(me, rules)),
             clock,
             timers: Timers::new(user.clone()),
             user,
             view,
-            orders,
-            connections: Connections::default(),
+            to_loop,
+            connections: CallConnections::default(),
             requests: AtomicU64::new(FIRST_REQUEST),
             detached: Detached::default(),
             allowed_until: AtomicU64::new(u64::MAX),
@@ -90,18 +90,18 @@ impl Exchange {
     }
 
     /// That of a client, whose orders go to whoever dials for it.
-    pub(in crate::runtime) fn of_client(user: Handle, orders: mpsc::WeakUnboundedSender<Call>) -> Arc<Self> {
+    pub(in crate::runtime) fn of_client(user: Handle, to_loop: mpsc::WeakUnboundedSender<LoopRequest>) -> Arc<Self> {
         let (me, gateway) = ((InstanceId::new(1), Rules::default()), Some(Self::GATEWAY));
-        Arc::new(Exchange {
+        Arc::new(Dispatcher {
             gateway,
-            ..Exchange::new(me, Clock::start(), user, View::of_nobody(), orders, BODY_BYTES_MAX)
+            ..Dispatcher::new(me, Clock::start(), user, StateView::disconnected(), to_loop, BODY_BYTES_MAX)
         })
     }
 
     /// One that reaches nobody.
     #[cfg(test)]
-    pub(in crate::runtime) fn of_nobody(user: Handle) -> Arc<Self> {
-        Exchange::of_client(user, mpsc::unbounded_channel().0.downgrade())
+    pub(in crate::runtime) fn disconnected(user: Handle) -> Arc<Self> {
+        Dispatcher::of_client(user, mpsc::unbounded_channel().0.downgrade())
     }
 
     /// Has the state machine of the calls do something, and then does what it wants.
@@ -152,49 +152,49 @@ impl Exchange {
             CallOutput::Ended { caller, result } => drop(caller.send(result)),
             CallOutput::Seek { to, not, pause } => self.seek(to, not, pause),
             CallOutput::Dial(host) => {
-                if !self.order(Call::Dial(host)) {
+                if !self.send_to_loop(LoopRequest::Dial(host)) {
                     self.with(|calls, now| calls.unreachable(now, host));
                 }
             }
-            CallOutput::Outrun { to, epoch } => drop(self.order(Call::Outrun(to, epoch))),
+            CallOutput::Outrun { to, epoch } => drop(self.send_to_loop(LoopRequest::Outrun(to, epoch))),
             CallOutput::Failed { from: (conn, call), to, error } => {
                 let error = self.explain(&to, error);
                 self.with(|calls, now| calls.answer(now, conn, Answer::Failed { call, error }));
             }
             CallOutput::Close(conn) => self.abort(conn),
-            CallOutput::Check { host, conn } => drop(self.order(Call::CheckCalls(host, conn))),
+            CallOutput::Check { host, conn } => drop(self.send_to_loop(LoopRequest::CheckCalls(host, conn))),
         }
     }
 
     /// Whether the protocol loop is there to take it.
-    pub(super) fn order(&self, call: Call) -> bool {
-        self.orders.upgrade().is_some_and(|orders| orders.send(call).is_ok())
+    pub(super) fn send_to_loop(&self, call: LoopRequest) -> bool {
+        self.to_loop.upgrade().is_some_and(|to_loop| to_loop.send(call).is_ok())
     }
 
     /// Finds out where a child runs: at once if that is known, else as soon as it is.
     fn seek(self: &Arc<Self>, to: Target, not: Option<Epoch>, pause: Duration) {
         if pause.is_zero()
-            && let Some(found) = self.look(&to, not)
+            && let Some(found) = self.lookup(&to, not)
         {
             return self.found(&to, found);
         }
-        let exchange = self.clone();
+        let dispatcher = self.clone();
         self.user.spawn(async move {
             if !pause.is_zero() {
-                exchange.timers.sleep(pause).await;
+                dispatcher.timers.sleep(pause).await;
             }
-            let found = match exchange.look(&to, not) {
+            let found = match dispatcher.lookup(&to, not) {
                 Some(found) => found,
-                None => match exchange.ask_where(&to, not).await {
+                None => match dispatcher.ask_where(&to, not).await {
                     Some(found) => found,
-                    None => return exchange.with(|calls, now| calls.sought_in_vain(now, &to)),
+                    None => return dispatcher.with(|calls, now| calls.sought_in_vain(now, &to)),
                 },
             };
-            exchange.found(&to, found);
+            dispatcher.found(&to, found);
         });
     }
 
-    fn look(&self, to: &Target, not: Option<Epoch>) -> Option<Result<InstanceId, Undelivered>> {
+    fn lookup(&self, to: &Target, not: Option<Epoch>) -> Option<Result<InstanceId, Undelivered>> {
         self.gateway.map(Ok).or_else(|| self.view.peek(|node| node.host_of(to.scope(), to.id(), not)).flatten())
     }
 
@@ -220,8 +220,8 @@ impl Exchange {
     ) -> Result<Reply, Unavailable> {
         let request = RequestId(self.requests.fetch_add(1, Ordering::Relaxed));
         let (reply, answer) = oneshot::channel();
-        self.order(Call::Command { request, command, timeout, reply });
-        answer_or_cancel(answer, || _ = self.order(Call::Cancel(request))).await
+        self.send_to_loop(LoopRequest::Command { request, command, timeout, reply });
+        answer_or_cancel(answer, || _ = self.send_to_loop(LoopRequest::Cancel(request))).await
     }
 
     /// Waits until a child stands otherwise than is known.
@@ -257,7 +257,7 @@ impl Exchange {
             return Some(seen);
         }
         let (reply, answer) = oneshot::channel();
-        self.order(Call::Read(Box::new(move |node| drop(reply.send(read(node))))));
+        self.send_to_loop(LoopRequest::Read(Box::new(move |node| drop(reply.send(read(node))))));
         answer.await.ok()
     }
 

@@ -30,7 +30,7 @@ const ANSWER_MAX: Duration = Duration::from_millis(500);
 pub(super) const QUESTION_BYTES_MIN: usize = 128;
 
 /// See the module.
-pub(super) struct Station {
+pub(super) struct Endpoint {
     pub(super) cluster: String,
     pub(super) name: String,
     pub(super) datagrams: UdpSocket,
@@ -57,9 +57,9 @@ pub(super) struct Answer {
     pub(super) ahead_ms: i128,
 }
 
-impl Station {
+impl Endpoint {
     /// Takes the node's port; another one, without a listener, if somebody has it.
-    pub(super) fn open(mut config: Config) -> Result<(Station, Option<TcpListener>), StartNodeError> {
+    pub(super) fn open(mut config: Config) -> Result<(Endpoint, Option<TcpListener>), StartNodeError> {
         config.check()?;
         keyring::load(&mut config.security)?;
         Handle::try_current().map_err(|_| StartNodeError::NoRuntime)?;
@@ -75,7 +75,7 @@ impl Station {
         let codec = Codec::keyed(&config.cluster, config.security.keys().unwrap_or_default(), sender);
         let datagrams = UdpSocket::from_std(opened.datagrams);
         let questions = Questions { next: u64::from_be_bytes(launch::random()?), open: BTreeMap::new() };
-        let station = Station {
+        let endpoint = Endpoint {
             name: config.name.unwrap_or_else(|| addr.to_string()),
             cluster: config.cluster,
             datagrams: datagrams.map_err(|source| StartNodeError::Bind { addr: bound, source })?,
@@ -86,7 +86,7 @@ impl Station {
             questions: Mutex::new(questions),
             clock: Clock::start(),
         };
-        Ok((station, has_port.then_some(opened.listener)))
+        Ok((endpoint, has_port.then_some(opened.listener)))
     }
 
     /// The address that others are told.
