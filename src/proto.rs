@@ -1,11 +1,10 @@
-//! The deterministic state machine of one node: SWIM membership (by foca), replicated group state, rendezvous
-//! placement, supervision.
+//! The deterministic state machine of one node: SWIM membership (by foca), replicated state, rendezvous placement and supervision.
 //!
-//! Sans-IO: it reads no clock, opens no socket, spawns no task, takes no lock, and all its randomness comes from one
-//! seed. The runtime drives it in production and the simulator in tests, and it can't tell the difference. The same
-//! inputs give the same outputs, so no `HashMap` is iterated anywhere below.
+//! It is sans-IO: it reads no clock, opens no socket, spawns no task and takes no lock, and all its randomness comes from one seed. The
+//! runtime drives it in production and the simulator drives it in tests. The same inputs must give the same outputs, so no code in this
+//! module iterates over a `HashMap`.
 //!
-//! Public for the simulator and the benchmarks; no part of the crate's stable interface.
+//! The module is public for the simulator and the benchmarks. It is not part of the crate's stable interface.
 #![doc(hidden)]
 
 mod admission;

@@ -1,4 +1,4 @@
-//! Building blocks that know nothing of the protocol: ids, time, timers, limits and small containers.
+//! Protocol-independent building blocks: ids, time, timers, limits and small containers.
 
 pub(crate) mod fanout;
 pub(crate) mod hash;

@@ -1,11 +1,11 @@
-//! Group state: one replicated map, used for what users desire and for what members say of themselves.
+//! Replicated state: a conflict-free replicated map, used for the desired children and for the records that members own.
 //!
-//! Deletes leave no tombstones. Every write has a name, its [`Dot`](crate::proto::Dot), and every node
-//! remembers as ranges which dots it has *ever* seen: a record that one node holds and the other does not, although it
-//! has seen its dot, was deleted. The idea is that of the observed-remove set (Shapiro et al., 2011) with dotted
-//! version vectors (Preguiça et al., 2012); the ranges make it small, the rules of the exchange make it safe.
+//! Deletes leave no tombstones. Every write has a unique id, its [`Dot`](crate::proto::Dot), and every node remembers as ranges which dots
+//! it has *ever* seen. If a node has seen the dot of a record but does not hold the record, it was deleted. This is the observed-remove set
+//! (Shapiro et al., 2011) with dotted version vectors (Preguiça et al., 2012). The ranges keep it small, and the rules of the exchange keep
+//! it safe.
 //!
-//! May not: read a clock, know who is alive, or decide where anything runs.
+//! This module does not read a clock, know which members are alive, or decide where children run.
 
 pub mod bucket_map;
 pub mod capabilities;

@@ -1,4 +1,4 @@
-//! What goes into the state machine and what comes out of it.
+//! The inputs and outputs of the state machine.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -17,189 +17,188 @@ use crate::spec::{Applied, ChildId, ChildSet, ChildSpec, Kind, Shutdown, Spec};
 use crate::status::reasons::{StartReason, StateStatus, StopReason};
 use crate::status::{ChildInfo, ChildStatus, Event, Location, Outcome, Standing, Which};
 
-/// The largest frame on a stream, in bytes, without its length.
+/// The largest frame on a connection, in bytes, excluding the length prefix.
 ///
-/// Honest frames are cut at a fraction of it; the largest single things, a full member table and a record with 64 kB
-/// of arguments, fit with room to spare. It bounds what one stream can make a node hold: a receiver closes the stream
-/// of whoever announces more.
+/// Correct nodes split frames at a fraction of this size. The largest single items, a full member table and a record with 64 kB of
+/// arguments, fit easily. The limit bounds the memory that one connection can use: the receiver closes a connection that announces a larger
+/// frame.
 pub const MAX_FRAME_BYTES: usize = (1 << 20) + (64 << 10);
 
-/// The largest frame on a stream before its other end has shaken hands, in bytes, without its length.
+/// The largest frame before the peer has completed the handshake, in bytes, excluding the length prefix.
 ///
-/// A Hello with the longest names is below 800 bytes, and so is what else belongs to a handshake. What everybody may send
-/// costs a node no more than this.
+/// A Hello with the longest names is below 800 bytes, and so are the other handshake messages. This bounds the memory that an
+/// unauthenticated peer can use.
 pub const HELLO_BYTES_MAX: usize = 2_048;
 
-/// The most that a run can leave to the next one of its child, in bytes.
+/// The largest state that a run can hand over to the next run, in bytes.
 pub const STATE_BYTES_MAX: usize = 64 << 20;
 
-/// The default limit for it. This much fits into one frame, and is all that nodes of 0.1.1 take.
+/// The default limit on handed-over state. It fits into one frame, and is the most that 0.1.1 accepts.
 pub const STATE_BYTES_DEFAULT: usize = 1 << 20;
 
-/// For how long its transfer may make no progress, by default.
+/// The default time for which a state transfer may make no progress.
 pub const STATE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// A stream, named by whoever opened it: the state machine names those that it dials, the caller those that it
-/// accepts.
+/// The id of a connection. The state machine assigns the ids of dialled connections, and the caller those of accepted ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ConnId(pub u64);
 
 impl ConnId {
-    /// No stream: the way from a node to its own children. Dialled ones count from 1.
+    /// The pseudo-connection from a node to its own children. Dialled connections are numbered from 1.
     pub const LOCAL: ConnId = ConnId(0);
 
-    /// The `n`th accepted stream; never equal to a dialled one.
+    /// Returns the id of the `n`th accepted connection, which never equals that of a dialled one.
     pub const fn accepted(n: u64) -> Self {
         ConnId(n | 1 << 63)
     }
 
-    /// Whether the stream was accepted and not dialled.
+    /// Whether the connection was accepted rather than dialled.
     pub const fn is_accepted(self) -> bool {
         self.0 >> 63 == 1
     }
 }
 
-/// One run of a child on this node, unique for the life of the node.
+/// The id of one run of a child, unique within this node's instance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RunId(pub u64);
 
-/// A call of a user, named by the caller, answered by exactly one [`Output::Reply`] unless cancelled.
+/// The id of a command, chosen by the caller. Each command gets exactly one [`Output::Reply`] unless it is cancelled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RequestId(pub u64);
 
-/// Something that happened to a stream.
+/// An event on a connection.
 #[derive(Clone, Copy, Debug)]
 pub enum StreamEvent<'a> {
-    /// A stream that was asked for with [`Output::Connect`] is open.
+    /// A connection requested by [`Output::Connect`] is open.
     Connected,
-    /// Somebody opened a stream to this node.
+    /// A peer has connected to this node.
     Accepted {
-        /// From where.
+        /// The peer's address.
         from: SocketAddr,
     },
-    /// One whole frame arrived, without its length.
+    /// A complete frame has arrived. The length prefix is not included.
     Frame(&'a [u8]),
-    /// It could not be opened because the other machine says that nobody listens there. Nothing more comes of it.
+    /// The remote host refused the connection. No further events follow.
     Refused,
-    /// It ended, could not be opened for another reason, or was closed by the caller's limits. Nothing more comes of it.
+    /// The connection ended, failed to open for another reason, or was closed by the caller's limits. No further events follow.
     Closed,
 }
 
-/// Something that happened to a run of a child.
+/// An event in a run of a child.
 #[derive(Clone, Debug)]
 pub enum ChildEvent {
-    /// Its `init` returned.
+    /// `init` has returned.
     Started,
-    /// Its `init` returned, and it waits for [`Output::PermitChild`]: the answer to [`Output::PrepareChild`].
+    /// `init` has returned, and the run waits for [`Output::PermitChild`]. This answers [`Output::PrepareChild`].
     Prepared,
-    /// Its arguments do not decode on this node; it has ended.
+    /// The arguments do not decode on this node. The run has ended.
     Declined(Arc<str>),
-    /// It leaves this to the next run of the child, at most [`STATE_BYTES_MAX`]. Its end follows.
+    /// The run hands this state over to the next run, at most [`STATE_BYTES_MAX`] bytes. `Exited` follows.
     Leaves(Bytes),
-    /// It has asked for the state of the previous run.
+    /// The run has asked for the state of the previous run.
     UsesState,
-    /// It has failed, and could not decode that state, with this error. Its end follows.
+    /// The run has failed after it could not decode that state, with this error. `Exited` follows.
     StateUnreadable(Arc<str>),
-    /// It has tried to hand over a state, and that was refused. Its end follows.
+    /// The run tried to hand over a state that was refused. `Exited` follows.
     StateRefused,
-    /// It uses state, and has failed or was aborted without handing one over. Its end follows.
+    /// The run uses state, but failed or was aborted without handing any over. `Exited` follows.
     StateUnsaved,
-    /// Its arguments decode: the answer to [`Output::ReadArguments`] if it is not `Declined`.
+    /// The arguments decode. [`Output::ReadArguments`] is answered with this or with `Declined`.
     Readable,
-    /// It ended, before or after it had started. No code of it runs any more.
+    /// The run has ended, during or after `init`. None of its code is running any more.
     Exited(Outcome),
 }
 
-/// A call of a user.
+/// A command from a user.
 #[derive(Clone, Debug)]
 pub enum Command {
     /// Join a scope.
     JoinScope(ScopeSetup),
     /// Start a child.
     Start {
-        /// In which scope.
+        /// The scope.
         scope: ScopeId,
-        /// What.
+        /// The child's spec.
         spec: ChildSpec,
-        /// Reply only when so many other members have it: fewer if there are fewer, and at once if a later write of this
-        /// node on the same child takes its place.
+        /// How many other members must have the write before the reply is sent, capped at the number of members. The reply is sent at once
+        /// if a later write of this node supersedes it.
         replicated: usize,
     },
     /// Replace the spec of a live child.
     Update {
-        /// In which scope.
+        /// The scope.
         scope: ScopeId,
-        /// What.
+        /// The new spec.
         spec: ChildSpec,
         /// As for `Start`.
         replicated: usize,
     },
     /// Terminate a child.
     Terminate {
-        /// In which scope.
+        /// The scope.
         scope: ScopeId,
-        /// Which.
+        /// The child.
         id: ChildId,
         /// As for `Start`.
         replicated: usize,
     },
-    /// Have exactly these children run under the name of their set.
+    /// Make the children of a set match this list exactly.
     Apply {
-        /// In which scope.
+        /// The scope.
         scope: ScopeId,
-        /// What.
+        /// The desired set.
         set: ChildSet,
     },
     /// List children.
     WhichChildren {
-        /// In which scope.
+        /// The scope.
         scope: ScopeId,
-        /// Which.
+        /// The filter.
         which: Which,
     },
-    /// Where a child runs.
+    /// Look up where a child runs.
     Whereis {
-        /// In which scope.
+        /// The scope.
         scope: ScopeId,
-        /// Which.
+        /// The child.
         id: ChildId,
     },
     /// Reply once this node has the state of a scope.
     AwaitReady {
-        /// Of which scope.
+        /// The scope.
         scope: ScopeId,
     },
-    /// Reply when a child runs somewhere. The caller cancels it at its timeout.
+    /// Reply when a child runs somewhere. The caller cancels the command when it times out.
     WaitUntilRunning {
-        /// In which scope.
+        /// The scope.
         scope: ScopeId,
-        /// Which.
+        /// The child.
         id: ChildId,
     },
-    /// Reply when it is known to which node requests for a child go, or that they can go to none.
+    /// Reply with the node that calls to a child should go to, or with the reason why there is none, as soon as that is known.
     Seek {
-        /// In which scope.
+        /// The scope.
         scope: ScopeId,
-        /// Which.
+        /// The child.
         id: ChildId,
-        /// Not to this run, which takes no more.
+        /// A run to exclude, because it no longer accepts calls.
         not: Option<Epoch>,
     },
-    /// Reply when a child stands otherwise than is known.
+    /// Reply when the status of a child differs from `known`.
     Watch {
-        /// In which scope.
+        /// The scope.
         scope: ScopeId,
-        /// Which.
+        /// The child.
         id: ChildId,
         /// The last reply, if there was one.
         known: Option<ChildStatus>,
     },
-    /// Seal with the first of these keys from now on, and open with any.
+    /// Replace the keyring. The first key encrypts, and any key decrypts.
     SetKeyring {
-        /// The new ring; the old one is forgotten.
+        /// The new keys.
         keys: Vec<Key>,
     },
-    /// Drain, hand everything over, leave.
+    /// Drain the node and leave the cluster.
     Leave {
         /// How long to wait for others to take over.
         timeout: Duration,
@@ -209,30 +208,30 @@ pub enum Command {
 /// How a node takes part in a scope.
 #[derive(Clone, Debug)]
 pub struct ScopeSetup {
-    /// The scope's name.
+    /// The name of the scope.
     pub name: String,
-    /// What this node can run.
+    /// The kinds of children that this node can run.
     pub kinds: Vec<Kind>,
     /// This node's share of children relative to others, 1 to 65,535.
     pub weight: u16,
-    /// Free text for the operator and for constraints, at most 16.
+    /// Up to 16 labels, for operators and placement constraints.
     pub labels: Vec<(String, String)>,
     /// The version of the service, for listings.
     pub version: String,
     /// Children that are started when the scope has settled.
     pub children: Vec<ChildSpec>,
-    /// How many members, this one included, have to be there before the first child of the scope is placed.
+    /// How many members, including this one, must be present before the first child of the scope is placed.
     pub members_min: usize,
 }
 
-/// The answer to a [`Command`].
+/// The reply to a [`Command`].
 #[derive(Clone, Debug)]
 pub enum Reply {
     /// To `JoinScope`.
     Joined(Result<ScopeId, JoinScopeError>),
     /// To `Start`: whether the child is new (`true`) or was live with an equal spec (`false`).
     Started(Result<bool, StartError>),
-    /// To `Update`: whether the spec was replaced (`true`) or live already (`false`).
+    /// To `Update`: whether the spec was replaced (`true`) or was already current (`false`).
     Updated(Result<bool, UpdateError>),
     /// To `Terminate`.
     Terminated(Result<(), TerminateError>),
@@ -258,140 +257,140 @@ pub enum Reply {
     Unavailable(crate::error::Unavailable),
 }
 
-/// A part of a listing.
+/// One page of a listing.
 #[derive(Clone, Debug)]
 pub struct Page<T = ChildInfo> {
     /// Children in no particular order.
     pub children: Vec<T>,
-    /// Where the next part ends; `None` if this was the last one.
+    /// The cursor for the next page, or `None` if this is the last page.
     pub next: Option<usize>,
 }
 
 /// A datagram to send, borrowed from the state machine's buffer.
 #[derive(Clone, Copy, Debug)]
 pub struct Transmit<'a> {
-    /// Where to.
+    /// The destination.
     pub to: SocketAddr,
-    /// Its bytes.
+    /// The payload.
     pub bytes: &'a [u8],
 }
 
-/// Something that the caller must do.
+/// An action that the caller must perform.
 #[derive(Clone, Debug)]
 pub enum Output {
-    /// Open a stream; answer with [`StreamEvent::Connected`], [`StreamEvent::Refused`] or [`StreamEvent::Closed`].
+    /// Open a connection, and report the result as [`StreamEvent::Connected`], [`StreamEvent::Refused`] or [`StreamEvent::Closed`].
     Connect {
-        /// Its name from now on.
+        /// The id of the new connection.
         conn: ConnId,
-        /// Where to.
+        /// The destination.
         to: SocketAddr,
     },
-    /// Send one frame (the caller puts its length before it).
+    /// Send one frame. The caller adds the length prefix.
     Frame {
-        /// On which stream.
-        conn: ConnId,
-        /// Its bytes.
-        bytes: Vec<u8>,
-    },
-    /// Close a stream after what was queued on it has been sent. No event follows.
-    Close {
-        /// Which stream.
-        conn: ConnId,
-    },
-    /// Resolve the seeds and call [`Node::handle_seeds`](super::Node::handle_seeds).
-    ResolveSeeds,
-    /// Run a child: decode its arguments, `init`, `run`; report each step.
-    StartChild(StartChild),
-    /// As `StartChild`, but after `init` the run waits until it is permitted. What was said of its epoch, its reason and what it inherits
-    /// may change until then.
-    PrepareChild(StartChild),
-    /// A run that was prepared goes on, as this one.
-    PermitChild(StartChild),
-    /// Find out whether the arguments of a child decode; report it under this name. Nothing runs.
-    ReadArguments {
-        /// In which scope.
-        scope: ScopeId,
-        /// The name of the answer.
-        run: RunId,
-        /// Which arguments.
-        spec: Arc<Spec>,
-    },
-    /// Stop a run, by its shutdown policy; report its exit when no code of it runs any more.
-    StopChild {
-        /// Which run.
-        run: RunId,
-        /// How.
-        shutdown: Shutdown,
-        /// Why.
-        reason: StopReason,
-    },
-    /// The answer to a call.
-    Reply {
-        /// Which call.
-        request: RequestId,
-        /// The answer.
-        reply: Reply,
-    },
-    /// Tell the users of a scope.
-    Event {
-        /// Which scope.
-        scope: ScopeId,
-        /// What happened.
-        event: Event,
-    },
-    /// The live members of a scope changed; [`Node::members`](super::Node::members) lists them.
-    Members {
-        /// Which scope.
-        scope: ScopeId,
-    },
-    /// This node stands otherwise to its cluster.
-    Standing(Standing),
-    /// The node has left; drop it after what was queued has been sent.
-    Left,
-    /// Both ends of this stream have shaken hands, and from now on it is for [`calls`](super::rpc) alone: whoever calls this may serve it
-    /// by itself. Its end is reported like that of any other. [`Output::Close`] says that it is to be drained.
-    Calls {
-        /// Which stream.
-        conn: ConnId,
-        /// Who is at the other end.
-        peer: InstanceId,
-        /// What it can do.
-        abilities: super::crdt::Abilities,
-        /// What its frames are sealed with.
-        seals: Seals,
-        /// The scope, if the other end is a client.
-        client_of: Option<ScopeId>,
-    },
-    /// A frame for [`calls`](super::rpc) was given to the protocol all the same.
-    CallFrame {
-        /// On which stream it came.
+        /// The connection.
         conn: ConnId,
         /// The frame.
         bytes: Vec<u8>,
     },
-    /// A stream for calls that was [asked for](super::Node::dial_for_calls) could not be opened.
+    /// Close a connection after its queued frames have been sent. No event follows.
+    Close {
+        /// The connection.
+        conn: ConnId,
+    },
+    /// Resolve the seeds and call [`Node::handle_seeds`](super::Node::handle_seeds).
+    ResolveSeeds,
+    /// Run a child: decode its arguments, call `init`, then `run`, and report each step.
+    StartChild(StartChild),
+    /// Like `StartChild`, but the run waits for `PermitChild` after `init`. Its epoch, reason and state may still change.
+    PrepareChild(StartChild),
+    /// Let a prepared run continue, with these final values.
+    PermitChild(StartChild),
+    /// Check whether the arguments of a child decode, without running it.
+    ReadArguments {
+        /// The scope.
+        scope: ScopeId,
+        /// The id under which to report the result.
+        run: RunId,
+        /// The spec with the arguments.
+        spec: Arc<Spec>,
+    },
+    /// Stop a run according to its shutdown policy, and report its exit when none of its code is running any more.
+    StopChild {
+        /// The run.
+        run: RunId,
+        /// The shutdown policy.
+        shutdown: Shutdown,
+        /// Why the run is stopped.
+        reason: StopReason,
+    },
+    /// Deliver the reply to a command.
+    Reply {
+        /// The command.
+        request: RequestId,
+        /// The reply.
+        reply: Reply,
+    },
+    /// Deliver an event to the users of a scope.
+    Event {
+        /// The scope.
+        scope: ScopeId,
+        /// The event.
+        event: Event,
+    },
+    /// The live members of a scope changed; [`Node::members`](super::Node::members) lists them.
+    Members {
+        /// The scope.
+        scope: ScopeId,
+    },
+    /// The join status of this node has changed.
+    Standing(Standing),
+    /// The node has left. Drop it after its queued data has been sent.
+    Left,
+    /// The handshake is complete, and from now on this connection carries only [calls](super::rpc), so the caller may serve it directly.
+    /// Its end is reported like that of any other connection. [`Output::Close`] means that it should be drained.
+    Calls {
+        /// The connection.
+        conn: ConnId,
+        /// The node or client at the other end.
+        peer: InstanceId,
+        /// The peer's capabilities.
+        abilities: super::crdt::Abilities,
+        /// The ciphers for its frames.
+        seals: Seals,
+        /// The scope, if the other end is a client.
+        client_of: Option<ScopeId>,
+    },
+    /// The state machine was given a frame that belongs to [calls](super::rpc), and passes it back.
+    CallFrame {
+        /// The connection.
+        conn: ConnId,
+        /// The frame.
+        bytes: Vec<u8>,
+    },
+    /// A [requested](super::Node::dial_for_calls) connection for calls could not be opened.
     NoCalls {
-        /// To whom.
+        /// The member that was dialled.
         host: InstanceId,
     },
-    /// A member is down: tell [`Calls::member_down`](super::rpc::Calls::member_down).
+    /// A member is down. Pass this to [`Calls::member_down`](super::rpc::Calls::member_down).
     MemberDown {
-        /// Which member.
+        /// The member.
         member: InstanceId,
-        /// Whether it had given up all its runs in order to leave.
+        /// Whether it left gracefully, after stopping all its runs.
         has_left: bool,
     },
     /// The node is about to leave: [drain](super::rpc::Calls::drain) its calls, then call
     /// [`Node::calls_drained`](super::Node::calls_drained).
     DrainCalls,
-    /// Call [`Node::confirm_calls`](super::Node::confirm_calls) when the task of every connection that was accepted from a member has run.
+    /// Call [`Node::confirm_calls`](super::Node::confirm_calls) once the task of every connection accepted from a member has run.
     CheckCalls {
-        /// Which member.
+        /// The member.
         caller: InstanceId,
-        /// To be passed along.
+        /// The token to pass on.
         token: u64,
     },
-    /// The answer to [`Node::check_calls`](super::Node::check_calls): tell [`Calls::peer_is_running`](super::rpc::Calls::peer_is_running).
+    /// The answer to [`Node::check_calls`](super::Node::check_calls). Pass it to
+    /// [`Calls::peer_is_running`](super::rpc::Calls::peer_is_running).
     CallsServed {
         /// The connection that was silent.
         conn: ConnId,
@@ -401,43 +400,43 @@ pub enum Output {
 /// A child to run.
 #[derive(Clone, Debug)]
 pub struct StartChild {
-    /// In which scope.
+    /// The scope.
     pub scope: ScopeId,
-    /// The name of this run.
+    /// The id of this run.
     pub run: RunId,
-    /// Which child.
+    /// The child.
     pub id: ChildId,
-    /// How.
+    /// The child's spec.
     pub spec: Arc<Spec>,
-    /// Its epoch.
+    /// The epoch of this run.
     pub epoch: Epoch,
-    /// What became of the run before.
+    /// What happened to the previous run.
     pub reason: StartReason,
-    /// What that has left to this one.
+    /// The state that the previous run handed over.
     pub inherited: Option<Bytes>,
-    /// What became of that.
+    /// What happened to that state.
     pub state_status: StateStatus,
 }
 
 /// Why the state machine wants to be called at its deadline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Wakeup {
-    /// A timer of SWIM.
+    /// A SWIM timer.
     Swim,
-    /// Announce, join or tell suspects.
+    /// Announce, join, or notify suspected members.
     Membership,
-    /// Ask again, or repeat a direct message.
+    /// Repeat a request for a start permission, or a direct message.
     Ask,
-    /// Pass records on.
+    /// Gossip records.
     Gossip,
-    /// The safety net.
+    /// Periodic reconciliation and anti-entropy.
     Sync,
     /// A child's backoff ends.
     Backoff,
     /// A scope may settle.
     Settle,
-    /// An exchange or a stream is overdue.
+    /// An exchange or a connection is overdue.
     Stream,
-    /// A leave, a search or another call is overdue.
+    /// A leave, a search or another command is overdue.
     Call,
 }

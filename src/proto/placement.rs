@@ -1,20 +1,18 @@
-//! Which member owns a child: weighted rendezvous hashing (highest random weight).
+//! Decides which member owns a child, by weighted rendezvous hashing (highest random weight).
 //!
-//! Pure: no state, no clock, no randomness, and nothing about why a member is a candidate. Every node computes the same
-//! owner from the same candidates, in whatever order it knows them, bit for bit on every platform: there is no floating
-//! point here.
+//! This module is pure: it has no state, clock or randomness, and does not know why a member is a candidate. Every node computes the same
+//! owner from the same candidates, in any order and on any platform, because no floating point is used.
 //!
-//! Each pair of a child and a member has a score, `fmix64(XXH3(child id) ^ XXH3(member name))`, and the greatest score
-//! owns the child. So a member that joins takes children from everybody and moves none between the others, and only the
-//! children of a member that leaves move. Weights follow the logarithmic method: with `u` the score as a fraction of
-//! 2^64, the smallest `-log2(u) / weight` wins, which gives each member a share proportional to its weight and keeps
-//! movement minimal when a weight changes.
+//! Each pair of a child and a member has a score, `fmix64(XXH3(child id) ^ XXH3(member name))`, and the member with the greatest score owns
+//! the child. So a joining member takes children from all others and none move between those, and when a member leaves only its children
+//! move. Weights use the logarithmic method: with `u` the score as a fraction of 2^64, the smallest `-log2(u) / weight` wins. This gives
+//! each member a share proportional to its weight, and keeps movement minimal when a weight changes.
 //!
-//! A change of any result is a change of the protocol: nodes that disagree about owners hand children to and fro.
-//! [`fingerprint`] exists so that such nodes refuse to meet.
+//! Changing any result changes the protocol, because nodes that disagree about owners move children back and forth. Such nodes detect each
+//! other by their [`fingerprint`] and refuse to connect.
 //!
-//! Thaler and Ravishankar, "Using name-based mappings to increase hit rates" (1998), for the method; Schindelhauer and
-//! Schomaker, "Weighted distributed hash tables" (2005), for the weights.
+//! Sources: Thaler and Ravishankar, "Using name-based mappings to increase hit rates" (1998), for the method; Schindelhauer and Schomaker,
+//! "Weighted distributed hash tables" (2005), for the weights.
 
 pub mod spreading;
 
@@ -36,16 +34,16 @@ pub fn hash_key(id: &[u8]) -> KeyHash {
 /// A member as placement sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Candidate {
-    /// The stable name of the member. Not its instance: a restart must not reshuffle.
+    /// The stable name of the member. The instance is not used, because a restart must not reshuffle children.
     pub name: Arc<str>,
-    /// Mixed, so that it is unrelated to the hash of a child that is called like the member.
+    /// The hash of the name, mixed so that it is unrelated to the hash of a child with the same name.
     name_hash: u64,
     /// Its share relative to the others. 0 counts as 1.
     pub weight: u16,
 }
 
 impl Candidate {
-    /// The member with this name and weight.
+    /// Creates a candidate with this name and weight.
     pub fn new(name: impl Into<Arc<str>>, weight: u16) -> Self {
         let name = name.into();
         Candidate { name_hash: fmix64(!hash_key(name.as_bytes())), name, weight: weight.max(1) }
@@ -56,17 +54,16 @@ impl Candidate {
     }
 }
 
-/// Whether `a` comes before `b` for this child.
+/// Whether `a` ranks before `b` for this child.
 ///
-/// A strict total order over members of different names. Two candidates of one name and weight are equal: neither comes
-/// before the other.
+/// This is a strict total order over members with different names. Two candidates with the same name and weight rank equally.
 pub fn beats(key: KeyHash, a: &Candidate, b: &Candidate) -> bool {
     a.rank(key).order(&b.rank(key)).is_lt()
 }
 
-/// The first candidate in rendezvous order, or `None` if there is none.
+/// Returns the first candidate in rendezvous order, or `None` if there is none.
 ///
-/// Costs one mixing per candidate and allocates nothing.
+/// Costs one `fmix64` per candidate and allocates nothing.
 pub fn owner<'a, T>(key: KeyHash, mut candidates: impl Iterator<Item = (&'a Candidate, T)>) -> Option<T> {
     let (first, mut best) = candidates.next()?;
     let mut best_rank = first.rank(key);
@@ -79,10 +76,10 @@ pub fn owner<'a, T>(key: KeyHash, mut candidates: impl Iterator<Item = (&'a Cand
     Some(best)
 }
 
-/// The first candidate in rendezvous order of those that are eligible.
+/// Returns the first eligible candidate in rendezvous order.
 ///
-/// Asks of the first of all, which is nearly always eligible; if it is not, of those that would win so far, which of `n`
-/// in no particular order are about `ln n`.
+/// Tests the overall winner first, which is nearly always eligible. Otherwise it tests only candidates that beat the best so far, about `ln
+/// n` of `n`.
 pub fn owner_among<'a, T: Copy>(
     key: KeyHash,
     candidates: impl Iterator<Item = (&'a Candidate, T)> + Clone,
@@ -102,16 +99,16 @@ pub fn owner_among<'a, T: Copy>(
     best.map(|(_, value)| value)
 }
 
-/// All candidates in rendezvous order, the owner first.
+/// Returns all candidates in rendezvous order, the owner first.
 pub fn order<'a, T>(key: KeyHash, candidates: impl Iterator<Item = (&'a Candidate, T)>) -> Vec<T> {
     let mut ranked: Vec<_> = candidates.map(|(candidate, value)| (candidate.rank(key), value)).collect();
     ranked.sort_by(|(a, _), (b, _)| a.order(b));
     ranked.into_iter().map(|(_, value)| value).collect()
 }
 
-/// A hash over what placement answers to a fixed set of questions.
+/// Returns a hash of the placement results for a fixed set of inputs.
 ///
-/// Compared in every handshake: two builds with different answers must not share a cluster. Computed once per process.
+/// Every handshake compares it, because builds with different results must not share a cluster. It is computed once per process.
 pub fn fingerprint() -> u64 {
     static FINGERPRINT: LazyLock<u64> = LazyLock::new(compute_fingerprint);
     *FINGERPRINT
@@ -121,7 +118,7 @@ fn compute_fingerprint() -> u64 {
     let mut members: Vec<Candidate> = (0..16u16)
         .map(|i| Candidate::new(format!("node-{i}:7946"), [1, 1, 2, 7, 100, u16::MAX][i as usize % 6]))
         .collect();
-    // Equal scores, which no real names will show, so that the rules for ties are covered too.
+    // Equal scores, which real names won't produce, so that tie-breaking is covered too.
     let twin = |name: &str, weight| Candidate { name: name.into(), name_hash: 7, weight };
     members.extend([twin("twin-b", 3), twin("twin-a", 3), twin("twin-c", 0), twin("twin-c", 4)]);
 
@@ -137,7 +134,7 @@ fn compute_fingerprint() -> u64 {
     XxHash3_64::oneshot(&answers)
 }
 
-/// One candidate for one child.
+/// The rank of one candidate for one child.
 #[derive(Clone, Copy)]
 struct Rank<'a> {
     score: u64,
@@ -146,10 +143,10 @@ struct Rank<'a> {
 }
 
 impl Rank<'_> {
-    /// `Less` if `self` comes first.
+    /// Returns `Less` if `self` ranks first.
     ///
-    /// Lexicographic over (cost / weight, score, name). The cost never rises with the score, so where the weights are
-    /// equal, or the greater score has the greater weight too, the score alone gives the same answer without a logarithm.
+    /// The order is lexicographic over (cost / weight, score, name). The cost never rises with the score. So if the weights are equal, or
+    /// the greater score also has the greater weight, the score alone decides and no logarithm is needed.
     #[inline]
     fn order(&self, other: &Self) -> Ordering {
         if self.weight == other.weight && self.score != other.score {
@@ -176,24 +173,24 @@ impl Rank<'_> {
 const FRACTION_BITS: u32 = 57;
 const ONE: u64 = 1 << FRACTION_BITS;
 
-/// The logarithm is interpolated linearly between this many points per octave.
+/// The logarithm is interpolated linearly between 2^`STEP_BITS` points per octave.
 ///
-/// Its absolute error is below 3e-6. Its relative error is greatest where the cost goes to 0, half a step: 0.2 %. That
-/// bounds how far a share can be from what the weights ask for, and is far below the noise of hashing itself (3 % for
-/// 1,000 children of one member). 256 points are 2 kB.
+/// Its absolute error is below 3e-6. Its relative error is greatest as the cost goes to 0, at half a step or 0.2 %. That bounds how far a
+/// share can deviate from its weight, and is far below the noise of hashing (3 % for a member with 1,000 children). The 256 points take 2
+/// kB.
 const STEP_BITS: u32 = 8;
 const STEPS: usize = 1 << STEP_BITS;
 
-/// `log2(1 + i / STEPS)`, computed by the compiler.
+/// `log2(1 + i / STEPS)`, computed at compile time.
 static LOG2: [u64; STEPS + 1] = log2_table();
 
-/// `-log2(score / 2^64)` in units of 2^-57; a score of 0 counts as 1.
+/// Returns `-log2(score / 2^64)` in units of 2^-57. A score of 0 counts as 1.
 ///
-/// Never rises with the score: interpolation between points in order keeps the order, and so does rounding down.
+/// The result never rises with the score, because both interpolation and rounding down are monotonic.
 fn cost(score: u64) -> u64 {
     let score = score.max(1);
     let zeros = score.leading_zeros();
-    // The leading one falls off; what follows it chooses the step, and the rest the place within the step.
+    // Drop the leading one. The next bits select the step, and the rest the offset within it.
     let mantissa = u128::from(score) << (zeros + 1) & u128::from(u64::MAX);
     let step = (mantissa >> (64 - STEP_BITS)) as usize;
     let rest = mantissa & ((1 << (64 - STEP_BITS)) - 1);
@@ -212,8 +209,8 @@ const fn log2_table() -> [u64; STEPS + 1] {
     table
 }
 
-/// The base-2 logarithm of `x / 2^63`, for `x` in 2^63..2^64, bit by bit: squaring doubles the logarithm, and whether the
-/// square has passed 2 is the next bit.
+/// Returns the base-2 logarithm of `x / 2^63`, for `x` in 2^63..2^64. Squaring doubles the logarithm, so the next bit is whether the square
+/// has reached 2.
 const fn log2_by_squaring(mut x: u64) -> u64 {
     let mut log2 = 0;
     let mut bit = 0;
@@ -255,7 +252,7 @@ mod tests {
         shares
     }
 
-    /// The sum of squared deviations from the expected shares, in the usual unit: about the number of members less one.
+    /// Returns the chi-square statistic of the shares. Its expected value is the number of members minus one.
     fn chi_square(shares: &[usize], weights: &[u16]) -> f64 {
         let (children, weight): (usize, u64) = (shares.iter().sum(), weights.iter().map(|&w| u64::from(w)).sum());
         let deviation = |(&share, &w): (&usize, &u16)| {
@@ -265,8 +262,8 @@ mod tests {
         shares.iter().zip(weights).map(deviation).sum()
     }
 
-    /// Goal: an edit that changes where children live does not pass unseen. If this fails, old and new builds can't share
-    /// a cluster: either undo the change, or mean it.
+    /// Goal: no change to placement goes unnoticed. If this test fails, old and new builds can't share a cluster, so undo the change unless
+    /// that is intended.
     #[test]
     fn the_function_is_pinned_by_golden_vectors() {
         let names = ["a", "b", "10.0.0.1:7946"];
@@ -334,7 +331,7 @@ mod tests {
         assert!(order(1, std::iter::empty::<(&Candidate, ())>()).is_empty());
     }
 
-    /// Goal: every node computes the same, in whatever order it holds its members. Method: many shuffles of a mixed cluster.
+    /// Goal: placement does not depend on the order of the members. Method: many shuffles of a cluster with mixed weights.
     #[test]
     fn the_order_of_the_members_does_not_matter() {
         let mut members = hosts(1, &[1, 1, 5, 9, 300, 300, 2, 65_535, 1, 40]);
@@ -349,8 +346,8 @@ mod tests {
         }
     }
 
-    /// Goal: `beats`, `owner` and `order` are one order, total and strict, ties included. Method: every pair, over scores
-    /// forced to be equal or neighbours, and weights 0, equal, and mixed.
+    /// Goal: `beats`, `owner` and `order` agree on one strict total order, including ties. Method: every pair, with equal or adjacent
+    /// scores and with zero, equal and mixed weights.
     #[test]
     fn the_order_is_total_and_agrees_with_itself() {
         let mut members = hosts(2, &[0, 1, 3, 3, 65_535]);
@@ -394,7 +391,7 @@ mod tests {
         assert_eq!(Candidate::new("b", 0), Candidate::new("b", 1));
     }
 
-    /// Goal: weights that are equal mean no weights at all, whatever they are.
+    /// Goal: equal weights of any value give the same result as no weights.
     #[test]
     fn equal_weights_change_nothing() {
         let unweighted = hosts(3, &[1; 12]);
@@ -407,8 +404,8 @@ mod tests {
         }
     }
 
-    /// Goal: who joins takes children, and nothing else moves; who leaves gives children, and nothing else moves; and
-    /// comparing with the cached winner finds the same. Method: mixed weights, each member in turn as the one that is new.
+    /// Goal: children move only to a joining member or from a leaving one, and comparing with the cached winner gives the same result.
+    /// Method: mixed weights, with each member in turn as the new one.
     #[test]
     fn only_the_minimum_moves() {
         let members = hosts(4, &[1, 1, 1, 4, 9, 2, 1, 100]);
@@ -423,7 +420,7 @@ mod tests {
         }
     }
 
-    /// Goal: a raised weight only attracts, a lowered one only repels.
+    /// Goal: raising a member's weight only moves children to that member.
     #[test]
     fn a_change_of_weight_moves_children_only_to_or_from_that_member() {
         let before = hosts(5, &[3, 3, 3, 3, 3]);
@@ -436,8 +433,8 @@ mod tests {
         assert!((150..450).contains(&moved.len()), "{} of 5,000 moved, 250 expected", moved.len());
     }
 
-    /// Goal: no worse spread than the peers have (1.09 and 1.11 on 3 nodes, 1.19 and 1.20 on 10). Method: 1,000 children
-    /// with sequential ids on each of 200 clusters with sequential names; one cluster alone says little.
+    /// Goal: the spread is no worse than that of comparable libraries (max/mean of 1.09 and 1.11 on 3 nodes, 1.19 and 1.20 on 10). Method:
+    /// 1,000 children with sequential ids, averaged over 200 clusters with sequential names.
     #[test]
     fn a_thousand_children_spread_as_evenly_as_with_the_peers() {
         for (nodes, bound) in [(3, 1.09), (10, 1.19)] {
@@ -450,9 +447,8 @@ mod tests {
         }
     }
 
-    /// Goal: sequential ids on sequential names look random, neither uneven nor suspiciously even. Method: the mean of the
-    /// chi-square statistic over 200 clusters; for a random function it is the number of members less one, here with a
-    /// deviation of about 2 % to 5 %.
+    /// Goal: sequential ids on sequential names look random, neither uneven nor suspiciously even. Method: the mean chi-square statistic
+    /// over 200 clusters. For a random function it is the number of members minus one, here with a deviation of 2 % to 5 %.
     #[test]
     fn sequential_ids_and_names_spread_like_random_ones() {
         for nodes in [2, 3, 10, 50] {
@@ -463,7 +459,7 @@ mod tests {
         }
     }
 
-    /// The same for raw sequential hashes, where only the mixing stands between input and placement.
+    /// Goal: the same holds for raw sequential hashes, which only `fmix64` spreads.
     #[test]
     fn the_mixing_alone_spreads_sequential_hashes() {
         let members: Vec<_> = (0..10).map(|name_hash| Candidate { name_hash, ..Candidate::new("", 1) }).collect();
@@ -472,8 +468,8 @@ mod tests {
         assert!(chi_square(&shares, &[1; 10]) < 40.0, "{shares:?}");
     }
 
-    /// Goal: shares follow weights. Method: chi-square over fixed inputs, far above what chance gives (9 here, 99.99 % of
-    /// the time below 34) and far below what any error in the logarithm would.
+    /// Goal: shares follow weights. Method: chi-square over fixed inputs, with a bound above chance (9 on average, below 34 in 99.99 % of
+    /// cases) and far below what an error in the logarithm would cause.
     #[test]
     fn shares_follow_weights() {
         for weights in
@@ -484,8 +480,8 @@ mod tests {
         }
     }
 
-    /// Goal: the integer logarithm is the logarithm. Method: against `f64`, over every octave, and close to the top where
-    /// the winners of large clusters are.
+    /// Goal: the integer logarithm is accurate. Method: compare with `f64` in every octave, and near the top, where the winning scores of
+    /// large clusters are.
     #[allow(clippy::disallowed_methods, reason = "the reference that the integer logarithm is compared with")]
     #[test]
     fn the_cost_is_the_logarithm_within_the_promised_precision() {
@@ -504,8 +500,8 @@ mod tests {
         }
     }
 
-    /// Goal: a greater score never costs more, or the short cut for aligned weights would lie. Method: neighbours, at every
-    /// step of the table in every octave, and at random places.
+    /// Goal: a greater score never costs more, which the shortcut in `Rank::order` relies on. Method: adjacent scores at every table step
+    /// of every octave, and at random points.
     #[test]
     fn the_cost_never_rises_with_the_score() {
         let edges = (0..64)

@@ -1,11 +1,11 @@
-//! Calls to children: who may have got which request, and what may be sent again.
+//! The state machine for calls to children. It tracks which requests may have been delivered, and which may be sent again.
 //!
-//! One [`Calls`] is a node's part in all of them. As who calls it keeps a lane for each child (`lanes.rs`), as who runs children an
-//! inbox for each that takes requests (`inboxes.rs`). What the two say to each other goes over streams of its own, and never
-//! through the protocol loop, which only says where a child runs. A child of the same node is reached in the same way, without a
-//! stream. A client has lanes too, and all of them lead to one node, which passes its requests on (`relays.rs`).
+//! Each node has one [`Calls`]. As a caller it keeps a *lane*, an ordered queue of requests, for each child (`lanes.rs`). As a host it
+//! keeps an inbox for each child that accepts requests (`inboxes.rs`). The two sides talk over dedicated connections and bypass the
+//! protocol loop, which only looks up where a child runs. Local children are called in the same way, without a connection. A client has
+//! lanes too. They all lead to one node, which relays the requests (`relays.rs`).
 //!
-//! May not: decide where a child runs; know what a request means.
+//! This module does not decide where a child runs, or interpret requests.
 
 mod connections;
 mod draining;
@@ -37,86 +37,86 @@ use relays::Relays;
 
 /// The largest request and the largest reply, in bytes.
 pub const BODY_BYTES_MAX: usize = 16 << 20;
-/// How many requests wait for a child, at most.
+/// The most requests that can wait in an inbox.
 pub const REQUESTS_MAX: usize = 1_024;
-/// When they have so many bytes together, no further one is taken. The last one may exceed that.
+/// An inbox is full once its requests total this many bytes. The last request may exceed the limit.
 pub const WAITING_BYTES_MAX: usize = 16 << 20;
-/// While so many bytes wait to be sent on a stream, it is choked: requests wait with their callers, and at the other end in their inboxes.
+/// The backlog at which a connection is *choked*: new requests wait at the caller, and the host holds received ones in their inboxes.
 const CHOKED_BYTES: usize = 32 << 20;
 
-/// What the caller of this has to do.
+/// An action that the driver of [`Calls`] must perform.
 #[derive(Debug)]
 pub enum CallOutput<C, W> {
-    /// Find out where a child runs, after a pause, and say it by [`Calls::found`]. Where a run is given it runs there no more.
+    /// After a pause, look up where a child runs, and report it with [`Calls::found`].
     Seek {
-        /// Which child.
+        /// The child.
         to: Target,
-        /// Not in this run.
+        /// A run to exclude, because it no longer accepts requests.
         not: Option<Epoch>,
-        /// How long to wait before.
+        /// How long to wait before the lookup.
         pause: Duration,
     },
-    /// Open a stream to a node: [`Calls::opened`] or [`Calls::unreachable`] follows.
+    /// Open a connection to a node, and report the result with [`Calls::opened`] or [`Calls::unreachable`].
     Dial(InstanceId),
     /// A call has ended.
     Ended {
-        /// Whose.
+        /// The caller to notify.
         caller: C,
         /// The reply, or why there is none.
         result: Result<Bytes, CallError>,
     },
-    /// Something has come for whoever left this.
+    /// Wake the task that registered this waker.
     Wake(W),
-    /// A child runs here in a run that is older than one that has replied: it has to start anew, above that.
+    /// A local run is older than one that has already replied to a caller. The child must restart with a higher epoch.
     Outrun {
-        /// Which child.
+        /// The child.
         to: Target,
-        /// The later run.
+        /// The epoch of the later run.
         epoch: Epoch,
     },
-    /// A request of a client has brought no reply: say so by [`Calls::answer`], with what the node knows of the reason.
+    /// A client's request has failed. Report that with [`Calls::answer`], adding what the node knows about the reason.
     Failed {
-        /// On which stream it came, and its number there.
+        /// The client's connection, and its number for the call.
         from: (ConnId, CallNo),
-        /// To whom it was.
+        /// The child.
         to: Target,
-        /// Why.
+        /// The error.
         error: CallError,
     },
-    /// A stream is drained, dead, or brings nonsense, and is to be closed.
+    /// Close a connection, because it is drained, is dead or has violated the protocol.
     Close(ConnId),
-    /// A stream has been silent: pass this to [`Node::check_calls`](super::Node::check_calls).
+    /// A connection has been silent. Pass this to [`Node::check_calls`](super::Node::check_calls).
     Check {
         /// The member at its other end.
         host: InstanceId,
-        /// Which stream.
+        /// The connection.
         conn: ConnId,
     },
 }
 
 type Outputs<C, W> = VecDeque<CallOutput<C, W>>;
 
-/// What follows from a question, on the side of the child.
+/// The effect of a question on the host's side.
 enum Happened<W> {
     Wake(W),
     Outrun { to: Target, epoch: Epoch },
 }
 
-/// A node's part in all calls. `C` is what the caller knows a call by, and `W` wakes whoever waits: a run for requests, or a sender for
-/// something to send.
+/// The state of all calls on one node. `C` identifies the caller of a call. `W` wakes a waiting task: a run that waits for requests, or a
+/// connection's writer that waits for frames.
 pub struct Calls<C, W> {
     lanes: Lanes<C>,
     inboxes: Inboxes<W>,
     relays: Relays,
     lines: Lines<W>,
     outputs: Outputs<C, W>,
-    /// The node leaves, and makes no new calls.
+    /// Whether the node is leaving, and so makes no new calls.
     is_draining: bool,
     rules: Rules,
 }
 
 impl<C, W> Calls<C, W> {
-    /// No calls yet, on this node.
+    /// Creates the state for the node `me`.
     pub fn new(me: InstanceId, rules: Rules) -> Self {
         Calls {
             lanes: Lanes::new(me, rules),
@@ -129,20 +129,20 @@ impl<C, W> Calls<C, W> {
         }
     }
 
-    /// The same with streams that choke at a smaller backlog, so that a simulation reaches it.
+    /// Sets a smaller backlog at which connections choke, so that simulations can reach it.
     #[must_use]
     pub fn choking_at(mut self, bytes: usize) -> Self {
         self.lines.choked_bytes = bytes;
         self
     }
 
-    /// What is to be done, until there is nothing.
+    /// Returns the next action. Call this until it returns `None`.
     pub fn poll_output(&mut self) -> Option<CallOutput<C, W>> {
         self.outputs.pop_front()
     }
 
-    /// Asks a child. [`CallOutput::Ended`] follows. `until` goes with the request; whoever calls keeps the time, by
-    /// [`withdraw`](Self::withdraw) and [`give_up`](Self::give_up).
+    /// Starts a call, which ends with [`CallOutput::Ended`]. The deadline `until` is sent with the request, but the driver must enforce it
+    /// with [`withdraw`](Self::withdraw) and [`give_up`](Self::give_up).
     pub fn call(
         &mut self,
         (now, until): (Time, Time),
@@ -161,19 +161,19 @@ impl<C, W> Calls<C, W> {
         no
     }
 
-    /// The time of a call is nearly up. If no run has got the request none will, and the call ends.
+    /// Withdraws a call that is about to time out. If no run has taken the request, none will, and the call ends.
     pub fn withdraw(&mut self, now: Time, call: CallNo) {
         self.lanes.withdraw(call, &mut self.lines, &mut self.outputs);
         self.settle(now, &unsure);
     }
 
-    /// A call ends now, with or without an answer.
+    /// Ends a call now, without waiting for an answer.
     pub fn give_up(&mut self, now: Time, call: CallNo) {
         self.lanes.give_up(call, &mut self.lines, &mut self.outputs);
         self.settle(now, &unsure);
     }
 
-    /// What is known of a child is kept until it is released as often.
+    /// Keeps the lane of a child until a matching [`release`](Self::release).
     pub fn hold(&mut self, to: &Target) {
         self.lanes.hold(to);
     }
@@ -183,31 +183,32 @@ impl<C, W> Calls<C, W> {
         self.lanes.release(to);
     }
 
-    /// The answer to [`CallOutput::Seek`]: the node that runs the child, or why calls end that wait for it.
+    /// Answers [`CallOutput::Seek`] with the node that runs the child, or with the error for the calls that wait for it.
     pub fn found(&mut self, now: Time, to: &Target, found: Result<InstanceId, Undelivered>, check_mark: CheckMark<'_>) {
         self.lanes.drop_unknown_mark(to, check_mark);
         self.lanes.found(now, to, found, &mut self.lines, &mut self.outputs);
         self.settle(now, check_mark);
     }
 
-    /// It was not found out for long where a child runs. It is sought again if anybody still waits.
+    /// Reports that a lookup has timed out. It is repeated if calls are still waiting.
     pub fn sought_in_vain(&mut self, now: Time, to: &Target) {
         self.lanes.sought_in_vain(now, to, &mut self.lines, &mut self.outputs);
     }
 
-    /// A node is dialled though no call has asked for it: [`opened`](Self::opened) or [`unreachable`](Self::unreachable) follows.
+    /// Notes that a node is being dialled although no call requested it. [`opened`](Self::opened) or [`unreachable`](Self::unreachable)
+    /// must follow.
     pub fn dialling(&mut self, host: InstanceId) {
         self.lanes.dialling(host);
     }
 
-    /// A stream that was dialled to a node is open.
+    /// Registers a connection that this node has dialled.
     pub fn opened(&mut self, now: Time, host: InstanceId, conn: ConnId, abilities: Abilities) {
         self.open(conn, host, abilities);
         self.lanes.opened(now, host, conn, &mut self.lines, &mut self.outputs);
         self.settle(now, &unsure);
     }
 
-    /// This node has opened a stream to this one.
+    /// Registers a connection from another node.
     pub fn accepted(&mut self, conn: ConnId, caller: InstanceId, abilities: Abilities) {
         self.open(conn, caller, abilities);
         if self.is_draining {
@@ -215,13 +216,13 @@ impl<C, W> Calls<C, W> {
         }
     }
 
-    /// A client has opened a stream to this node: what it asks there is passed on.
+    /// Registers a connection from a client, whose requests are relayed.
     pub fn accepted_client(&mut self, now: Time, conn: ConnId, client: InstanceId, abilities: Abilities) {
         self.accepted(conn, client, abilities);
         self.relays.add(now, conn);
     }
 
-    /// Says something to a client in the name of the node.
+    /// Sends an answer to a client on behalf of the node.
     pub fn answer(&mut self, now: Time, conn: ConnId, answer: Answer) {
         self.lines.answer(conn, answer);
         self.settle(now, &unsure);
@@ -231,12 +232,12 @@ impl<C, W> Calls<C, W> {
         self.lines.open.insert(conn, Line::new(peer, abilities));
     }
 
-    /// A node could not be dialled.
+    /// Reports that dialling a node has failed.
     pub fn unreachable(&mut self, now: Time, host: InstanceId) {
         self.lanes.unreachable(now, host, &mut self.lines, &mut self.outputs);
     }
 
-    /// A stream has ended.
+    /// Reports that a connection has ended.
     pub fn closed(&mut self, now: Time, conn: ConnId) {
         if let Some(line) = self.lines.open.remove(&conn) {
             self.outputs.extend(line.waker.map(CallOutput::Wake));
@@ -247,7 +248,7 @@ impl<C, W> Calls<C, W> {
         }
     }
 
-    /// Somebody asks a child of this node.
+    /// Handles a message from a caller.
     pub fn handle_question(&mut self, now: Time, conn: ConnId, question: Question, check_mark: CheckMark<'_>) {
         self.take_question(now, conn, question, check_mark);
         self.settle(now, check_mark);
@@ -279,7 +280,7 @@ impl<C, W> Calls<C, W> {
         }
     }
 
-    /// Whoever called on this stream has lost all others: what they brought is not carried out any more.
+    /// Closes the other connections from the same peer, which has abandoned them. Their waiting requests are not delivered.
     fn forget_others(&mut self, conn: ConnId) {
         let Some(peer) = self.lines.open.get(&conn).map(|line| line.peer) else { return };
         let of_peer = |(other, line): (&ConnId, &Line<W>)| {
@@ -293,23 +294,23 @@ impl<C, W> Calls<C, W> {
         }
     }
 
-    /// The node of a child answers this one.
+    /// Handles a message from a host.
     pub fn handle_answer(&mut self, now: Time, conn: ConnId, answer: Answer) {
         self.lanes.handle(now, conn, answer, &mut self.lines, &mut self.outputs);
         self.settle(now, &unsure);
     }
 
-    /// Whether so much waits to be sent on a stream that nothing should be added to it.
+    /// Whether a connection has such a large backlog that nothing should be added to it.
     pub fn is_choked(&self, conn: ConnId) -> bool {
         self.lines.is_choked(conn)
     }
 
-    /// Whether something waits to be sent on a stream.
+    /// Whether a connection has data to send.
     pub fn has_frame(&self, conn: ConnId) -> bool {
         self.lines.open.get(&conn).is_some_and(|line| line.outgoing.waiting_bytes() > 0)
     }
 
-    /// The next frame for a stream. If there is none, `waker` comes back when there is.
+    /// Returns the next frame to send on a connection. If there is none, `waker` is woken when there is.
     pub fn next_frame(&mut self, now: Time, conn: ConnId, waker: impl FnOnce() -> W) -> Option<Vec<u8>> {
         let line = self.lines.open.get_mut(&conn)?;
         let Some(frame) = line.outgoing.next_frame() else {
@@ -326,52 +327,51 @@ impl<C, W> Calls<C, W> {
         Some(frame)
     }
 
-    /// Whether a stream is open, as far as this knows.
+    /// Whether a connection is registered as open.
     pub fn is_open(&self, conn: ConnId) -> bool {
         self.lines.is_open(conn)
     }
 
-    /// A run takes requests from now on. If it did so before, whoever waited for it is woken.
+    /// Opens the inbox of a run. If it is already open, wakes the task that waits on it.
     pub fn open_inbox(&mut self, now: Time, to: Target, run: RunMark) {
         let waker = self.inboxes.open(to, run, &mut self.lines);
         self.outputs.extend(waker.map(CallOutput::Wake));
         self.settle(now, &unsure);
     }
 
-    /// A run takes no more requests. What it has not taken goes to the next one, and so does what it has dropped unread, unless it has
-    /// failed.
+    /// Closes the inbox of a run. Waiting requests go to the next run. So do those that the run dropped unread, unless it has failed.
     pub fn close_inbox(&mut self, now: Time, to: &Target, run: RunMark, has_failed: bool) {
         self.inboxes.close(to, run, has_failed, &mut self.lines);
         self.settle(now, &unsure);
     }
 
-    /// The next request for a run. If there is none, `waker` comes back when there is.
+    /// Returns the next request for a run. If there is none, `waker` is woken when there is.
     pub fn take(&mut self, now: Time, to: &Target, run: RunMark, waker: impl FnOnce() -> W) -> Option<Taken> {
         let taken = self.inboxes.take(now, to, run, waker, &mut self.lines);
         self.settle(now, &unsure);
         taken
     }
 
-    /// In place of [`take`](Self::take), when [the time for that](super::Node::requests_allowed_until) is over: `waker` comes back after
+    /// Replaces [`take`](Self::take) after [the lease](super::Node::requests_allowed_until) has expired. `waker` is woken by
     /// [`release_requests`](Self::release_requests).
     pub fn hold_requests(&mut self, to: &Target, run: RunMark, waker: W) {
         self.inboxes.hold(to, run, waker);
     }
 
-    /// Runs may take requests again.
+    /// Lets runs take requests again.
     pub fn release_requests(&mut self, now: Time) {
         self.inboxes.release(&mut self.lines);
         self.settle(now, &unsure);
     }
 
-    /// A run has dropped a request that it had not read. If it takes another one, this ends like that. Otherwise see
+    /// Reports that a run has dropped a request unread. If the run takes another one, the request ends with `how`. Otherwise see
     /// [`close_inbox`](Self::close_inbox).
     pub fn leave_unread(&mut self, now: Time, to: &Target, back: Back, how: Ended) {
         self.inboxes.leave_unread(to, back, how, &mut self.lines);
         self.settle(now, &unsure);
     }
 
-    /// A run replies, or ends a request without a reply.
+    /// Sends a run's reply, or ends a request without one.
     pub fn reply(&mut self, now: Time, to: Back, reply: Result<Bytes, Ended>) {
         let Back { conn, call, run } = to;
         self.lines.answer(
@@ -384,12 +384,12 @@ impl<C, W> Calls<C, W> {
         self.settle(now, &unsure);
     }
 
-    /// How many calls wait for their answers, and how many inboxes are open.
+    /// Returns the numbers of pending calls and of open inboxes.
     pub fn sizes(&self) -> (usize, usize) {
         (self.lanes.len(), self.inboxes.len())
     }
 
-    /// Brings what the two sides of this node have said to each other, and collects who is to be woken.
+    /// Delivers the messages between the two sides of this node, and emits the pending wake-ups and closes.
     fn settle(&mut self, now: Time, check_mark: CheckMark<'_>) {
         loop {
             if let Some(message) = self.lines.inside.pop_front() {
@@ -417,7 +417,7 @@ impl<C, W> Calls<C, W> {
 /// Looks up what the node knows about a run.
 pub type CheckMark<'a> = &'a dyn Fn(&Target, &RunMark) -> MarkState;
 
-/// For inputs that bring no request to an inbox.
+/// The [`CheckMark`] for inputs that add no request to an inbox.
 fn unsure(_: &Target, _: &RunMark) -> MarkState {
     MarkState::Unsure
 }

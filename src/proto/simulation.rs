@@ -1,7 +1,7 @@
-//! What only a simulated node does: leave out a rule of the protocols, and behave unusually at chosen sites.
+//! Hooks for the simulator: disabling a protocol rule, and injecting unusual behaviour at chosen sites.
 //!
-//! The conditions stand in the code that they concern, because a copy of the protocol with mutations would drift from the one
-//! that runs. Without the feature `simulation` each is a constant, so that nothing of it is built.
+//! The hooks are in the production code, because a mutated copy of the protocol would drift from the real one. Without the `simulation`
+//! feature each hook is a constant, and is compiled out.
 
 mod named;
 mod rules;
@@ -11,7 +11,7 @@ pub use rules::{Rule, Rules};
 pub(crate) use sites::Sites;
 pub use sites::{FaultSites, Site};
 
-/// The one of these names that somebody meant who wrote another one, if any is like it. For the files of the simulator.
+/// Returns the name that `written` is probably a misspelling of, if any. The simulator uses it for errors in its files.
 #[cfg(feature = "simulation")]
 pub fn nearest<'a>(written: &str, names: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     crate::config::suggest::nearest(written, names)

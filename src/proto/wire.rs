@@ -1,7 +1,6 @@
-//! What travels: the messages in packets and their limits. Packets themselves are in
-//! [`packet`](super::transport::packet).
+//! The messages that nodes exchange, and their size limits. The packets that carry them are in [`packet`](super::transport::packet).
 //!
-//! Messages are postcard. Those about a scope follow a [`Message::Scope`] that names it.
+//! Messages are encoded with postcard. Messages about a scope follow a [`Message::Scope`] that names it.
 
 pub(crate) mod delta;
 pub(crate) mod refusal_hint;
@@ -29,91 +28,91 @@ use super::{Dot, Epoch, Identity, InstanceId, ScopeId};
 use crate::spec::Spec;
 use crate::status::Outcome;
 
-/// How much of a batch one frame carries: large enough that the kernel is the limit, small enough that a frame
-/// never holds up another scope's for long.
+/// The target size of a frame in a batch: large enough that the kernel is the bottleneck, and small enough not to delay other scopes.
 pub const FRAME_BYTES_TARGET: usize = 64 * 1024;
 
-/// A spec travels inside another message up to this size; larger ones are pulled.
+/// The largest spec that is embedded in another message. Larger ones are pulled.
 pub const INLINE_SPEC_BYTES_MAX: usize = 1_024;
 
-/// Roots that ride on one SWIM packet: with more scopes they take turns.
+/// The most root hashes piggybacked on one SWIM packet. If there are more scopes, they take turns.
 pub(crate) const ROOTS_MAX: usize = 4;
 
-/// One message.
+/// A message between two nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Message {
-    /// The first frame of a dialled stream.
+    /// The first frame of a dialled connection.
     Hello(Hello),
-    /// The answer to a Hello: who I am, and for a join the table of members.
+    /// Accepts a Hello. It names the sender and, for a join, carries the member table.
     Welcome(Welcome),
-    /// The other answer to a Hello. The stream ends here.
+    /// Refuses a Hello. The connection ends.
     Refuse(Refusal),
-    /// You are suspected at this incarnation: refute it (Lifeguard's buddy system, Dadgar et al. 2018).
+    /// The receiver is suspected at this incarnation and should refute that (Lifeguard's buddy system, Dadgar et al. 2018).
     Suspected(Identity, u16),
-    /// You are down, left or superseded here under this identity; the bump that your address has here.
+    /// The sender considers this identity of the receiver down, left or superseded. Carries the bump that it knows for that address.
     YouAreDown(Identity, u32),
-    /// Send me your table of members.
+    /// Requests the receiver's member table.
     TableRequest,
-    /// My table of members.
+    /// The sender's member table.
     Table(Vec<TableEntry>),
-    /// Whom I know. Leads answers.
+    /// A summary of the members that the sender knows. It precedes answers.
     Members(Members),
-    /// Hand these messages to that member.
+    /// Asks the receiver to forward these messages to that member.
     Relay(Identity, Vec<u8>),
-    /// These messages come from that member, through the sender.
+    /// Messages from that member, forwarded by the sender.
     Relayed(Identity, Vec<u8>),
-    /// This standing stream ends because its sender wants it so: it says nothing about the sender's life.
+    /// The sender is closing this watch connection on purpose, so its end does not indicate a crash.
     Unwatch,
-    /// Answer at once.
+    /// Requests an immediate `Echo`.
     Probe(u64),
-    /// The answer to the probe of this number.
+    /// The answer to the probe with this number.
     Echo(u64),
-    /// The port of that member refuses me: look at it too and answer to this number.
+    /// That member's port refuses the sender's connections. Asks the receiver to check it too, and to answer with this number.
     Look(u64, Identity),
-    /// I have looked as the request of this number asked: whether its port refuses and it answers nothing.
+    /// The answer to `Look`: whether the member's port refuses connections and the member answers nothing.
     Looked(u64, bool),
-    /// I live, and say so again within so many milliseconds: after that, miss me.
+    /// The sender is alive, and will send the next heartbeat within this many milliseconds.
     Heartbeat(u32),
-    /// That member does not answer me at this incarnation: ask it too.
+    /// That member does not answer the sender at this incarnation. Asks the receiver to probe it too.
     Silent(Identity, u16),
-    /// That member lives at this incarnation: it said so to me, or it is me.
+    /// That member is alive at this incarnation: it has answered the sender, or is the sender.
     Lives(Identity, u16),
-    /// The roots of some scopes.
+    /// The root hashes of some scopes.
     Roots(Roots),
-    /// The same, from a member that is about to leave: whoever differs pulls at once, and answers with its own.
+    /// Root hashes from a member that is about to leave. A receiver whose state differs pulls at once, and answers with its own.
     LastRoots(Roots),
-    /// What follows is about this scope.
+    /// The following messages are about this scope.
     Scope(ScopeId),
-    /// About the scope named last.
+    /// A message about the most recently named scope.
     Scoped(ScopeMessage),
-    /// The message that follows, of so many bytes, is passed from one to the next: whoever has heard it need not read it.
+    /// The next message, of this many bytes, is gossip. A receiver that has seen it before can skip it.
     Rumour(u16),
-    /// I have no word of you: show that you live by sending this number back. Its own datagram, in keyed clusters.
+    /// Asks an unknown sender to prove that it is alive by returning this number. Sent in its own datagram, in encrypted clusters.
     Challenge(u64),
-    /// I live: the number of the challenge.
+    /// The answer to a `Challenge`, with its number.
     Proof(u64),
-    /// From somebody who looks whether datagrams come through, and need not be a member: send this number back, in as many
-    /// bytes. Its own datagram; what follows it there is filling.
+    /// A UDP connectivity check, possibly from a non-member. The receiver returns the number in a datagram of the same size. Sent in its
+    /// own datagram, followed by padding.
     Examine(u64),
-    /// The answer: the number, the wall clock in milliseconds since the Unix epoch, and filling.
+    /// The answer to `Examine`: the number and the wall clock in milliseconds since the Unix epoch, followed by padding.
     Examined(u64, u64),
-    /// Behind a Hello that only examines: send [`Message::Examined`] with this number to the address that I advertise. I have
-    /// sent you no datagram yet, so that it comes unasked.
+    /// Follows a Hello with [`Purpose::Examine`]. Asks for a [`Message::Examined`] with this number at the sender's advertised address. The
+    /// sender has sent no datagram yet, so this tests whether it can receive unsolicited UDP.
     CallBack(u64),
-    /// Behind the answer to that Hello: whether its sender has the state of a scope.
+    /// Follows the answer to that Hello: whether the sender has settled in a scope.
     Settled(bool),
-    /// The message before this one, for another child. Only to members that read it.
+    /// A delta: the previous message, for another child. Sent only to members that can read it.
     Sequel(Sequel),
-    /// What the sender can do, in the handshake of a connection for calls: behind the Welcome, and in the dialler's next frame.
+    /// The sender's capabilities, in the handshake of a connection for calls. It follows the Welcome, and is in the dialler's next frame.
     Abilities(Abilities),
-    /// My connection for calls is silent: send this token back if you are serving it. Only to members with `Ability::CallChecks`.
+    /// The sender's connection for calls is silent. The receiver returns this token if it is serving the connection. Sent only to members
+    /// with `Ability::CallChecks`.
     CheckCalls(u64),
-    /// The answer: every connection that I have accepted from you is being served.
+    /// The answer to `CheckCalls`: the sender is serving every connection that it has accepted from the receiver.
     CallsServed(u64),
 }
 
 impl Message {
-    /// What the other end of a connection for calls can do, given the message where it would say so. Release 0.1.1 says nothing.
+    /// Returns the capabilities of the peer of a connection for calls, given the message that would announce them. 0.1.1 sends none.
     pub(crate) fn abilities(message: Option<Message>) -> Abilities {
         match message {
             Some(Message::Abilities(abilities)) => abilities,
@@ -122,29 +121,28 @@ impl Message {
     }
 }
 
-/// Whom a member knows, itself included.
+/// A summary of the members that a node knows, including itself.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Members {
-    /// The hash of those that are active, which is a sum.
+    /// The sum of the hashes of the active members.
     pub active: u64,
-    /// What those that have gone of late would add to it.
+    /// What the recently departed members would add to that sum.
     pub gone: u64,
-    /// Those that became active last.
+    /// The members that became active most recently.
     pub recent: Vec<Identity>,
 }
 
-/// The roots of scopes. So few as ride on one SWIM packet, which nearly every datagram of a node at rest is, need no
-/// allocation.
+/// The root hashes of scopes. As many as fit on one SWIM packet need no allocation, which covers nearly all traffic of an idle node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Roots(SmallVec<[(ScopeId, u64); ROOTS_MAX]>);
 
 impl Roots {
-    /// One after the other.
+    /// Iterates over the scopes and their root hashes.
     pub fn iter(&self) -> impl Iterator<Item = (ScopeId, u64)> {
         self.0.iter().copied()
     }
 
-    /// Whether there are none.
+    /// Whether the list is empty.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -163,7 +161,7 @@ impl Serialize for Roots {
 }
 
 impl<'de> Deserialize<'de> for Roots {
-    /// One by one: the number that precedes them is the sender's word, and no reason to allocate anything.
+    /// Reads the elements one by one, because the length prefix is untrusted and must not cause an allocation.
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         struct OneByOne;
 
@@ -193,11 +191,11 @@ pub struct TableEntry {
     pub identity: Identity,
     /// Its incarnation.
     pub incarnation: u16,
-    /// What is known of it.
+    /// Its state.
     pub state: TableState,
 }
 
-/// SWIM's states.
+/// The state of a member in SWIM.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TableState {
     /// Alive.
@@ -208,348 +206,348 @@ pub enum TableState {
     Down,
 }
 
-/// Who dials, and what it must have in common with whom it dials.
+/// Identifies the dialling node, and carries the settings that both ends must share.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hello {
-    /// The name of the cluster, for the error.
+    /// The name of the cluster, for error messages.
     pub cluster: String,
     /// The fingerprint of the placement function.
     pub placement: u64,
     /// The stable name of the dialling node.
     pub name: String,
-    /// What the stream is for.
+    /// The purpose of the connection.
     pub purpose: Purpose,
-    /// What binds the frames that follow to this stream, where they are sealed; zeros in plaintext.
+    /// Binds the following encrypted frames to this connection. All zeros in plaintext.
     pub nonce: StreamNonce,
 }
 
-/// What a stream was dialled for.
+/// What a connection was dialled for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Purpose {
     /// To carry messages.
     Messages,
-    /// To join: the dialling node needs the table.
+    /// To join: the dialling node needs the member table.
     Join,
-    /// To stand and carry nothing: that it ends is news of either process to the other.
+    /// To detect crashes. The connection stays open and idle, and its end suggests that the other process has died.
     Watch,
-    /// To hear whether the dialling node would be let in, and who is there. The stream ends with the answer.
+    /// To find out whether the dialling node would be admitted, and which members there are. The connection ends after the answer.
     Examine,
-    /// To call children of the other node: after the handshake it belongs to [`calls`](super::rpc).
+    /// To call children on the other node. After the handshake, the connection belongs to [`rpc`](super::rpc).
     Calls,
-    /// The same for a client of this scope, which is no member.
+    /// Like `Calls`, for a client of this scope. A client is not a member.
     Client(ScopeId),
 }
 
 impl Purpose {
-    /// Whether messages of the protocol go over such a stream once it is open.
+    /// Whether the open connection carries protocol messages.
     pub const fn carries_messages(self) -> bool {
         !matches!(self, Purpose::Watch) && !self.carries_calls()
     }
 
-    /// Whether calls to children do.
+    /// Whether the open connection carries calls to children.
     pub const fn carries_calls(self) -> bool {
         matches!(self, Purpose::Calls | Purpose::Client(_))
     }
 }
 
-/// Who was dialled.
+/// Identifies the node that was dialled.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Welcome {
     /// Its stable name.
     pub name: String,
-    /// Its table, for a join and for who examines.
+    /// Its member table, for [`Purpose::Join`] and [`Purpose::Examine`].
     pub table: Vec<TableEntry>,
     /// As in the Hello.
     pub nonce: StreamNonce,
 }
 
-/// Why a stream was refused.
+/// Why a node refused a connection.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Refusal {
-    /// It belongs to this other cluster.
+    /// The node belongs to this other cluster.
     Cluster(String),
-    /// Its placement function is another one: two versions that may not be mixed.
+    /// The node has a different placement function, so the two versions can't be mixed.
     Placement,
     /// This name belongs to another live member, at this address.
     Name(String, std::net::SocketAddr),
-    /// It watches as many as it may, or not one that is down there; or it has as many clients as it may.
+    /// The node has reached its limit of watch connections or of clients, or was asked to watch a member that it considers down.
     Full,
-    /// It has not joined the scope of a client.
+    /// The node has not joined the client's scope.
     Scope,
-    /// It has not settled in the scope of a client, or leaves.
+    /// The node has not settled in the client's scope, or is leaving.
     NotReady,
 }
 
 /// One message about a scope.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ScopeMessage {
-    /// Leads asks: the serial number of the sender's member record, the one of the receiver's that it has, and the
-    /// record itself until the receiver has echoed its number.
+    /// Precedes asks, so that both sides have each other's current member record.
     Lead {
-        /// Of the sender's record.
+        /// The serial number of the sender's member record.
         version: u64,
-        /// Of the receiver's record, 0 for none.
+        /// The serial number of the receiver's member record that the sender has, or 0 for none.
         echo: u64,
-        /// The sender's record.
+        /// The sender's record, until the receiver has echoed its serial number.
         record: Option<Box<Record<Owned>>>,
     },
     /// A desired child.
     Put(ChildKey, Record<Desired>),
-    /// A desired child, from its writer to whoever must act or keep it: acknowledge it.
+    /// A desired child, sent by its writer to a member that must act on it or replicate it. The receiver acknowledges it.
     PutDirect(ChildKey, Record<Desired>),
     /// A desired child is removed.
     Del {
-        /// Which.
+        /// The child.
         key: ChildKey,
-        /// Which life of it.
+        /// The version that is removed.
         dot: Dot,
-        /// The remover's highest birth.
+        /// The logical clock of the removing node.
         birth: u64,
-        /// Whether to acknowledge it.
+        /// Whether the receiver must acknowledge it.
         direct: bool,
     },
-    /// A direct message about this dot has arrived.
+    /// Acknowledges a direct message about this dot.
     Ack(ChildKey, Dot),
     /// A claim or a member record.
     PutOwned(OwnedKey, Record<Owned>),
     /// A claim is released, or a member record withdrawn.
     DelOwned(OwnedKey, Dot),
-    /// May I start this child?
+    /// Requests permission to start a child.
     Ask(Ask),
-    /// The answer.
+    /// The answer to `Ask`.
     Answer(Answer),
-    /// Have you settled in this scope?
+    /// Asks whether the receiver has settled in this scope.
     StatusRequest,
     /// Whether the sender has joined the scope and settled in it.
     Status(Status),
-    /// Do you hold a child with this id?
+    /// Asks whether the receiver has a child with this id.
     Find(u64, ChildKey),
-    /// The answer, with the record if so.
+    /// The answer to `Find`, with the record if there is one.
     Found(u64, ChildKey, Option<Record<Desired>>),
-    /// A step of an exchange; on streams only.
+    /// A step of an exchange. Sent only on connections.
     Exchange(Exchange),
-    /// What the last run of a child has left, the one with this epoch, to whoever wants to start it. Only to and from members of
-    /// 0.1.1.
+    /// The state handed over by the run with this epoch, for the member that wants to start the child. Sent only to and by 0.1.1.
     State(ChildKey, Epoch, Bytes),
-    /// It is here.
+    /// Acknowledges `State`.
     StateHeld(ChildKey, Epoch),
-    /// The sender is to leave: take its place. Only to members that say that they wait for one.
+    /// The sender is about to leave, and asks the receiver to take its place. Sent only to members that are waiting for a place.
     Succeed,
-    /// This member is gone, and children may wait for it. Only to members that have not settled, and know the options of children.
+    /// A member is gone, and children may be waiting for it. Sent only to members that have not settled and that know child options.
     Absent {
-        /// What it last said of itself.
+        /// Its last member record.
         record: Arc<MemberRecord>,
-        /// For how long it has been gone.
+        /// How long it has been gone.
         ago: Duration,
     },
-    /// What has become of this child? Only to members that take calls.
+    /// Asks what has become of a child. Sent only to members that support calls.
     Inquiry(u64, ChildKey),
-    /// The answer.
+    /// The answer to `Inquiry`.
     Report(u64, ChildKey, Report),
-    /// A call waits for this child: start it from the reserve, at this level. Only to members that have a reserve.
+    /// A call is waiting for this child, so start it from the reserve at this level. Sent only to members that have a reserve.
     Wanted(ChildKey, u8),
-    /// A part of the state that a run has handed over. Only to members with the ability `StateTransfer`.
+    /// A chunk of handed-over state. Sent only to members with the capability `StateTransfer`.
     StateChunk {
-        /// Of which child.
+        /// The child.
         key: ChildKey,
         /// The child's record at the sender.
         life: Dot,
         /// The last run that had the state.
         epoch: Epoch,
-        /// The part.
+        /// The chunk.
         chunk: Chunk,
     },
-    /// The reply.
+    /// Acknowledges `StateChunk`.
     StateReceipt(ChildKey, Epoch, Receipt),
 }
 
-/// What a member knows of a child that somebody watches.
+/// What a member knows about a watched child.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Report {
     /// Nothing.
     Unknown,
-    /// It holds this life.
+    /// The member has this version.
     Live(Dot),
-    /// It had the last run, which has ended like this.
+    /// The member had the last run, which ended with this outcome.
     Completed(Epoch, Outcome),
 }
 
-/// The owner asks to start.
+/// The owner's request for permission to start a child.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ask {
-    /// Which child.
+    /// The child.
     pub key: ChildKey,
-    /// Which life of it.
+    /// The version to start.
     pub life: Dot,
-    /// The birth of that life.
+    /// The logical clock of that version.
     pub birth: u64,
-    /// What that life replaced.
+    /// The version that it replaced.
     pub over: Option<Dot>,
-    /// The spec, if it is small and the receiver has not written it.
+    /// The spec, if it is small and the receiver is not its writer.
     pub spec: Option<Arc<Spec>>,
-    /// The asker's round.
+    /// The asker's start round.
     pub round: u32,
-    /// The how-manieth Ask of the round.
+    /// The number of this attempt within the round.
     pub attempt: u32,
-    /// The highest run of the life that the asker heard of.
+    /// The highest run of this version that the asker knows of.
     pub run: u32,
 }
 
 /// The answer to an [`Ask`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Answer {
-    /// Which child.
+    /// The child.
     pub key: ChildKey,
     /// The instance that asked.
     pub to: super::InstanceId,
-    /// The asker's round.
+    /// The asker's start round.
     pub round: u32,
-    /// The Ask that is answered.
+    /// The attempt that is answered.
     pub attempt: u32,
-    /// Whether the asker may start it.
+    /// Whether the asker may start the child.
     pub verdict: Verdict,
-    /// The life that was asked about.
+    /// The version that was asked about.
     pub asked: Dot,
-    /// What the answerer knows of it.
+    /// What the sender knows about that version.
     pub fate: Fate,
-    /// The highest run of that life that the answerer heard of.
+    /// The highest run of that version that the sender knows of.
     pub run: u32,
 }
 
 /// Whether the asker may start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Verdict {
-    /// Nothing of the child runs at the answerer.
+    /// The child does not run on the answering node.
     Free,
-    /// Something of it runs there, or will.
+    /// The child runs on the answering node, or is about to.
     Busy,
 }
 
-/// What the answerer knows of the life that was asked about.
+/// What the answering node knows about the requested version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Fate {
-    /// Nothing that speaks against it.
+    /// The version is current, as far as the node knows.
     Fine,
-    /// It was removed; the answerer's highest birth.
+    /// The version was removed. Carries the node's logical clock.
     Gone(u64),
-    /// Another life took its place, which the answerer tells beside this unless it is large: then the next exchange does.
-    /// No permission, whatever the verdict.
+    /// Another version has replaced it, so the start is not permitted, whatever the verdict. The new record accompanies the answer, or
+    /// comes with the next exchange if it is large.
     Replaced,
 }
 
-/// How far a node is in a scope.
+/// A node's status in a scope.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Status {
-    /// It has not joined it.
+    /// The node has not joined the scope.
     Absent,
-    /// It has joined it and does not have its state yet.
+    /// The node has joined the scope but does not have its state yet.
     Unsettled,
-    /// It has its state.
+    /// The node has the state of the scope.
     Settled,
 }
 
-/// The steps of a pull, in order. `p` is asked, `q` asks.
+/// The steps of a pull, in order. Node `q` pulls from node `p`.
+///
+/// A pull compares two replicated maps: the desired children, and the records that members own.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Exchange {
-    /// q: my first sums, and the hash of my active members.
+    /// From q: its top-level sums, and the hash of its active members.
     Pull {
-        /// q's name for this pull.
+        /// The id that q gave the pull.
         session: u32,
         /// The hash of q's active members.
         members: u64,
-        /// Of the desired children.
+        /// For the desired children.
         desired: Box<Opening>,
-        /// Of what members own.
+        /// For the records that members own.
         owned: Box<Opening>,
     },
-    /// p: my snapshot is taken, and this is where our sums differ.
+    /// From p: it has taken its snapshot, and reports where the sums differ.
     Snap {
-        /// q's name for the pull.
+        /// The id that q gave the pull.
         session: u32,
         /// Whether p has settled.
         settled: bool,
-        /// Of the desired children.
+        /// For the desired children.
         desired: Box<Snap>,
-        /// Of what members own.
+        /// For the records that members own.
         owned: Box<Snap>,
     },
-    /// q: my sums below nodes that differ, and which nodes to list.
+    /// From q: its sums below the trie nodes that differ, and the nodes to list.
     Descend {
-        /// q's name for the pull.
+        /// The id that q gave the pull.
         session: u32,
-        /// In the desired children.
+        /// For the desired children.
         desired: Box<Turn>,
-        /// In what members own.
+        /// For the records that members own.
         owned: Box<Turn>,
     },
-    /// p: my sums below those of them that differ.
+    /// From p: its sums below those of q's nodes that differ.
     Deeper {
-        /// q's name for the pull.
+        /// The id that q gave the pull.
         session: u32,
-        /// In the desired children.
+        /// For the desired children.
         desired: Box<Turn>,
-        /// In what members own.
+        /// For the records that members own.
         owned: Box<Turn>,
     },
-    /// q: I have taken the last spans, send more.
+    /// From q: it has applied the last spans and is ready for more.
     More {
-        /// q's name for the pull.
+        /// The id that q gave the pull.
         session: u32,
     },
-    /// p: some of what differs; `last` ends the pull.
+    /// From p: some of the records that differ.
     Spans {
-        /// q's name for the pull.
+        /// The id that q gave the pull.
         session: u32,
-        /// Whether this is all.
+        /// Whether this message ends the pull.
         last: bool,
-        /// Who has gone down at p since the snapshot: p has forgotten what it had seen of them, and what they own is
-        /// not listed for that reason alone.
+        /// The members that p has marked down since its snapshot. It has forgotten their writes, so the absence of their records from the
+        /// listing does not mean that they were removed.
         gone: Vec<InstanceId>,
-        /// The last that is to be said of what p has seen, of the desired children and of what members own.
+        /// The last steps in comparing the seen dots, for the desired children and for the owned records.
         seen: Box<(SeenStep, SeenStep)>,
-        /// Of the desired children.
+        /// For the desired children.
         desired: Vec<Span<ChildKey, Desired>>,
-        /// Of what members own.
+        /// For the records that members own.
         owned: Vec<Span<OwnedKey, Owned>>,
     },
-    /// p: not in the scope.
+    /// From p: it has not joined the scope.
     Absent {
-        /// q's name for the pull.
+        /// The id that q gave the pull.
         session: u32,
     },
-    /// p: too busy, try somebody else.
+    /// From p: it is too busy, so q should try another member.
     Busy {
-        /// q's name for the pull.
+        /// The id that q gave the pull.
         session: u32,
     },
 }
 
-/// q's sums below the root, in one family.
+/// The sums of q below the root, for one replicated map.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Opening {
-    /// Over what q has seen.
+    /// The sums over the dots that q has seen.
     pub seen: Sums,
-    /// Over its records.
+    /// The sums over its records.
     pub records: Sums,
 }
 
-/// p's answer in one family.
+/// The first answer of p, for one replicated map.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Snap {
-    /// p's highest birth.
+    /// The logical clock of p.
     pub top: u64,
-    /// The level at which p lists.
+    /// The trie level at which p lists records.
     pub depth: u8,
     /// Where the sums differ.
     pub turn: Turn,
 }
 
-/// What one side says in its turn, in one family.
+/// One side's step in the comparison of one replicated map.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Turn {
-    /// Of what it has seen.
+    /// The step for the seen dots.
     pub seen: SeenStep,
-    /// Of its records.
+    /// The step for the records.
     pub records: Step,
 }
 
@@ -558,18 +556,18 @@ pub struct Turn {
 pub struct Step {
     /// Nodes that differ, with the sender's sums below each.
     pub nodes: Vec<(u8, u32, Sums)>,
-    /// Nodes that p shall list.
+    /// Nodes that p should list.
     pub list: Vec<(u8, u32)>,
 }
 
 impl Step {
-    /// Lists every node below the root.
+    /// Returns a step that lists every node below the root.
     pub fn everything() -> Self {
         Step { nodes: Vec::new(), list: (0..ARITY as u32).map(|index| (1, index)).collect() }
     }
 }
 
-/// The record of a member inside an owned record.
+/// Returns the member record inside an owned record, if it is one.
 pub fn member_of(record: &Record<Owned>) -> Option<&Arc<MemberRecord>> {
     match &record.value {
         Owned::Member(member) => Some(member),
@@ -577,7 +575,7 @@ pub fn member_of(record: &Record<Owned>) -> Option<&Arc<MemberRecord>> {
     }
 }
 
-/// Lets postcard write behind what there is. Most of what it writes is a number of one byte, for which its own way calls `memcpy`.
+/// A postcard flavor that appends to a vector. Most writes are single bytes, for which postcard's own flavor calls `memcpy`.
 struct Behind<'a>(&'a mut Vec<u8>);
 
 impl postcard::ser_flavors::Flavor for Behind<'_> {
@@ -603,26 +601,26 @@ impl postcard::ser_flavors::Flavor for Behind<'_> {
     }
 }
 
-/// Serializes a message after what is in `bytes`.
+/// Appends a serialized message to `bytes`.
 pub(crate) fn encode(bytes: &mut Vec<u8>, message: &Message) {
     append(bytes, message);
 }
 
-/// The same for a [`Message::Sequel`], which is not built for that.
+/// Appends a [`Message::Sequel`] to `bytes` without constructing the message.
 pub(crate) fn encode_sequel(bytes: &mut Vec<u8>, sequel: &Sequel) {
     append(bytes, &(SEQUEL_TAG, sequel));
 }
 
 fn append(bytes: &mut Vec<u8>, message: &impl Serialize) {
     let start = bytes.len();
-    // Serializing plain data into memory can't fail; if it does, nothing half-written must leave.
+    // Serializing plain data into memory can't fail. If it does, a partial message must not be sent.
     if let Err(error) = postcard::serialize_with_flavor(message, Behind(bytes)) {
         debug_assert!(false, "message can't be encoded at {start}: {error}");
         bytes.clear();
     }
 }
 
-/// Names the sender, between the SWIM part and the messages.
+/// Appends the sender's identity, which goes between the SWIM part and the messages.
 pub(crate) fn encode_sender(packet: &mut Vec<u8>, me: Identity) {
     let encoded = postcard::to_extend(&me, std::mem::take(packet));
     debug_assert!(encoded.is_ok(), "an identity can't fail to be encoded");

@@ -1,12 +1,12 @@
-//! From which size on a cluster is large.
+//! The threshold between small and large clusters.
 
-/// Up to so many other members hear of every change directly; in larger clusters it spreads by gossip.
+/// The most members that a node notifies of every change directly. In larger clusters, changes spread by gossip.
 const FANOUT_MAX: usize = 16;
 
-/// From which size on a cluster is large, so that what has to get around goes from one to the next.
+/// The cluster size above which changes spread by gossip.
 ///
-/// It is the same for every node. A test may lower it, so that small clusters take the paths of large ones; without the
-/// feature `simulation` it is a constant.
+/// All nodes use the same value. Tests can lower it, so that small clusters take the code paths of large ones. Without the `simulation`
+/// feature it is a constant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Fanout(usize);
 
@@ -17,12 +17,12 @@ impl Default for Fanout {
 }
 
 impl Fanout {
-    /// Up to so many other members hear of every change directly.
+    /// Creates a fanout that notifies up to `members` other members directly.
     pub fn at_most(members: usize) -> Self {
         Fanout(members)
     }
 
-    /// How many other members hear of every change directly at most.
+    /// Returns the most members that are notified of every change directly.
     #[inline]
     pub fn max(self) -> usize {
         if cfg!(any(test, feature = "simulation")) { self.0 } else { FANOUT_MAX }

@@ -1,8 +1,8 @@
-//! One good mixer for everything that is placed, filed or summed by hash.
+//! The integer mixing function used for placement, indexing and checksums of replicated state.
 
-/// The finaliser of MurmurHash3: a bijection in which each bit of the input reaches every bit of the output.
+/// Applies the finaliser of MurmurHash3, a bijection in which each input bit affects every output bit.
 ///
-/// Cheaper mixings (one multiplication, the avalanche of XXH3 alone) spread sequential inputs unevenly.
+/// Cheaper functions (one multiplication, or the avalanche step of XXH3 alone) spread sequential inputs unevenly.
 pub(crate) const fn fmix64(mut word: u64) -> u64 {
     word ^= word >> 33;
     word = word.wrapping_mul(0xff51_afd7_ed55_8ccd);

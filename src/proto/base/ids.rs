@@ -1,4 +1,4 @@
-//! Who is who on the wire: instances, identities, scopes, dots, epochs.
+//! Identifiers on the wire: instances, identities, scopes, dots and epochs.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -8,18 +8,18 @@ use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use twox_hash::XxHash3_64;
 
-/// One instance of a node: a random number drawn at every process start.
+/// One instance of a node: a random number chosen at every process start.
 ///
-/// It is never compared as a time. A fast restart on the same address is a new instance. None is 0, so that an optional
-/// one takes no more memory.
+/// The order of instances says nothing about their age. A fast restart on the same address is a new instance. The number is never 0, so
+/// `Option<InstanceId>` takes no extra memory.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct InstanceId(NonZeroU64);
 
 impl InstanceId {
-    /// The first in order.
+    /// The smallest id.
     pub const LOWEST: InstanceId = InstanceId(NonZeroU64::MIN);
 
-    /// The instance with this number; 0, which none has, counts as the highest one.
+    /// Creates the id with this number. 0 is mapped to `u64::MAX`.
     pub const fn new(number: u64) -> Self {
         match NonZeroU64::new(number) {
             Some(number) => InstanceId(number),
@@ -27,14 +27,14 @@ impl InstanceId {
         }
     }
 
-    /// The number of this instance.
+    /// Returns the id as a number.
     pub const fn get(self) -> u64 {
         self.0.get()
     }
 }
 
 impl Serialize for InstanceId {
-    /// Eight bytes: a random number has no use for a variable length.
+    /// Writes eight bytes, because a varint would make a random number longer.
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         self.get().to_be_bytes().serialize(serializer)
     }
@@ -59,12 +59,12 @@ impl fmt::Debug for InstanceId {
     }
 }
 
-/// What SWIM knows a node by. Kept lean: each byte is paid for in every membership update.
+/// The identity of a node in SWIM. It is kept small, because every membership update carries it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Identity {
-    /// The advertised address, UDP and TCP.
+    /// The advertised address, for both UDP and TCP.
     pub addr: SocketAddr,
-    /// Raised by a node that was declared down and comes back: the same instance under a new identity.
+    /// A counter that a node increments when it rejoins after being declared down. The instance stays the same.
     pub bump: u32,
     /// The instance of the node.
     pub instance: InstanceId,
@@ -81,15 +81,15 @@ impl fmt::Debug for Identity {
 pub struct ScopeId([u8; 8]);
 
 impl ScopeId {
-    /// The first in order.
+    /// The smallest id.
     pub const LOWEST: ScopeId = ScopeId([0; 8]);
 
-    /// The id of the scope with this name.
+    /// Returns the id of the scope with this name.
     pub fn of(name: &str) -> Self {
         ScopeId(XxHash3_64::oneshot(name.as_bytes()).to_be_bytes())
     }
 
-    /// The number of this scope.
+    /// Returns the id as a number.
     pub const fn get(self) -> u64 {
         u64::from_be_bytes(self.0)
     }
@@ -101,12 +101,12 @@ impl fmt::Debug for ScopeId {
     }
 }
 
-/// The name of one write: its writer, and the serial number that the writer gave it.
+/// The unique id of one write: its writer and a serial number.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Dot {
-    /// The instance that wrote.
+    /// The instance that made the write.
     pub writer: InstanceId,
-    /// From 1, without gaps, per writer.
+    /// The serial number. Each writer counts from 1, without gaps.
     pub n: u64,
 }
 
@@ -116,15 +116,15 @@ impl fmt::Debug for Dot {
     }
 }
 
-/// The number of one run of a child, greater than that of every earlier run that its node had heard of.
+/// Identifies one run of a child. It is greater than the epoch of every earlier run that its node knew of.
 ///
-/// Compared by birth, then run. Epochs begin anew when the whole cluster starts anew, so they are no fencing token
-/// across that.
+/// Epochs are compared by `birth`, then by `run`. They start over when the whole cluster restarts, so an epoch is not a fencing token
+/// across such a restart.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Epoch {
-    /// The birth of the life (one accepted start) that runs.
+    /// The logical clock of the child's version (one accepted start or update).
     pub birth: u64,
-    /// How many times this life has been started, this time included.
+    /// How many times this version has been started, including this run.
     pub run: u32,
 }
 

@@ -1,15 +1,15 @@
-//! A set of instances that are nearly always few, in order, without an allocation while they are.
+//! A sorted set of instances that needs no allocation for up to two elements.
 
 use smallvec::SmallVec;
 
 use crate::proto::InstanceId;
 
-/// See the module. Searches by halves, so that many are no catastrophe either.
+/// A small sorted set of instances. It uses binary search, so large sets work too.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Few(SmallVec<[InstanceId; 2]>);
 
 impl Few {
-    /// Adds one; says whether it was new.
+    /// Adds an instance. Returns whether it was new.
     pub(crate) fn insert(&mut self, instance: InstanceId) -> bool {
         let place = self.0.binary_search(&instance);
         if let Err(place) = place {
@@ -18,7 +18,7 @@ impl Few {
         place.is_err()
     }
 
-    /// Removes one; says whether it was there.
+    /// Removes an instance. Returns whether it was present.
     pub(crate) fn remove(&mut self, instance: InstanceId) -> bool {
         let place = self.0.binary_search(&instance);
         if let Ok(place) = place {

@@ -1,18 +1,18 @@
-//! Telling of what repeats, rarely: whoever floods a node must not fill its log, nor the queue of those who listen.
+//! Rate limiting for repeated reports, so that a flood of packets can't fill a node's log or event queue.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::proto::Time;
 
-/// When each cause was told last.
+/// Tracks when each cause was last reported.
 #[derive(Debug)]
 pub(crate) struct Throttle<C> {
-    /// What goes on is told again after so long.
+    /// How often a recurring cause is reported.
     interval: Duration,
-    /// Causes that are remembered. Whoever makes up more of them is told of no further ones.
+    /// The most causes that are tracked. Further causes are not reported.
     causes_max: usize,
-    /// When each was told, and how often it came since.
+    /// For each cause, the time of its last report and the number of occurrences since.
     told: BTreeMap<C, (Time, u64)>,
 }
 
@@ -21,7 +21,7 @@ impl<C: Ord> Throttle<C> {
         Throttle { interval, causes_max, told: BTreeMap::new() }
     }
 
-    /// It happened, for this cause. If it is to be told now, how often it did since it was told last, this time included.
+    /// Records an occurrence. If a report is due, returns the number of occurrences since the last report, including this one.
     pub(crate) fn note(&mut self, now: Time, cause: C) -> Option<u64> {
         if let Some((last, count)) = self.told.get_mut(&cause) {
             *count += 1;
@@ -50,8 +50,8 @@ mod tests {
         Time::ZERO + Duration::from_secs(secs)
     }
 
-    /// Goal: what repeats is told at once, then once an interval with its count, and each cause by itself. Method: a thousand
-    /// of one within a minute, one of another.
+    /// Goal: each cause is reported at once, and then once per interval with a count. Method: one cause occurs a thousand times within a
+    /// minute, another once.
     #[test]
     fn each_cause_is_told_at_once_and_then_once_an_interval_with_its_count() {
         let mut throttle = Throttle::new(Duration::from_secs(60), 9);
@@ -64,8 +64,8 @@ mod tests {
         assert_eq!(throttle.note(at(61), "forged"), None);
     }
 
-    /// Goal: made-up causes do not fill the memory, and leave room again when they are old. Method: twice as many causes as
-    /// there is room for, within an interval and after it.
+    /// Goal: arbitrary causes can't exhaust memory, and old ones expire. Method: twice as many causes as the limit, within an interval and
+    /// after it.
     #[test]
     fn causes_are_bounded() {
         const MAX: u64 = 256;

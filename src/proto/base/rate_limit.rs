@@ -1,4 +1,4 @@
-//! How often something may be done: so many times at once, and as many within a second.
+//! A token bucket whose burst size equals its rate per second.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use crate::proto::Time;
 
 const REFILL: Duration = Duration::from_secs(1);
 
-/// What is left of it.
+/// A token bucket.
 #[derive(Clone, Debug)]
 pub(crate) struct Allowance {
     max: usize,
@@ -15,12 +15,12 @@ pub(crate) struct Allowance {
 }
 
 impl Allowance {
-    /// So many times within a second, none of them used.
+    /// Creates a full bucket that holds `max` tokens and gains `max` per second.
     pub(crate) fn per_second(max: usize, now: Time) -> Self {
         Allowance { max, left: max, filled: now }
     }
 
-    /// How often it may be done now.
+    /// Returns the number of tokens available now.
     pub(crate) fn left(&mut self, now: Time) -> usize {
         let elapsed = now.since(self.filled).min(REFILL);
         let refilled = self.max * elapsed.as_micros() as usize / REFILL.as_micros() as usize;
@@ -31,14 +31,14 @@ impl Allowance {
         self.left
     }
 
-    /// Whether it may be done once more, which then counts.
+    /// Takes one token. Returns `false` if none is left.
     pub(crate) fn allows(&mut self, now: Time) -> bool {
         let may = self.left(now) > 0;
         self.take(usize::from(may));
         may
     }
 
-    /// So often it was done.
+    /// Takes `count` tokens, or all that are left.
     pub(crate) fn take(&mut self, count: usize) {
         self.left = self.left.saturating_sub(count);
     }
@@ -48,8 +48,8 @@ impl Allowance {
 mod tests {
     use super::*;
 
-    /// Goal: it is done as often at once as in a second and then no more than that. Method: all of it, ever again for ten
-    /// seconds; then an hour of rest.
+    /// Goal: both the burst and the sustained rate are limited. Method: take all tokens every millisecond for ten seconds, then wait an
+    /// hour.
     #[test]
     fn as_much_is_allowed_at_once_as_in_a_second_and_then_no_more_than_that() {
         const MAX: usize = 1_024;

@@ -1,18 +1,19 @@
-//! How long members take to answer, and from that how soon they are asked again.
+//! Estimates the round-trip time to members, and derives the retry interval from it.
 
 use std::time::Duration;
 
 use crate::proto::Time;
 
-/// What a question and its answer are taken to need before one was measured.
+/// The estimate before the first measurement.
 const GUESS: Duration = Duration::from_millis(2);
-/// The shortest time after which a question is repeated: below it, a busy receiver would only be asked twice.
+/// The shortest retry interval. A shorter one would only send duplicates to a busy receiver.
 const RETRY_MIN: Duration = Duration::from_millis(10);
-/// The longest where answers come sooner: if four of ten datagrams are lost, a dozen attempts fit into the life of a permission.
+/// The longest retry interval, unless round trips are slower. A dozen attempts fit into the lifetime of a start permission, which is enough
+/// at 40 % packet loss.
 const RETRY_MAX: Duration = Duration::from_millis(100);
-/// No link is slower. What takes longer has waited for a processor.
+/// The longest round trip that a link can explain. Longer ones include waiting for a CPU.
 const LINK_MAX: Duration = Duration::from_millis(400);
-/// So long after the last answer that says nothing any more. Only starts are measured, and the next one may be days away.
+/// How long an estimate above [`LINK_MAX`] stays valid. Only starts are measured, and the next one may be days away.
 const LOAD_LASTS: Duration = Duration::from_secs(30);
 
 /// The smoothed time from an Ask to its answer.
@@ -29,17 +30,17 @@ impl Default for RoundTrip {
 }
 
 impl RoundTrip {
-    /// What is to be expected now.
+    /// Returns the current estimate.
     pub(crate) fn at(self, now: Time) -> Duration {
         if self.mean > LINK_MAX && now.since(self.measured) >= LOAD_LASTS { LINK_MAX } else { self.mean }
     }
 
-    /// The answer to a question has come that was sent then.
+    /// Records the answer to a request that was sent at `sent`.
     pub(crate) fn note(&mut self, now: Time, sent: Time) {
         *self = RoundTrip { mean: (self.at(now) * 7 + now.since(sent)) / 8, measured: now };
     }
 
-    /// How long to wait for an answer after the `attempt`th question, which takes `asking` to leave.
+    /// Returns how long to wait for an answer to the given attempt. `asking` is the time that sending the requests takes.
     pub(crate) fn retry(self, now: Time, attempt: u32, asking: Duration) -> Duration {
         let mean = self.at(now);
         let first = (mean * 4).max(RETRY_MIN) + asking;
@@ -51,8 +52,8 @@ impl RoundTrip {
 mod tests {
     use super::*;
 
-    /// Goal: an overload does not make lost datagrams costly for ever, and a slow link stays known. Method: many
-    /// answers that take the same time; the wait right after them, and an hour later.
+    /// Goal: the estimate recovers from an overload, but remembers a slow link. Method: many answers with the same delay, then compare the
+    /// retry interval at once and an hour later.
     #[test]
     fn an_overload_is_forgotten_and_a_slow_link_is_not() {
         let waits = |millis| {

@@ -1,9 +1,10 @@
-//! A table of runs. They are numbered as they begin, so what is new goes to the end of a list that is searched by halves:
-//! half of the memory of a tree, whose nodes stay half full when keys only grow.
+//! A map keyed by [`RunId`], stored as a sorted vector.
+//!
+//! Run ids only grow, so inserts are appends. It needs half the memory of a B-tree, whose nodes stay half full when keys only grow.
 
 use crate::proto::RunId;
 
-/// See the module. Of those that were removed the rows stay until they are more than half of all.
+/// A map from runs to values. Removed entries leave empty rows, which are compacted when they are more than half of all rows.
 #[derive(Debug)]
 pub struct Runs<T> {
     rows: Vec<(RunId, Option<T>)>,
@@ -17,20 +18,20 @@ impl<T> Default for Runs<T> {
 }
 
 impl<T> Runs<T> {
-    /// Empty rows that are not worth the walk.
+    /// The number of empty rows that is not worth compacting.
     const EMPTY_MIN: usize = 32;
 
-    /// How many there are.
+    /// Returns the number of runs.
     pub fn len(&self) -> usize {
         self.len
     }
 
-    /// Whether there are none.
+    /// Whether the table is empty.
     pub fn is_empty(&self) -> bool {
         self.len == 0
     }
 
-    /// Adds a run, which mostly is later than all others.
+    /// Inserts a run. This is fastest if it is later than all others.
     pub fn insert(&mut self, run: RunId, value: T) {
         let end = self.rows.len();
         let is_last = self.rows.last().is_none_or(|(last, _)| *last < run);
@@ -43,12 +44,12 @@ impl<T> Runs<T> {
         }
     }
 
-    /// What is kept of a run.
+    /// Returns the value for a run.
     pub fn get(&self, run: RunId) -> Option<&T> {
         self.rows[self.find(run).ok()?].1.as_ref()
     }
 
-    /// The same, to be changed.
+    /// Returns the value for a run, mutably.
     pub fn get_mut(&mut self, run: RunId) -> Option<&mut T> {
         let row = self.find(run).ok()?;
         self.rows[row].1.as_mut()
@@ -66,13 +67,13 @@ impl<T> Runs<T> {
         Some(removed)
     }
 
-    /// Every run, the earliest first.
+    /// Iterates over the values, earliest run first.
     pub fn values(&self) -> impl Iterator<Item = &T> {
         self.rows.iter().filter_map(|(_, value)| value.as_ref())
     }
 
     fn find(&self, run: RunId) -> Result<usize, usize> {
-        // Those of a bulk follow each other without a gap, up to the last.
+        // Runs that were started in a batch have consecutive ids, so the distance from the last one usually gives the row.
         let later = self.rows.last().and_then(|(last, _)| usize::try_from(last.0.checked_sub(run.0)?).ok());
         let guess = later.and_then(|later| (self.rows.len() - 1).checked_sub(later));
         if let Some(row) = guess.filter(|row| self.rows[*row].0 == run) {
@@ -89,8 +90,8 @@ mod tests {
     use super::*;
     use crate::proto::base::hash::fmix64 as mix;
 
-    /// Goal: the table is an ordered map that keeps no more than twice as many rows as it has runs, and some. Method:
-    /// pseudo-random additions, removals and changes, growing and then shrinking, compared with a `BTreeMap`.
+    /// Goal: the table is an ordered map with at most about twice as many rows as runs. Method: pseudo-random inserts, removals and
+    /// updates, first growing and then shrinking, compared with a `BTreeMap`.
     #[test]
     fn runs_are_an_ordered_map_without_many_gaps() {
         let (mut runs, mut model) = (Runs::default(), BTreeMap::new());
@@ -99,7 +100,7 @@ mod tests {
             let any = RunId(mix(draw) % (step + 1));
             let is_growing = step < 10_000;
             if draw.is_multiple_of(4) != is_growing {
-                // Now and then an earlier one.
+                // Occasionally insert an earlier run.
                 let run = if draw % 64 < 8 { any } else { RunId(step) };
                 runs.insert(run, step);
                 model.insert(run, step);

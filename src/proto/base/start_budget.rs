@@ -1,20 +1,18 @@
-//! How much a node does at once. A bulk start, a failover or a cold start of the whole cluster would otherwise begin
-//! thousands of slow `init`s together, and a join would stop thousands of children before their new owner can start
-//! them.
+//! Limits how many children a node starts at once. Without a limit, a batch start, a failover or a cold start of the cluster would run
+//! thousands of slow `init`s together, and a join would stop thousands of children before their new owner can start them.
 //!
-//! Retries share the slots with first attempts, but never get all of them. Children that a call waits for have a reserve of
-//! their own: see `scope/demand`.
+//! Retries share the slots with first attempts, but never get all of them. Children that a call is waiting for have a separate reserve.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::proto::{RunId, Time};
 
-/// How long a start may take before it gives up its slot. What hangs, mostly because what it depends on does, must not
-/// hold up children that depend on something else; at the default budget no more than 51 of them join per second.
+/// How long a start may hold its slot. A start that hangs, usually on a dependency, must not block children with other dependencies. With
+/// the default budget, at most 51 more hanging starts are admitted per second.
 pub(crate) const SLOW_START: Duration = Duration::from_secs(5);
 
-/// The levels of the reserve. Chains can be longer, as long as fewer children are in them than the reserve has slots.
+/// The number of levels in the reserve. Dependency chains can be longer, as long as they contain fewer children than the reserve has slots.
 pub(crate) const LEVELS: u8 = 8;
 /// The fewest slots that a level adds to the reserve, so that a small budget still serves a few callers at once.
 const LEVEL_SLOTS_MIN: usize = 8;
@@ -28,30 +26,30 @@ pub(crate) enum Attempt {
     Retry,
 }
 
-/// Places for children that start here, or that were asked to stop elsewhere so that they may.
+/// The slots for children that are starting here, or that are being stopped elsewhere in order to start here.
 #[derive(Debug)]
 pub(crate) struct Budget {
     max: usize,
     taken: usize,
-    /// The starts among those that took them, the longest first.
+    /// The starts that hold a slot, oldest first.
     starts: BTreeSet<(Time, RunId)>,
     /// The retries among those starts.
     retries: BTreeSet<(Time, RunId)>,
     /// First attempts that wait for a slot, in all scopes.
     queued: usize,
-    /// Retries that do.
+    /// Retries that wait for a slot.
     retries_queued: usize,
-    /// Whether the slot that is free is being given to one that waits.
+    /// Whether a free slot is being granted to a queued start.
     is_granting: bool,
     /// Slots of the reserve that are taken.
     reserved: usize,
 }
 
 impl Budget {
-    /// Rounds that may ask for each slot that is free: most of what is asked for starts at once, and what has to wait
-    /// for a slot keeps asking, because permissions expire.
+    /// Start rounds allowed per free slot. Most children then start as soon as they are permitted. A child that has to wait for a slot must
+    /// keep asking, because permissions expire.
     const ROUNDS_PER_SLOT: usize = 8;
-    /// Rounds of a scope that may ask even while no slot is free, so that none comes late to the queue.
+    /// Start rounds allowed per scope even when no slot is free, so that every scope gets into the queue.
     const ROUNDS_MIN: usize = 8;
 
     pub(crate) fn new(max: usize) -> Self {
@@ -59,12 +57,12 @@ impl Budget {
         Budget { max, taken: 0, starts, retries, queued: 0, retries_queued: 0, is_granting: false, reserved: 0 }
     }
 
-    /// How many slots there are.
+    /// Returns the total number of slots.
     pub(crate) fn max(&self) -> usize {
         self.max
     }
 
-    /// How many slots are taken.
+    /// Returns the number of slots in use.
     pub(crate) fn taken(&self) -> usize {
         self.taken
     }
@@ -74,17 +72,17 @@ impl Budget {
         self.taken < self.max
     }
 
-    /// Whether anybody waits for a slot.
+    /// Whether any start is waiting for a slot.
     pub(crate) fn is_awaited(&self) -> bool {
         self.queued + self.retries_queued > 0
     }
 
-    /// Whether a first attempt may take a slot now: one is free, and nobody has waited for it longer.
+    /// Whether a first attempt may take a slot now: one is free, and no other first attempt has waited longer.
     pub(crate) fn may_take(&self) -> bool {
         self.has_room() && (self.queued == 0 || self.is_granting)
     }
 
-    /// The same for a retry. `is_contested`: whether first attempts are on their way to the queue.
+    /// Whether a retry may take a slot now. `is_contested` says whether first attempts are about to be queued.
     pub(crate) fn may_retry(&self, is_contested: bool) -> bool {
         self.has_room() && (self.is_granting || !self.is_awaited() && self.has_retry_share(is_contested))
     }
@@ -95,7 +93,7 @@ impl Budget {
         self.retries.len() < share
     }
 
-    /// Which queue gets the next slot, if one is free.
+    /// Returns the queue that gets the next slot, if one is free.
     pub(crate) fn next_turn(&self, is_contested: bool) -> Option<Attempt> {
         if !self.has_room() {
             None
@@ -113,19 +111,19 @@ impl Budget {
         }
     }
 
-    /// Somebody waits for a slot.
+    /// Counts a start as queued.
     pub(crate) fn queue(&mut self, attempt: Attempt) {
         *self.queued_mut(attempt) += 1;
     }
 
-    /// Somebody who has waited may take a slot, until [`granted`](Self::granted).
+    /// Dequeues a start and lets it take a slot, until [`granted`](Self::granted) is called.
     pub(crate) fn grant(&mut self, attempt: Attempt) {
         let queued = self.queued_mut(attempt);
         *queued = queued.saturating_sub(1);
         self.is_granting = true;
     }
 
-    /// Others may not any more.
+    /// Ends the grant, so that new starts can't jump the queue.
     pub(crate) fn granted(&mut self) {
         self.is_granting = false;
     }
@@ -135,13 +133,13 @@ impl Budget {
         self.taken += 1;
     }
 
-    /// Gives a slot back.
+    /// Releases a slot.
     pub(crate) fn give_back(&mut self) {
         debug_assert!(self.taken > 0, "a slot is given back twice");
         self.taken = self.taken.saturating_sub(1);
     }
 
-    /// A run takes a slot for its start.
+    /// Takes a slot for the start of a run.
     pub(crate) fn start(&mut self, since: Time, run: RunId, attempt: Attempt) {
         self.take();
         self.starts.insert((since, run));
@@ -150,7 +148,7 @@ impl Budget {
         }
     }
 
-    /// The start is over; its slot is free, unless it has given that up before.
+    /// Releases the slot of a finished start, unless the slot has already expired.
     pub(crate) fn started(&mut self, since: Time, run: RunId) {
         if self.starts.remove(&(since, run)) {
             self.retries.remove(&(since, run));
@@ -158,7 +156,7 @@ impl Budget {
         }
     }
 
-    /// The oldest start that keeps a waiting child from its slot.
+    /// Returns the oldest start that keeps a queued child from getting a slot.
     fn oldest_in_the_way(&self) -> Option<(Time, RunId)> {
         if self.is_awaited() && !self.has_room() {
             self.starts.first().copied()
@@ -167,7 +165,7 @@ impl Budget {
         }
     }
 
-    /// While somebody waits: takes slots away from starts that take long. When to look again, if any is left.
+    /// Takes slots away from slow starts while others are queued. Returns when to check again, if needed.
     pub(crate) fn expire(&mut self, now: Time) -> Option<Time> {
         while let Some((since, run)) = self.oldest_in_the_way() {
             let due = since + SLOW_START;
@@ -179,18 +177,18 @@ impl Budget {
         None
     }
 
-    /// How many rounds of a scope may ask at once.
+    /// Returns how many start rounds a scope may have open at once.
     pub(crate) fn rounds_max(&self) -> usize {
         (Self::ROUNDS_PER_SLOT * self.max.saturating_sub(self.taken)).max(Self::ROUNDS_MIN)
     }
 
-    /// Whether the reserve has a slot for a child of this level. Each level may go beyond the one before it, so children that
-    /// wait for others never take the last slot that those could have.
+    /// Whether the reserve has a slot for a child at this level. Each level may use more slots than the one before, so a child that waits
+    /// for another can't take the last slot that the other needs.
     pub(crate) fn has_reserve(&self, level: u8) -> bool {
         self.reserved < usize::from(level.min(LEVELS)) * (self.max / 4).max(LEVEL_SLOTS_MIN)
     }
 
-    /// How many slots of the reserve are taken.
+    /// Returns the number of reserve slots in use.
     pub(crate) fn reserved(&self) -> usize {
         self.reserved
     }
@@ -200,7 +198,7 @@ impl Budget {
         self.reserved += 1;
     }
 
-    /// Gives a slot of the reserve back.
+    /// Releases a slot of the reserve.
     pub(crate) fn give_reserve_back(&mut self) {
         debug_assert!(self.reserved > 0, "a slot of the reserve is given back twice");
         self.reserved = self.reserved.saturating_sub(1);

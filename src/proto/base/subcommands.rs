@@ -1,13 +1,15 @@
-//! Calls that a node makes to itself, one for each child of a user's call on many. They are answered to whoever made them.
+//! Subcommands: the commands that a node issues to itself, one per child, to carry out a user's command on many children.
+//!
+//! Their replies go to the parent command and not to the user.
 
 use crate::proto::{Reply, RequestId};
 
-/// The requests of users stay below.
+/// The bit that marks the request id of a subcommand. The ids of users' requests are smaller.
 const PART: u64 = 1 << 62;
-/// Calls with parts are numbered below this, anew when all numbers are used up.
+/// Parent commands are numbered modulo this.
 const WHOLES: u32 = 1 << 30;
 
-/// See the module.
+/// Allocates request ids for subcommands and collects their replies.
 #[derive(Debug, Default)]
 pub(crate) struct Parts {
     wholes: u32,
@@ -16,25 +18,25 @@ pub(crate) struct Parts {
 }
 
 impl RequestId {
-    /// Whether it is a part of another call.
+    /// Whether this request is a subcommand.
     pub(crate) fn is_part(self) -> bool {
         self.0 >> 62 == 1
     }
 
-    /// The call that it is a part of.
+    /// Returns the number of the parent command.
     fn whole(self) -> u32 {
         (self.0 >> 32) as u32 % WHOLES
     }
 }
 
 impl Parts {
-    /// A call that has parts.
+    /// Allocates the number of a new parent command.
     pub(crate) fn begin(&mut self) -> u32 {
         self.wholes = (self.wholes + 1) % WHOLES;
         self.wholes
     }
 
-    /// The next part of a call.
+    /// Allocates the request id for the next subcommand of a parent.
     pub(crate) fn next(&mut self, whole: u32) -> RequestId {
         self.made = self.made.wrapping_add(1);
         RequestId(PART | u64::from(whole) << 32 | u64::from(self.made))
@@ -48,7 +50,7 @@ impl Parts {
         !self.answered.is_empty()
     }
 
-    /// Takes out the answers to the parts of some calls.
+    /// Removes and returns the replies whose parent matches the predicate.
     pub(crate) fn take(&mut self, is_one: impl Fn(u32) -> bool) -> Vec<(u32, Reply)> {
         let taken = self.answered.extract_if(.., |(part, _)| is_one(part.whole()));
         taken.map(|(part, reply)| (part.whole(), reply)).collect()
@@ -59,7 +61,7 @@ impl Parts {
 mod tests {
     use super::*;
 
-    /// Goal: a part is told from the calls of users, and leads back to its own call.
+    /// Goal: subcommands can be distinguished from users' commands, and each maps back to its parent.
     #[test]
     fn parts_lead_to_their_call() {
         let mut parts = Parts::default();

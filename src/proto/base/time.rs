@@ -5,8 +5,7 @@ use std::time::Duration;
 
 /// A point on the caller's clock.
 ///
-/// The clock must never run backwards and should count suspension (`CLOCK_BOOTTIME`), so that a machine that slept
-/// knows how long it was away.
+/// The clock must be monotonic and should include suspension (`CLOCK_BOOTTIME`), so that a node knows how long its machine slept.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Time(u64);
 
@@ -14,17 +13,17 @@ impl Time {
     /// The origin of the caller's clock.
     pub const ZERO: Time = Time(0);
 
-    /// The point this many nanoseconds after the origin.
+    /// Creates the time that is `nanos` nanoseconds after the origin.
     pub const fn from_nanos(nanos: u64) -> Self {
         Time(nanos)
     }
 
-    /// Nanoseconds since the origin.
+    /// Returns the nanoseconds since the origin.
     pub const fn as_nanos(self) -> u64 {
         self.0
     }
 
-    /// The time since `earlier`, zero if `earlier` is later.
+    /// Returns the time since `earlier`, or zero if `earlier` is later.
     pub const fn since(self, earlier: Time) -> Duration {
         Duration::from_nanos(self.0.saturating_sub(earlier.0))
     }

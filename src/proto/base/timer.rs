@@ -1,10 +1,10 @@
-//! Deadlines in a total order: by time, then by reason, then by age.
+//! A timer queue with a total order: by deadline, then by reason, then by insertion.
 
 use std::collections::BTreeMap;
 
 use crate::proto::{Time, Wakeup};
 
-/// Timers of one kind of payload.
+/// A queue of timers with payloads of type `T`.
 #[derive(Debug)]
 pub(crate) struct Timers<T> {
     queue: BTreeMap<(Time, Wakeup, u64), T>,
@@ -18,29 +18,29 @@ impl<T> Default for Timers<T> {
 }
 
 impl<T> Timers<T> {
-    /// Sets a timer. Few are ever taken back: whoever is woken looks whether there is still something to do.
+    /// Sets a timer. Timers are rarely cancelled, so a handler must check whether there is still work to do.
     pub(crate) fn set(&mut self, at: Time, reason: Wakeup, what: T) {
         self.inserted += 1;
         self.queue.insert((at, reason, self.inserted), what);
     }
 
-    /// The timer that was set last, if that was for this time and reason.
+    /// Returns the most recently set timer, if it has this deadline and reason.
     pub(crate) fn last_mut(&mut self, at: Time, reason: Wakeup) -> Option<&mut T> {
         self.queue.get_mut(&(at, reason, self.inserted))
     }
 
-    /// The first deadline and its reason.
+    /// Returns the earliest deadline and its reason.
     pub(crate) fn next(&self) -> Option<(Time, Wakeup)> {
         self.queue.first_key_value().map(|(&(at, reason, _), _)| (at, reason))
     }
 
-    /// The first timer for which this holds, due or not. Looks at all that are due before it.
+    /// Removes the first timer that matches the predicate, whether it is due or not. This is a linear search.
     pub(crate) fn take_first(&mut self, holds: impl Fn(&T) -> bool) -> Option<T> {
         let at = self.queue.iter().find(|(_, what)| holds(what)).map(|(at, _)| *at)?;
         self.queue.remove(&at)
     }
 
-    /// The next timer that is due.
+    /// Removes the next timer that is due.
     pub(crate) fn pop(&mut self, now: Time) -> Option<T> {
         let (&(at, ..), _) = self.queue.first_key_value()?;
         if at > now { None } else { self.queue.pop_first().map(|(_, what)| what) }

@@ -1,40 +1,38 @@
-//! A map in the order of its keys whose keys begin with a hash: as ordered as a `BTreeMap`, as fast as a hash map.
+//! A sorted map for keys that begin with a hash. It is ordered like a `BTreeMap` and as fast as a hash map.
 //!
-//! Because keys are ordered by a hash first, its leading bits name a bucket, and buckets in order hold keys in order.
-//! A look-up reads one bucket and one entry. Keys that somebody made collide only lengthen one bucket, which is
-//! searched by halves. Most look-ups, moreover, are for the key that was looked up last: one message about a child
-//! leads to some twenty of them. In a bulk the others are for the entry behind it.
+//! Keys are ordered by their hash first, so the leading bits select a bucket, and the buckets are in key order. A lookup reads one bucket
+//! and one entry. Deliberate collisions only lengthen one bucket, which uses binary search. The map also caches the last entry found,
+//! because one message about a child causes about twenty lookups of the same key. In a batch, the other lookups are for the next entry.
 
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 
 use smallvec::SmallVec;
 
-/// What a record is filed under. Ordered by position first, so that a span of positions is a range of keys.
+/// A key of a record. Keys are ordered by position first, so a span of positions is a range of keys.
 pub trait Key: Ord + Clone {
-    /// Its place in the trie: a hash.
+    /// Returns the key's position in the trie, which is a hash.
     fn position(&self) -> u64;
-    /// A key that is not greater than any other with this position.
+    /// Returns a lower bound for all keys at this position.
     fn first_at(position: u64) -> Self;
-    /// Whether it equals another one, if that is seen at a glance. `false` says nothing.
+    /// A fast check for equality. It may return `false` for equal keys.
     fn is_plainly(&self, other: &Self) -> bool {
         self == other
     }
 }
 
-/// Entries per bucket, on average, above which there are more buckets. With five, one bucket in eight holds more than
-/// fit beside its length into a cache line.
+/// The average number of entries per bucket above which the map grows. At five, one bucket in eight overflows its cache line.
 const LOAD_MAX: usize = 5;
-/// What fits.
+/// The number of pointers that fit into a cache line beside the length.
 const IN_PLACE: usize = 7;
 /// By how many bits the number of buckets grows and shrinks at once.
 const STEP_BITS: u32 = 1;
-/// The most bits of a hash that name a bucket: four million buckets are enough for 20 million entries.
+/// The most hash bits that select a bucket. Four million buckets are enough for 20 million entries.
 const BITS_MAX: u32 = 22;
 
-/// Where an entry is, in its bucket.
+/// A bucket's reference to an entry.
 #[derive(Clone, Copy, Debug)]
 struct Pointer {
-    /// The first half of the hash, so that neither most comparisons nor a change of the buckets need to read the key.
+    /// The upper half of the hash, so that resizing and most comparisons need not read the key.
     fragment: u32,
     entry: u32,
 }
@@ -44,17 +42,17 @@ struct Pointer {
 #[repr(align(64))]
 struct Bucket(SmallVec<[Pointer; IN_PLACE]>);
 
-/// See the module.
+/// A sorted map for keys that begin with a hash.
 #[derive(Debug)]
 pub struct BucketMap<K, V> {
-    /// Without gaps, in no particular order.
+    /// The entries, densely packed in no particular order.
     entries: Vec<(K, V)>,
-    /// By the leading bits of the hash; each in the order of its keys.
+    /// Indexed by the leading bits of the hash. Each bucket is sorted by key.
     buckets: Vec<Bucket>,
     bits: u32,
     /// The entry that was found last.
     found: AtomicU32,
-    /// A fragment that was looked for last and that no entry has, or 0: what is new is missed several times before it is added.
+    /// The last fragment that a lookup did not find, or 0. A new key is typically missed several times before it is inserted.
     missed: AtomicU32,
 }
 
@@ -77,44 +75,44 @@ impl<K: Clone, V: Clone> Clone for BucketMap<K, V> {
     }
 }
 
-/// The bucket of a position, and its fragment.
+/// Returns the bucket and the fragment of a position.
 fn split(position: u64, bits: u32) -> (usize, u32) {
     let bucket = if bits == 0 { 0 } else { (position >> (64 - bits)) as usize };
     (bucket, (position >> 32) as u32)
 }
 
 impl<K: Key, V> BucketMap<K, V> {
-    /// The number of entries.
+    /// Returns the number of entries.
     pub fn len(&self) -> usize {
         self.entries.len()
     }
 
-    /// Whether there are none.
+    /// Whether the map is empty.
     pub fn is_empty(&self) -> bool {
         self.entries.is_empty()
     }
 
-    /// The value under a key.
+    /// Returns the value for a key.
     pub fn get(&self, key: &K) -> Option<&V> {
         self.find(key).map(|entry| &self.entries[entry].1)
     }
 
-    /// The value under a key, to be changed.
+    /// Returns the value for a key, mutably.
     pub fn get_mut(&mut self, key: &K) -> Option<&mut V> {
         self.find(key).map(|entry| &mut self.entries[entry].1)
     }
 
-    /// Brings the bucket of a key into the cache. Done for many keys in a row, they wait for memory together.
+    /// Prefetches the bucket of a key. Prefetching many keys in a row overlaps their cache misses.
     pub fn warm(&self, key: &K) {
         std::hint::black_box(self.buckets[split(key.position(), self.bits).0].0.spilled());
     }
 
-    /// Whether there is an entry under a key.
+    /// Whether the map contains a key.
     pub fn contains_key(&self, key: &K) -> bool {
         self.find(key).is_some()
     }
 
-    /// Puts a value under a key; what was there before.
+    /// Inserts a value and returns the previous one.
     pub fn insert(&mut self, key: K, value: V) -> Option<V> {
         if let Some(entry) = self.find(&key) {
             return Some(std::mem::replace(&mut self.entries[entry].1, value));
@@ -123,21 +121,21 @@ impl<K: Key, V> BucketMap<K, V> {
         None
     }
 
-    /// Puts a value under a key, in the place of whatever is there.
+    /// Inserts or replaces a value and returns a reference to it.
     pub fn put(&mut self, key: K, value: V) -> &V {
         let Some(entry) = self.find(&key) else { return self.push(key, value) };
         self.entries[entry].1 = value;
         &self.entries[entry].1
     }
 
-    /// Puts a value under a key that is known not to be there.
+    /// Inserts a value for a key that must not be present.
     pub fn push(&mut self, key: K, value: V) -> &V {
         debug_assert!(!self.contains_key(&key), "pushed twice");
         let entry = self.add(key, value);
         &self.entries[entry].1
     }
 
-    /// The value under a key, which is made if there is none.
+    /// Returns the value for a key, inserting one if there is none.
     pub fn get_or_insert_with(&mut self, key: &K, value: impl FnOnce() -> V) -> &mut V {
         let entry = self.find(key).unwrap_or_else(|| self.add(key.clone(), value()));
         &mut self.entries[entry].1
@@ -146,7 +144,7 @@ impl<K: Key, V> BucketMap<K, V> {
     /// Removes an entry.
     pub fn remove(&mut self, key: &K) -> Option<V> {
         let entry = self.find(key)?;
-        // The last one takes its place. Both are found before anything is written, so that their reads overlap.
+        // The last entry takes its place. Both are located before any write, so that their cache misses overlap.
         let ((bucket, place), last) = (self.place_of(entry), self.place_of(self.entries.len() - 1));
         self.buckets[last.0].0[last.1].entry = entry as u32;
         self.buckets[bucket].0.remove(place);
@@ -155,43 +153,43 @@ impl<K: Key, V> BucketMap<K, V> {
         Some(value)
     }
 
-    /// Every entry, in the order of the keys.
+    /// Iterates over the entries in key order.
     pub fn iter(&self) -> impl Iterator<Item = (&K, &V)> {
         self.buckets.iter().flat_map(|bucket| &bucket.0).map(|place| self.entry(place))
     }
 
-    /// Every key, in order.
+    /// Iterates over the keys in order.
     pub fn keys(&self) -> impl Iterator<Item = &K> {
         self.iter().map(|(key, _)| key)
     }
 
-    /// Every value, in an order that depends on what was inserted and removed before, and on nothing else.
+    /// Iterates over the values, in an order that depends only on the history of inserts and removals.
     pub fn values(&self) -> impl Iterator<Item = &V> {
         self.entries.iter().map(|(_, value)| value)
     }
 
-    /// Every entry, in the order of [`values`](Self::values), which is that of memory: a walk over millions costs a tenth
-    /// of one [in order](Self::iter).
+    /// Iterates over the entries in the memory order of [`values`](Self::values). For millions of entries, this is ten times faster than
+    /// [`iter`](Self::iter).
     pub fn entries(&self) -> impl Iterator<Item = (&K, &V)> {
         self.entries_from(0)
     }
 
-    /// The same without the first ones.
+    /// Like [`entries`](Self::entries), starting at index `first`.
     pub fn entries_from(&self, first: usize) -> impl Iterator<Item = (&K, &V)> {
         self.entries[first.min(self.len())..].iter().map(|(key, value)| (key, value))
     }
 
-    /// Every value, in the order of [`values`](Self::values).
+    /// Consumes the map and yields the values in the order of [`values`](Self::values).
     pub fn into_values(self) -> impl Iterator<Item = V> {
         self.entries.into_iter().map(|(_, value)| value)
     }
 
-    /// Every entry to be changed, in the order of [`values`](Self::values).
+    /// Iterates mutably over the entries, in the order of [`values`](Self::values).
     pub fn iter_mut(&mut self) -> impl Iterator<Item = (&K, &mut V)> {
         self.entries.iter_mut().map(|(key, value)| (&*key, value))
     }
 
-    /// The entries from a key on, in order. The key itself need not be there.
+    /// Iterates in order over the entries from `key` on. The key need not be present.
     pub fn from<'a>(&'a self, key: &K) -> impl Iterator<Item = (&'a K, &'a V)> + use<'a, K, V> {
         let (bucket, fragment) = split(key.position(), self.bits);
         let place = self.lower_bound(bucket, fragment, key);
@@ -199,7 +197,7 @@ impl<K: Key, V> BucketMap<K, V> {
         rest.chain(self.buckets[bucket + 1..].iter().flat_map(|bucket| &bucket.0)).map(|place| self.entry(place))
     }
 
-    /// The entries of a span of positions, in order.
+    /// Iterates in order over the entries in a span of positions.
     pub fn within(&self, (first, last): (u64, u64)) -> impl Iterator<Item = (&K, &V)> {
         self.from(&K::first_at(first)).take_while(move |(key, _)| key.position() <= last)
     }
@@ -245,23 +243,23 @@ impl<K: Key, V> BucketMap<K, V> {
         Some(entry as usize)
     }
 
-    /// The first place of a bucket whose key is not less than this one.
+    /// Returns the first index in a bucket whose key is not less than `key`.
     fn lower_bound(&self, bucket: usize, fragment: u32, key: &K) -> usize {
         self.buckets[bucket].0.partition_point(|place| {
             place.fragment < fragment || (place.fragment == fragment && self.entries[place.entry as usize].0 < *key)
         })
     }
 
-    /// Where the place of an entry is.
+    /// Returns the bucket of an entry and its index in that bucket.
     fn place_of(&self, entry: usize) -> (usize, usize) {
         let key = &self.entries[entry].0;
         let (bucket, fragment) = split(key.position(), self.bits);
-        // Where keys were not made to collide, no key has to be compared.
+        // Unless keys collide, this needs no key comparison.
         let near = self.buckets[bucket].0.iter().take(2 * IN_PLACE).position(|place| place.entry as usize == entry);
         (bucket, near.unwrap_or_else(|| self.lower_bound(bucket, fragment, key)))
     }
 
-    /// Adds an entry that is not there.
+    /// Adds an entry whose key is not present.
     fn add(&mut self, key: K, value: V) -> usize {
         if self.bits < BITS_MAX && self.entries.len() >= LOAD_MAX << self.bits {
             self.rebuild(self.bits + STEP_BITS);
@@ -276,7 +274,7 @@ impl<K: Key, V> BucketMap<K, V> {
         entry
     }
 
-    /// Lets memory follow the load back down, far enough below what made it grow.
+    /// Releases memory once the load is well below the threshold for growing.
     fn shrink(&mut self) {
         if self.bits > 0 && self.entries.len() < (LOAD_MAX << self.bits) >> (2 * STEP_BITS + 1) {
             self.rebuild(self.bits - STEP_BITS);
@@ -302,7 +300,7 @@ mod tests {
     use super::*;
     use crate::proto::base::hash::fmix64 as mix;
 
-    /// A hash that collides as often as `BUCKETS` tells, and a number.
+    /// A hash with only `POSITIONS` distinct values, and a number.
     #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
     struct Colliding<const POSITIONS: u64>(u64, u64);
 
@@ -316,8 +314,8 @@ mod tests {
         }
     }
 
-    /// Goal: the map is an ordered map, through growth and shrinking, whether hashes collide or not. Method:
-    /// pseudo-random inserts and removals, compared with a `BTreeMap` after each phase.
+    /// Goal: the map stays ordered while it grows and shrinks, with or without collisions. Method: pseudo-random inserts and removals,
+    /// compared with a `BTreeMap` after each phase.
     fn is_an_ordered_map<const POSITIONS: u64>() {
         let mut map = BucketMap::default();
         let mut model = BTreeMap::new();

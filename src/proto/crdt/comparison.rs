@@ -1,8 +1,8 @@
-//! How two nodes find out what the other one has seen, at a price that follows what differs.
+//! How two nodes learn which dots the other has seen, at a cost proportional to the difference.
 //!
-//! Both descend their tries of writers in turns, each from a snapshot that it took at the beginning. Where the sums of a
-//! node differ, the next step tells the sums below it, or, where there are few writers, all that was seen of them; the
-//! other one then tells what it has seen otherwise. What is equal is never told.
+//! Each takes a snapshot, and they descend their tries of writers in alternating steps. Where the sums of a trie node differ, the next step
+//! sends the sums below it. If the node has only a few writers, the step lists their ranges instead, and the peer replies with corrections.
+//! Equal parts are never sent.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -13,40 +13,40 @@ use super::seen::{Seen, position};
 use super::trie::{self, ARITY, DEPTH_MAX, Sums};
 use crate::proto::InstanceId;
 
-/// With so few writers below a node they are told; its sums would be as long.
+/// A trie node with at most this many writers is listed, because its sums would take as many bytes.
 const TOLD_MAX: usize = 8;
-/// Corrections are looked for in nodes with so many writers at most, so that a step does not outgrow a frame.
+/// The most writers in a trie node for which corrections are computed at once, so that a step fits into a frame.
 const CORRECTED_MAX: usize = 64;
-/// Nodes of which something is still to be said. An honest trie has no more of them that differ.
+/// The most pending trie nodes. A comparison with a correct peer never has more.
 const DUE_MAX: usize = 1 << 20;
-/// Writers that another one may have seen: as many start-up children as there may be children, and as many dead.
+/// The most writers that a peer may have seen: one per start-up child at the limit of children, and as many dead instances.
 const WRITERS_MAX: usize = 1 << 21;
 
 /// A node of the trie of writers: its level and its index there.
 type TrieNode = (u8, u32);
 
-/// Writers, and what was seen of each.
+/// A list of writers, each with its seen ranges.
 pub type Told = Vec<(InstanceId, Ranges)>;
 
-/// What one side says in its turn.
+/// One side's step in the comparison.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SeenStep {
     /// Nodes that differ, with the sender's sums below each.
     pub nodes: Vec<(u8, u32, Sums)>,
     /// Nodes that differ, with everything that the sender has seen there.
     pub told: Vec<(u8, u32, Told)>,
-    /// What the sender has seen otherwise than the receiver told, or assumed; no ranges for nothing.
+    /// Writers for which the sender's ranges differ from what the receiver listed or assumed. Empty ranges mean that it has seen nothing.
     pub corrected: Told,
-    /// Whether the sender has more to say, for which there was no room.
+    /// Whether the sender has more that did not fit into this step.
     pub more: bool,
 }
 
-/// Something that is still to be said.
+/// A trie node that still needs a response.
 #[derive(Clone, Copy, Debug)]
 enum Due {
-    /// The node differs: the sums below, or everything.
+    /// The node differs: send the sums below it, or list it.
     Differs(TrieNode),
-    /// The other one has told what it has seen there.
+    /// The peer has listed the node: send corrections.
     Corrected(TrieNode),
 }
 
@@ -55,19 +55,19 @@ enum Due {
 pub struct Comparison {
     /// What this node had seen at the beginning.
     mine: Seen,
-    /// What the other one had seen, as far as it has told: what it has not spoken of is equal.
+    /// What the peer had seen, as far as it has reported. Anything that it has not mentioned is equal to `mine`.
     theirs: Seen,
     due: VecDeque<Due>,
-    /// Nodes that differ, about which this node has spoken last.
+    /// The differing trie nodes for which this side awaits a response.
     asked: BTreeSet<TrieNode>,
-    /// Whether the other one has more to say.
+    /// Whether the peer has more to send.
     is_more_there: bool,
-    /// Writers that count as never heard of by the other one, whatever it tells.
+    /// Writers that count as unknown to the peer, whatever it reports.
     forgotten: BTreeSet<InstanceId>,
 }
 
 impl Comparison {
-    /// The side that begins, with what it says first.
+    /// Begins a comparison. Returns the initiating side and its first sums.
     pub fn begin(mine: Seen) -> (Self, Sums) {
         let sums = mine.sums_below(0, 0);
         let mut begun = Comparison::of(mine);
@@ -75,7 +75,7 @@ impl Comparison {
         (begun, sums)
     }
 
-    /// The other side, with its answer.
+    /// Answers the first sums. Returns the responding side and its first step.
     pub fn answer(mine: Seen, theirs: Sums, room: usize) -> (Self, SeenStep) {
         let mut answering = Comparison::of(mine);
         answering.compare((0, 0), &theirs);
@@ -94,8 +94,8 @@ impl Comparison {
         }
     }
 
-    /// Takes what the other one said and answers in some `room` bytes, or more if one thing alone is longer. `None` for
-    /// what no honest node says.
+    /// Applies the peer's step and returns the next one, of about `room` bytes, or more if a single item is larger. Returns `None` if the
+    /// peer's step is invalid.
     pub fn take(&mut self, step: SeenStep, room: usize) -> Option<SeenStep> {
         self.asked.clear();
         self.is_more_there = step.more;
@@ -125,17 +125,17 @@ impl Comparison {
         Some(answer)
     }
 
-    /// Whether it is clear what the other one had seen.
+    /// Whether the peer's seen dots are fully known.
     pub fn is_complete(&self) -> bool {
         self.due.is_empty() && self.asked.is_empty() && !self.is_more_there
     }
 
-    /// What the other one had seen; exact once the comparison is complete.
+    /// Returns what the peer had seen. It is exact once the comparison is complete.
     pub fn theirs(&self) -> &Seen {
         &self.theirs
     }
 
-    /// Whether it is not clear yet what the other one had seen of a writer.
+    /// Whether it is still unknown what the peer had seen of a writer.
     pub fn is_unclear(&self, writer: InstanceId) -> bool {
         let index = |level: u8| trie::index_at(level.into(), position(writer)) as u32;
         self.is_more_there
@@ -143,7 +143,7 @@ impl Comparison {
             || (0..=DEPTH_MAX as u8).any(|level| self.asked.contains(&(level, index(level))))
     }
 
-    /// The writer counts as one that the other one has never heard of.
+    /// Treats a writer as unknown to the peer.
     pub fn forget(&mut self, writer: InstanceId) {
         self.theirs.forget(writer);
         self.forgotten.insert(writer);
@@ -154,7 +154,7 @@ impl Comparison {
         self.forgotten.contains(&writer)
     }
 
-    /// Looks which children of a node differ.
+    /// Queues the children of a trie node whose sums differ.
     fn compare(&mut self, (level, index): TrieNode, theirs: &Sums) {
         let mine = self.mine.sums_below(level, index);
         for (branch, (mine, theirs)) in mine.0.iter().zip(&theirs.0).enumerate() {
@@ -171,7 +171,7 @@ impl Comparison {
         }
     }
 
-    /// The other one has seen nothing below a node, but for what it tells next.
+    /// Assumes that the peer has seen nothing below a trie node, except what it lists next.
     fn clear(&mut self, (level, index): TrieNode) {
         let writers: Vec<_> = self.theirs.within(level, index).into_iter().map(|(writer, _)| writer).collect();
         writers.into_iter().for_each(|writer| self.theirs.forget(writer));
@@ -192,7 +192,7 @@ impl Comparison {
         step
     }
 
-    /// Returns about how many bytes it takes, as does the next.
+    /// Adds a differing trie node to `step`. Returns the approximate number of bytes added.
     fn say_differs(&mut self, (level, index): TrieNode, step: &mut SeenStep) -> usize {
         self.asked.insert((level, index));
         if usize::from(level) < DEPTH_MAX && self.mine.count(level, index) > TOLD_MAX {
@@ -228,7 +228,7 @@ fn told((writer, ranges): (InstanceId, &Ranges)) -> (InstanceId, Ranges) {
     (writer, ranges.told())
 }
 
-/// About how many bytes one writer takes.
+/// Returns the approximate encoded size of one writer.
 fn weight((_, ranges): &(InstanceId, Ranges)) -> usize {
     10 + 5 * ranges.len()
 }
@@ -258,7 +258,7 @@ mod tests {
         postcard::to_allocvec(step).unwrap().len()
     }
 
-    /// Both sides when both know everything, the steps that it took after the first sums, and their bytes.
+    /// Runs a comparison to the end. Returns both sides, the number of steps after the first sums, and the total bytes.
     fn compared(asking: &Seen, asked: &Seen, room: usize) -> (Comparison, Comparison, usize, usize) {
         let (mut asks, sums) = Comparison::begin(asking.clone());
         let (mut answers, mut step) = Comparison::answer(asked.clone(), sums, room);
@@ -274,9 +274,8 @@ mod tests {
         (asks, answers, steps, total)
     }
 
-    /// Goal: in the end each knows exactly what the other one has seen, whatever that is and however little room a step
-    /// has. Method: random sets with common and own writers, from none to some thousands; steps of any size and of one
-    /// thing each.
+    /// Goal: each side learns exactly what the other has seen, however small the steps are. Method: random sets of up to a few thousand
+    /// shared and separate writers, with unlimited steps and with one item per step.
     #[test]
     fn each_learns_exactly_what_the_other_one_has_seen() {
         for round in 0..60u64 {
@@ -302,8 +301,8 @@ mod tests {
         }
     }
 
-    /// Goal: what is compared costs by what differs, not by what there is. Method: count steps and bytes of sets that
-    /// differ in nothing, in one writer and in a hundred of 65,536.
+    /// Goal: the cost depends on the difference and not on the size of the sets. Method: count steps and bytes for sets of 65,536 writers
+    /// that differ in none, one and a hundred.
     #[test]
     fn the_price_follows_what_differs() {
         let many = seen(65_536, 1);
@@ -317,8 +316,8 @@ mod tests {
         assert!(steps <= 5 && total < 36_000, "{steps} steps, {total} bytes");
     }
 
-    /// Goal: what the other one has seen of a writer is unclear until it is told, and no longer; where the sums were equal
-    /// it is clear at once. Method: one writer of many differs, and the steps are taken one by one.
+    /// Goal: a writer is unclear only until the peer has listed it, and is clear at once where the sums are equal. Method: one writer of
+    /// many differs, and the steps are applied one by one.
     #[test]
     fn only_what_differs_is_unclear_and_only_until_it_is_told() {
         let mine = seen(3_000, 1);
@@ -342,8 +341,7 @@ mod tests {
         trie::index_at(1, position(InstanceId::new(writer)))
     }
 
-    /// Goal: a writer that is forgotten in the middle stays so, whatever is told of it afterwards. Method: forget it
-    /// before the step that tells of it.
+    /// Goal: a writer that is forgotten during a comparison stays forgotten. Method: forget it before the step that lists it.
     #[test]
     fn a_writer_that_is_forgotten_in_the_middle_stays_forgotten() {
         let (mine, mut theirs) = (seen(400, 1), seen(400, 1));
@@ -359,7 +357,7 @@ mod tests {
         assert!(asks.theirs().contains(dot(6, 1)));
     }
 
-    /// Goal: what no honest node says is refused. Method: nodes that do not exist, and a writer in a foreign place.
+    /// Goal: invalid steps are refused. Method: trie nodes that do not exist, and a writer listed under the wrong node.
     #[test]
     fn what_no_honest_node_says_is_refused() {
         let elsewhere = (0..).find(|&writer| branch_of(writer) != 3).expect("another branch");

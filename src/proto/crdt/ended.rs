@@ -1,5 +1,6 @@
-//! What holds the place of a start-up child that somebody has ended for good: without it, the lists of the members would bring
-//! the child back. It is filed like a child, of a kind that nobody can run.
+//! Placeholders for start-up children that a user has terminated. Without one, the members' lists would start the child again.
+//!
+//! A placeholder is stored like a child, with a kind that no node can run.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,18 +15,18 @@ use crate::spec::{ChildSpec, Kind, NodeSelector, Restart, Shutdown, Spec};
 
 const ENDED: &str = "haulout:ended";
 
-/// What an entry of a list asks for, as hashes over it with the arguments in either form. One in common is enough: the first form of a
-/// map has another order in each process.
+/// Identifies an entry in a list of start-up children, by one hash for each encoding of its arguments. One matching hash is enough, because
+/// the plain encoding of a map has a different order in each process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EntryName {
-    /// Without the names of fields, which nodes of the first release do not know.
+    /// The hash without field names, which 0.1.0 does not support.
     pub plain: u64,
-    /// With them, if there are any.
+    /// The hash with field names, if the arguments have any.
     pub named: Option<u64>,
 }
 
 impl EntryName {
-    /// The name of an entry.
+    /// Computes the hashes of an entry.
     pub fn of(scope: ScopeId, child: &ChildSpec) -> Self {
         let hash = |spec: &Spec| {
             let encoded = postcard::to_extend(&(child.id(), spec), scope.get().to_be_bytes().to_vec());
@@ -39,12 +40,12 @@ impl EntryName {
         EntryName { plain: hash(&child.spec().without_order()), named }
     }
 
-    /// The same on every node that lists the entry.
+    /// Returns a hash that is the same on every node that lists the entry.
     pub fn hash(self) -> u64 {
         self.named.unwrap_or(self.plain)
     }
 
-    /// Whether both ask for the same.
+    /// Whether both identify the same entry.
     pub fn is_same(self, other: EntryName) -> bool {
         self.plain == other.plain || self.named.is_some() && self.named == other.named
     }
@@ -60,7 +61,7 @@ impl EntryName {
     }
 }
 
-/// The spec of a record that stands for no child.
+/// Returns the spec of a placeholder record.
 pub(super) fn nobody_runs(args: Bytes) -> Spec {
     Spec {
         kind: Kind::new(ENDED).expect("a short kind"),
@@ -74,19 +75,19 @@ pub(super) fn nobody_runs(args: Bytes) -> Spec {
 }
 
 impl Desired {
-    /// Holds the place of a start-up child until this entry of a list is changed.
+    /// Creates a placeholder that suppresses a start-up child until its list entry changes.
     pub fn ended(entry: EntryName) -> Self {
         Desired { spec: Arc::new(nobody_runs(entry.to_bytes())), run: 0 }
     }
 }
 
 impl Record<Desired> {
-    /// Whether it only holds the place of a child.
+    /// Whether the record is a placeholder.
     pub fn is_ended(&self) -> bool {
         self.birth == 0 && self.value.spec.kind.as_str() == ENDED
     }
 
-    /// Whether it holds the place of the child of this entry.
+    /// Whether the record is the placeholder for this entry.
     pub fn ends(&self, entry: EntryName) -> bool {
         self.is_ended() && EntryName::from_bytes(&self.value.spec.args).is_some_and(|ended| ended.is_same(entry))
     }
@@ -102,7 +103,7 @@ mod tests {
         Record { dot, birth, over: None, value: Desired::ended(entry) }
     }
 
-    /// Goal: what holds a place is known from any child, and for one entry only, in whichever form that is written.
+    /// Goal: a placeholder is never mistaken for a child, and matches only its own entry, in either encoding.
     #[test]
     fn a_place_is_held_for_one_entry() {
         let entry = |plain, named| EntryName { plain, named };

@@ -1,4 +1,4 @@
-//! A set of serial numbers as a few ranges.
+//! A set of serial numbers, stored as ranges.
 
 use std::collections::BTreeMap;
 
@@ -10,15 +10,15 @@ use crate::proto::base::hash::fmix64 as mix;
 
 /// Disjoint, non-adjacent inclusive ranges of serial numbers.
 ///
-/// Nearly always there is one, which is kept inline. While a bulk arrives by several ways there may be as many as
-/// records, so that every operation costs the logarithm of their number at most.
+/// There is nearly always one range, which is stored inline. While a batch arrives over several paths there may be one per record, so every
+/// operation takes at most logarithmic time.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Ranges {
-    /// The lowest.
+    /// The lowest range.
     head: Option<(u64, u64)>,
-    /// The others, by their first number.
+    /// The other ranges, by their first number.
     rest: BTreeMap<u64, u64>,
-    /// A sum over all of them, for hashing.
+    /// The sum of the hashes of all ranges.
     sum: u64,
 }
 
@@ -27,19 +27,19 @@ fn range_hash((first, last): (u64, u64)) -> u64 {
 }
 
 impl Ranges {
-    /// Whether `n` is in one of them.
+    /// Whether the set contains `n`.
     pub fn contains(&self, n: u64) -> bool {
         self.before(n).is_some_and(|(_, last)| last >= n)
     }
 
-    /// Adds `n`; says whether it was new.
+    /// Adds `n`. Returns whether it was new.
     pub fn insert(&mut self, n: u64) -> bool {
-        // A writer's next number, which needs no search.
+        // Fast path: the writer's next number.
         if let Some(range) = self.highest().filter(|(_, last)| last.checked_add(1) == Some(n)) {
             self.extend(range, n);
             return true;
         }
-        // Or a gap closes from below.
+        // Fast path: the first gap is filled from below.
         if let (Some(head), Some((&second, _))) = (self.head, self.rest.first_key_value())
             && head.1 + 1 == n
             && n + 1 < second
@@ -50,13 +50,12 @@ impl Ranges {
         self.insert_range(n, n)
     }
 
-    /// Adds all of `other`; says whether anything was new.
+    /// Adds all numbers of `other`. Returns whether any was new.
     pub fn union(&mut self, other: &Ranges) -> bool {
         other.iter().fold(false, |grew, (first, last)| self.insert_range(first, last) | grew)
     }
 
     fn insert_range(&mut self, first: u64, last: u64) -> bool {
-        // Mostly the next number of a writer follows a range that there is.
         let before = self.before(first);
         if before.is_some_and(|(_, end)| end >= last) {
             return false;
@@ -77,7 +76,7 @@ impl Ranges {
         true
     }
 
-    /// Lets a range end later, before the next one begins.
+    /// Extends a range to `last`, which must be before the next range.
     fn extend(&mut self, (first, end): (u64, u64), last: u64) {
         self.sum = self.sum.wrapping_sub(range_hash((first, end))).wrapping_add(range_hash((first, last)));
         match &mut self.head {
@@ -86,7 +85,7 @@ impl Ranges {
         }
     }
 
-    /// The last range that begins at `n` or before.
+    /// Returns the last range that begins at or before `n`.
     fn before(&self, n: u64) -> Option<(u64, u64)> {
         if self.rest.first_key_value().is_none_or(|(first, _)| *first > n) {
             return self.head.filter(|(first, _)| *first <= n);
@@ -99,7 +98,7 @@ impl Ranges {
         self.rest.last_key_value().map(|(&first, &last)| (first, last)).or(self.head)
     }
 
-    /// The first range that begins after `n`.
+    /// Returns the first range that begins after `n`.
     fn after(&self, n: u64) -> Option<(u64, u64)> {
         let second = self.rest.first_key_value().map(|(&first, &last)| (first, last));
         let low = self.head.into_iter().chain(second).find(|(first, _)| *first > n);
@@ -131,32 +130,32 @@ impl Ranges {
         }
     }
 
-    /// The ranges in order.
+    /// Iterates over the ranges in order.
     pub fn iter(&self) -> impl Iterator<Item = (u64, u64)> + '_ {
         self.head.into_iter().chain(self.rest.iter().map(|(&first, &last)| (first, last)))
     }
 
-    /// The number of ranges.
+    /// Returns the number of ranges.
     pub fn len(&self) -> usize {
         usize::from(self.head.is_some()) + self.rest.len()
     }
 
-    /// Whether there are none.
+    /// Whether the set is empty.
     pub fn is_empty(&self) -> bool {
         self.head.is_none()
     }
 
-    /// The greatest number in them.
+    /// Returns the greatest number in the set.
     pub fn last(&self) -> Option<u64> {
         self.highest().map(|(_, last)| last)
     }
 
-    /// A hash over all of them under the name of their writer, 0 if there are none.
+    /// Returns a hash of the ranges and their writer, or 0 if the set is empty.
     pub(super) fn hash(&self, writer: InstanceId) -> u64 {
         if self.is_empty() { 0 } else { mix(mix(writer.get() ^ 0x5eed_5eed_5eed_5eed).wrapping_add(self.sum)) }
     }
 
-    /// The lowest ranges, as many as fit into a message.
+    /// Returns the lowest ranges, as many as fit into a message.
     pub(super) fn told(&self) -> Ranges {
         if self.len() <= RANGES_TOLD_MAX {
             return self.clone();
@@ -167,16 +166,15 @@ impl Ranges {
     }
 }
 
-/// The ranges of one writer that one message may tell, 100 kB at most. More are there only in the middle of a bulk, and
-/// what is told later of a writer costs an exchange: whoever is taken to have seen less than it has is told too much or
-/// keeps too much, until then.
+/// The most ranges of one writer in a message, at most 100 kB. There are more only in the middle of a batch. Truncation costs one more
+/// exchange: until then, a node that appears to have seen less than it has is sent too much, or its peer keeps too much.
 const RANGES_TOLD_MAX: usize = 16_384;
 
-/// The numbers between two neighbours, at least.
+/// The smallest distance between two ranges.
 const GAP_MIN: u64 = 2;
 
 impl Serialize for Ranges {
-    /// As the distance of each from the one before, and how many numbers follow its first: mostly a byte each.
+    /// Writes each range as its distance from the previous one and its length minus one. Each usually takes one byte.
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut from = 0;
         let steps = self.iter().map(|(first, last)| {
@@ -208,7 +206,7 @@ mod tests {
 
     use super::*;
 
-    /// Goal: ranges behave as a set of numbers. Method: pseudo-random inserts compared with a `BTreeSet`.
+    /// Goal: ranges behave like a set of numbers. Method: pseudo-random inserts compared with a `BTreeSet`.
     #[test]
     fn ranges_are_a_set() {
         for round in 0..200u64 {
@@ -224,7 +222,7 @@ mod tests {
         }
     }
 
-    /// Goal: a union holds exactly what either side holds, and says truthfully whether it grew. Method: as above.
+    /// Goal: a union contains exactly the numbers of both sides, and reports whether it grew. Method: pseudo-random sets.
     #[test]
     fn union_is_a_set_union() {
         for round in 0..200u64 {
@@ -244,8 +242,7 @@ mod tests {
         }
     }
 
-    /// Goal: hostile ranges are refused, honest ones survive the wire. Method: steps that leave the numbers, then a round
-    /// trip.
+    /// Goal: invalid ranges are refused and valid ones survive encoding. Method: offsets that overflow, then a round trip.
     #[test]
     fn ranges_beyond_the_last_number_are_refused() {
         for bad in [vec![(1, u64::MAX)], vec![(u64::MAX, 0), (0, 0)], vec![(5, u64::MAX - 6), (0, 0)]] {
@@ -259,7 +256,7 @@ mod tests {
         assert_eq!(postcard::from_bytes::<Ranges>(&bytes).unwrap(), honest);
     }
 
-    /// Goal: what is told of a writer has a bound. Method: one range too many.
+    /// Goal: the ranges sent for a writer are bounded. Method: one range too many.
     #[test]
     fn no_more_ranges_are_told_than_fit_into_a_message() {
         let mut ranges = Ranges::default();

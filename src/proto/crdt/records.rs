@@ -1,4 +1,4 @@
-//! What is replicated: desired children, and what each member says of itself.
+//! The replicated records: desired children, member records and claims.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use crate::proto::base::hash::fmix64 as mix;
 use crate::proto::{Dot, Epoch, InstanceId};
 use crate::spec::{ChildId, Kind, Spec};
 
-/// A child id with its hash, by which it is placed and filed.
+/// A child id with its hash, which is used for placement and indexing.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ChildKey {
     hash: u64,
@@ -19,17 +19,17 @@ pub struct ChildKey {
 }
 
 impl ChildKey {
-    /// The key of this id.
+    /// Creates the key for an id.
     pub fn new(id: ChildId) -> Self {
         ChildKey { hash: XxHash3_64::oneshot(id.as_bytes()), id }
     }
 
-    /// The XXH3-64 of the id.
+    /// Returns the XXH3-64 of the id.
     pub fn hash(&self) -> u64 {
         self.hash
     }
 
-    /// The id.
+    /// Returns the id.
     pub fn id(&self) -> &ChildId {
         &self.id
     }
@@ -62,17 +62,17 @@ impl Key for ChildKey {
     }
 }
 
-/// What users asked for.
+/// A child that a user wants to run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Desired {
     /// How the child runs.
     #[serde(deserialize_with = "shared")]
     pub spec: Arc<Spec>,
-    /// The highest run of this life that was ever heard of.
+    /// The highest known run of this version.
     pub run: u32,
 }
 
-/// serde's own way to an `Arc` allocates twice, and every start is read by every node.
+/// Deserializes into an `Arc` with one allocation. serde's implementation needs two, and every node reads every start.
 fn shared<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Arc<Spec>, D::Error> {
     Spec::deserialize(deserializer).map(Arc::new)
 }
@@ -87,31 +87,31 @@ impl Value for Desired {
     }
 }
 
-/// What a member says, about itself or about one of its children.
+/// The key of a record that a member owns: its member record, or its claim on a child.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct OwnedKey {
-    /// For a member, a position with the lowest id, which no child has.
+    /// For a member record, a position with the lowest id, which no child has.
     child: ChildKey,
     instance: InstanceId,
 }
 
 impl OwnedKey {
-    /// The claim of an instance on a child.
+    /// Creates the key of an instance's claim on a child.
     pub fn claim(child: &ChildKey, instance: InstanceId) -> Self {
         OwnedKey { child: child.clone(), instance }
     }
 
-    /// The record of an instance about itself.
+    /// Creates the key of an instance's member record.
     pub fn member(instance: InstanceId) -> Self {
         OwnedKey { child: ChildKey::first_at(mix(instance.get())), instance }
     }
 
-    /// The writer.
+    /// Returns the writer.
     pub fn instance(&self) -> InstanceId {
         self.instance
     }
 
-    /// The child, if this is a claim.
+    /// Returns the child, if this is the key of a claim.
     pub fn child(&self) -> Option<&ChildKey> {
         Some(&self.child).filter(|child| !child.id.as_bytes().is_empty())
     }
@@ -143,17 +143,17 @@ impl Key for OwnedKey {
     }
 }
 
-/// One of the two things that a member writes.
+/// A record that only one member writes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Owned {
-    /// About itself.
+    /// The member's description of itself.
     Member(Arc<MemberRecord>),
-    /// About a child that it runs.
+    /// The member's claim on a child.
     Claim(Claim),
 }
 
 impl Owned {
-    /// The claim, if it is one.
+    /// Returns the claim, if this is one.
     pub fn claim(&self) -> Option<&Claim> {
         match self {
             Owned::Claim(claim) => Some(claim),
@@ -164,84 +164,84 @@ impl Owned {
 
 impl Value for Owned {}
 
-/// The most bytes that a member may say of itself. It leads its Asks until it is known, and every node keeps it of every
-/// member: it must fit into a few datagrams.
+/// The largest member record, in bytes. It must fit into a few datagrams, because it precedes Asks until it is acknowledged, and every node
+/// stores it for every member.
 pub(crate) const RECORD_BYTES_MAX: usize = 8 * 1024;
-/// The most labels that a member may have: every placement of a child that asks for some compares them.
+/// The most labels that a member may have. They are compared whenever a child with a node selector is placed.
 pub(crate) const LABELS_MAX: usize = 16;
 
-/// The bytes of what its user chose freely about a member.
+/// Returns the size of the user-defined parts of a member record.
 pub(crate) fn record_bytes(version: &str, kinds: &[Kind], labels: &[(String, String)]) -> usize {
     version.len()
         + kinds.iter().map(|kind| kind.as_str().len() + 1).sum::<usize>()
         + labels.iter().map(|(label, text)| label.len() + text.len() + 2).sum::<usize>()
 }
 
-/// What a member of a scope says of itself.
+/// A member's description of itself in one scope.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberRecord {
     /// Its stable name.
     pub name: Arc<str>,
     /// Its share of children.
     pub weight: u16,
-    /// What it can run, in order.
+    /// The kinds that it can run, sorted.
     pub kinds: Vec<Kind>,
-    /// Free text.
+    /// Its labels, including reserved ones.
     pub labels: Vec<(String, String)>,
     /// The version of the service.
     pub version: String,
     /// Whether it has the scope's state.
     pub settled: bool,
-    /// Where in the births of member records and claims it settled: after everything that it had heard of. The
-    /// greatest number before that. It never changes later, so all nodes agree who of two with one name came first.
+    /// The logical clock of the owned records when it settled, or the maximum value before that. It never changes afterwards, so all nodes
+    /// agree on which of two members with the same name came first.
     pub joined: u64,
     /// Whether it is leaving.
     pub draining: bool,
-    /// Whether it has left; what foca then calls down was wanted.
+    /// Whether it has left on purpose. foca reports such a member as down.
     pub left: bool,
 }
 
 impl MemberRecord {
-    /// What the member's own node would not have let through, and somebody else has sent.
+    /// Whether the record exceeds the limits that its writer should have enforced.
     pub(crate) fn is_too_large(&self) -> bool {
         self.labels.len() > LABELS_MAX || record_bytes(&self.version, &self.kinds, &self.labels) > RECORD_BYTES_MAX
     }
 }
 
-/// What a member says of a child that it runs, or refuses to run.
+/// A member's report on a child that it runs or has declined.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Claim {
     /// What the child is doing.
     pub state: ClaimState,
-    /// Which life runs.
+    /// The version that runs.
     pub life: Dot,
-    /// Which run.
+    /// The epoch of the run.
     pub epoch: Epoch,
-    /// Since when, in milliseconds since the Unix epoch by the member's own clock; only shown.
+    /// When this state began, in milliseconds since the Unix epoch on the member's clock. Used only for display.
     pub since_ms: u64,
     /// Restarts after failures.
     pub restarts: u32,
-    /// The last error, at most 256 bytes. Nearly every claim has none, so it takes one word and not the two of a slice.
+    /// The last error, at most 256 bytes. Few claims have one, so it is a thin pointer rather than a two-word `Arc<str>`.
     pub last_error: Option<Arc<String>>,
 }
 
 /// What a claimed child is doing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ClaimState {
-    /// `init` runs.
+    /// `init` is running.
     Starting,
-    /// It runs.
+    /// The child is running.
     Running,
-    /// It was told to stop.
+    /// The child was told to stop.
     Stopping,
-    /// It waits for its next start.
+    /// The child is waiting to be restarted.
     Backoff,
-    /// The member does not understand its arguments, or can't start it: the next in order becomes owner.
+    /// The member can't decode the child's arguments or can't start it, so the next member in placement order becomes the owner.
     Declined,
 }
 
 impl Claim {
-    /// Whether code of the child may be running there.
+    /// Whether the child's code may be running on that member.
     pub fn is_live(&self) -> bool {
         self.state != ClaimState::Declined
     }

@@ -1,4 +1,4 @@
-//! The replicated map: records under dots, merged by the rules R1 to R5 of the group protocol.
+//! The replicated map, and the rules for merging its records. The rule numbers R1 to R7 refer to `docs/internals/protocol.md`.
 
 use std::marker::PhantomData;
 use std::ops::RangeInclusive;
@@ -12,46 +12,45 @@ use super::trie::{self, SumTrie, Sums};
 use crate::proto::base::hash::fmix64 as mix;
 use crate::proto::{Dot, InstanceId, Rule, Rules};
 
-/// What a record holds. A note is a number beside the value that only grows and is told along with the dot.
+/// The value of a record. It may have a *note*: a number that only grows, and that is listed along with the dot.
 pub trait Value {
-    /// The note.
+    /// Returns the note.
     fn note(&self) -> u32 {
         0
     }
-    /// Takes over a greater note.
+    /// Raises the note to at least this number.
     fn absorb(&mut self, _note: u32) {}
 }
 
-/// Where the records of a replica are kept. It is handed in, because two replicas may keep what concerns one child in
-/// one place.
+/// The storage for the records of a replica. It is passed in, so that two replicas can keep all data about a child in one entry.
 pub trait Shelf<K: Key, V> {
-    /// The number of records.
+    /// Returns the number of records.
     fn len(&self) -> usize;
 
-    /// Whether there are none.
+    /// Whether there are no records.
     fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// The record under a key.
+    /// Returns the record for a key.
     fn get(&self, key: &K) -> Option<&Record<V>>;
 
-    /// The record under a key, to be changed.
+    /// Returns the record for a key, mutably.
     fn get_mut(&mut self, key: &K) -> Option<&mut Record<V>>;
 
-    /// Puts a record under a key, in the place of whatever is there.
+    /// Inserts or replaces the record for a key.
     fn put(&mut self, key: K, record: Record<V>) -> &Record<V>;
 
-    /// Removes the record under a key.
+    /// Removes the record for a key.
     fn remove(&mut self, key: &K) -> Option<Record<V>>;
 
-    /// The records from a key on, in order; the key itself need not be there.
+    /// Iterates in order over the records from `key` on. The key need not be present.
     fn from<'a>(&'a self, key: K) -> impl Iterator<Item = (K, &'a Record<V>)>
     where
         K: 'a,
         V: 'a;
 
-    /// Every record, in order.
+    /// Iterates over all records in order.
     fn iter<'a>(&'a self) -> impl Iterator<Item = (K, &'a Record<V>)>
     where
         K: 'a,
@@ -60,14 +59,14 @@ pub trait Shelf<K: Key, V> {
         self.from(K::first_at(0))
     }
 
-    /// The position and the dot of every record of a span, in any order. Unlike [`from`](Self::from) it hands out no keys:
-    /// each would be one more read, of memory that is far away, to count a reference.
+    /// Iterates over the position and dot of every record in a span, in any order. Unlike [`from`](Self::from) it clones no keys, which
+    /// saves a cache miss on each reference count.
     fn dots_within(&self, span: (u64, u64)) -> impl Iterator<Item = (u64, Dot)>;
 
-    /// The same of all, as fast as a walk through memory.
+    /// Iterates over the position and dot of every record, in memory order.
     fn dots(&self) -> impl Iterator<Item = (u64, Dot)>;
 
-    /// The keys of the records that these writers wrote, in order.
+    /// Returns the keys of the records whose writer matches the predicate, in order.
     fn written_by(&self, is_one: impl Fn(InstanceId) -> bool) -> Vec<K> {
         self.iter().filter(|(_, record)| is_one(record.dot.writer)).map(|(key, _)| key).collect()
     }
@@ -111,58 +110,58 @@ impl<K: Key, V> Shelf<K, V> for BucketMap<K, Record<V>> {
     }
 }
 
-/// The highest birth that is believed: a thousand million starts a second would take a century to get there.
+/// The highest logical clock that is accepted. A billion starts per second would take a century to reach it.
 const BIRTH_MAX: u64 = 1 << 62;
 
-/// One write that is live.
+/// A live write.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Record<V> {
-    /// Its name.
+    /// The id of the write.
     pub dot: Dot,
-    /// Higher than every birth that its writer had heard of: decides between concurrent writes.
+    /// Its logical clock, higher than any that its writer had seen. It decides between concurrent writes.
     pub birth: u64,
     /// The write that it replaced.
     pub over: Option<Dot>,
-    /// Its content.
+    /// The value.
     pub value: V,
 }
 
-/// What a merge did.
+/// The result of a merge.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Merge<V> {
-    /// Its dot was seen before; nothing changed.
+    /// The dot was seen before. Nothing has changed.
     Known,
-    /// A pull is open whose snapshot has seen the dot; nothing changed.
+    /// The snapshot of an open pull has seen the dot. Nothing has changed.
     Ignored,
-    /// It is held now; what it displaced.
+    /// The record was applied. Carries the record that it displaced.
     Won(Option<Record<V>>),
-    /// The record held before stays.
+    /// The existing record stays.
     Lost,
 }
 
-/// One line of a listing: a key, the dot held there, its note.
+/// One entry of a listing: a key, the dot of its record, and its note.
 pub type Listed<K> = (K, Dot, u32);
 
-/// What a peer told of a span of positions: everything it holds there, and the bodies that the puller lacks.
+/// A peer's listing of a span of positions, with the records that the puller lacks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Span<K, V> {
     /// The first and last position covered.
     pub positions: (u64, u64),
-    /// Everything held there.
+    /// All records that the peer holds in the span.
     pub listed: Vec<Listed<K>>,
-    /// The bodies of those whose dots the puller has not seen.
+    /// The full records whose dots the puller has not seen.
     pub bodies: Vec<(K, Record<V>)>,
 }
 
-/// A pull that is not finished.
+/// A pull in progress.
 #[derive(Clone, Debug)]
 struct OpenPull {
     seen: Comparison,
-    /// The peer's highest birth, as soon as it has taken its snapshot.
+    /// The peer's logical clock, once it has taken its snapshot.
     top: Option<u64>,
 }
 
-/// What a node knows of a replicated map beside its records, and the rules by which it changes them.
+/// The metadata of a replicated map, and the rules for changing its records. The records themselves are in a [`Shelf`].
 #[derive(Clone, Debug)]
 pub struct Replica<K, V> {
     me: InstanceId,
@@ -179,7 +178,7 @@ fn hash(position: u64, dot: Dot) -> u64 {
     mix(mix(position ^ dot.writer.get()).wrapping_add(dot.n))
 }
 
-/// Which of two concurrent records stays is the same wherever they meet, in whatever order.
+/// Whether `held` wins against a concurrent record. The result is the same on every node, in any order of arrival.
 fn is_preferred<V>(held: &Record<V>, other: &Record<V>, rules: Rules) -> bool {
     if held.birth == other.birth && rules.lacks(Rule::TiesByDot) {
         return true;
@@ -196,7 +195,7 @@ fn within<'a, K: Key + 'a, V: 'a>(
 }
 
 impl<K: Key, V: Value + Clone> Replica<K, V> {
-    /// An empty map written by `me`.
+    /// Creates an empty map whose own writer is `me`.
     pub fn new(me: InstanceId, rules: Rules) -> Self {
         Replica {
             me,
@@ -210,27 +209,27 @@ impl<K: Key, V: Value + Clone> Replica<K, V> {
         }
     }
 
-    /// What was ever seen.
+    /// Returns the dots that this replica has ever seen.
     pub fn seen(&self) -> &Seen {
         &self.seen
     }
 
-    /// The highest birth ever heard of.
+    /// Returns the highest logical clock seen.
     pub fn top(&self) -> u64 {
         self.top
     }
 
-    /// A hash over records and what was seen.
+    /// Returns a hash of the records and the seen dots.
     pub fn root(&self) -> u64 {
         self.records_root().wrapping_add(self.seen.root())
     }
 
-    /// A hash over the records alone.
+    /// Returns a hash of the records alone.
     pub fn records_root(&self) -> u64 {
         mix(self.trie.root())
     }
 
-    /// The depth of the trie of sums.
+    /// Returns the depth of the trie of sums.
     pub fn depth(&self) -> usize {
         self.trie.depth()
     }
@@ -240,7 +239,7 @@ impl<K: Key, V: Value + Clone> Replica<K, V> {
         self.trie.warm(position);
     }
 
-    /// The dot of the next write of this instance.
+    /// Returns the dot of this instance's next write.
     pub fn next_dot(&self) -> Dot {
         Dot { writer: self.me, n: self.next }
     }
@@ -250,19 +249,19 @@ impl<K: Key, V: Value + Clone> Replica<K, V> {
         dot.writer == self.me && dot.n >= self.next
     }
 
-    /// R1, R1': writes a record of one's own, over whatever is held.
+    /// R1, R1': writes a new record, replacing any existing one.
     pub fn write<'a>(&mut self, shelf: &'a mut impl Shelf<K, V>, key: K, value: V) -> &'a Record<V> {
         self.top += 1;
         let birth = if self.rules.lacks(Rule::BirthAboveTop) { self.next } else { self.top };
         self.write_own(shelf, key, birth, value)
     }
 
-    /// As [`write`](Self::write), but every concurrent write of another birth wins.
+    /// Like [`write`](Self::write), but with logical clock 0, so that concurrent writes with any other clock win.
     pub fn write_lowest<'a>(&mut self, shelf: &'a mut impl Shelf<K, V>, key: K, value: V) -> &'a Record<V> {
         self.write_own(shelf, key, 0, value)
     }
 
-    /// R1'': the same, where only the form of what is held changes. Its birth stays, so that an update made meanwhile elsewhere wins.
+    /// R1'': rewrites a record in another encoding. It keeps its logical clock, so that a concurrent update wins.
     pub fn write_again<'a>(&mut self, shelf: &'a mut impl Shelf<K, V>, key: K, value: V) -> &'a Record<V> {
         let birth = shelf.get(&key).map_or(self.top, |held| held.birth);
         self.write_own(shelf, key, birth, value)
@@ -275,7 +274,8 @@ impl<K: Key, V: Value + Clone> Replica<K, V> {
         self.replace(shelf, key, dot, birth, value)
     }
 
-    /// Writes a record whose dot was agreed on beforehand, over whatever is held, unless it was ever seen.
+    /// Writes a record with a predetermined dot, replacing any existing one, unless that dot was seen before. Returns whether it was
+    /// written.
     pub fn write_fixed(&mut self, shelf: &mut impl Shelf<K, V>, key: K, dot: Dot, value: V) -> bool {
         let is_new = self.seen.insert(dot);
         if is_new {
@@ -300,12 +300,12 @@ impl<K: Key, V: Value + Clone> Replica<K, V> {
         shelf.put(key, record)
     }
 
-    /// R2: removes a record; its dot stays seen.
+    /// R2: removes a record. Its dot stays seen.
     pub fn remove(&mut self, shelf: &mut impl Shelf<K, V>, key: &K) -> Option<Record<V>> {
         self.take(shelf, key)
     }
 
-    /// R3: takes a record that somebody sent.
+    /// R3: merges a record from another node.
     pub fn put(&mut self, shelf: &mut impl Shelf<K, V>, key: K, record: Record<V>) -> Merge<V> {
         if self.is_left_to_pull(record.dot) {
             return Merge::Ignored;
@@ -319,7 +319,7 @@ impl<K: Key, V: Value + Clone> Replica<K, V> {
         (is_unclear || pull.seen.theirs().contains(dot)) && !self.rules.lacks(Rule::IgnoreWhilePulling)
     }
 
-    /// R4: a record was removed somewhere. Remembered even if it was never held here.
+    /// R4: applies a removal from another node. The removal is remembered even if the record never arrived here.
     pub fn delete(&mut self, shelf: &mut impl Shelf<K, V>, key: &K, dot: Dot, birth: u64) -> Option<Record<V>> {
         if !self.rules.lacks(Rule::RememberUnheld) || shelf.get(key).is_some() {
             self.seen.insert(dot);
@@ -328,8 +328,8 @@ impl<K: Key, V: Value + Clone> Replica<K, V> {
         self.take_if(shelf, key, dot)
     }
 
-    /// R4 where a key has one writer, whose serial numbers order everything that it ever filed there: what it removed is
-    /// this record or one that replaced it and was told to nobody.
+    /// R4 for a key with a single writer, whose serial numbers order all its records. Also removes an earlier record, because the writer
+    /// may have replaced it without telling anyone.
     pub fn delete_until(&mut self, shelf: &mut impl Shelf<K, V>, key: &K, dot: Dot) -> Option<Record<V>> {
         let held = shelf.get(key).map(|record| record.dot);
         let earlier = held.filter(|held| held.writer == dot.writer && held.n < dot.n);
@@ -366,12 +366,12 @@ impl<K: Key, V: Value + Clone> Replica<K, V> {
         }
     }
 
-    /// The next birth is one higher than this, whatever was heard of: only for the rule that it is not.
+    /// Overwrites the logical clock. Used only when [`Rule::BirthIsNoClock`] is disabled.
     pub(crate) fn count_from(&mut self, birth: u64) {
         self.top = birth;
     }
 
-    /// A birth that no honest count reaches must not keep this node from counting on.
+    /// Advances the logical clock, with a cap so that a bogus value can't make it overflow.
     fn note_top(&mut self, birth: u64) {
         self.top = self.top.max(birth.min(BIRTH_MAX));
     }
@@ -396,7 +396,7 @@ impl<K: Key, V: Value + Clone> Replica<K, V> {
         if shelf.get(key)?.dot == dot { self.take(shelf, key) } else { None }
     }
 
-    /// Drops every record and everything seen of these writers, as if they had never been heard of.
+    /// Drops the records and seen dots of the writers that match the predicate. Returns the dropped records.
     pub fn forget_writers(
         &mut self,
         shelf: &mut impl Shelf<K, V>,
@@ -404,7 +404,7 @@ impl<K: Key, V: Value + Clone> Replica<K, V> {
     ) -> Vec<(K, Record<V>)> {
         let keys = shelf.written_by(&gone);
         let dropped = keys.into_iter().filter_map(|key| self.take(shelf, &key).map(|record| (key, record))).collect();
-        // A pull that is open may know a writer that is not known here yet.
+        // An open pull may know a writer that this replica does not know yet.
         if let Some(pull) = &mut self.pull {
             let known = [self.seen.writers(), pull.seen.theirs().writers()].concat();
             known.into_iter().filter(|&writer| gone(writer)).for_each(|writer| pull.seen.forget(writer));
@@ -413,14 +413,14 @@ impl<K: Key, V: Value + Clone> Replica<K, V> {
         dropped
     }
 
-    /// R6: forgets what was seen of these writers, which are dead and have no record left.
+    /// R6: forgets the seen dots of these writers, which are dead and have no records left.
     pub fn prune(&mut self, writers: &[InstanceId]) {
         for &writer in writers {
             self.seen.forget(writer);
         }
     }
 
-    /// The sums of the 16 nodes below a node.
+    /// Returns the sums of the 16 children of a trie node.
     pub fn sums_below(&self, shelf: &impl Shelf<K, V>, level: u8, index: u32) -> Sums {
         let below = usize::from(level) + 1;
         let first = index as usize * trie::ARITY;
@@ -435,8 +435,8 @@ impl<K: Key, V: Value + Clone> Replica<K, V> {
         sums
     }
 
-    /// R5, step 3: lists a span from `first` on, with the bodies that `theirs` does not cover, until `weigh` says
-    /// that it is enough; the span ends where the listing does.
+    /// R5, step 3: lists a span, with the full records for the dots that `theirs` does not cover. The listing and the returned span end
+    /// early when `weigh` returns `false`.
     pub fn list(
         &self,
         shelf: &impl Shelf<K, V>,
@@ -462,20 +462,20 @@ impl<K: Key, V: Value + Clone> Replica<K, V> {
         span
     }
 
-    /// The question is asked with which a pull begins.
+    /// Begins a pull.
     pub fn begin_pull(&mut self, seen: Comparison) {
         self.pull = Some(OpenPull { seen, top: None });
     }
 
-    /// R5, step 1: the peer has taken its snapshot; from now on direct puts of what it has seen, or may have seen as far
-    /// as it has told, are ignored.
+    /// R5, step 1: notes that the peer has taken its snapshot. From now on, direct puts are ignored if the peer has seen their dots, or may
+    /// have.
     pub fn open_pull(&mut self, top: u64) {
         if let Some(pull) = &mut self.pull {
             pull.top = Some(top);
         }
     }
 
-    /// Takes a step of the comparison of the pull that is open, and answers it as [`Comparison::take`] does.
+    /// Applies a comparison step of the open pull, and answers like [`Comparison::take`].
     pub fn compare_seen(&mut self, step: SeenStep, room: usize) -> Option<SeenStep> {
         let pull = self.pull.as_mut()?;
         let answer = pull.seen.take(step, room);
@@ -485,13 +485,13 @@ impl<K: Key, V: Value + Clone> Replica<K, V> {
         answer
     }
 
-    /// The comparison of the pull that is open.
+    /// Returns the comparison of the open pull.
     pub fn comparison(&mut self) -> Option<&mut Comparison> {
         self.pull.as_mut().map(|pull| &mut pull.seen)
     }
 
-    /// R5, step 4: takes what the peer told of a span. Returns what was dropped, and the keys that changed with what
-    /// each displaced, or `None` if the peer left out a body that is needed; the pull must then be aborted.
+    /// R5, step 4: applies the peer's listing of a span. Returns the dropped records, and the changed keys with the records that were
+    /// displaced. Returns `None` if the peer left out a needed record, in which case the pull must be aborted.
     #[allow(clippy::type_complexity, reason = "two lists, each used once")]
     pub fn take_span(
         &mut self,
@@ -499,7 +499,7 @@ impl<K: Key, V: Value + Clone> Replica<K, V> {
         span: Span<K, V>,
     ) -> Option<(Vec<(K, Record<V>)>, Vec<(K, Option<Record<V>>)>)> {
         let pull = self.pull.as_ref()?;
-        // Bodies come in the order of the listing, so one walk over both finds a gap.
+        // Full records are in the order of the listing, so one pass over both finds a missing one.
         let mut bodies = span.bodies.iter();
         let is_whole = span.listed.iter().all(|(key, dot, _)| {
             self.seen.contains(*dot) || bodies.any(|(other, record)| other == key && record.dot == *dot)
@@ -535,14 +535,14 @@ impl<K: Key, V: Value + Clone> Replica<K, V> {
         Some((dropped, changed))
     }
 
-    /// The peer has forgotten these writers since its snapshot: what is held of them was not removed.
+    /// Notes that the peer has forgotten these writers since its snapshot, so their records must not be treated as removed.
     pub fn forget_in_pull(&mut self, gone: &[InstanceId]) {
         if let Some(pull) = &mut self.pull {
             gone.iter().for_each(|&writer| pull.seen.forget(writer));
         }
     }
 
-    /// R5, step 5: everything was told; what the peer had seen is seen here too.
+    /// R5, step 5: completes the pull, and adopts the dots that the peer had seen.
     pub fn finish_pull(&mut self) {
         if let Some(pull) = self.pull.take() {
             self.seen.union(pull.seen.theirs());
@@ -550,7 +550,7 @@ impl<K: Key, V: Value + Clone> Replica<K, V> {
         }
     }
 
-    /// The pull broke off: what was applied stays, nothing is adopted.
+    /// Aborts the pull. Records that were applied stay, but the peer's seen dots are not adopted.
     pub fn abort_pull(&mut self) {
         self.pull = None;
     }

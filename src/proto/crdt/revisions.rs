@@ -1,5 +1,6 @@
-//! Which revision of a set of children was applied last. It is filed like a child that was ended, under an id that no child of the
-//! set can have: nobody runs it, and no listing has it.
+//! The last applied revision of a set of children.
+//!
+//! It is stored as a placeholder record, under an id that no child of the set can have. No node runs it, and listings omit it.
 
 use std::sync::Arc;
 
@@ -8,12 +9,12 @@ use super::records::Desired;
 use super::replica::Record;
 use crate::spec::Revision;
 
-/// The bytes before a revision, which no other record of this kind has there: it is longer than them.
+/// The tag byte before a revision. A revision is also longer than the arguments of any other placeholder.
 const REVISION: u8 = 1;
 const BYTES: usize = 17;
 
 impl Desired {
-    /// Keeps the revision of a set.
+    /// Creates the record value that stores the revision of a set.
     pub fn revision(revision: Revision) -> Self {
         let (number, digest) = (revision.number.to_be_bytes(), revision.digest.to_be_bytes());
         let args = [&[REVISION][..], &number, &digest].concat();
@@ -22,7 +23,7 @@ impl Desired {
 }
 
 impl Record<Desired> {
-    /// The revision of a set that it keeps, if it does.
+    /// Returns the revision that the record stores, if any.
     pub fn revision(&self) -> Option<Revision> {
         let args: &[u8; BYTES] = self.value.spec.args.as_ref().try_into().ok().filter(|_| self.is_ended())?;
         let number = u64::from_be_bytes(*args[1..].first_chunk()?);
@@ -37,7 +38,7 @@ mod tests {
     use crate::proto::crdt::EntryName;
     use crate::proto::{Dot, InstanceId};
 
-    /// Goal: a revision is read as it was written, and never from what holds the place of a child.
+    /// Goal: a revision survives a round trip, and the placeholder of a child is never read as one.
     #[test]
     fn revisions_are_read_back() {
         let record = |value| Record { dot: Dot { writer: InstanceId::new(7), n: 1 }, birth: 0, over: None, value };

@@ -1,8 +1,7 @@
-//! Which dots a node has ever seen: per writer a few ranges of serial numbers.
+//! The dots that a node has ever seen, as ranges of serial numbers per writer.
 //!
-//! The writers are the leaves of a 16-ary trie by the hash of their number, with a sum over everything below in each of
-//! its nodes: two sets are compared as two sets of records are (`trie.rs`). Copies share what does not change, so that a
-//! snapshot costs nothing however many writers there are.
+//! The writers are the leaves of a 16-ary trie, keyed by the hash of their id. Each trie node has the sum of everything below it, so two
+//! sets can be compared like two sets of records (see [`trie`]). The trie is copy-on-write, so a snapshot takes constant time.
 
 use std::sync::Arc;
 
@@ -11,19 +10,19 @@ use super::trie::{self, ARITY, BITS};
 use crate::proto::base::hash::fmix64 as mix;
 use crate::proto::{Dot, InstanceId};
 
-/// Writers in one leaf, at most, above the deepest level.
+/// The most writers in one leaf, except at the deepest level.
 const LEAF_MAX: usize = 16;
-/// Nodes with fewer writers below become a leaf again: not as soon as they have room in one, or a writer that comes and
-/// goes would split and join it every time.
+/// A trie node with fewer writers becomes a leaf again. The margin keeps one writer that comes and goes from splitting and merging the node
+/// every time.
 const LEAF_AGAIN: usize = LEAF_MAX / 2;
-/// The level at which positions end.
+/// The level at which all bits of a position are used up.
 const LEVEL_MAX: usize = 64 / BITS as usize;
 
 /// The dots that a node has ever held or knows to be removed.
 #[derive(Clone, Debug, Default)]
 pub struct Seen {
     root: Arc<Node>,
-    /// How often anything changed, for telling in which order writers were heard of.
+    /// The number of changes so far, which orders writers by arrival.
     changes: u64,
 }
 
@@ -37,7 +36,7 @@ struct Node {
 
 #[derive(Clone, Debug)]
 enum Below {
-    /// By writer.
+    /// Sorted by writer.
     Leaf(Vec<Entry>),
     Inner(Box<[Arc<Node>; ARITY]>),
 }
@@ -52,22 +51,22 @@ impl Default for Below {
 struct Entry {
     writer: InstanceId,
     ranges: Ranges,
-    /// The how-manieth change brought it, for forgetting the oldest first.
+    /// The value of `changes` when the writer was added, so that the oldest can be forgotten first.
     arrival: u64,
 }
 
-/// The place of a writer in the trie.
+/// Returns the position of a writer in the trie.
 pub(super) fn position(writer: InstanceId) -> u64 {
     mix(writer.get())
 }
 
-/// Which child of a node of `level` leads to `position`.
+/// Returns which child of a node at `level` leads to `position`.
 fn branch(level: usize, position: u64) -> usize {
     trie::index_at(level + 1, position) % ARITY
 }
 
 impl Node {
-    /// The entry of a writer below this node of `level`.
+    /// Returns the entry of a writer below this node, which is at `level`.
     fn find(&self, mut level: usize, writer: InstanceId) -> Option<&Entry> {
         let mut node = self;
         while let Below::Inner(nodes) = &node.below {
@@ -78,7 +77,7 @@ impl Node {
         entries.binary_search_by_key(&writer, |entry| entry.writer).ok().map(|at| &entries[at])
     }
 
-    /// Changes what is known of a writer, which gets this arrival if it is new, and is left out if nothing of it remains.
+    /// Changes the ranges of a writer. A new writer gets `arrival`, and a writer without ranges is removed.
     fn change(&mut self, level: usize, writer: InstanceId, arrival: u64, change: impl FnOnce(&mut Ranges)) {
         let (sum, writers) = (self.sum, self.writers);
         match &mut self.below {
@@ -92,7 +91,7 @@ impl Node {
             Below::Leaf(entries) => {
                 let found = entries.binary_search_by_key(&writer, |entry| entry.writer);
                 let at = found.unwrap_or_else(|at| {
-                    // There are many leaves, and a writer comes rarely.
+                    // There are many leaves, and new writers are rare.
                     entries.reserve_exact(1);
                     entries.insert(at, Entry { writer, ranges: Ranges::default(), arrival });
                     at
@@ -112,7 +111,7 @@ impl Node {
         }
     }
 
-    /// Splits a leaf that is too large, and joins nodes that have little below.
+    /// Splits a leaf that is too large, or merges a subtree that has become small.
     fn reshape(&mut self, level: usize) {
         match &self.below {
             Below::Leaf(entries) if entries.len() > LEAF_MAX && level < LEVEL_MAX => {
@@ -147,7 +146,7 @@ impl Node {
         }
     }
 
-    /// The entries of `other` that are different here. What is shared, or has equal sums, is not looked at.
+    /// Collects the entries of `other` that differ from this node's. Skips subtrees that are shared or have equal sums.
     fn differing<'a>(&self, level: usize, other: &'a Node, found: &mut Vec<&'a Entry>) {
         if std::ptr::eq(self, other) || self.sum == other.sum {
             return;
@@ -168,7 +167,7 @@ impl Seen {
         self.root.find(0, writer)
     }
 
-    /// What was seen of a writer, if anything.
+    /// Returns the seen ranges of a writer, if any.
     pub fn of(&self, writer: InstanceId) -> Option<&Ranges> {
         self.find(writer).map(|entry| &entry.ranges)
     }
@@ -178,7 +177,7 @@ impl Seen {
         self.of(dot.writer).is_some_and(|ranges| ranges.contains(dot.n))
     }
 
-    /// Adds a dot; says whether it was new.
+    /// Adds a dot. Returns whether it was new.
     pub fn insert(&mut self, dot: Dot) -> bool {
         let is_new = !self.contains(dot);
         if is_new {
@@ -189,7 +188,7 @@ impl Seen {
         is_new
     }
 
-    /// Adds everything that `other` has.
+    /// Adds all dots of `other`.
     pub fn union(&mut self, other: &Seen) {
         let mut differing = Vec::new();
         self.root.differing(0, &other.root, &mut differing);
@@ -205,14 +204,14 @@ impl Seen {
         self.set(writer, Ranges::default());
     }
 
-    /// Replaces what is known of a writer.
+    /// Replaces the ranges of a writer.
     pub fn set(&mut self, writer: InstanceId, ranges: Ranges) {
         if self.of(writer).unwrap_or(&Ranges::default()) != &ranges {
             self.change(writer, |mine| *mine = ranges);
         }
     }
 
-    /// How often anything has changed.
+    /// Returns the number of changes so far.
     pub(crate) fn changes(&self) -> u64 {
         self.changes
     }
@@ -222,22 +221,22 @@ impl Seen {
         Arc::make_mut(&mut self.root).change(0, writer, self.changes, change);
     }
 
-    /// The highest serial number known of a writer, 0 if none.
+    /// Returns the highest seen serial number of a writer, or 0.
     pub fn last(&self, writer: InstanceId) -> u64 {
         self.of(writer).and_then(Ranges::last).unwrap_or(0)
     }
 
-    /// A number that is lower the earlier this writer was first heard of; 0 if it never was.
+    /// Returns a number that is lower the earlier the writer was first seen, or 0 for an unknown writer.
     pub fn arrival(&self, writer: InstanceId) -> u64 {
         self.find(writer).map_or(0, |entry| entry.arrival)
     }
 
-    /// Every writer, in the same order wherever the same writers are known.
+    /// Returns all writers, in an order that is the same on all nodes that know the same writers.
     pub fn writers(&self) -> Vec<InstanceId> {
         self.within(0, 0).into_iter().map(|(writer, _)| writer).collect()
     }
 
-    /// The number of writers.
+    /// Returns the number of writers.
     pub fn len(&self) -> usize {
         self.root.writers
     }
@@ -247,17 +246,17 @@ impl Seen {
         self.len() == 0
     }
 
-    /// The number of ranges over all writers.
+    /// Returns the total number of ranges.
     pub fn ranges(&self) -> usize {
         self.within(0, 0).into_iter().map(|(_, ranges)| ranges.len()).sum()
     }
 
-    /// A hash over everything.
+    /// Returns a hash of the whole set.
     pub fn root(&self) -> u64 {
         self.root.sum
     }
 
-    /// The lowest node that has all below the node `index` of `level` below it, and its level.
+    /// Returns the deepest existing node that covers node `index` of `level`, and its level.
     fn above(&self, level: u8, index: u32) -> (usize, &Node) {
         let (first, _) = trie::span(level, index);
         let (mut node, mut above): (&Node, usize) = (&self.root, 0);
@@ -270,13 +269,13 @@ impl Seen {
         (above, node)
     }
 
-    /// The number of writers below a node.
+    /// Returns the number of writers below a trie node.
     pub fn count(&self, level: u8, index: u32) -> usize {
         let (above, node) = self.above(level, index);
         if above == usize::from(level) { node.writers } else { self.within(level, index).len() }
     }
 
-    /// The sums of the 16 nodes below a node.
+    /// Returns the sums of the 16 children of a trie node.
     pub fn sums_below(&self, level: u8, index: u32) -> trie::Sums {
         let (above, node) = self.above(level, index);
         if let Below::Inner(nodes) = &node.below
@@ -292,7 +291,7 @@ impl Seen {
         sums
     }
 
-    /// What was seen of the writers below a node.
+    /// Returns the writers below a trie node, with their ranges.
     pub fn within(&self, level: u8, index: u32) -> Vec<(InstanceId, &Ranges)> {
         let (_, node) = self.above(level, index);
         let mut within = Vec::new();
@@ -315,8 +314,8 @@ mod tests {
         Dot { writer: InstanceId::new(writer), n }
     }
 
-    /// Goal: equal content gives equal roots and sums in whatever order it came and whatever was forgotten in between, and
-    /// copies keep what they had. Method: two sets in opposite orders, past the sizes at which nodes split and join.
+    /// Goal: equal content gives equal roots and sums regardless of history, and snapshots don't change. Method: fill two sets in opposite
+    /// orders, past the sizes at which nodes split and merge.
     #[test]
     fn roots_and_sums_follow_the_content() {
         let (mut left, mut right) = (Seen::default(), Seen::default());
@@ -338,8 +337,7 @@ mod tests {
         assert!(left.contains(dot(299, 3)) && !left.contains(dot(300, 1)) && full.contains(dot(300, 1)));
     }
 
-    /// Goal: sums on every level are those of the writers below, whether nodes or leaves stand there. Method: add up what
-    /// `within` lists.
+    /// Goal: the sums on every level match the writers below, for inner nodes and leaves alike. Method: add up what `within` returns.
     #[test]
     fn sums_add_up_on_every_level() {
         let mut seen = Seen::default();

@@ -1,18 +1,18 @@
-//! A 16-ary trie of sums: tells two replicas which parts of them differ, at a few additions per update.
+//! A 16-ary trie of sums, similar to a Merkle tree. Two replicas use it to find the parts that differ, and an update costs a few additions.
 //!
-//! Each record adds a hash to the sums of the nodes above its position; equal sums mean equal content, up to a
-//! collision of 64 bits. The depth follows the number of records, so that a leaf covers about 16 of them.
+//! Each record adds its hash to the sums of the nodes above its position. Equal sums mean equal content, barring a 64-bit collision. The
+//! depth adapts to the number of records, so that a leaf covers about 16 of them.
 
 use std::fmt;
 
 use serde::de::{Error, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// Children of a node.
+/// The number of children of a node.
 pub const ARITY: usize = 16;
 /// Bits of a position that one level consumes.
 pub(super) const BITS: u32 = 4;
-/// The deepest trie: 16^5 leaves are enough for 16 million records.
+/// The maximum depth. 16^5 leaves are enough for 16 million records.
 pub const DEPTH_MAX: usize = 5;
 /// Records per leaf above which the trie grows by a level.
 const LEAF_LOAD: usize = 16;
@@ -20,8 +20,8 @@ const LEAF_LOAD: usize = 16;
 /// Sums over records by the leading bits of their positions.
 #[derive(Clone, Debug)]
 pub struct SumTrie {
-    /// `levels[l]` holds the sums of the `16^l` nodes of level `l`; level 0 is the root. Level 1 is always there: each
-    /// exchange begins with it, and adding it up may mean to walk over a million children that nobody claims yet.
+    /// `levels[l]` holds the sums of the `16^l` nodes of level `l`, and level 0 is the root. Level 1 always exists, because every exchange
+    /// begins with it, and computing it could mean scanning a million unclaimed children.
     levels: Vec<Vec<u64>>,
 }
 
@@ -31,7 +31,7 @@ impl Default for SumTrie {
     }
 }
 
-/// The first and the last position below a node.
+/// Returns the first and last position below a node.
 pub fn span(level: u8, index: u32) -> (u64, u64) {
     if level == 0 {
         return (0, u64::MAX);
@@ -41,26 +41,26 @@ pub fn span(level: u8, index: u32) -> (u64, u64) {
     (first, first | ((1u64 << shift) - 1))
 }
 
-/// Whether a node named by a peer exists at all.
+/// Whether a level and index from a peer name a valid node.
 pub fn is_node(level: u8, index: u32) -> bool {
     usize::from(level) <= DEPTH_MAX && u64::from(index) < 1u64 << (BITS * u32::from(level))
 }
 
-/// The index of the node of `level` above `position`.
+/// Returns the index of the node at `level` that covers `position`.
 pub fn index_at(level: usize, position: u64) -> usize {
     if level == 0 { 0 } else { (position >> (64 - BITS * level as u32)) as usize }
 }
 
-/// The sums of the 16 nodes below a node. On the wire those that are 0 cost a bit each, the others eight bytes: a varint
-/// of a hash would be longer.
+/// The sums of the 16 children of a node. On the wire a zero sum takes one bit and any other takes eight bytes, since a varint of a hash
+/// would be longer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Sums(pub [u64; ARITY]);
 
-/// Which sums are not 0.
+/// A bit mask of the sums that are not 0.
 type Present = u16;
 
 impl Sums {
-    /// How many of them are not 0.
+    /// Returns the number of sums that are not 0.
     pub fn present(&self) -> usize {
         self.0.iter().filter(|sum| **sum != 0).count()
     }
@@ -108,27 +108,27 @@ impl<'de> Deserialize<'de> for Sums {
 }
 
 impl SumTrie {
-    /// The sum over everything.
+    /// Returns the sum over all records.
     pub fn root(&self) -> u64 {
         self.levels[0][0]
     }
 
-    /// The number of levels below the root.
+    /// Returns the number of levels below the root.
     pub fn depth(&self) -> usize {
         self.levels.len() - 1
     }
 
-    /// The sums of all nodes of a level, if the trie is that deep.
+    /// Returns the sums of all nodes at a level, if the trie is that deep.
     pub fn level(&self, level: usize) -> Option<&[u64]> {
         self.levels.get(level).map(Vec::as_slice)
     }
 
-    /// Brings the lowest sum over a position into the cache.
+    /// Prefetches the leaf sum for a position.
     pub fn warm(&self, position: u64) {
         std::hint::black_box(self.levels[self.depth()][index_at(self.depth(), position)]);
     }
 
-    /// Counts a record in.
+    /// Adds a record to the sums.
     pub fn add(&mut self, position: u64, hash: u64) {
         for (level, sums) in self.levels.iter_mut().enumerate() {
             let sum = &mut sums[index_at(level, position)];
@@ -136,17 +136,17 @@ impl SumTrie {
         }
     }
 
-    /// Counts a record out.
+    /// Subtracts a record from the sums.
     pub fn remove(&mut self, position: u64, hash: u64) {
         self.add(position, hash.wrapping_neg());
     }
 
-    /// Whether a trie over `records` should be deeper; the owner then calls [`grow`](Self::grow).
+    /// Whether the trie is too shallow for this many records. If so, the caller should call [`grow`](Self::grow).
     pub fn is_crowded(&self, records: usize) -> bool {
         self.depth() < DEPTH_MAX && records > LEAF_LOAD << (BITS as usize * self.depth())
     }
 
-    /// Adds a level, from `(position, hash)` of every record.
+    /// Adds a level, computed from the `(position, hash)` of every record.
     pub fn grow(&mut self, records: impl Iterator<Item = (u64, u64)>) {
         let level = self.levels.len();
         let mut sums = vec![0u64; 1 << (BITS as usize * level)];
@@ -157,7 +157,7 @@ impl SumTrie {
         self.levels.push(sums);
     }
 
-    /// Drops levels that are far too many for `records`, so that memory follows the load back down.
+    /// Releases memory by dropping levels that are far too deep for this many records.
     pub fn shrink(&mut self, records: usize) {
         while self.depth() > 1 && records < 1 << (BITS as usize * (self.depth() - 1)) {
             self.levels.pop();
@@ -170,8 +170,8 @@ mod tests {
     use super::*;
     use crate::proto::base::hash::fmix64 as mix;
 
-    /// Goal: every level sums to the root, whatever was added and removed and however the trie grew.
-    /// Method: 5,000 records in, half of them out again, growing on the way; compare with a trie built at once.
+    /// Goal: every level is correct after inserts, removals and growth. Method: add 5,000 records, remove half of them, and compare with
+    /// sums computed from scratch.
     #[test]
     fn sums_agree_on_every_level_after_growth_and_removal() {
         let mut trie = SumTrie::default();
@@ -200,7 +200,7 @@ mod tests {
         assert_eq!(trie.depth(), 1);
     }
 
-    /// Goal: sums survive the wire, and are as long as they say. Method: none, some, all; then each cut short.
+    /// Goal: sums survive a round trip, and truncated ones are refused. Method: none, some and all sums present, then every truncation.
     #[test]
     fn sums_survive_the_wire_and_no_others_are_taken() {
         for present in [0u16, 1, 0x8421, u16::MAX] {

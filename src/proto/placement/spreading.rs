@@ -1,11 +1,11 @@
-//! Which members own the children of a group: as many on each as its weight says, to within one.
+//! Decides which members own the children of a group, so that each member gets its weighted share to within one child.
 //!
-//! Pure, like [`placement`](super), and with its scores. All pairs of a child and a member are taken in the order of their
-//! scores, each where the member has room and the child no place yet. A member has room for its share of the children, rounded down.
-//! So some children are left over, and as many members take one more, whichever come first in that order.
+//! This module is pure, like [`placement`](super), and uses the same scores. It goes through all pairs of a child and a member in score
+//! order, and assigns the child if it has no owner yet and the member has room. A member has room for its share of the children, rounded
+//! down. The children left over by rounding go to the members that come first in that order, one each.
 //!
-//! A member that joins has room and high scores with some children, which are mostly those that it takes. No rule without a memory moves
-//! only those that must move and keeps the numbers even.
+//! A joining member mostly takes the children for which it has high scores, but some others move too. No stateless rule can both keep the
+//! counts even and move only the minimum.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -13,23 +13,23 @@ use std::collections::BinaryHeap;
 use super::{Candidate, KeyHash, hash_key};
 use crate::proto::base::hash::fmix64;
 
-/// How far down a pair stands in the order: by weighted score, then by score, so that equal weights mean none.
+/// The sort key of a pair: the weighted cost, then the score, so that equal weights have no effect.
 type Rank = (u64, Reverse<u64>);
 
-/// A member and what it has of the group.
+/// A member and its part of the group.
 struct Place {
     name_hash: u64,
     weight: u64,
     /// Its share of the children, rounded down.
     share: u64,
-    /// Whether something was rounded off.
+    /// Whether the share had a fractional part.
     has_rest: bool,
     taken: u64,
 }
 
 impl Place {
     fn rank(&self, child: KeyHash) -> Rank {
-        // The score of placement. The hash of a name is mixed as there, so that a child called like a member is not drawn to it.
+        // The same score as in `placement`, including the mixing of the name's hash.
         let score = fmix64(child ^ self.name_hash);
         (cost(score) / self.weight, Reverse(score))
     }
@@ -39,20 +39,20 @@ impl Place {
     }
 }
 
-/// About `-log2(score / 2^64)` in units of 2^-57, as placement has it more exactly. A straight line between powers of two is enough: it
-/// only decides who takes one more.
+/// Approximates `-log2(score / 2^64)` in units of 2^-57. Linear interpolation between powers of two is enough, because the cost only
+/// decides which members get one more child.
 fn cost(score: u64) -> u64 {
     let zeros = score.max(1).leading_zeros();
     let mantissa = score.max(1) << zeros << 1;
     (u64::from(zeros) << 57) + ((1 << 57) - (mantissa >> 7))
 }
 
-/// The member that owns each child, as a place in `members`, or `None` where all are barred.
+/// Returns the owner of each child as an index into `members`, or `None` if all members are barred from it.
 ///
-/// Both lists must have the same order on every node, which decides where scores are equal. A member that is barred from a child does not
-/// own it. Whoever finds no room for that reason goes where the fewest are for the weight.
+/// Both lists must have the same order on every node, because it breaks ties. A member never owns a child that it is barred from. A child
+/// that finds no room for that reason goes to the member with the lowest load for its weight.
 ///
-/// Costs a mixing per child and member, a few of them twice.
+/// Costs one `fmix64` per child and member, and two for a few of them.
 pub fn spread(
     children: &[KeyHash],
     members: &[&Candidate],
@@ -70,7 +70,7 @@ pub fn spread(
     let mut left_over = count - places.iter().map(|place| place.share).sum::<u64>();
     let mut owners = vec![None; children.len()];
 
-    // The first pair of all is the first of some child. Whose first choice has no room left by then has a next one.
+    // The heap holds the best pair of each child. If that member is full by then, the child's next choice is pushed.
     let first = |places: &[Place], left_over, child: usize| {
         let open = places.iter().enumerate().filter(|(at, place)| place.has_room(left_over) && !is_barred(child, *at));
         open.map(|(at, place)| Reverse((place.rank(children[child]), child, at))).max()

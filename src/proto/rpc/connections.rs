@@ -11,40 +11,40 @@ use crate::proto::crdt::{Abilities, Ability};
 use crate::proto::wire::values::{EXTENDED, for_released};
 use crate::proto::{ConnId, InstanceId};
 
-/// A choked connection that has been sent this much beside replies is closed: its peer keeps sending and does not read. Replies do not
-/// count, because no requests are handed out for a choked connection.
+/// A choked connection is closed once this many bytes other than replies were queued on it, because its peer keeps sending without reading.
+/// Replies do not count, since no requests from a choked connection are delivered.
 pub(super) const EXCESS_BYTES_MAX: usize = 256 << 20;
 
-/// One message on its way within a node.
+/// A message between the caller and host sides of the same node.
 pub(super) enum Inside {
     Question(Question),
     Answer(Answer),
 }
 
-/// The streams that are open, and what waits to be sent on them.
+/// The open connections and their backlogs.
 pub(super) struct Lines<W> {
     pub(super) open: BTreeMap<ConnId, Line<W>>,
     pub(super) inside: VecDeque<Inside>,
     pub(super) woken: Vec<W>,
     pub(super) broken: Vec<ConnId>,
-    /// The backlog from which a connection is choked, until half of it is left.
+    /// The backlog at which a connection is choked. It stays choked until the backlog has halved.
     pub(super) choked_bytes: usize,
 }
 
 pub(super) struct Line<W> {
-    /// Who is at the other end.
+    /// The node or client at the other end.
     pub(super) peer: InstanceId,
-    /// What it can do.
+    /// The peer's capabilities.
     pub(super) abilities: Abilities,
     pub(super) outgoing: Outgoing,
-    /// Who sends, if it waits.
+    /// The writer task, if it is waiting.
     pub(super) waker: Option<W>,
     pub(super) is_choked: bool,
-    /// What was queued beside replies since it became choked.
+    /// The bytes other than replies that were queued since the connection was choked.
     pub(super) excess_bytes: usize,
-    /// Requests that came on it and have no final answer yet.
+    /// The number of received requests that have no final answer yet.
     pub(super) unanswered: usize,
-    /// This node has said [`Answer::Bye`], and returns further requests.
+    /// Whether this node has sent [`Answer::Bye`], and so returns further requests.
     pub(super) is_parting: bool,
     pub(super) keepalive: Keepalive,
 }
@@ -105,7 +105,7 @@ impl<W> Lines<W> {
         }
     }
 
-    /// Whether the other end of an open connection has an ability.
+    /// Whether the peer of an open connection has a capability.
     fn can(&self, conn: ConnId, ability: Ability) -> bool {
         conn == ConnId::LOCAL || self.open.get(&conn).is_some_and(|line| line.abilities.has(ability))
     }
@@ -132,7 +132,7 @@ impl<W> Lines<W> {
         self.open.get(&conn).is_some_and(|line| line.is_choked)
     }
 
-    /// Whether the backlog of a connection has gone on growing after it was choked.
+    /// Whether the backlog of a connection has reached twice the size at which it choked.
     pub(super) fn is_flooded(&self, conn: ConnId) -> bool {
         self.open.get(&conn).is_some_and(|line| line.outgoing.waiting_bytes() >= 2 * self.choked_bytes)
     }

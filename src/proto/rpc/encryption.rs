@@ -1,7 +1,7 @@
-//! What the frames of a stream for calls are sealed with: a key that no other stream and not the other direction has, and the number of
-//! the frame. So no nonce repeats under a key, and a frame that is recorded, left out or moved opens nowhere.
+//! Encryption of connections for calls. Each connection and direction has its own key, and the nonce is the frame's sequence number. So no
+//! nonce repeats under a key, and a replayed, omitted or reordered frame fails to decrypt.
 //!
-//! The packets of a node take their nonces from one counter, which only the protocol loop may use. These need none of it.
+//! This is independent of the node's packet counter, which only the protocol loop may use.
 
 use std::fmt;
 
@@ -12,20 +12,20 @@ use twox_hash::XxHash3_64;
 use super::Malformed;
 use crate::proto::transport::packet::{CHECKSUM_BYTES, StreamKey, TAG_BYTES};
 
-/// Both directions of one end of a stream.
+/// The ciphers for both directions at one end of a connection.
 #[derive(Clone, Debug)]
 pub struct Seals {
-    /// For what is sent.
+    /// The cipher for outgoing frames.
     pub sending: Sending,
-    /// For what comes.
+    /// The cipher for incoming frames.
     pub hearing: Hearing,
 }
 
-/// Seals what is sent.
+/// Encrypts outgoing frames.
 #[derive(Clone, Debug)]
 pub struct Sending(Way);
 
-/// Opens what comes.
+/// Decrypts incoming frames.
 #[derive(Clone, Debug)]
 pub struct Hearing(Way);
 
@@ -52,7 +52,7 @@ impl fmt::Debug for Way {
 }
 
 impl Seals {
-    /// For the end that has dialled, or for the other one. The first key is for what comes from who dialled.
+    /// Creates the ciphers for the dialling or the accepting end. The first key is for frames from the dialler.
     pub(crate) fn new(keys: Option<[StreamKey; 2]>, has_dialled: bool) -> Self {
         let way = |of_dialler| {
             let key = keys.as_ref().map(|[dialler, acceptor]| if of_dialler { dialler } else { acceptor });
@@ -63,7 +63,7 @@ impl Seals {
 }
 
 impl Sending {
-    /// Seals the next frame.
+    /// Encrypts the next frame, or appends a checksum in plaintext.
     pub fn seal(&mut self, frame: &mut Vec<u8>) {
         let nonce = self.0.next_nonce();
         let Some(cipher) = &self.0.cipher else {
@@ -71,17 +71,17 @@ impl Sending {
         };
         match cipher.encrypt_inout_detached(&nonce.into(), &[], (&mut frame[..]).into()) {
             Ok(tag) => frame.extend_from_slice(&tag),
-            // Only 256 GB are too long to be sealed; if it happens, nothing may leave in plaintext.
+            // Encryption fails only above 256 GB. Even then, nothing may be sent in plaintext.
             Err(_) => frame.clear(),
         }
     }
 }
 
 impl Hearing {
-    /// Opens the next frame, into `opened`.
+    /// Decrypts the next frame into `opened`.
     ///
     /// # Errors
-    /// [`Malformed`] if it is not that: the stream ends with it.
+    /// [`Malformed`] if the frame fails verification. The connection must then be closed.
     pub fn open(&mut self, frame: &[u8], opened: &mut Vec<u8>) -> Result<(), Malformed> {
         let nonce = self.0.next_nonce();
         opened.clear();
@@ -121,8 +121,8 @@ mod tests {
         frame
     }
 
-    /// Goal: what one end seals only the other end opens, once and in order, sealed or not. Method: two frames, then one of them again,
-    /// a changed one, one of the other direction and one of another stream.
+    /// Goal: only the other end accepts a frame, once and in order. Method: two frames and a modified one, with and without keys; then a
+    /// replay, a frame of the other direction and one of another connection.
     #[test]
     fn a_frame_opens_once_in_its_place() {
         let plain = || [true, false].map(|has_dialled| Seals::new(None, has_dialled));
@@ -145,7 +145,7 @@ mod tests {
         }
     }
 
-    /// Goal: no nonce repeats under a key. Method: the keys of both directions of two streams differ, and each counts its frames.
+    /// Goal: no nonce repeats under a key. Method: encrypt the same text many times in both directions of two connections.
     #[test]
     fn no_nonce_repeats_under_a_key() {
         let mut seen = BTreeSet::new();

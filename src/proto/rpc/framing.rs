@@ -1,11 +1,10 @@
-//! What waits to be sent on a stream, and what is put together of it at the other end.
+//! Splits messages into frames for sending, and reassembles them at the other end.
 //!
-//! Messages are cut into chunks, a frame holds as many as are there, and of messages that are larger than one frame each frame holds a
-//! chunk of one: so a large message holds up no small one. Messages of one child that follow a large one wait for it all the same, or
-//! they would overtake it.
+//! A frame holds many small messages and at most one chunk of a large message, so a large message does not block small ones. The exception
+//! is later messages for the same child, which wait so that they don't overtake it.
 //!
-//! A chunk is its length, which counts neither of these two, the number of its message (0: it is whole), and its bytes. A
-//! message that is not whole has its own length before its first byte.
+//! A chunk consists of its payload length, the number of its message (0 for a complete message) and its payload. The payload of a large
+//! message's first chunk begins with the total length.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -16,28 +15,28 @@ use serde::de::DeserializeOwned;
 
 use super::messages::Target;
 
-/// The largest message: a request or a reply, and what goes with it.
+/// The largest message: a request or a reply with its metadata.
 pub const MESSAGE_BYTES_MAX: usize = super::BODY_BYTES_MAX + 2_048;
-/// A larger message is cut into chunks of this size: a millisecond's worth on a slow network.
+/// Larger messages are split into chunks of this size, which takes about a millisecond on a slow network.
 const CHUNK_BYTES: usize = 32 * 1024;
-/// A frame takes another small message while it has fewer bytes.
+/// Small messages are added to a frame until it reaches this size.
 const FRAME_BYTES: usize = 32 * 1024;
-/// What a frame has room for at first: a few messages.
+/// The initial capacity of a frame, enough for a few messages.
 const FIRST_BYTES: usize = 512;
-/// Large messages that one stream may have under way, each way. Others wait for them.
+/// The most large messages in progress per connection and direction. Further ones wait.
 const LARGE_MAX: usize = 8;
 const HEAD_BYTES: usize = 8;
 const LENGTH_BYTES: usize = 4;
 
-/// A stream ends that brings this.
+/// The error for an invalid frame, which ends the connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Malformed;
 
-/// What waits to be sent.
+/// The send queue of a connection.
 #[derive(Debug, Default)]
 pub(super) struct Outgoing {
     small: VecDeque<Vec<u8>>,
-    /// Large messages that are under way, and behind them those that have not begun.
+    /// The large messages in progress, followed by those that have not begun.
     large: VecDeque<Large>,
     numbered: u32,
     waiting_bytes: usize,
@@ -48,22 +47,22 @@ struct Large {
     number: u32,
     bytes: Vec<u8>,
     sent: usize,
-    /// To whom, if others must not overtake it.
+    /// The child, if later messages to it must not overtake this one.
     to: Option<Target>,
     behind: Vec<Vec<u8>>,
 }
 
 impl Outgoing {
-    /// Queues a message. Those to one child keep their order.
+    /// Queues a message. Messages to the same child keep their order.
     pub(super) fn push<M: Serialize>(&mut self, message: &M, to: Option<&Target>) {
         let before = to.and_then(|to| self.large.iter_mut().rev().find(|large| large.to.as_ref() == Some(to)));
         if let Some(large) = before {
-            // Into memory this fails only for lengths that can't be known, which no message has.
+            // Serializing into memory fails only for sequences of unknown length, which no message has.
             let Ok(bytes) = postcard::to_stdvec(message) else { return };
             self.waiting_bytes += bytes.len();
             return large.behind.push(bytes);
         }
-        // Nearly all messages are small, and are written once, to where they are sent from.
+        // Nearly all messages are small, and are serialized directly into their frame.
         let is_small = self.add_small(|frame| {
             let end_max = frame.len() + CHUNK_BYTES;
             postcard::serialize_with_flavor(message, Appending { frame, end_max }).is_ok()
@@ -74,7 +73,7 @@ impl Outgoing {
         }
     }
 
-    /// Has a message written to the end of the last frame. Whatever was written is taken back if that fails.
+    /// Calls `write` to append a message to the last frame. Rolls back and returns `false` if that fails.
     fn add_small(&mut self, write: impl FnOnce(&mut Vec<u8>) -> bool) -> bool {
         if self.small.back().is_none_or(|last| last.len() >= FRAME_BYTES) {
             self.small.push_back(Vec::with_capacity(FIRST_BYTES));
@@ -95,7 +94,7 @@ impl Outgoing {
         is_written
     }
 
-    /// Queues a message that is counted already.
+    /// Queues a message whose size is already counted in `waiting_bytes`.
     fn add(&mut self, bytes: Vec<u8>, to: Option<Target>) {
         if bytes.len() > CHUNK_BYTES {
             self.numbered = self.numbered % (u32::MAX - 1) + 1;
@@ -109,12 +108,12 @@ impl Outgoing {
         }
     }
 
-    /// How much memory it takes, roughly.
+    /// Returns the approximate size of the queue in bytes.
     pub(super) fn waiting_bytes(&self) -> usize {
         self.waiting_bytes
     }
 
-    /// The next frame.
+    /// Returns the next frame to send.
     pub(super) fn next_frame(&mut self) -> Option<Vec<u8>> {
         let mut frame = self.small.pop_front().unwrap_or_default();
         self.waiting_bytes = self.waiting_bytes.saturating_sub(frame.len());
@@ -132,7 +131,7 @@ impl Outgoing {
             self.waiting_bytes = self.waiting_bytes.saturating_sub(chunk.len());
             large.sent = end;
             if large.sent < large.bytes.len() {
-                // In turns, among as many as the other end takes at once.
+                // Round-robin among as many messages as the receiver accepts at once.
                 self.large.insert(self.large.len().min(LARGE_MAX - 1), large);
             } else {
                 self.release(large);
@@ -141,7 +140,7 @@ impl Outgoing {
         (!frame.is_empty()).then_some(frame)
     }
 
-    /// What waited for a message that is sent follows it; behind another large one it waits again.
+    /// Queues the messages that waited behind a sent one. Those behind another large message keep waiting.
     fn release(&mut self, sent: Large) {
         let mut behind = sent.behind.into_iter();
         while let Some(bytes) = behind.next() {
@@ -155,7 +154,7 @@ impl Outgoing {
     }
 }
 
-/// Writes a message to the end of a frame, as far as that may grow.
+/// A postcard flavor that appends to a frame, up to a size limit.
 struct Appending<'a> {
     frame: &'a mut Vec<u8>,
     end_max: usize,
@@ -193,17 +192,17 @@ fn put_chunk(frame: &mut Vec<u8>, number: u32, bytes: &[u8]) {
     frame.extend_from_slice(bytes);
 }
 
-/// Large messages that have come in part.
+/// Reassembles the large messages of a connection.
 #[derive(Debug, Default)]
 pub struct Incoming {
     large: BTreeMap<u32, (usize, Vec<u8>)>,
 }
 
 impl Incoming {
-    /// Takes a frame apart, and gives the messages that are whole now to `take`, in order. Those of a later version are passed over.
+    /// Parses a frame and passes the completed messages to `take`, in order. Unknown messages from later versions are ignored.
     ///
     /// # Errors
-    /// [`Malformed`] if no honest node sends this.
+    /// [`Malformed`] if the frame is invalid.
     pub fn read<M: DeserializeOwned>(&mut self, mut frame: &[u8], mut take: impl FnMut(M)) -> Result<(), Malformed> {
         while !frame.is_empty() {
             if frame.len() < HEAD_BYTES {
@@ -218,7 +217,7 @@ impl Incoming {
         Ok(())
     }
 
-    /// Memory grows only with what has come.
+    /// Adds a chunk of a large message. Memory grows only with the bytes received, not with the announced length.
     fn collect<M: DeserializeOwned>(&mut self, number: u32, mut chunk: &[u8]) -> Result<Option<M>, Malformed> {
         if !self.large.contains_key(&number) {
             if self.large.len() >= LARGE_MAX || chunk.len() < LENGTH_BYTES {
@@ -257,8 +256,8 @@ mod tests {
         vec![mark; length]
     }
 
-    /// Goal: a large message holds up no small one, and no message to a child overtakes one that was sent to it before. Method:
-    /// one of 1 MB and small ones to the same child and to another; every frame is read as it comes.
+    /// Goal: a large message does not block small ones, and messages to the same child keep their order. Method: a 1 MB message, followed
+    /// by others to the same child and to another one.
     #[test]
     fn small_messages_pass_large_ones_but_not_to_the_same_child() {
         let (a, b) = (target("a"), target("b"));
@@ -278,8 +277,8 @@ mod tests {
         assert_eq!(came, [(5, 10), (6, 200_000), (1, 1_000_000), (2, 10), (3, 100_000), (4, 10)]);
     }
 
-    /// Goal: who sends nonsense costs no memory, and a later version's messages are passed over. Method: frames that no honest node
-    /// sends, and one with a message that can't be read between two others.
+    /// Goal: invalid frames are refused without allocating, and a later version's messages are ignored. Method: malformed frames, and an
+    /// undecodable message between two valid ones.
     #[test]
     fn nonsense_is_refused_before_it_costs_anything() {
         let read = |frame: &[u8]| {

@@ -1,10 +1,9 @@
-//! The node of a child: requests wait here until a run takes them, and go back if none will.
+//! The host side of calls. Requests wait in an inbox until a run takes them, and are returned to the caller if no run will.
 //!
-//! At most one run takes a request, and what a run has not taken is known not to have been carried out: so it may be sent again. Of the
-//! requests of one node for one child none overtakes another. When one goes back, all that follow it do, until that node says that it
-//! has heard.
+//! At most one run takes a request. A request that no run has taken was not executed, so it may be sent again. Requests from one node to
+//! one child keep their order: once one is returned, all later ones are returned too, until the caller acknowledges that with `Again`.
 //!
-//! Requests of a choked connection are held: they stay in the inbox, and those of other connections pass them.
+//! Requests from a choked connection are held. They stay in the inbox, and requests from other connections pass them.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -14,19 +13,19 @@ use super::{CheckMark, Happened, Lines, REQUESTS_MAX, WAITING_BYTES_MAX};
 use crate::proto::crdt::BucketMap;
 use crate::proto::{ConnId, Rule, Rules, Time};
 
-/// For so many children requests of one node go back at the same time. One that has heard of none of them never says so.
+/// The most children for which one connection's requests are being returned. This bounds a peer that never acknowledges returns.
 pub(super) const RETURNING_MAX: usize = 1 << 20;
 
-/// What a run takes from its inbox.
+/// A request that a run has taken from its inbox.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Taken {
     /// Where the reply goes.
     pub back: Back,
-    /// What is asked.
+    /// The request.
     pub request: Request,
 }
 
-/// Where the reply to a request goes.
+/// The return address of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Back {
     pub(super) conn: ConnId,
@@ -38,9 +37,9 @@ pub struct Back {
 #[derive(Debug)]
 pub(super) struct Inboxes<W> {
     open: BucketMap<Target, Inbox<W>>,
-    /// For which children requests of a node go back until it has heard of that.
+    /// For each connection, the children whose requests are returned until the caller acknowledges that.
     returning: BTreeMap<ConnId, BTreeSet<Target>>,
-    /// Children whose runs wait although there are requests for them.
+    /// Children whose runs are waiting although their inboxes contain requests.
     held: BTreeSet<Target>,
     rules: Rules,
 }
@@ -50,11 +49,11 @@ struct Inbox<W> {
     run: RunMark,
     waiting: VecDeque<Waiting>,
     bytes: usize,
-    /// Who is to be told when there is room.
+    /// The connections to notify when there is room.
     blocked: VecDeque<ConnId>,
-    /// The run, if it waits.
+    /// The run, if it is waiting.
     waker: Option<W>,
-    /// What the run has dropped unread. If it goes on, it does not take such requests; if it returns `Ok` instead, the next run may.
+    /// Requests that the run has dropped unread. They fail if the run continues, and go to the next run if it returns `Ok`.
     unread: Vec<(Back, Ended)>,
 }
 
@@ -64,12 +63,12 @@ struct Waiting {
     call: CallNo,
     until: Time,
     request: Request,
-    /// Its caller wants to know when it is taken.
+    /// Whether the caller wants to know when the request is taken.
     is_tracked: bool,
 }
 
 impl Ended {
-    /// How a request ends that a run has dropped unread before it failed. It may be why the run failed, so no other run gets it.
+    /// Returns how an unread request ends if its run fails. The request may have caused the failure, so no other run gets it.
     #[must_use]
     pub fn after_failure(self) -> Ended {
         match self {
@@ -80,7 +79,7 @@ impl Ended {
 }
 
 impl<W> Inbox<W> {
-    /// The size of the next request does not count: one that finds room again must not go back for want of it.
+    /// Ignores the size of the next request, so that a request that was invited back is not returned again.
     fn is_full(&self) -> bool {
         self.waiting.len() >= REQUESTS_MAX || self.bytes >= WAITING_BYTES_MAX
     }
@@ -89,7 +88,7 @@ impl<W> Inbox<W> {
         self.waiting.len() <= REQUESTS_MAX / 2 && self.bytes <= WAITING_BYTES_MAX / 2
     }
 
-    /// Takes a request out. Those who wait for room are told one by one, and all of them when nothing is left to take out.
+    /// Removes a request. If there is room, invites one blocked caller, or all of them once the inbox is empty.
     fn remove(&mut self, at: usize, to: &Target, lines: &mut Lines<W>) -> Option<Waiting> {
         let waiting = self.waiting.remove(at)?;
         self.bytes -= waiting.request.body.len();
@@ -111,7 +110,7 @@ impl<W> Inboxes<W> {
         Inboxes { open: BucketMap::default(), returning: BTreeMap::new(), held: BTreeSet::new(), rules }
     }
 
-    /// A run takes requests from now on.
+    /// Opens the inbox of a run.
     pub(super) fn open(&mut self, to: Target, run: RunMark, lines: &mut Lines<W>) -> Option<W> {
         if let Some(inbox) = self.open.get_mut(&to).filter(|inbox| inbox.run == run) {
             return inbox.waker.take();
@@ -130,7 +129,7 @@ impl<W> Inboxes<W> {
         None
     }
 
-    /// A run takes no more.
+    /// Closes the inbox of a run.
     pub(super) fn close(&mut self, to: &Target, run: RunMark, has_failed: bool, lines: &mut Lines<W>) {
         if self.open.get(to).is_some_and(|inbox| inbox.run == run)
             && let Some(mut inbox) = self.open.remove(to)
@@ -158,7 +157,7 @@ impl<W> Inboxes<W> {
         }
     }
 
-    /// A request goes back, and so do those that follow.
+    /// Returns a request to its caller, and marks later ones to be returned too.
     fn give_back_one(&mut self, conn: ConnId, call: CallNo, to: &Target, why: Returned, lines: &mut Lines<W>) {
         if !self.rules.lacks(Rule::ReturnsKeepOrder) {
             let returning = self.returning.entry(conn).or_default();
@@ -170,7 +169,7 @@ impl<W> Inboxes<W> {
         lines.answer(conn, Answer::Returned { call, why });
     }
 
-    /// Takes a question of a node.
+    /// Handles a message from a caller.
     pub(super) fn handle(
         &mut self,
         now: Time,
@@ -208,7 +207,7 @@ impl<W> Inboxes<W> {
                 match self.open.get_mut(&to) {
                     Some(inbox) if !inbox.has_room_again() => {
                         inbox.block(conn, lines);
-                        // A run that waits beside a full inbox has only held requests, which now have to make room.
+                        // If the run is waiting while its inbox is full, all requests are held. Wake it, so that they make room.
                         return inbox.waker.take().map(Happened::Wake);
                     }
                     _ => lines.answer(conn, Answer::Go { to }),
@@ -254,7 +253,7 @@ impl<W> Inboxes<W> {
         inbox.waker.take().map(Happened::Wake)
     }
 
-    /// A run has dropped a request that it had not read.
+    /// Records that a run has dropped a request unread.
     pub(super) fn leave_unread(&mut self, to: &Target, back: Back, how: Ended, lines: &mut Lines<W>) {
         match self.open.get_mut(to).filter(|inbox| inbox.run == back.run) {
             Some(inbox) => {
@@ -262,12 +261,12 @@ impl<W> Inboxes<W> {
                 // Another task may have dropped it while the run already waits for the next one.
                 lines.woken.extend(inbox.waker.take());
             }
-            // The run is over, and nobody has done anything.
+            // The run has ended, and the request was not executed.
             None => self.give_back_one(back.conn, back.call, to, Returned::Closed(back.run.epoch), lines),
         }
     }
 
-    /// The next request for a run. If there is none, `waker` comes back when there is.
+    /// Returns the next request for a run. If there is none, `waker` is woken when there is.
     pub(super) fn take(
         &mut self,
         now: Time,
@@ -305,7 +304,7 @@ impl<W> Inboxes<W> {
         None
     }
 
-    /// Held requests fill an inbox that another caller waits for: they go back.
+    /// Returns held requests to their callers, because they fill an inbox that another caller is waiting for.
     fn make_room(&mut self, to: &Target, lines: &mut Lines<W>) {
         let Some(inbox) = self.open.get_mut(to) else { return };
         let (held, blocked) = (std::mem::take(&mut inbox.waiting), std::mem::take(&mut inbox.blocked));
@@ -316,7 +315,7 @@ impl<W> Inboxes<W> {
         blocked.into_iter().for_each(|conn| lines.answer(conn, Answer::Go { to: to.clone() }));
     }
 
-    /// A run may take nothing until [`release`](Self::release).
+    /// Makes a run wait until [`release`](Self::release).
     pub(super) fn hold(&mut self, to: &Target, run: RunMark, waker: W) {
         if let Some(inbox) = self.open.get_mut(to).filter(|inbox| inbox.run == run) {
             inbox.waker = Some(waker);
@@ -324,7 +323,7 @@ impl<W> Inboxes<W> {
         }
     }
 
-    /// Wakes the runs whose requests were held, the earliest deadline first: the first few may choke the connection again.
+    /// Wakes the runs whose requests were held, earliest deadline first, because the first few may choke the connection again.
     pub(super) fn release(&mut self, lines: &mut Lines<W>) {
         let mut runs = Vec::new();
         for to in std::mem::take(&mut self.held) {
@@ -336,13 +335,13 @@ impl<W> Inboxes<W> {
         lines.woken.extend(runs.into_iter().map(|(_, waker)| waker));
     }
 
-    /// The node at the other end of a stream is gone, or wants nothing more.
+    /// Cleans up after a caller whose connection has ended.
     pub(super) fn caller_gone(&mut self, conn: ConnId, lines: &mut Lines<W>) {
         self.returning.remove(&conn);
         self.release(lines);
     }
 
-    /// How many inboxes are open.
+    /// Returns the number of open inboxes.
     pub(super) fn len(&self) -> usize {
         self.open.len()
     }

@@ -1,10 +1,10 @@
-//! Keepalives: telling a dead connection from a busy peer.
+//! Keepalives, which distinguish a dead connection from a busy peer.
 //!
 //! Connections are served by the runtime of the children, so a missing `Pong` may only mean that a child blocks its thread. The caller
-//! therefore also asks the peer's protocol loop, by datagram, whether the connection's task is running. Only a connection that stays
-//! silent while its task runs is dead. `TCP_USER_TIMEOUT` can't make that distinction: it also fires when a busy peer's window is full.
+//! therefore also asks the peer's protocol loop, by datagram, whether the connection's task is running. Only a connection that stays silent
+//! while its task runs is dead. `TCP_USER_TIMEOUT` can't make that distinction: it also fires when a busy peer's window is full.
 //!
-//! Ticks are counted rather than time, so a caller that was paused itself blames nobody.
+//! Silence is measured in ticks rather than time, so a caller that was paused does not blame its peers.
 
 use std::time::Duration;
 
@@ -14,19 +14,18 @@ use crate::proto::{ConnId, Time};
 
 /// How often a member checks a connection that it has dialled.
 const TICK: Duration = Duration::from_secs(1);
-/// The same while it makes no calls.
+/// The interval while it makes no calls.
 const IDLE_TICK: Duration = Duration::from_secs(3);
-/// From this many silent ticks on, the peer's protocol loop is asked.
+/// The number of silent ticks after which the peer's protocol loop is asked.
 const CHECK_AFTER: u32 = 2;
-/// A member of 0.1.1 can't be asked. From this many silent ticks on it is assumed not to be busy.
+/// The number of silent ticks after which a 0.1.1 member, which can't be asked, is assumed not to be busy.
 const ASSUME_AFTER: u32 = 9;
-/// A connection is dead when it has been silent in this many ticks in which its task ran. One would not do: a task may run between two
-/// long blocks without having read anything.
+/// A connection is dead after this many silent ticks in which the peer's task ran. One is not enough, because a task may run between two
+/// long blocks without reading anything.
 const CONFIRMATIONS: u32 = 3;
-/// A `Ping` waits behind whatever is being uploaded, which takes long on a slow link. So the receiver of this many bytes sends a `Pong`
-/// unasked,
+/// The receiver sends an unsolicited `Pong` after this many bytes, because a `Ping` can wait long behind an upload on a slow link.
 const PROGRESS_BYTES: usize = 4_096;
-/// at most this often.
+/// The shortest interval between unsolicited `Pong`s.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The keepalive state of one end of a connection.
@@ -49,8 +48,8 @@ impl<C, W> Calls<C, W> {
         self.settle(now, &unsure);
     }
 
-    /// Checks a connection that this node has dialled to a member. `has_heard` says whether any byte has come since the last tick.
-    /// Returns the time until the next tick, or `None` if the connection is dead; it is then replaced.
+    /// Checks a connection that this node has dialled to a member. `has_heard` says whether any byte has arrived since the last tick.
+    /// Returns the time until the next tick, or `None` if the connection is dead and is being replaced.
     pub fn tick(&mut self, now: Time, conn: ConnId, has_heard: bool) -> Option<Duration> {
         let Some(line) = self.lines.open.get_mut(&conn) else { return Some(TICK) };
         let (host, keepalive, made) = (line.peer, &mut line.keepalive, self.lanes.made);
@@ -63,7 +62,7 @@ impl<C, W> Calls<C, W> {
         keepalive.confirmations += u32::from(std::mem::take(&mut keepalive.is_confirmed));
         if keepalive.confirmations >= CONFIRMATIONS {
             self.closed(now, conn);
-            // Dialled even if no call waits: the new connection tells the peer that the old one is over.
+            // Dial even if no call is waiting, because the new connection tells the peer that the old one is abandoned.
             self.lanes.conn_to(host, &mut self.outputs);
             return None;
         }
@@ -76,7 +75,7 @@ impl<C, W> Calls<C, W> {
         Some(TICK)
     }
 
-    /// The answer to [`CallOutput::Check`]: the task at the other end of this connection is running, or there is none.
+    /// Answers [`CallOutput::Check`]: the peer's task for this connection is running, or no longer exists.
     pub fn peer_is_running(&mut self, conn: ConnId) {
         if let Some(Keepalive { silent_ticks, is_confirmed, .. }) =
             self.lines.open.get_mut(&conn).map(|line| &mut line.keepalive)
@@ -85,7 +84,7 @@ impl<C, W> Calls<C, W> {
         }
     }
 
-    /// So many bytes were read from an accepted connection, whether or not they complete a message.
+    /// Counts bytes read from an accepted connection, whether or not they complete a message.
     pub fn note_progress(&mut self, now: Time, conn: ConnId, read: usize) {
         let Some((bytes, reported)) = self.lines.open.get_mut(&conn).map(|line| &mut line.keepalive.progress) else {
             return;

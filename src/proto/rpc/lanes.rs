@@ -1,7 +1,7 @@
-//! The node that calls: what it asks of each child, in order.
+//! The caller side of calls: an ordered queue of requests, called a lane, for each child.
 //!
-//! A request leaves when it is known where its child runs, and is kept until it is answered. Nobody sends a request again that may
-//! have reached a run: only one that came back is known not to have.
+//! A request is sent once the child's node is known, and is kept until it is answered. A request that may have reached a run is never sent
+//! again. Only a returned request is known not to have reached one.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound::{Excluded, Unbounded};
@@ -16,42 +16,42 @@ use crate::error::{CallError, InDoubt, Unavailable, Undelivered};
 use crate::proto::crdt::BucketMap;
 use crate::proto::{ConnId, Dot, Epoch, InstanceId, Rule, Rules, Time};
 
-/// The first pause before a child is sought again that was not where it should be. It doubles each time.
+/// The first delay before looking up a child again that was not where it was expected. It doubles each time.
 const PAUSE_MIN: Duration = Duration::from_millis(1);
-/// The longest.
+/// The longest such delay.
 const PAUSE_MAX: Duration = Duration::from_millis(64);
-/// Lives of one child that are remembered to be over.
+/// The most ended versions that are remembered per child.
 const LIVES_MAX: usize = 4;
-/// After so many tries in a row, about 2 s, a run that this node has never heard of otherwise is forgotten.
+/// After this many consecutive tries, about 2 s, the lane forgets a run that this node does not otherwise know.
 const UNKNOWN_MARK_TRIES: u32 = 32;
 
 /// Where requests for a child go.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Route {
-    /// Nobody has asked.
+    /// Not looked up yet.
     Unknown,
-    /// It was asked where the child runs.
+    /// A lookup is in progress.
     Sought,
     /// To this node.
     To(InstanceId),
-    /// Some came back from this stream of a node. None leaves until that one says that it has seen all that were on their way.
+    /// The host has returned requests on this connection. Nothing is sent until it confirms that it has seen all that were in flight.
     Halted(ConnId, Next),
 }
 
-/// What follows when it has said so.
+/// What a halted lane does after the host's confirmation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Next {
-    /// They go to the same run.
+    /// Send the requests to the same node.
     Same(InstanceId),
-    /// The child runs elsewhere, or will run anew: in another run than this one, if it is known.
+    /// Look the child up again, excluding this run if it is known. The child has moved or is restarting.
     Seek(Option<Epoch>),
 }
 
-/// Everything that this node asks of one child.
+/// This node's calls to one child.
 #[derive(Debug)]
 struct Lane {
     route: Route,
-    /// Calls that have not left, or came back.
+    /// Calls that are unsent or were returned.
     waiting: BTreeSet<CallNo>,
     calls: usize,
     handles: usize,
@@ -59,13 +59,13 @@ struct Lane {
     seen: Option<RunMark>,
     /// The last call that was made before that run first replied. Later ones carry its mark.
     seen_after: CallNo,
-    /// Lives that ended before that one began.
+    /// Versions that ended before that run's version began.
     over: SmallVec<[Dot; 1]>,
-    /// How often in a row it was sought in vain.
+    /// The number of consecutive lookups that did not lead to a reply.
     tries: u32,
-    /// Why requests wait.
+    /// Why the requests are waiting.
     why: Undelivered,
-    /// A stream that is about to be closed, and how many requests there may not be taken yet. Those that follow must not overtake them on another.
+    /// A draining connection, and how many requests on it may still be untaken. Later requests must not overtake them on another one.
     behind: Option<(ConnId, u32)>,
 }
 
@@ -92,8 +92,8 @@ impl Lane {
         self.handles == 0 && self.calls == 0
     }
 
-    /// Takes note of a run that replies to a call, when `made` calls were made. Says whether it may: none that is older than one before
-    /// it does.
+    /// Records that `run` has replied to `call`, where `made` is the number of calls so far. Returns `false` if a later run has already
+    /// replied, in which case the reply must be rejected.
     fn hears(&mut self, run: &RunMark, call: CallNo, made: CallNo) -> bool {
         let Some(seen) = self.seen.replace(*run).filter(|seen| seen != run) else { return true };
         if seen.is_of_life_of(run) {
@@ -105,7 +105,7 @@ impl Lane {
             self.seen = Some(seen);
             return false;
         } else {
-            // The life of a start-up child can come back. The node that has compared it with the mark of this call knows better.
+            // A version of a start-up child can return. The host has compared it with this call's mark, and knows better.
             self.over.retain(|life| *life != run.life);
             if self.over.len() == LIVES_MAX {
                 self.over.remove(0);
@@ -116,7 +116,7 @@ impl Lane {
         true
     }
 
-    /// Has somebody find out where the child runs, in another run than this one.
+    /// Requests a lookup of the child, excluding the run `not`.
     fn seek<C, W>(&mut self, to: &Target, not: Option<Epoch>, out: &mut Outputs<C, W>) {
         self.route = Route::Sought;
         let pause = match self.tries.checked_sub(1) {
@@ -129,15 +129,15 @@ impl Lane {
 
 #[derive(Debug)]
 struct Call<C> {
-    /// `None` if it is made for a client.
+    /// `None` if the call is relayed for a client.
     caller: Option<C>,
     to: Target,
     request: Request,
     until: Time,
-    /// On which stream it left.
+    /// The connection on which it was sent.
     sent: Option<ConnId>,
     is_withdrawn: bool,
-    /// Its client wants to know when it is taken.
+    /// Whether its client wants to know when it is taken.
     is_tracked: bool,
 }
 
@@ -148,18 +148,18 @@ impl<C> Call<C> {
     }
 }
 
-/// A node to which calls go.
+/// A node that this one calls.
 #[derive(Debug, Default)]
 struct Host {
     conn: Option<ConnId>,
-    /// Children that have something for it: until the stream is open, or takes more.
+    /// The children whose requests wait for the connection to open or to unchoke.
     lanes: BTreeSet<Target>,
-    /// Whose turn was last.
+    /// The child that was served last.
     last: Option<Target>,
 }
 
 impl Host {
-    /// Takes the next child in turn: none is passed over for good while the stream is busy.
+    /// Removes the next child in round-robin order, so that none starves while the connection is busy.
     fn next_lane(&mut self) -> Option<Target> {
         let following = self.last.as_ref().and_then(|last| self.lanes.range((Excluded(last), Unbounded)).next());
         let next = following.or_else(|| self.lanes.first())?.clone();
@@ -169,20 +169,20 @@ impl Host {
     }
 }
 
-/// A stream on which nothing more leaves.
+/// A draining connection, on which no new requests are sent.
 #[derive(Debug)]
 struct Parting {
     host: InstanceId,
-    /// How many calls are not answered there.
+    /// The number of unanswered calls on it.
     open: usize,
-    /// Requests there that may still wait in an inbox, including those whose callers have given up since.
+    /// Its requests that may still wait in an inbox, including those whose callers have given up since.
     untaken: BTreeMap<CallNo, Target>,
 }
 
-/// How a call has ended that was made for a client.
+/// The result of a call that was relayed for a client.
 pub(super) type Relayed = Result<(RunMark, Bytes), CallError>;
 
-/// Every call of this node.
+/// All outgoing calls of this node.
 #[derive(Debug)]
 pub(super) struct Lanes<C> {
     me: InstanceId,
@@ -191,9 +191,9 @@ pub(super) struct Lanes<C> {
     hosts: BTreeMap<InstanceId, Host>,
     parting: BTreeMap<ConnId, Parting>,
     pub(super) made: CallNo,
-    /// Calls for clients that have ended.
+    /// Relayed calls that have ended.
     pub(super) relayed: VecDeque<(CallNo, Relayed)>,
-    /// Tracked calls for clients that were taken.
+    /// Tracked relayed calls that were taken.
     pub(super) taken: VecDeque<CallNo>,
     rules: Rules,
 }
@@ -214,12 +214,12 @@ impl<C> Lanes<C> {
         }
     }
 
-    /// How many calls wait for an answer.
+    /// Returns the number of pending calls.
     pub(super) fn len(&self) -> usize {
         self.calls.len()
     }
 
-    /// Somebody may call this child, now or later.
+    /// Counts a handle to a child, which keeps its lane alive.
     pub(super) fn hold(&mut self, to: &Target) {
         self.lanes.get_or_insert_with(to, Lane::default).handles += 1;
     }
@@ -249,7 +249,7 @@ impl<C> Lanes<C> {
         let is_first = lane.waiting.is_empty() && lane.behind.is_none();
         let mut call =
             Call { caller, to: to.clone(), request, until, sent: None, is_withdrawn: false, is_tracked: false };
-        // Most calls leave at once, and need not be put in line and taken out again.
+        // Fast path: most calls are sent at once, without being queued.
         if is_first
             && let Route::To(host) = route
             && let Some(conn) = self.open_conn_to(host, lines)
@@ -267,7 +267,7 @@ impl<C> Lanes<C> {
         no
     }
 
-    /// A client that is about to call a child has had a reply from this run, maybe through another node.
+    /// Records that a client has had a reply from this run, possibly through another node.
     pub(super) fn note_seen(&mut self, to: &Target, run: RunMark) {
         let lane = self.lanes.get_or_insert_with(to, Lane::default);
         if lane.seen.is_none_or(|seen| seen.is_of_life_of(&run)) {
@@ -280,14 +280,14 @@ impl<C> Lanes<C> {
         self.lanes.get(to).is_some_and(|lane| lane.seen.as_ref() == Some(run))
     }
 
-    /// Forgets a run whose life has died with all nodes that knew of it. No node will ever say that it is over.
+    /// Forgets a run whose version was lost with all nodes that knew it, since no node will ever report that it has ended.
     pub(super) fn drop_unknown_mark(&mut self, to: &Target, check_mark: CheckMark<'_>) {
         if let Some(lane) = self.lanes.get_mut(to).filter(|lane| lane.tries >= UNKNOWN_MARK_TRIES) {
             lane.seen.take_if(|seen| seen.epoch.birth != 0 && check_mark(to, seen) == MarkState::Unknown);
         }
     }
 
-    /// Finds out when the request of a client is taken, wherever it is sent.
+    /// Requests a notification when a client's request is taken, wherever it is sent.
     pub(super) fn track<W>(&mut self, no: CallNo, lines: &mut Lines<W>) {
         let Some(call) = self.calls.get_mut(&no) else { return };
         call.is_tracked = true;
@@ -296,7 +296,7 @@ impl<C> Lanes<C> {
         }
     }
 
-    /// Where requests to a node can leave now, if they can.
+    /// Returns the connection to a node, if it is open and not choked.
     fn open_conn_to<W>(&self, host: InstanceId, lines: &Lines<W>) -> Option<ConnId> {
         if host == self.me {
             return Some(ConnId::LOCAL);
@@ -304,7 +304,7 @@ impl<C> Lanes<C> {
         self.hosts.get(&host)?.conn.filter(|conn| !lines.is_choked(*conn))
     }
 
-    /// Sends what waits for a child if it can leave, or sees to it that it can.
+    /// Sends the waiting requests for a child, or starts the lookup or connection that they need.
     fn advance<W>(&mut self, now: Time, to: &Target, lines: &mut Lines<W>, out: &mut Outputs<C, W>) {
         let can_go = |lane: &&mut Lane| !lane.waiting.is_empty() && lane.behind.is_none();
         let Some(lane) = self.lanes.get_mut(to).filter(can_go) else { return };
@@ -344,7 +344,7 @@ impl<C> Lanes<C> {
         }
     }
 
-    /// The stream to a node, which is dialled if there is none.
+    /// Returns the connection to a node. If there is none, dials it and returns `None`.
     pub(super) fn conn_to<W>(&mut self, host: InstanceId, out: &mut Outputs<C, W>) -> Option<ConnId> {
         if let Some(known) = self.hosts.get(&host) {
             return known.conn;
@@ -358,7 +358,7 @@ impl<C> Lanes<C> {
         self.hosts.entry(host).or_default();
     }
 
-    /// It was found out where a child runs, or that it does not.
+    /// Handles the result of a lookup.
     pub(super) fn found<W>(
         &mut self,
         now: Time,
@@ -390,7 +390,7 @@ impl<C> Lanes<C> {
         }
     }
 
-    /// A stream to a node is open.
+    /// Handles a newly opened connection to a node.
     pub(super) fn opened<W>(
         &mut self,
         now: Time,
@@ -404,8 +404,8 @@ impl<C> Lanes<C> {
         self.go_on(now, host, lines, out);
     }
 
-    /// Tells a node that this one has no other stream to it, if that is so. What was lost with one may still be on its way there, and would
-    /// come behind what is sent now.
+    /// Tells a node that all earlier connections are abandoned, unless one is draining. Requests on a lost connection may still be in
+    /// transit, and would otherwise arrive after newer ones.
     fn begin_anew<W>(&self, host: InstanceId, lines: &mut Lines<W>) {
         let parts = self.parting.values().any(|parting| parting.host == host);
         if let Some(conn) = self.hosts.get(&host).and_then(|host| host.conn).filter(|_| !parts) {
@@ -413,14 +413,14 @@ impl<C> Lanes<C> {
         }
     }
 
-    /// A stream takes more again.
+    /// Resumes sending on a connection that is no longer choked.
     pub(super) fn drained<W>(&mut self, now: Time, conn: ConnId, lines: &mut Lines<W>, out: &mut Outputs<C, W>) {
         if let Some(host) = self.host_on(conn) {
             self.go_on(now, host, lines, out);
         }
     }
 
-    /// The node to which requests go on this stream.
+    /// Returns the node that this connection is currently used for.
     fn host_on(&self, conn: ConnId) -> Option<InstanceId> {
         self.hosts.iter().find(|(_, host)| host.conn == Some(conn)).map(|(&host, _)| host)
     }
@@ -431,7 +431,7 @@ impl<C> Lanes<C> {
         Some(host)
     }
 
-    /// Sends what waits for the stream to a node, until it takes no more.
+    /// Sends the requests that wait for a node, until its connection chokes.
     fn go_on<W>(&mut self, now: Time, host: InstanceId, lines: &mut Lines<W>, out: &mut Outputs<C, W>) {
         while let Some(known) = self.hosts.get_mut(&host)
             && known.conn.is_some_and(|conn| !lines.is_choked(conn))
@@ -441,7 +441,7 @@ impl<C> Lanes<C> {
         }
     }
 
-    /// A node can't be reached: its children are sought again.
+    /// Looks up the children of an unreachable node again.
     pub(super) fn unreachable<W>(
         &mut self,
         now: Time,
@@ -454,7 +454,7 @@ impl<C> Lanes<C> {
         }
     }
 
-    /// No request goes to a node any more until a child is found there again.
+    /// Stops routing requests to a node until a lookup finds a child there again.
     pub(super) fn forget_host<W>(
         &mut self,
         now: Time,
@@ -466,7 +466,7 @@ impl<C> Lanes<C> {
         self.reroute(now, |route| route == Route::To(host), lines, out);
     }
 
-    /// Nothing more is asked on this stream. It is closed when all is answered that was.
+    /// Drains a connection. It takes no new requests, and is closed when all sent ones are answered.
     pub(super) fn part<W>(&mut self, now: Time, conn: ConnId, lines: &mut Lines<W>, out: &mut Outputs<C, W>) {
         let Some(host) = self.forget_host_on(conn) else { return };
         let mut untaken = BTreeMap::new();
@@ -484,7 +484,7 @@ impl<C> Lanes<C> {
         self.reroute(now, |route| route == Route::To(host), lines, out);
     }
 
-    /// A call is answered that had left on this stream.
+    /// Counts an answered call, and closes its connection if that has finished draining.
     fn note_answered<W>(&mut self, conn: Option<ConnId>, out: &mut Outputs<C, W>) {
         let Some(conn) = conn else { return };
         let Some(Parting { open, .. }) = self.parting.get_mut(&conn) else { return };
@@ -495,7 +495,7 @@ impl<C> Lanes<C> {
         }
     }
 
-    /// This node leaves: calls that wait end.
+    /// Ends all unsent calls, because this node is leaving.
     pub(super) fn leave<W>(&mut self, out: &mut Outputs<C, W>) {
         let waiting: Vec<_> = self.calls.iter().filter(|(_, call)| call.sent.is_none()).map(|(&no, _)| no).collect();
         for no in waiting {
@@ -503,7 +503,7 @@ impl<C> Lanes<C> {
         }
     }
 
-    /// A stream has ended. What a run may have got is in doubt.
+    /// Handles the end of a connection. Calls that were sent on it end as in doubt.
     pub(super) fn closed<W>(&mut self, now: Time, conn: ConnId, lines: &mut Lines<W>, out: &mut Outputs<C, W>) {
         let parted = self.parting.remove(&conn);
         let host = self.forget_host_on(conn);
@@ -556,7 +556,7 @@ impl<C> Lanes<C> {
         }
     }
 
-    /// The node of a child has answered.
+    /// Handles a message from a host.
     pub(super) fn handle<W>(
         &mut self,
         now: Time,
@@ -609,8 +609,8 @@ impl<C> Lanes<C> {
         }
     }
 
-    /// A request is taken or answered. If it was the last one to its child on a stream that is about to be closed, that child is named:
-    /// what waits for it can't overtake anything any more.
+    /// Notes that a request was taken or answered. If it was its child's last one on a draining connection, returns that child, whose
+    /// waiting requests can now be sent without overtaking any.
     fn catch_up(&mut self, conn: ConnId, call: CallNo) -> Option<Target> {
         let to = self.parting.get_mut(&conn)?.untaken.remove(&call)?;
         let behind = &mut self.lanes.get_mut(&to)?.behind;
@@ -618,7 +618,7 @@ impl<C> Lanes<C> {
         behind.take_if(|(_, untaken)| *untaken == 0).map(|_| to)
     }
 
-    /// The lane of a call that has left on this stream and is not answered.
+    /// Returns the lane of a pending call that was sent on this connection.
     fn lane_of(&mut self, conn: ConnId, call: CallNo) -> Option<&mut Lane> {
         let call = self.calls.get(&call).filter(|call| call.sent == Some(conn))?;
         self.lanes.get_mut(&call.to)
@@ -657,7 +657,7 @@ impl<C> Lanes<C> {
         self.note_answered(conn, out);
     }
 
-    /// The time of a call is nearly up: it ends, or its node is asked to say whether a run has it.
+    /// Withdraws a call that is about to time out. An unsent call ends, and for a sent one the host is asked to drop the request.
     pub(super) fn withdraw<W>(&mut self, no: CallNo, lines: &mut Lines<W>, out: &mut Outputs<C, W>) {
         let Some(call) = self.calls.get_mut(&no) else { return };
         match call.sent {
@@ -673,7 +673,7 @@ impl<C> Lanes<C> {
         }
     }
 
-    /// Nobody waits for a call any more.
+    /// Ends a call whose caller has stopped waiting.
     pub(super) fn give_up<W>(&mut self, no: CallNo, lines: &mut Lines<W>, out: &mut Outputs<C, W>) {
         self.withdraw(no, lines, out);
         if let Some(Call { to, sent: Some(conn), .. }) = self.calls.get(&no) {
@@ -689,7 +689,7 @@ impl<C> Lanes<C> {
         lane.calls -= 1;
         match caller {
             Some(caller) => out.push_back(CallOutput::Ended { caller, result }),
-            // A reply that counts is always that of the latest run.
+            // An accepted reply is always from the latest run.
             None => self.relayed.push_back((no, result.map(|body| (lane.seen.unwrap_or(RunMark::NONE), body)))),
         }
         if lane.is_unused() {

@@ -1,6 +1,6 @@
-//! What callers and the nodes of their children tell each other, on streams of their own.
+//! The messages between callers and hosts, which travel on dedicated connections.
 //!
-//! New variants go to the end of their enum: whoever does not know one passes over it.
+//! Add new variants at the end of their enum. A receiver ignores variants that it does not know.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -10,7 +10,7 @@ use crate::proto::crdt::{ChildKey, Key};
 use crate::proto::{Dot, Epoch, InstanceId, ScopeId};
 use crate::spec::{ChildId, NAME_BYTES_MAX};
 
-/// A child as callers name it. Ordered by the hash of its id first.
+/// The address of a child: its scope and id. Targets are ordered by the hash of the id first.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Target {
     key: ChildKey,
@@ -18,17 +18,17 @@ pub struct Target {
 }
 
 impl Target {
-    /// The child of this id in a scope.
+    /// Creates the target for a child in a scope.
     pub fn new(scope: ScopeId, id: ChildId) -> Self {
         Target { key: ChildKey::new(id), scope }
     }
 
-    /// Its scope.
+    /// Returns the scope.
     pub fn scope(&self) -> ScopeId {
         self.scope
     }
 
-    /// Its id.
+    /// Returns the child's id.
     pub fn id(&self) -> &ChildId {
         self.key.id()
     }
@@ -44,122 +44,122 @@ impl Key for Target {
     }
 }
 
-/// One run of a child, as it can be compared with others.
+/// Identifies a run of a child, so that runs can be compared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RunMark {
-    /// The write that began its life. An epoch alone does not tell lives apart: births fall while members live.
+    /// The write that created its version. An epoch alone can't distinguish versions, because logical clocks can fall while members live.
     pub life: Dot,
     /// Its epoch.
     pub epoch: Epoch,
 }
 
 impl RunMark {
-    /// Stands in replies that come from no run of a child.
+    /// The mark in replies that do not come from a run.
     pub const NONE: RunMark =
         RunMark { life: Dot { writer: InstanceId::LOWEST, n: 0 }, epoch: Epoch { birth: 0, run: 0 } };
 
-    /// Whether both are of one life. A node that writes the record of a child in another form gives it another dot.
+    /// Whether both runs are of the same version. The dots may differ, because re-encoding a child's record gives it a new dot.
     pub fn is_of_life_of(&self, other: &RunMark) -> bool {
         self.life == other.life || self.epoch.birth == other.epoch.birth && self.epoch.birth != 0
     }
 }
 
-/// What a node knows about the run that a caller has last had a reply from.
+/// What a node knows about the run that last replied to a caller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MarkState {
-    /// The node can't be asked at the moment.
+    /// The node's state can't be read at the moment.
     Unsure,
-    /// It has never heard of that run: its state lags, or the run belonged to an earlier cluster.
+    /// The node does not know the run: its state lags, or the run belonged to an earlier cluster.
     Unknown,
-    /// The run belongs to a life that has ended.
+    /// The run belongs to a version that has ended.
     Over,
-    /// It belongs to the current life, in which this is its mark.
+    /// The run belongs to the current version, and has this mark in it.
     Live(RunMark),
 }
 
-/// The name of a request, by which a child tells what is asked of it: 1 to 255 bytes of text. Most take no memory of their own.
+/// The name by which a child dispatches a request: 1 to 255 bytes of text. Most names need no allocation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RequestName(ChildId);
 
 impl RequestName {
-    /// `None` unless it has as many bytes as a name may have.
+    /// Creates a name, or returns `None` if its length is invalid.
     pub fn new(name: &str) -> Option<Self> {
         ChildId::new(name).ok().map(RequestName)
     }
 
-    /// The most bytes that a name may have.
+    /// The longest name, in bytes.
     pub const BYTES_MAX: usize = NAME_BYTES_MAX;
 
-    /// Its bytes, which are text if an honest node has sent them.
+    /// Returns the bytes of the name. They are UTF-8 if a correct node sent them.
     pub fn as_bytes(&self) -> &[u8] {
         self.0.as_bytes()
     }
 }
 
-/// What is asked of a child.
+/// A request to a child.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Request {
-    /// What.
+    /// The name of the request.
     pub name: RequestName,
-    /// With which arguments.
+    /// The encoded arguments.
     pub body: Bytes,
-    /// Whether a reply is awaited, or only that a run has taken it.
+    /// Whether the caller waits for a reply, or only until a run has taken the request.
     pub wants_reply: bool,
 }
 
-/// The number of a call: unique for the node that makes it, and higher than that of every call that it made before.
+/// The number of a call. Each node numbers its calls in increasing order.
 pub type CallNo = u64;
 
-/// From who calls.
+/// A message from a caller to a host.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Question {
     /// A request.
     Ask {
-        /// Its number.
+        /// The number of the call.
         call: CallNo,
-        /// To whom.
+        /// The child.
         to: Target,
-        /// For how many milliseconds somebody waits for it.
+        /// The remaining timeout, in milliseconds.
         left_ms: u32,
-        /// The latest run that has replied to this node.
+        /// The latest run that has replied to the caller's node.
         seen: Option<RunMark>,
-        /// What.
+        /// The request.
         request: Request,
     },
-    /// Nobody waits for this request any more.
+    /// Drop this request unless a run has taken it.
     Withdraw {
-        /// Which one.
+        /// The number of the call.
         call: CallNo,
-        /// To whom it was.
+        /// The child.
         to: Target,
     },
-    /// It was heard that requests came back; those that follow are new. May they come?
+    /// Acknowledges that requests were returned, and asks for [`Answer::Go`] to send again.
     Again {
-        /// To whom they are.
+        /// The child.
         to: Target,
     },
-    /// Every other stream of this node is over: what is still on its way there is not to be carried out.
+    /// The caller has abandoned all its other connections. Requests that are still in transit on them must not be executed.
     Anew,
-    /// The call has ended, whether or not a run has its request. That matters only to a node that has passed it on.
+    /// The call has ended, whether or not a run has its request. This matters only to a relaying node.
     GiveUp {
-        /// Which one.
+        /// The number of the call.
         call: CallNo,
-        /// To whom it was.
+        /// The child.
         to: Target,
     },
     /// A keepalive: the caller has received nothing for a while.
     Ping,
     /// Asks for [`Answer::Taken`] when this request no longer waits in an inbox. Only to peers with `Ability::CallChecks`.
     Track {
-        /// Which request.
+        /// The number of the call.
         call: CallNo,
-        /// Its child.
+        /// The child.
         to: Target,
     },
 }
 
 impl Question {
-    /// The child that it is about, if any.
+    /// Returns the child that the message is about, if any.
     pub fn target(&self) -> Option<&Target> {
         match self {
             Question::Ask { to, .. }
@@ -172,62 +172,62 @@ impl Question {
     }
 }
 
-/// From the node of a child.
+/// A message from a host to a caller.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Answer {
-    /// A run has replied, or taken what wants no reply.
+    /// A run has replied, or has taken a request that needs no reply.
     Replied {
-        /// To which request.
+        /// The number of the call.
         call: CallNo,
-        /// Which run.
+        /// The run that replied.
         run: RunMark,
-        /// What.
+        /// The encoded reply.
         body: Bytes,
     },
-    /// No run has got this request or will get it: it may be sent again.
+    /// No run has taken this request or will take it, so it may be sent again.
     Returned {
-        /// Which one.
+        /// The number of the call.
         call: CallNo,
-        /// Why.
+        /// The reason.
         why: Returned,
     },
-    /// A run got this request, and it has ended without a reply.
+    /// The request has ended without a reply, and must not be sent again.
     Ended {
-        /// Which one.
+        /// The number of the call.
         call: CallNo,
-        /// How.
+        /// The reason.
         how: Ended,
     },
-    /// Requests for this child may come again.
+    /// The caller may send requests for this child again.
     Go {
-        /// For which one.
+        /// The child.
         to: Target,
     },
-    /// Nothing more is to be asked on this stream: its node leaves, or has dropped its key.
+    /// The caller must send no new requests on this connection, because the host is leaving or has dropped the connection's key.
     Bye,
-    /// A request of a client that was passed on has brought no reply.
+    /// A request that was relayed for a client has failed.
     Failed {
-        /// Which one.
+        /// The number of the call.
         call: CallNo,
-        /// Why.
+        /// The error.
         error: CallError,
     },
-    /// To a `Ping`, or unasked to show that a long upload makes progress.
+    /// Answers a `Ping`, or shows unsolicited that a long upload is making progress.
     Pong,
-    /// To a `Track`: no later request can overtake this one. Its final answer is sent separately.
+    /// Answers a `Track`: no later request can overtake this one. Its final answer is sent separately.
     Taken {
-        /// Which request.
+        /// The number of the call.
         call: CallNo,
     },
 }
 
 impl Answer {
-    /// What a node that leaves says to a client, so that it sends a request to another node.
+    /// Returns the answers by which a leaving node makes a client send a request to another node.
     pub fn ask_elsewhere(call: CallNo) -> [Answer; 2] {
         [Answer::Bye, Answer::Returned { call, why: Returned::Behindhand }]
     }
 
-    /// The request whose final answer it is, if any.
+    /// Returns the call for which this is the final answer, if any.
     pub(super) fn call(&self) -> Option<CallNo> {
         match self {
             Answer::Replied { call, .. }
@@ -239,37 +239,37 @@ impl Answer {
     }
 }
 
-/// Why a request comes back.
+/// Why a request was returned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Returned {
-    /// Nobody takes requests for the child here, now: it runs elsewhere, is starting, or never looks.
+    /// The child has no inbox on this node: it runs elsewhere, is starting, or does not accept requests.
     NoInbox,
-    /// This run takes no more.
+    /// This run has closed its inbox.
     Closed(Epoch),
-    /// Its inbox is full.
+    /// The inbox is full.
     Full,
-    /// The run here is older than one that has replied, or its node has yet to hear that the other one is over.
+    /// The local run is older than one that has replied, or the host does not know yet that the other run has ended.
     Behind,
-    /// Others came back before it, and it must not overtake them.
+    /// Earlier requests were returned, and this one must not overtake them.
     Behindhand,
 }
 
-/// How a request has ended that a run got, or that nobody will get any more.
+/// How a request ended without a reply.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Ended {
-    /// Nobody has got it, and its time is up.
+    /// It timed out before a run took it.
     TimeUp,
-    /// The run does not take such requests.
+    /// The run does not handle requests with this name.
     Unknown,
-    /// The run could not read it.
+    /// The run could not decode it.
     Unreadable(String),
-    /// The run has refused it.
+    /// The run refused it.
     Refused(String),
-    /// The run has dropped it, and may have carried it out.
+    /// The run dropped it, and may have executed it.
     Dropped,
-    /// The run has panicked over it, and may have carried it out.
+    /// The run panicked while handling it, and may have executed it.
     Crashed,
-    /// The run has replied, and the reply could not be sent.
+    /// The run replied, but the reply could not be sent.
     Unsent(String),
 }
 

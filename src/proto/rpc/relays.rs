@@ -1,10 +1,10 @@
-//! The node of a client: it makes each call of the client as one of its own, and tells the client how that has ended.
+//! Relays the calls of clients. A node makes each call as its own, and reports the result to the client.
 //!
-//! To the client it looks like the node of every child. Like an inbox it holds only so much, and gives back in order what it has no room
-//! for. The client keeps the time.
+//! To the client, the node looks like the host of every child. Like an inbox it has a limited capacity, and returns the excess in order.
+//! The client enforces the timeouts.
 //!
-//! Clients share this node's connections to other nodes, so those can't be slowed down for one client that reads slowly. Its requests
-//! are recalled instead: withdrawn from their inboxes, and returned to it.
+//! Clients share this node's connections to other nodes, so those can't be slowed down for one client that reads slowly. Its requests are
+//! recalled instead: withdrawn from their inboxes, and returned to it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -16,21 +16,21 @@ use super::{CallOutput, Calls, CheckMark, Lines, REQUESTS_MAX, WAITING_BYTES_MAX
 use crate::error::{CallError, Undelivered};
 use crate::proto::{ConnId, Rule, Rules, Time};
 
-/// A request counts for at least so many bytes, which bounds the number of requests too.
+/// The least load that a request counts for, in bytes. This also bounds the number of requests.
 const LOAD_MIN: usize = WAITING_BYTES_MAX / REQUESTS_MAX;
-/// What a client may have under way to one child: as much as an inbox holds.
+/// The most load that a client may have in flight to one child. It equals the capacity of an inbox.
 const CHILD_LOAD_MAX: usize = WAITING_BYTES_MAX;
-/// What it may to all together, so that a few busy children leave room for the others.
+/// The most load to all children together, chosen so that a few busy children leave room for the others.
 const CLIENT_LOAD_MAX: usize = 8 * CHILD_LOAD_MAX;
-/// How long after a client has connected this node waits to hear of a run that the client has seen. After that the run is taken for one
-/// of an earlier cluster.
+/// How long after a client connects this node waits to learn of a run that the client has seen. After that, it assumes that the run
+/// belonged to an earlier cluster.
 const UNKNOWN_MARK_WAIT: Duration = Duration::from_millis(200);
 
-/// See the module.
+/// The clients of this node and their calls in flight.
 #[derive(Debug)]
 pub(super) struct Relays {
     clients: BTreeMap<ConnId, Client>,
-    /// By the numbers that the calls have on this node.
+    /// Keyed by this node's call numbers.
     under_way: BTreeMap<CallNo, Relay>,
     rules: Rules,
 }
@@ -43,28 +43,28 @@ struct Relay {
     load: usize,
     /// The client's mark, if this node does not know that run and so has not passed it on.
     waived: Option<RunMark>,
-    /// It is being recalled, and may not have been taken.
+    /// Whether the request is being recalled and may still be untaken.
     is_recalled: bool,
 }
 
 #[derive(Debug, Default)]
 struct Client {
     connected: Time,
-    /// Whether it has had a mark that this node does not know.
+    /// Whether the client has sent a mark that this node does not know.
     has_foreign_marks: bool,
-    /// Its numbers of calls, with those of this node.
+    /// Maps the client's call numbers to this node's.
     numbers: BTreeMap<CallNo, CallNo>,
     load: usize,
     loads: BTreeMap<Target, usize>,
-    /// For which children its requests go back until it has heard of that.
+    /// The children whose requests are returned until the client acknowledges that.
     returning: BTreeSet<Target>,
-    /// Children that wait until fewer of their own requests are under way.
+    /// Children that wait until fewer of their own requests are in flight.
     blocked: BTreeSet<Target>,
-    /// Children that wait until fewer of all are.
+    /// Children that wait until the client's total load falls.
     crowded_out: BTreeSet<Target>,
     /// Whether its requests were recalled since its connection became choked.
     has_recalled: bool,
-    /// How many recalled requests of each child may still come back. No later one may overtake them.
+    /// The number of recalled requests per child that may still be returned. Later requests must not overtake them.
     recalled: BTreeMap<Target, usize>,
 }
 
@@ -73,7 +73,7 @@ impl Client {
         self.loads.get(to).copied().unwrap_or_default()
     }
 
-    /// Why a request goes back, if it does.
+    /// Returns why a request must be returned, if it must.
     fn refusal(&mut self, to: &Target, is_choked: bool, rules: Rules) -> Option<Returned> {
         if self.returning.contains(to) && !rules.lacks(Rule::ReturnsKeepOrder) {
             return Some(Returned::Behindhand);
@@ -86,7 +86,7 @@ impl Client {
         Some(Returned::Full)
     }
 
-    /// Lets requests for a child come again, now or when there is room.
+    /// Invites the client to send requests for a child again, now or when there is room.
     fn invite<W>(&mut self, conn: ConnId, to: Target, lines: &mut Lines<W>) {
         if self.load_of(&to) > CHILD_LOAD_MAX / 2 || self.recalled.contains_key(&to) {
             self.blocked.insert(to);
@@ -114,7 +114,7 @@ impl Client {
         self.invite_crowded_out(relay.conn, lines);
     }
 
-    /// A request was taken or has ended, so those that follow need not wait for it.
+    /// Notes that a request was taken or has ended, so that later ones need not wait for it.
     fn unblock<W>(&mut self, relay: &mut Relay, lines: &mut Lines<W>) {
         if std::mem::take(&mut relay.is_recalled) {
             match self.recalled.get_mut(&relay.to) {
@@ -131,7 +131,7 @@ impl Client {
         if self.crowded_out.is_empty() || lines.is_choked(conn) {
             return;
         }
-        // One for each that ends, or most would come only to go back. All of them when that has not brought enough.
+        // Invite one child per ended request, or most requests would be returned again. Invite all once the load has halved.
         let invited = if self.load > CLIENT_LOAD_MAX / 2 { 1 } else { usize::MAX };
         for to in std::iter::from_fn(|| self.crowded_out.pop_first()).take(invited) {
             lines.answer(conn, Answer::Go { to });
@@ -148,14 +148,14 @@ impl Relays {
         self.clients.insert(conn, Client { connected: now, ..Client::default() });
     }
 
-    /// Whether a stream is that of a client.
+    /// Whether a connection is from a client.
     pub(super) fn has(&self, conn: ConnId) -> bool {
         self.clients.contains_key(&conn)
     }
 }
 
 impl<C, W> Calls<C, W> {
-    /// Takes a question of a client.
+    /// Handles a message from a client.
     pub(super) fn relay(&mut self, now: Time, conn: ConnId, question: Question, check_mark: CheckMark<'_>) {
         let Calls { lanes, relays, lines, outputs, .. } = self;
         let Some(client) = relays.clients.get_mut(&conn) else { return };
@@ -210,7 +210,7 @@ impl<C, W> Calls<C, W> {
         }
     }
 
-    /// Tells a client how a call has ended.
+    /// Reports the result of a relayed call to its client.
     pub(super) fn end_relay(&mut self, no: CallNo, result: Relayed) {
         use Undelivered::{InboxFull, NoInbox, NotReached, NotTaken};
 
@@ -241,13 +241,13 @@ impl<C, W> Calls<C, W> {
         }
     }
 
-    /// Takes back the requests of a client that does not keep up with its replies.
+    /// Recalls the requests of a client that does not keep up with its replies.
     fn recall(&mut self, conn: ConnId) {
         let Some(client) = self.relays.clients.get_mut(&conn) else { return };
         client.has_recalled = true;
         let mut numbers: Vec<_> = client.numbers.values().copied().collect();
         numbers.sort_unstable();
-        // The last one first, so that no run takes a request that follows a withdrawn one.
+        // Newest first, so that no run takes a request that follows a withdrawn one.
         for no in numbers.into_iter().rev() {
             let Some(relay) = self.relays.under_way.get_mut(&no).filter(|relay| !relay.is_recalled) else { continue };
             relay.is_recalled = true;
@@ -257,7 +257,7 @@ impl<C, W> Calls<C, W> {
         }
     }
 
-    /// A run has taken a tracked request of a client.
+    /// Reports to a client that a run has taken its tracked request.
     pub(super) fn relay_taken(&mut self, no: CallNo) {
         let Some(relay) = self.relays.under_way.get_mut(&no) else { return };
         let Some(client) = self.relays.clients.get_mut(&relay.conn) else { return };
@@ -265,7 +265,7 @@ impl<C, W> Calls<C, W> {
         client.unblock(relay, &mut self.lines);
     }
 
-    /// A connection is no longer choked. If it is that of a client, its requests may come again.
+    /// Invites a client's requests again after its connection has unchoked. Does nothing for other connections.
     pub(super) fn resume_client(&mut self, conn: ConnId) {
         if let Some(client) = self.relays.clients.get_mut(&conn) {
             client.has_recalled = false;
@@ -273,7 +273,7 @@ impl<C, W> Calls<C, W> {
         }
     }
 
-    /// A stream has ended. If it was that of a client, nobody waits for its calls any more.
+    /// Abandons the calls of a client whose connection has ended. Does nothing for other connections.
     pub(super) fn forget_client(&mut self, conn: ConnId) {
         let Some(client) = self.relays.clients.remove(&conn) else { return };
         for no in client.numbers.into_values() {

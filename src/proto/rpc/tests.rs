@@ -1,4 +1,4 @@
-//! Two nodes, played by hand: a child runs on the second one, and the first one calls it.
+//! Tests with two manually driven nodes. A child runs on the second, and the first calls it.
 
 use std::collections::BTreeMap;
 
@@ -35,7 +35,7 @@ fn request(text: &str) -> Request {
 
 type Part = Calls<u32, &'static str>;
 
-/// Both nodes, what ended on the first one, and what each wants done.
+/// Both nodes, the results of the first one's calls, and the outputs of both.
 struct Pair {
     nodes: [Part; 2],
     ended: BTreeMap<u32, Result<Bytes, CallError>>,
@@ -46,7 +46,7 @@ struct Pair {
 }
 
 impl Pair {
-    /// The stream is open, and it is known that the child runs on the second node.
+    /// Creates the nodes with an open connection between them.
     fn new() -> Self {
         Pair::with(Rules::default())
     }
@@ -88,7 +88,7 @@ impl Pair {
         self.follow(0);
     }
 
-    /// Brings everything over, both ways.
+    /// Delivers all frames in both directions.
     fn deliver(&mut self) {
         let mut incoming = Incoming::default();
         loop {
@@ -117,7 +117,7 @@ impl Pair {
         }
     }
 
-    /// What the run takes next, with its text.
+    /// Returns the run's next request, with its text.
     fn take(&mut self, run: RunMark) -> Option<(Taken, String)> {
         let taken = self.nodes[1].take(self.now, &child("c"), run, || "run")?;
         let text = String::from_utf8(taken.request.body.to_vec()).unwrap();
@@ -151,8 +151,8 @@ fn a_request_reaches_a_run_and_its_reply_the_caller() {
     assert_eq!([pair.nodes[0].sizes(), pair.nodes[1].sizes()], [(0, 0), (0, 1)]);
 }
 
-/// Goal: what a run has not taken goes to the next one, in order, though some of it was still on its way. Method: the run ends with
-/// one request taken, two waiting and one on its way, and the next run starts on the same node before any of that is heard.
+/// Goal: requests that a run has not taken go to the next run in order, including those in transit. Method: the run ends with one request
+/// taken, two waiting and one in transit, and the next run starts on the same node before the caller learns of that.
 #[test]
 fn what_a_run_has_not_taken_goes_to_the_next_one_in_order() {
     let mut pair = Pair::new();
@@ -176,8 +176,7 @@ fn what_a_run_has_not_taken_goes_to_the_next_one_in_order() {
     assert_eq!(pair.ended, [(1, Err(InDoubt::Crashed.into()))].into());
 }
 
-/// Goal: a full inbox holds up who calls, in order, and goes on when the run does. Method: one request more than there is room for, and
-/// one after it.
+/// Goal: a full inbox makes callers wait, in order, until the run catches up. Method: two more requests than fit.
 #[test]
 fn a_full_inbox_makes_callers_wait_in_order() {
     let mut pair = Pair::new();
@@ -197,7 +196,8 @@ fn a_full_inbox_makes_callers_wait_in_order() {
     assert!(pair.ended.is_empty() && pair.sought.len() == 1);
 }
 
-/// Goal: a large request that waits for room is not sent in vain. Method: one of the largest behind some that leave too little room for it.
+/// Goal: a large request is not returned because of its own size. Method: a request of the maximum size behind one that leaves too little
+/// room for it.
 #[test]
 fn a_large_request_is_sent_once() {
     let mut pair = Pair::new();
@@ -209,7 +209,8 @@ fn a_large_request_is_sent_once() {
     assert_eq!(pair.take_all(run(1, 1)).len(), 2);
 }
 
-/// Goal: no child is passed over while a stream is busy. Method: three of them have several requests each, two of which fill it.
+/// Goal: no child starves while a connection is busy. Method: three children have several requests each, and two requests choke the
+/// connection.
 #[test]
 fn children_take_turns_on_a_busy_stream() {
     let mut pair = Pair::new();
@@ -232,8 +233,8 @@ fn children_take_turns_on_a_busy_stream() {
     assert_eq!(asked, "aabbccaabbcc");
 }
 
-/// Goal: whoever gives up in time knows that nothing was done. Method: of two requests in an inbox one is taken, and both are
-/// withdrawn; a third one never left.
+/// Goal: a caller that withdraws in time knows that its request was not executed. Method: one of two requests in an inbox is taken, and
+/// both are withdrawn.
 #[test]
 fn a_request_that_is_withdrawn_is_not_handed_out() {
     let mut pair = Pair::new();
@@ -252,7 +253,7 @@ fn a_request_that_is_withdrawn_is_not_handed_out() {
     assert_eq!(pair.ended[&1], Err(InDoubt::TimeUp.into()));
 }
 
-/// Goal: when a stream ends, what had left is in doubt, and what had not goes elsewhere. Method: one of each.
+/// Goal: when a connection ends, sent requests are in doubt, and unsent ones are routed again. Method: one of each.
 #[test]
 fn a_lost_stream_leaves_in_doubt_only_what_had_left() {
     let mut pair = Pair::new();
@@ -272,8 +273,8 @@ fn a_lost_stream_leaves_in_doubt_only_what_had_left() {
     assert_eq!(pair.ended[&2], Err(Undelivered::NotFound.into()));
 }
 
-/// Goal: no reply comes from an older run than one before it. Method: after run 3 a request meets run 2 of the same life, then a run of
-/// another life, while the first one is known to be over and while it is not.
+/// Goal: no run replies after a later one has. Method: after run 3, requests meet run 2 of the same version, and then runs of other
+/// versions, with the previous version known to have ended and not.
 #[test]
 fn an_older_run_gets_nothing() {
     let mut pair = Pair::new();
@@ -294,7 +295,7 @@ fn an_older_run_gets_nothing() {
     assert_eq!(pair.outrun, [run(1, 3).epoch]);
 }
 
-/// Goal: a child of the same node is called without a stream. Method: one part of a node alone.
+/// Goal: a local child is called without a connection. Method: one node alone.
 #[test]
 fn a_child_of_the_same_node_needs_no_stream() {
     let mut pair = Pair::new();
@@ -309,7 +310,8 @@ fn a_child_of_the_same_node_needs_no_stream() {
     assert_eq!(pair.ended[&1], Ok(Bytes::from_static(b"ok")));
 }
 
-/// Goal: a child that was too busy once is reached again. Method: its inbox runs over, and all callers give up before it takes anything.
+/// Goal: a child is reachable again after its inbox was full. Method: the inbox overflows, and all callers give up before the child takes
+/// anything.
 #[test]
 fn an_inbox_that_callers_have_emptied_has_room_again() {
     let mut pair = Pair::new();
@@ -324,7 +326,7 @@ fn an_inbox_that_callers_have_emptied_has_room_again() {
     assert_eq!(pair.take_all(run(1, 1)), ["late"]);
 }
 
-/// Goal: while a stream ends, a slow child holds up no calls to another one. Method: each has a request on it, and one replies.
+/// Goal: while a connection drains, a slow child does not block calls to another. Method: each has a request on it, and one replies.
 #[test]
 fn calls_wait_only_for_their_own_child_when_a_stream_parts() {
     let mut pair = Pair::new();
@@ -344,7 +346,7 @@ fn calls_wait_only_for_their_own_child_when_a_stream_parts() {
     assert_eq!(pair.sought.len(), 1);
 }
 
-/// Goal: callers stop using a stream whose key the other end has dropped, before it is cut. Method: the end that has accepted it parts.
+/// Goal: callers stop using a connection whose key the host has dropped, before it is closed. Method: the accepting end drains it.
 #[test]
 fn whoever_closes_an_accepted_stream_says_so() {
     let (mut part, conn, mut said) = (Part::new(me(0), Rules::default()), ConnId::accepted(1), Vec::new());
@@ -355,8 +357,8 @@ fn whoever_closes_an_accepted_stream_says_so() {
     assert_eq!(said, [Answer::Bye]);
 }
 
-/// Goal: a released node or client gets the bytes that it knows, and a current one the exact value. Method: a request and a reply with
-/// a mark, on a connection to each.
+/// Goal: a 0.1.1 node or client gets the encoding that it knows, and a current one the exact value. Method: a request and a reply with a
+/// mark, on a connection to each.
 #[test]
 fn extended_values_reach_only_peers_that_read_them() {
     let extended = Bytes::from([&EXTENDED[..], b"\xc1\x01\xc0"].concat());

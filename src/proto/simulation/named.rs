@@ -1,5 +1,4 @@
-//! Enumerations whose members have a name for the command line and a sentence for people, written down once: in their
-//! documentation.
+//! A macro for enums whose variants have a command-line name and a description, taken from their identifiers and doc comments.
 
 /// Defines a field-less enum with `ALL`, `statement`, `Display` (in kebab case) and `FromStr` (in any usual spelling).
 macro_rules! named {
@@ -12,10 +11,10 @@ macro_rules! named {
         }
 
         impl $name {
-            /// All of them, in order.
+            /// All variants, in order.
             pub const ALL: [$name; [$(stringify!($variant)),*].len()] = [$($name::$variant),*];
 
-            /// What it says, in prose.
+            /// Returns the description of the variant.
             pub const fn statement(self) -> &'static str {
                 match self {
                     $($name::$variant => concat!($($doc),+).trim_ascii(),)*
@@ -23,14 +22,14 @@ macro_rules! named {
             }
         }
 
-        /// Its name in kebab case.
+        /// Writes the name in kebab case.
         impl std::fmt::Display for $name {
             fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
                 f.pad(&$crate::proto::simulation::named::kebab(&format!("{self:?}")))
             }
         }
 
-        /// Accepts any usual spelling of its name; the error lists all names.
+        /// Accepts any usual spelling of the name. The error lists all names.
         impl std::str::FromStr for $name {
             type Err = String;
 
@@ -47,7 +46,7 @@ macro_rules! named {
 
 pub(crate) use named;
 
-/// `CamelCase` as `camel-case`.
+/// Converts `CamelCase` to `camel-case`.
 pub(crate) fn kebab(camel: &str) -> String {
     let mut kebab = String::with_capacity(camel.len() + 4);
     for letter in camel.chars() {

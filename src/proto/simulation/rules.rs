@@ -1,250 +1,250 @@
-//! Rules of the two protocols that a test can take out, to show that something notices.
+//! Protocol rules that a test can disable, to show that the checks detect their absence (mutation testing).
 //!
-//! Each is a row of the tables "without it" of the protocols' descriptions, or a bug that is easily made: the tests
-//! play its counterexample, and the simulator has to find it from seeds. Without the feature `simulation` nothing can
-//! be taken out: [`Rules::lacks`] is `false` to the compiler, and what depends on it is not even built.
+//! Each rule is either a row in the protocol documentation or a guard against a likely bug. The tests run a counterexample for it, and the
+//! simulator must also find one from random seeds. Without the `simulation` feature no rule can be disabled: [`Rules::lacks`] is constantly
+//! `false`, and the code that depends on it is compiled out.
 
 use crate::proto::simulation::named::named;
 
 named! {
-/// A rule that can be taken out.
+/// A protocol rule that can be disabled.
 pub enum Rule {
-    /// The owner asks before it starts.
+    /// The owner asks for permission before it starts a child.
     Ask,
-    /// It asks every active member, not only those that may own the child.
+    /// The owner asks every active member, not only those that could own the child.
     AskAll,
-    /// A runner answers Free only when the child has stopped.
+    /// A node that runs the child answers Free only after the child has stopped.
     FreeOnlyWhenStopped,
-    /// A runner stops only when asked by the owner, not when it sees that it is not the owner any more.
+    /// A node stops a child only when the owner asks, not when it sees that it is no longer the owner.
     StopOnlyWhenAsked,
-    /// Answers tell of members, and a Free counts only when they are known.
+    /// Answers summarise the sender's members, and a Free counts only once the asker knows them.
     AnswersCarryMembers,
-    /// Answers tell that a life is gone, and which runs it had.
+    /// Answers report whether a version was removed, and its highest run.
     AnswersCarryLife,
-    /// An answer counts only in the round that it answers.
+    /// An answer counts only in the start round that it belongs to.
     AnswersBoundToRound,
-    /// A member that goes without having answered Free voids the round.
+    /// A member that goes down without having answered Free voids the start round.
     DownVoidsRound,
-    /// A Free expires.
+    /// A start permission expires.
     FreeExpires,
-    /// A pause of the process voids every round.
+    /// A pause of the process voids every start round.
     PauseVoidsRounds,
-    /// A member that SWIM suspects has all the time to answer again after a pause of the process.
+    /// After a pause of the process, a member that SWIM suspects gets its full time to answer again.
     PauseRenewsSuspicions,
-    /// Questions that stayed unanswered before a pause of the process count no more after it.
+    /// Probes that went unanswered before a pause of the process do not count after it.
     PauseRestartsDoubts,
-    /// What was seen of a member before a pause of the process proves no crash after it.
+    /// A crash check that began before a pause of the process proves nothing after it.
     PauseEndsLooks,
-    /// A pause of the process is no time in which others could be heard before a node settles alone.
+    /// A pause of the process restarts the wait before a node settles alone.
     PauseRestartsWait,
-    /// Whoever stood still and was given up meanwhile stops what others may run by now, before it has compared states.
+    /// A node that was paused and declared down stops the children that others may have taken over, before it compares states.
     PauseEndsRuns,
-    /// One who was asked to look at a member, lives and has not said what it sees is waited for.
+    /// A crash check waits for a witness that is alive and has not reported yet.
     WitnessIsHeard,
-    /// A member that looks at this node lives, though its answers are lost.
+    /// A member that probes this node for a crash counts as alive, even if its answers are lost.
     WhoLooksLives,
-    /// Where everything is late, a node gives others more time, and asks them less often.
+    /// Under overload, a node extends its timeouts and probes less often.
     LatenessStretches,
-    /// Permissions that come too late to count show how long members take, and how long to wait before they are asked again.
+    /// Expired start permissions still update the round-trip estimate, and so the retry interval.
     LateAnswersTeach,
-    /// Members that answer anything are not asked through others as well.
+    /// Asks are not relayed to a member that is answering other requests.
     BusyAreAskedOnce,
-    /// Whoever stood still asks several members at once whether it was given up.
+    /// After a pause, a node asks several members at once whether it was declared down.
     PauseAsks,
-    /// An owner that runs a child asks others that claim it to stop.
+    /// An owner that runs a child asks other members that claim it to stop.
     Challenge,
-    /// Asks are repeated.
+    /// Unanswered Asks are repeated.
     RetryAsks,
-    /// A claim told by gossip never blocks a start.
+    /// A gossiped claim never blocks a start.
     ClaimsAreHints,
-    /// A Temporary child yields to nobody who only wants to run it.
+    /// A running Temporary child is not stopped just because another node wants to run it.
     TemporaryStays,
-    /// A run yields to a later one that is known to run.
+    /// A run yields to a later run that is known to be running.
     YieldToLaterRun,
-    /// Which dots were seen is remembered as ranges, not as a maximum.
+    /// Seen dots are stored as ranges, not as a maximum.
     SeenAsRanges,
-    /// A birth is higher than every birth heard of.
+    /// The logical clock of a write is higher than any that its writer has seen.
     BirthAboveTop,
-    /// A record names the one that it replaced.
+    /// A record names the record that it replaced.
     OverReplaced,
-    /// A removal is remembered even of what was never held.
+    /// A removal is remembered even if its record never arrived.
     RememberUnheld,
-    /// What the other one had seen is adopted only when the pull is complete.
+    /// The peer's seen dots are adopted only when the pull is complete.
     AdoptAtEnd,
-    /// While a pull is open, direct records that the other one has seen are ignored.
+    /// During a pull, direct records that the peer has seen are ignored.
     IgnoreWhilePulling,
-    /// The same goes for records of which it is not clear yet whether the other one has seen them.
+    /// During a pull, direct records are also ignored while it is unclear whether the peer has seen them.
     IgnoreUnclear,
-    /// What has changed since a pull began is compared again when the other one has taken its snapshot.
+    /// Changes made since a pull began are compared again after the peer has taken its snapshot.
     CompareAgain,
-    /// What was seen is never forgotten when its writer dies.
+    /// Seen dots are not forgotten when their writer dies.
     NeverPrune,
-    /// A suspicion that was refuted in time ends in nothing.
+    /// A suspicion that was refuted in time has no effect.
     SuspectTimerFilter,
-    /// Suspects are told.
+    /// Suspected members are notified.
     BuddyMessages,
-    /// A node without members goes on looking for some.
+    /// A node without other members keeps looking for some.
     KeepSeeking,
-    /// A member whose port refuses is taken for crashed only when it answers nothing either.
+    /// A member whose port refuses connections is declared crashed only if it also answers no probe.
     CrashIsSilent,
-    /// A member that answers nothing is taken for crashed only when its port refuses too.
+    /// A member that answers no probe is declared crashed only if its port also refuses connections.
     CrashIsRefused,
-    /// A member is taken for crashed only when a second one sees the same.
+    /// A member is declared crashed only if a second member observes the same.
     CrashHasTwoWitnesses,
-    /// Whoever hears nothing from those it asks accuses nobody: one of them may be missing, and only of three.
+    /// A node whose witnesses are silent declares no crash. One witness may be missing, but only out of three.
     UnwellAccusesNobody,
-    /// A member that somebody still reaches is not taken for crashed.
+    /// A member that any witness can still reach is not declared crashed.
     OneWhoReachesItSuffices,
-    /// A death that others tell of is believed only when the member does not answer here either.
+    /// A death report is accepted only if the member does not answer this node either.
     ObituariesAreChecked,
-    /// Whoever hears nobody accuses nobody, for as long as it may be its own fault.
+    /// A node that hears no member accuses none, as long as the fault may be its own.
     DeafAccusesNobody,
-    /// A silent member is given up before its suspicion is over only when others hear nothing of it either.
+    /// A silent member is declared down before its suspicion expires only if other members can't reach it either.
     SilenceIsConfirmed,
-    /// An exchange carries the table of members.
+    /// An exchange carries the member table.
     ExchangeTable,
-    /// A child that completed is done for ever.
+    /// A child that has completed is never started again.
     CompletedIsDone,
-    /// Only an answer counts, not that the question was sent: what was sent may be lost.
+    /// Only an answer counts. Having sent the request does not, because it may be lost.
     OnlyAnswersCount,
-    /// A node that the others had declared down voids every round. What its Frees permitted has expired by then in
-    /// every profile, so this is a second line behind that rule.
+    /// A node that was declared down voids every start round. Its permissions have expired by then in every profile, so this is a second
+    /// line of defence.
     RejoinVoidsRounds,
-    /// What a member claims is void when it is down.
+    /// The claims of a member are void once it is down.
     DownVoidsClaims,
-    /// Only what active members claim is taken.
+    /// Only claims of active members are accepted.
     ClaimsOfActiveOnly,
-    /// The highest run of a life is remembered beyond the claim that told of it, so that epochs rise after a failover.
+    /// The highest run of a version is remembered after its claim is gone, so that epochs rise after a failover.
     RunOutlivesClaim,
-    /// A restart in place has a higher epoch.
+    /// A local restart raises the epoch.
     RestartRaisesEpoch,
     /// A child that fails too often backs off.
     IntensityIsLimited,
-    /// A run ends when the spec that it runs was replaced.
+    /// A run ends when its spec is replaced.
     UpdateEndsRun,
-    /// A node goes only when nothing runs on it any more.
+    /// A node leaves only after all its children have stopped.
     LeaveWaitsForChildren,
-    /// A node settles beside settled members only when it has pulled the state of one.
+    /// If other members have settled, a node settles only after it has pulled the state of one.
     SettleByExchange,
-    /// A start-up child has one dot on every node.
+    /// A start-up child has the same dot on every node.
     StartupIsOneLife,
-    /// A birth counts on from the births heard of, and is no time of a clock.
+    /// Versions are ordered by a logical clock, not by wall-clock time.
     BirthIsNoClock,
-    /// Of two concurrent writes the one of the higher birth is kept.
+    /// Of two concurrent writes, the one with the higher logical clock wins.
     HigherBirthWins,
-    /// Of two concurrent writes of one birth the one of the higher dot is kept.
+    /// Of two concurrent writes with the same logical clock, the one with the higher dot wins.
     TiesByDot,
-    /// Whoever is told that another life took the place of its own keeps it until that one has come.
+    /// A node that learns that its version of a child was replaced keeps it until the new version arrives.
     ReplacedIsNotGone,
-    /// What was seen and is not held was removed, and is never taken again.
+    /// A record that was seen and is no longer held counts as removed, and is never accepted again.
     RemovedStaysRemoved,
-    /// A sealed packet counts once.
+    /// An encrypted packet is accepted only once.
     ReplayWindow,
-    /// A sender that no member vouches for is believed only when it has shown that it lives.
+    /// A sender that no member vouches for is trusted only after it has proven that it is alive.
     LivesProveThemselves,
-    /// In an exchange, what the other one has seen and does not hold is removed here too.
+    /// An exchange removes the records that the peer has seen and no longer holds.
     ExchangeRemoves,
-    /// Where witnesses that died were replaced, a crash is declared only while far more members live than are dead.
+    /// After dead witnesses were replaced, a crash is declared only while far more members are alive than dead.
     MostLiveToReplace,
-    /// Wherever a packet goes on with another scope, it says so.
+    /// A packet names the scope whenever its messages switch to another one.
     ScopesAreNamed,
-    /// A node that its seeds refuse, or whose datagrams do not pass, begins no cluster of its own.
+    /// A node that its seeds refuse, or whose datagrams do not get through, does not form its own cluster.
     ShutOutWaits,
-    /// A seed is joined only when datagrams have passed both ways.
+    /// A node joins a seed only after datagrams have passed in both directions.
     DatagramsBeforeJoin,
-    /// Whoever dials to join is let in only when datagrams reach it.
+    /// A node that dials to join is admitted only if datagrams reach it.
     DiallersAreHeard,
-    /// A call that removes or replaces a child is answered when every settled member knows of it.
+    /// A command that removes or replaces a child is answered only when every settled member knows of it.
     CallsKeepOrder,
-    /// A terminate removes what an update or another start has made that it crossed.
+    /// A terminate also removes a version that a concurrent update or start has created.
     TerminateFollows,
-    /// Nobody places the first child before as many members are there as were asked for.
+    /// The first child is not placed until `members_min` members are present.
     MembersAreAwaited,
-    /// Seeds that do not call back are joined only when another member has sent a datagram unasked.
+    /// If its seeds do not call back, a node joins only after it has received an unsolicited datagram from another member.
     GreetedBeforeJoin,
-    /// Start-up children follow the lists of the members.
+    /// Start-up children follow the members' lists.
     ListsAreFollowed,
-    /// What was removed and is listed again is a new life.
+    /// A start-up child that was removed and is listed again gets a new version.
     ListedAgainIsNew,
-    /// Where a user has ended a start-up child, its place is held.
+    /// A start-up child that a user has terminated leaves a placeholder.
     EndedHoldsItsPlace,
-    /// A child whose starts fail on one node goes to another.
+    /// A child that fails to start on one node moves to another.
     FailingIsDeclined,
-    /// A node on which no child of a kind has come up yet takes over few that run elsewhere.
+    /// A node on which no child of a kind has started yet takes over only a few that run elsewhere.
     FewAreTried,
     /// A child that has failed on two nodes stays on the second.
     TroubleStays,
-    /// When all have declined a child, those that could not start it take that back.
+    /// If all nodes have declined a child, those on which it failed to start withdraw their refusal.
     LastTakesBack,
-    /// A revision of a set is applied only when nobody applies a lower one any more.
+    /// A revision of a set is applied only when no node is still applying a lower one.
     AppliedInTurn,
-    /// Whoever has a child is asked for it only by a node that can read its arguments.
+    /// A node asks to take over a child only if it can decode the child's arguments.
     ReadBeforeAsked,
-    /// Whoever holds what a run has left permits the next one only when that has arrived there.
+    /// A node that holds handed-over state permits the next start only after the state has arrived there.
     StateGoesFirst,
-    /// What a run has left is given to the next one, and to no later one.
+    /// Handed-over state goes to the next run, and to no later one.
     LastRunLeaves,
     /// The children of a group are spread evenly.
     GroupsAreSpread,
-    /// A child that is to stay where it runs does so while its node can run it.
+    /// A child that is configured to stay is not moved while its node can run it.
     StayingStays,
     /// A child may be prepared on its new node before the old one is asked to stop.
     InitFirst,
-    /// A node of a new version takes the place of one that leaves.
+    /// A node of a new version takes the place of a leaving node.
     PlacesAreTaken,
-    /// A node that leaves gives its children away stage by stage.
+    /// A leaving node drains its children stage by stage.
     LeaveInStages,
-    /// What may have reached a run of a child is not sent again.
+    /// A request that may have reached a run is not sent again.
     SentIsNotRepeated,
-    /// When a request comes back, so do those that follow it, until its node has heard.
+    /// After a request is returned, later ones are returned too, until the caller acknowledges that.
     ReturnsKeepOrder,
-    /// What nobody waits for any more is not handed out.
+    /// A request that was withdrawn or has timed out is not delivered.
     WithdrawnIsNotTaken,
-    /// No run replies after a later one of the same child.
+    /// No run replies after a later run of the same child has.
     OlderRunsAreSilent,
-    /// A child that is to wait for its node starts on no other one meanwhile.
+    /// A child that is configured to wait for its node does not start elsewhere meanwhile.
     NodesAreAwaited,
-    /// A newcomer is told which nodes are gone.
+    /// A joining node is told which nodes are absent.
     AbsencesAreTold,
-    /// Whoever watches a child hears of what other members claim of it.
+    /// The watchers of a child are notified when other members' claims on it change.
     ClaimsWakeWatchers,
-    /// Before a watcher is told that a child is gone, the members are asked what has become of it.
+    /// Before a child is reported as gone to a watcher, the members are asked for its outcome.
     EndsAreAsked,
-    /// The outcome of a child is forgotten when it is started anew.
+    /// The outcome of a child is forgotten when it is started again.
     NewLifeEndsOutcome,
-    /// Where everything is late, a start waits longer for members that have not answered.
+    /// Under overload, a start waits longer for members that have not answered.
     LatenessDelaysExcuses,
-    /// Where everything is late, fewer rounds ask at once, and the less often the more of them there are.
+    /// Under overload, fewer start rounds run at once, and they retry less often the more there are.
     LatenessThinsAsks,
-    /// The starts of a parcel that is not acknowledged are told one by one.
+    /// The starts of an unacknowledged batch are sent again one by one.
     ParcelsAreRepeated,
-    /// Sequels go only to members that have said that they read them.
+    /// Deltas are sent only to members that have announced that they read them.
     SequelsOnlyToReaders,
-    /// A pause of the process is noticed also where it begins between an input and its outputs.
+    /// A pause of the process is also detected if it begins between an input and its outputs.
     PauseInTurnCounts,
-    /// While the name service does not answer, seeds are visited at the addresses that it gave last.
+    /// While DNS does not answer, seeds are contacted at their last resolved addresses.
     KnownSeedsAreVisited,
-    /// A member that has spoken since the last probe of a look gets another one before it is taken for crashed.
+    /// A member that was heard from since the last probe of a crash check is probed again before it is declared crashed.
     WhoSpeaksIsProbed,
-    /// A state that a failed start had is sent again, also to a node that has a copy from before that start.
+    /// The state of a failed start is sent again, even to a node that has a copy from before that start.
     StateIsOfferedAgain,
-    /// A start that follows a removal is safe from that terminate, also if the node learnt of it from an answer or a pull.
+    /// A start that follows a removal is safe from that terminate, even if the node learnt of it from an answer or a pull.
     IndirectRemovalsCount,
     /// Time in which the next owner does not ask for a child counts only in part towards the timeout for its state.
     StateTimeoutNeedsAsks,
-    /// Of two concurrent starts with one birth, the winner numbers its runs on from those of the loser.
+    /// Of two concurrent starts with the same logical clock, the winner continues the run numbers of the loser.
     WinnerCountsOn,
     /// A start-up child that disappears is started again only after the node has compared its state with another member's.
     RelistAfterSync,
     /// A refused connection counts as a sign of a crash only for as long as the shortest suspicion.
     RefusalExpires,
-    /// Calls to a member that is declared down end at once, and no reply of it is accepted.
+    /// Calls to a member that is declared down end at once, and no reply from it is accepted.
     DownEndsCalls,
     /// No call is routed to a run while a later one of the same child is known.
     CallsAwaitLaterRun,
     /// After a long pause, runs get no requests until a member has said whether the node was declared down.
     PauseHoldsRequests,
-    /// Runs get no requests of a connection whose replies are backed up.
+    /// Runs get no requests from a connection whose replies are backed up.
     BacklogHoldsRequests,
     /// A node that leaves waits for its calls in flight.
     LeaveDrainsCalls,
@@ -254,19 +254,19 @@ pub enum Rule {
     DependenciesGoFirst,
     /// Starts after a backoff leave most start slots to first attempts.
     RetriesYield,
-    /// A node that leaves gives its place to a node of another version, and gives none if it only waits for one itself.
+    /// A leaving node gives its place only to a node of another version, and not while it is waiting for a place itself.
     SuccessorsAreOfAnotherVersion,
     /// Late answers slow a node down only if they persist and come from more than one member.
     OneLateMemberIsNoOverload,
-    /// A node asks a member that announces far fewer heartbeats than it sends itself.
+    /// A node probes a member that announces far fewer heartbeats than the node itself sends.
     HeartbeatsAreExpectedSoon,
     /// A node that can use no address of the other nodes that its seeds name runs nothing.
     UnusableSeedsAreAwaited,
     /// A new identity that only overtakes an earlier process at this address is not reported as a rejoin.
     RestartsRaiseNoAlarm,
-    /// A node announces the abilities that came after 0.1.1, and transfers state in chunks.
+    /// A node announces the capabilities that were added after 0.1.1, and transfers state in chunks.
     StateIsChunked,
-    /// Only a window of state is unacknowledged on the way to a member.
+    /// At most one window of state is unacknowledged on the way to a member.
     StateHasWindow,
     /// The timeout of a state transfer counts only time without progress.
     ProgressResetsStateTimeout,
@@ -276,40 +276,40 @@ pub enum Rule {
     AsksArePaced,
     /// A leaving node stays until the next runs have the states that it holds.
     LeaveWaitsForStates,
-    /// The next owner is told of a state before it is sent, so that it can report a loss.
+    /// The next owner is notified of a state before it is sent, so that it can report a loss.
     StateIsAnnounced,
     /// A start waits for a silent member that has begun to send the child's state.
     StateSenderIsAwaited,
     /// A state that a failed start could not decode is dropped.
     UnreadableStateIsDropped,
-    /// A state outlasts a new record of its child that continues the old one.
+    /// A state survives when its child gets a new record that continues the old one.
     StateFollowsRecord,
     /// The state of a run that has outlived a duplicate with a higher epoch counts as the newest.
     SurvivorHasNewestState,
 }
 }
 
-/// Which rules are taken out. The default, and the only thing for production: none.
+/// The set of disabled rules. It is empty by default, and always in production.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub struct Rules([u128; 2]);
 
 impl Rules {
-    /// Every rule that can be taken out.
+    /// Every rule that can be disabled.
     pub const ALL: [Rule; Rule::ALL.len()] = Rule::ALL;
 
-    /// Everything but this rule.
+    /// Returns a set in which only this rule is disabled.
     pub const fn without(rule: Rule) -> Self {
         Rules([0; 2]).and(rule)
     }
 
-    /// This rule taken out too.
+    /// Disables this rule too.
     #[must_use]
     pub const fn and(mut self, rule: Rule) -> Self {
         self.0[rule as usize / 128] |= 1 << (rule as usize % 128);
         self
     }
 
-    /// Whether a rule is taken out.
+    /// Whether a rule is disabled.
     pub(crate) const fn lacks(self, rule: Rule) -> bool {
         cfg!(feature = "simulation") && self.0[rule as usize / 128] & (1 << (rule as usize % 128)) != 0
     }

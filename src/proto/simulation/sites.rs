@@ -1,10 +1,9 @@
-//! Fault sites: named places in the protocol where a simulated node does, now and then, what is allowed but rare
-//! (FoundationDB's BUGGIFY).
+//! Fault sites: named places in the protocol where a simulated node occasionally does something that is legal but rare, like FoundationDB's
+//! BUGGIFY.
 //!
-//! Each is harmless to every promise by the protocol's own argument, which the documentation of each names; what breaks
-//! at one is a bug. Without the feature `simulation` none ever fires: [`Sites::fires`] is `false` to the compiler.
-//! The sites draw from streams of their own, one per site, so that switching one on shifts neither the others nor
-//! anything else that the node draws.
+//! No site may break a guarantee, so any failure that one causes is a bug. Without the `simulation` feature no site fires: [`Sites::fires`]
+//! is constantly `false`. Each site has its own random sequence, so enabling one affects neither the other sites nor the node's other
+//! random choices.
 
 use std::time::Duration;
 
@@ -15,77 +14,77 @@ use crate::proto::simulation::named::named;
 named! {
 /// A place where a simulated node may behave unusually.
 pub enum Site {
-    /// An alarm rings early: whoever is woken looks whether there is something to do. Not one that is promised for its time.
+    /// A timer fires early, so its handler must check whether there is work to do. Timers that promise an exact time are exempt.
     EarlyTimer,
-    /// An alarm rings up to a quarter late, as on a busy machine.
+    /// A timer fires up to 25 % late, as on a busy machine.
     LateTimer,
-    /// A batch leaves with one message per packet: every packet makes sense on its own.
+    /// A batch is sent with one message per packet, so every packet must make sense on its own.
     SingleBatch,
-    /// A batch takes a stream although it would fit into a datagram.
+    /// A batch goes over TCP although it would fit into a datagram.
     StreamBatch,
-    /// Another member's root is looked at as if it differed, so that equal states are compared.
+    /// Another member's root hash is treated as different, so that equal states are compared.
     NeedlessPull,
-    /// A pull asks for everything, as if no sum below the root were equal.
+    /// A pull requests everything, as if all sums below the root differed.
     FullExchange,
-    /// What a pull tells is cut into the smallest chunks.
+    /// The answer to a pull is split into the smallest chunks.
     SmallChunk,
-    /// A pull is given up in the middle: what it took stays, nothing is adopted.
+    /// A pull is aborted midway. Applied records stay, but the peer's seen dots are not adopted.
     AbortPull,
     /// A pull is refused as if too many were being served.
     BusyExchange,
-    /// Fresh records and roots are left out of a SWIM packet: anti-entropy tells them later.
+    /// New records and root hashes are left out of a SWIM packet. Anti-entropy delivers them later.
     DropPiggyback,
-    /// A stream that has been idle for a second is closed.
+    /// A connection that has been idle for a second is closed.
     CloseStream,
-    /// The measured time from an Ask to its answer is forgotten, so that Asks are repeated too early or too late.
+    /// The round-trip estimate for Asks is reset, so that they are repeated too early or too late.
     ForgetRtt,
-    /// An answer waits for the table of its sender, as if the members differed.
+    /// An answer waits for its sender's member table, as if the members differed.
     DeferAnswer,
-    /// A first Ask goes through two other members too.
+    /// The first Ask is also relayed through two other members.
     RelayAtOnce,
-    /// The caller gets what is to be done in two portions, the second one with the next input, which comes at once.
+    /// The caller gets the outputs in two parts. The second comes with the next input, which follows at once.
     SplitOutputs,
 }
 }
 
 const SITES: usize = Site::ALL.len();
 
-/// Which fault sites are switched on, and how often they fire. The default, and the only thing for production: none.
+/// The enabled fault sites and their probabilities. There are none by default, and never in production.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct FaultSites {
-    /// Thresholds below which a draw fires.
+    /// For each site, the threshold below which a random number fires it.
     chances: [u64; SITES],
     seed: u64,
 }
 
 impl FaultSites {
-    /// No sites yet; those that are added draw from this seed. Every instance draws differently.
+    /// Creates a plan without sites. Sites that are added later derive their randomness from this seed and the node's instance.
     pub fn seeded(seed: u64) -> Self {
         FaultSites { seed, ..FaultSites::default() }
     }
 
-    /// This site fires with this probability, 0 to 1, each time it is passed.
+    /// Makes a site fire with this probability, from 0 to 1, each time it is reached.
     ///
-    /// Above about 0.5 pulls may be given up or refused for ever.
+    /// Above about 0.5, pulls may be aborted or refused for ever.
     #[must_use]
     pub fn with(mut self, site: Site, probability: f64) -> Self {
-        // A cast of a float saturates, so that 1 means always, but for one draw in 2^64.
+        // The cast saturates, so a probability of 1 fires for all but one number in 2^64.
         self.chances[site as usize] = (probability * (1u128 << 64) as f64) as u64;
         self
     }
 
-    /// The same sites with another seed.
+    /// Returns the same sites with another seed.
     #[must_use]
     pub fn reseeded(self, seed: u64) -> Self {
         FaultSites { seed, ..self }
     }
 
-    /// How likely a site fires.
+    /// Returns the probability that a site fires.
     pub fn probability(&self, site: Site) -> f64 {
         self.chances[site as usize] as f64 / (1u128 << 64) as f64
     }
 
-    /// Whether no site is switched on.
+    /// Whether no site is enabled.
     pub fn is_empty(&self) -> bool {
         self.chances.iter().all(|chance| *chance == 0)
     }
@@ -94,12 +93,12 @@ impl FaultSites {
 /// How much of the outputs the caller gets.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Portion {
-    /// All, unless the site fires.
+    /// All outputs, unless the site fires.
     #[default]
     Any,
-    /// No more until the next input.
+    /// None until the next input.
     Withheld,
-    /// The rest, whole.
+    /// All remaining outputs.
     Rest,
 }
 
@@ -139,14 +138,14 @@ impl Sites {
         (self.draw(site) >> 40) as f64 / (1u64 << 24) as f64
     }
 
-    /// How often each site fired.
+    /// Returns how often each site has fired.
     pub(crate) fn fired(&self) -> impl Iterator<Item = (Site, u64)> + use<> {
         Site::ALL.into_iter().zip(self.fired)
     }
 
-    /// After how long an alarm rings that was to ring after this time. One that is promised for its time is never early.
+    /// Returns the delay of a timer after fault injection. It is shortened only if `may_be_early` is set.
     pub(crate) fn ring_after(&mut self, after: Duration, may_be_early: bool) -> Duration {
-        /// Never earlier: an alarm that is set again for what remains must not ring for ever in one instant.
+        /// The shortest delay, so that a timer that is set again for its remaining time can't fire endlessly in one instant.
         const EARLIEST: Duration = Duration::from_millis(1);
         if may_be_early && self.fires(Site::EarlyTimer) {
             after.mul_f64(self.fraction(Site::EarlyTimer)).max(EARLIEST).min(after)
@@ -157,8 +156,8 @@ impl Sites {
         }
     }
 
-    /// Whether the next output has to wait for the next input. Never where news for the users are among them: what
-    /// they say happened must not seem to have happened after what it caused elsewhere.
+    /// Whether the next output must wait for the next input. Outputs that include user events are never withheld, because an event must not
+    /// appear later than its effects on other nodes.
     #[inline]
     pub(crate) fn withholds_output(&mut self, holds_news: impl FnOnce() -> bool) -> bool {
         if self.portion == Portion::Any && self.fires(Site::SplitOutputs) && !holds_news() {
@@ -167,13 +166,13 @@ impl Sites {
         self.is_withholding()
     }
 
-    /// Whether outputs wait for the next input, which must then come at once.
+    /// Whether outputs are waiting for the next input, which must then follow at once.
     #[inline]
     pub(crate) fn is_withholding(&self) -> bool {
         cfg!(feature = "simulation") && self.portion == Portion::Withheld
     }
 
-    /// An input has come.
+    /// Notes that an input has arrived.
     #[inline]
     pub(crate) fn release_outputs(&mut self) {
         if self.is_withholding() {
@@ -181,7 +180,7 @@ impl Sites {
         }
     }
 
-    /// Every output was taken.
+    /// Notes that all outputs were taken.
     #[inline]
     pub(crate) fn outputs_taken(&mut self) {
         self.portion = Portion::Any;
@@ -200,11 +199,11 @@ mod tests {
         }
         assert!("full".parse::<Site>().expect_err("no such site").contains("abort-pull"));
         assert!(Site::ALL.iter().all(|site| site.statement().ends_with('.')));
-        assert_eq!(Site::CloseStream.statement(), "A stream that has been idle for a second is closed.");
+        assert_eq!(Site::CloseStream.statement(), "A connection that has been idle for a second is closed.");
     }
 
-    /// Goal: a site fires as often as asked, never by default, and is not shifted by others. Method: count draws with
-    /// and without another site between them. Without the feature nothing may fire.
+    /// Goal: a site fires at the requested rate, never by default, and independently of other sites. Method: count firings with and without
+    /// another site in between. Without the feature, nothing may fire.
     #[test]
     fn a_site_fires_as_often_as_asked_and_by_itself() {
         let me = InstanceId::new(7);

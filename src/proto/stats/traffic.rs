@@ -1,4 +1,4 @@
-//! What a node says and hears, counted by what it is about.
+//! Counts sent and received messages by topic.
 
 use crate::proto::Stats;
 use crate::proto::wire::{Message, ScopeMessage, encode};
@@ -6,20 +6,20 @@ use crate::proto::wire::{Message, ScopeMessage, encode};
 /// What a message is about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Topic {
-    /// Who is at the other end of a stream.
+    /// Connection handshakes.
     Handshake,
-    /// Who lives.
+    /// Membership and failure detection.
     Liveness,
-    /// Who may start a child.
+    /// Start permissions and state transfer.
     Handover,
-    /// What is desired and claimed, told record by record.
+    /// Individual records of desired children and claims.
     Record,
-    /// Whether two states are the same, and how they differ.
+    /// Anti-entropy: whether and how two states differ.
     Exchange,
 }
 
 impl Message {
-    /// What it is about. What leads other messages belongs to those that need it most often.
+    /// Returns the topic of the message. A message that only precedes others counts under the topic that needs it most often.
     pub(crate) fn topic(&self) -> Topic {
         match self {
             Message::Hello(_)
@@ -55,7 +55,7 @@ impl Message {
 }
 
 impl ScopeMessage {
-    /// What it is about.
+    /// Returns the topic of the message.
     pub(crate) fn topic(&self) -> Topic {
         match self {
             ScopeMessage::Lead { .. }
@@ -86,7 +86,7 @@ impl ScopeMessage {
 }
 
 impl Stats {
-    /// Counts a message that arrived.
+    /// Counts a received message.
     pub(crate) fn note_received(&mut self, topic: Topic, bytes: usize) {
         let (messages, total) = match topic {
             Topic::Handshake => (&mut self.handshake_messages_received, &mut self.handshake_bytes_received),
@@ -99,7 +99,7 @@ impl Stats {
         *total += bytes as u64;
     }
 
-    /// Counts messages that are sent, with the bytes of all of them.
+    /// Counts sent messages and their total size.
     pub(crate) fn note_sent(&mut self, topic: Topic, count: usize, bytes: usize) {
         let (messages, total) = match topic {
             Topic::Handshake => (&mut self.handshake_messages_sent, &mut self.handshake_bytes_sent),
@@ -112,7 +112,7 @@ impl Stats {
         *total += bytes as u64;
     }
 
-    /// Serializes a message that is sent after what is in `bytes`, and counts it.
+    /// Appends a serialized message to `bytes`, and counts it as sent.
     pub(crate) fn encode(&mut self, bytes: &mut Vec<u8>, message: &Message) {
         let start = bytes.len();
         encode(bytes, message);

@@ -1,8 +1,8 @@
-//! Accepted streams whose other end has not shaken hands.
+//! Accepted connections that have not completed the handshake.
 //!
-//! They are bounded apart from all others, and whoever comes when there are too many takes the place of the one that has
-//! waited longest: a member says its Hello at once, so one that has said nothing for a while is none. Refusing the newest
-//! instead would let somebody who opens streams and says nothing keep every member out.
+//! They have their own limit. When it is reached, a new connection evicts the oldest one: a member sends its Hello at once, so a connection
+//! that stays silent is not from a member. Refusing the newest instead would let an attacker lock all members out by opening silent
+//! connections.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
@@ -10,24 +10,23 @@ use std::net::{IpAddr, SocketAddr};
 use super::source_limits::host_of;
 use crate::proto::ConnId;
 
-/// Half-open streams, at most. Members that dial at once when a large cluster starts need fewer: each handshake takes a round
-/// trip, and a place is free again when it is over.
+/// The most half-open connections. Even the cold start of a large cluster needs fewer, because a handshake takes only one round trip.
 pub const HALF_OPEN_MAX: usize = 256;
 
-/// Of one network address, at most: a quarter, so that one host alone pushes nobody else out.
+/// The most from one host. With a quarter of the total, one host alone can't evict the connections of others.
 const HALF_OPEN_PER_HOST_MAX: usize = HALF_OPEN_MAX / 4;
 
-/// See the module.
+/// The accepted connections that have not completed the handshake.
 #[derive(Debug, Default)]
 pub(crate) struct HalfOpen {
-    /// In the order in which they came.
+    /// The source of each connection, oldest first.
     hosts: BTreeMap<ConnId, IpAddr>,
-    /// The same for each host.
+    /// The connections of each host, oldest first.
     by_host: BTreeMap<IpAddr, BTreeSet<ConnId>>,
 }
 
 impl HalfOpen {
-    /// Somebody opened a stream; the one that has to make room for it.
+    /// Adds a new connection. Returns the one that must be evicted for it, if any.
     pub(crate) fn insert(&mut self, conn: ConnId, from: SocketAddr) -> Option<ConnId> {
         let host = host_of(from);
         let of_host = self.by_host.entry(host).or_default();
@@ -39,7 +38,7 @@ impl HalfOpen {
         evicted
     }
 
-    /// A stream is open, or gone.
+    /// Removes a connection that has completed its handshake or ended.
     pub(crate) fn remove(&mut self, conn: ConnId) {
         let Some(host) = self.hosts.remove(&conn) else { return };
         if let Some(of_host) = self.by_host.get_mut(&host) {

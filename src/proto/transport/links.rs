@@ -1,12 +1,11 @@
-//! Streams to other nodes: dialled when there is much to say, shaken hands on, closed when idle. Standing ones, by which
-//! members watch each other, carry nothing and are never idle.
+//! TCP connections to other nodes. They are dialled when there is a lot to send, and closed when idle. Watch connections, by which members
+//! detect each other's crashes, carry nothing and are not closed for being idle.
 //!
-//! Where packets are sealed, each frame is sealed for its stream and its turn: with what both ends have drawn for this
-//! handshake, and with its number. So a recorded frame fits nowhere and none can be left out, and whoever dialled is believed when it has
-//! sealed a frame with what the other end drew: a recorded Hello leads nowhere either. Until then what is to be sent waits.
-//! In plaintext it follows the Hello at once.
+//! With encryption, each frame is bound to its connection and position, by the handshake nonces of both ends and its sequence number. So a
+//! frame can't be replayed or omitted. The dialler is trusted only after it has sent a frame bound to the acceptor's nonce, so replaying a
+//! Hello achieves nothing either. Queued frames wait until that nonce is known. In plaintext they follow the Hello at once.
 //!
-//! May not: look into what the frames carry, beyond the handshake; decide what the end of a stream means.
+//! This module does not interpret frames beyond the handshake, or decide what the end of a connection means.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
@@ -18,31 +17,31 @@ use crate::proto::wire::Purpose;
 use crate::proto::{ConnId, Identity, InstanceId, Output, Stats, Time};
 use crate::status::RefusalReason;
 
-/// A handshake that takes longer has met something that is not haulout, or a host that died.
+/// If a handshake takes longer, the peer is not haulout or its host has died.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
-/// A stream that carried nothing for so long is closed.
+/// A connection that has carried nothing for this long is closed.
 pub(crate) const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
-/// Standing streams that are accepted, at most: each member chooses a few watchers at random, so that hardly any node of a
-/// large cluster is chosen by more than four times as many. Of few streams, a quarter.
+/// The most accepted watch connections, further limited to a quarter of `streams_max`. Each member picks a few watchers at random, so even
+/// in a large cluster hardly any node is picked by more than four times that many.
 pub(crate) const WATCHES_MAX: usize = 64;
-/// Streams that one instance may have opened to carry messages. It needs one, and has two for a while where the end of an
-/// earlier one was not heard: more come from somebody who wants to take all places.
+/// The most connections for messages that one instance may open. It needs one, or two for a while if the end of an earlier one went
+/// unnoticed. More suggest an attempt to use up all slots.
 pub(crate) const STREAMS_PER_PEER_MAX: usize = 8;
-/// Accepted streams for calls, at most. They are counted apart, so that no number of callers shuts a member out.
+/// The most accepted connections for calls. They are counted separately, so that callers can't lock a member out.
 const CALL_STREAMS_MAX: usize = 4_096;
 
-/// How far a stream is.
+/// The handshake state of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
-    /// Asked for, not open.
+    /// Dialled, but not connected yet.
     Dialling,
-    /// Open; the Hello is sent, the answer outstanding.
+    /// Connected. The Hello is sent, and the answer is pending.
     Greeting,
-    /// Accepted; the Hello outstanding.
+    /// Accepted, and waiting for the Hello.
     Expecting,
-    /// Accepted, and the Hello for this purpose answered; a frame that shows that it was not recorded outstanding.
+    /// Accepted, and a Hello with this purpose was answered. Waiting for a frame that proves that the Hello was not a replay.
     Proving(Purpose),
-    /// Both sides know each other.
+    /// The handshake is complete.
     Open,
 }
 
@@ -50,17 +49,17 @@ enum Stage {
 struct Link {
     stage: Stage,
     addr: SocketAddr,
-    /// Who is at the other end: known once greeted, meant before.
+    /// The peer. Before the handshake, this is the instance that was dialled.
     peer: Option<InstanceId>,
     purpose: Purpose,
     used: Time,
-    /// How long it took to be opened.
+    /// How long it took to connect.
     took: Duration,
-    /// Frames that are not sealed yet.
+    /// Frames that wait for the handshake, not yet encrypted.
     queue: VecDeque<Vec<u8>>,
     queued_bytes: usize,
     session: Session,
-    /// The key of the ring by which a stream for calls is sealed.
+    /// For a connection for calls, the keyring key from which its keys are derived.
     key: Option<KeyMark>,
 }
 
@@ -70,8 +69,7 @@ impl Link {
         Link { stage, addr, peer, purpose, used: now, took, queue, queued_bytes: 0, session, key: None }
     }
 
-    /// Whether frames can be sent: the other end has the Hello, or is about to get it. Where they are sealed, it has also
-    /// drawn what they are sealed for.
+    /// Whether frames can be sent: the Hello has been sent and, with encryption, the peer's nonce is known.
     fn takes_frames(&self, codec: &Codec) -> bool {
         matches!(self.stage, Stage::Open | Stage::Proving(_)) || self.stage == Stage::Greeting && !codec.is_keyed()
     }
@@ -89,94 +87,94 @@ impl Link {
     }
 }
 
-/// Seals a frame and sends it.
+/// Encrypts a frame and sends it.
 pub(crate) fn put(conn: ConnId, mut bytes: Vec<u8>, binding: Binding, codec: &mut Codec, out: &mut VecDeque<Output>) {
     codec.seal(&mut bytes, 0, binding);
     out.push_back(Output::Frame { conn, bytes });
 }
 
-/// What frames of a stream are bound to, where they are sealed.
+/// The values to which the encrypted frames of a connection are bound.
 #[derive(Clone, Copy, Debug, Default)]
 struct Session {
     dialler: StreamNonce,
     acceptor: StreamNonce,
-    /// Frames that were sent and taken since the handshake.
+    /// The numbers of frames sent and received since the handshake.
     sent: u64,
     taken: u64,
-    /// Who is at the other end.
+    /// The stamp of the peer's first frame.
     peer: Option<Stamp>,
 }
 
 impl Session {
-    /// Where the frame with this number belongs.
+    /// Returns the binding of the frame with this number.
     fn binding(&self, is_from_dialler: bool, number: u64) -> Binding {
         let turn = Turn { dialler: self.dialler, acceptor: self.acceptor, number };
         if is_from_dialler { Binding::Dialled(turn) } else { Binding::Accepted(turn) }
     }
 }
 
-/// What a frame on a stream is.
+/// What the next frame on a connection must be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Expect {
-    /// The first one: a Hello.
+    /// A Hello, as the first frame.
     Hello,
-    /// The first answer: a Welcome or a refusal.
+    /// A Welcome or a refusal, as the first answer.
     Welcome {
-        /// What it was dialled for.
+        /// The purpose of the connection.
         purpose: Purpose,
-        /// Who was meant.
+        /// The instance that was dialled.
         meant: Option<InstanceId>,
     },
-    /// Anything that is sealed for this stream: its dialler lives.
+    /// Any frame bound to this connection, which proves that the Hello was not a replay.
     Proof {
-        /// What it was dialled for.
+        /// The purpose of the connection.
         purpose: Purpose,
     },
-    /// Messages.
+    /// Protocol messages.
     Messages,
-    /// What calls to children are made of.
+    /// A frame of calls to children.
     Calls,
-    /// Nothing but a word that its end will mean nothing.
+    /// Only an `Unwatch`, which announces that the connection ends on purpose.
     Farewell,
-    /// Nothing: the stream is unknown or misbehaves.
+    /// No frame is valid: the connection is unknown or not connected yet.
     Nothing,
 }
 
-/// A stream that ended.
+/// A connection that has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Ended {
-    /// Who was at the other end, or was to be.
+    /// The peer, or the instance that was dialled.
     pub(crate) peer: InstanceId,
-    /// What it was for.
+    /// The purpose of the connection.
     pub(crate) purpose: Purpose,
-    /// Whether both sides had known each other.
+    /// Whether the handshake had completed.
     pub(crate) was_open: bool,
     /// Whether this node had dialled it.
     pub(crate) was_dialled: bool,
-    /// When it was used last; a standing one, since when it stood.
+    /// When it was last used. For a watch connection, when it was established.
     pub(crate) used: Time,
 }
 
 impl Ended {
-    /// What whoever wants to call is told of a stream that did not come about.
+    /// Returns the output that reports a failed attempt to open a connection for calls, if this was one.
     pub(crate) fn uncalled(self) -> Option<Output> {
         let has_failed = self.purpose == Purpose::Calls && self.was_dialled && !self.was_open;
         has_failed.then_some(Output::NoCalls { host: self.peer })
     }
 }
 
-/// Every stream of this node.
+/// All connections of this node.
 #[derive(Debug)]
 pub(crate) struct Links {
     links: BTreeMap<ConnId, Link>,
-    /// The stream to use for an instance.
+    /// The connection to use for each instance.
     by_peer: BTreeMap<InstanceId, ConnId>,
     half_open: HalfOpen,
-    /// How many of the streams were accepted.
+    /// The number of accepted connections.
     accepted: usize,
-    /// How many of those are for calls of members.
+    /// How many of those carry calls from members.
     callers: usize,
-    /// How many are those of clients.
+    /// How many of those are from clients.
     clients: usize,
     dialled: u64,
     accepted_max: usize,
@@ -198,7 +196,7 @@ impl Links {
         }
     }
 
-    /// Sends a frame to a member, over the stream that there is or a new one.
+    /// Sends a frame to a member, dialling it if there is no connection.
     pub(crate) fn send(
         &mut self,
         now: Time,
@@ -224,14 +222,14 @@ impl Links {
         }
     }
 
-    /// Dials a seed, unless that is being done.
+    /// Dials a seed in order to join, unless such a connection already exists.
     pub(crate) fn join(&mut self, now: Time, seed: SocketAddr, out: &mut VecDeque<Output>, stats: &mut Stats) {
         if !self.links.values().any(|link| link.purpose == Purpose::Join && link.addr == seed) {
             self.dial(now, seed, None, Purpose::Join, out, stats);
         }
     }
 
-    /// Dials a seed to ask whether this node fits in.
+    /// Dials a seed to ask whether this node would be admitted.
     pub(crate) fn examine(
         &mut self,
         now: Time,
@@ -242,7 +240,7 @@ impl Links {
         self.dial(now, seed, None, Purpose::Examine, out, stats)
     }
 
-    /// Dials a member to be watched by it.
+    /// Dials a watch connection, by which that member watches this node.
     pub(crate) fn watch(&mut self, now: Time, by: Identity, out: &mut VecDeque<Output>, stats: &mut Stats) {
         self.dial(now, by.addr, Some(by.instance), Purpose::Watch, out, stats);
     }
@@ -252,13 +250,13 @@ impl Links {
         self.dial(now, host.addr, Some(host.instance), Purpose::Calls, out, stats);
     }
 
-    /// The standing streams that this node dialled, with whom they lead to.
+    /// Iterates over the watch connections that this node has dialled, with their peers.
     pub(crate) fn watches(&self) -> impl Iterator<Item = (ConnId, InstanceId)> + '_ {
         let dialled = self.links.range(..ConnId::accepted(0)).filter(|(_, link)| link.purpose == Purpose::Watch);
         dialled.filter_map(|(&conn, link)| Some((conn, link.peer?)))
     }
 
-    /// The shortest and the longest that one of them took to be opened: a round trip, or more where something was lost.
+    /// Returns the shortest and longest connect time of the dialled watch connections. Each is a round trip, or more after packet loss.
     pub(crate) fn watch_round_trips(&self) -> (Duration, Duration) {
         let dialled = self.links.range(..ConnId::accepted(0)).map(|(_, link)| link);
         let open = dialled.filter(|link| link.purpose == Purpose::Watch && link.stage == Stage::Open);
@@ -266,19 +264,19 @@ impl Links {
         (took().min().unwrap_or_default(), took().max().unwrap_or_default())
     }
 
-    /// Every standing stream, either way.
+    /// Returns all watch connections, dialled and accepted.
     pub(crate) fn all_watches(&self) -> Vec<ConnId> {
         self.links.iter().filter(|(_, link)| link.purpose == Purpose::Watch).map(|(&conn, _)| conn).collect()
     }
 
-    /// Sends a frame on this stream, if it takes any yet.
+    /// Sends a frame on a connection, if its handshake is far enough along.
     pub(crate) fn send_on(&mut self, conn: ConnId, bytes: Vec<u8>, codec: &mut Codec, out: &mut VecDeque<Output>) {
         if let Some(link) = self.links.get_mut(&conn).filter(|link| link.takes_frames(codec)) {
             link.put(conn, bytes, codec, out);
         }
     }
 
-    /// The name of a stream that this node dials without a handshake, and keeps itself.
+    /// Allocates the id of a connection to dial. The caller manages a connection itself if it has no handshake.
     pub(crate) fn next_conn(&mut self, stats: &mut Stats) -> ConnId {
         self.dialled += 1;
         stats.streams_opened += 1;
@@ -303,7 +301,7 @@ impl Links {
         conn
     }
 
-    /// A dialled stream is open: the Hello goes first. In plaintext what was queued follows at once.
+    /// Sends the Hello on a newly connected socket. In plaintext, queued frames follow at once.
     pub(crate) fn connected(
         &mut self,
         now: Time,
@@ -324,7 +322,7 @@ impl Links {
         }
     }
 
-    /// Somebody opened a stream. Says what was refused if it, or one that came before, is closed.
+    /// Registers an accepted connection. Returns the reason if this one is refused or an older one is evicted.
     pub(crate) fn accepted(
         &mut self,
         now: Time,
@@ -346,7 +344,7 @@ impl Links {
         Some(RefusalReason::HalfOpenStreams)
     }
 
-    /// What the next frame of a stream must be.
+    /// Returns what the next frame on a connection must be.
     pub(crate) fn expect(&mut self, now: Time, conn: ConnId) -> Expect {
         match self.links.get_mut(&conn) {
             Some(link) => {
@@ -365,20 +363,19 @@ impl Links {
         }
     }
 
-    /// Whether a stream stands and carries nothing.
+    /// Whether this is a watch connection.
     pub(crate) fn is_watch(&self, conn: ConnId) -> bool {
         self.links.get(&conn).is_some_and(|link| link.purpose == Purpose::Watch)
     }
 
-    /// Whether one more member may be watched over an accepted stream.
+    /// Whether another watch connection may be accepted.
     pub(crate) fn has_room_to_watch(&self) -> bool {
         let accepted = self.links.range(ConnId::accepted(0)..);
         let watched = accepted.filter(|(_, link)| link.purpose == Purpose::Watch).count();
         watched < WATCHES_MAX.min(self.accepted_max / 4)
     }
 
-    /// Whether one more node or client may call children here. Each has places of its own, and clients take only half as many files
-    /// as members may.
+    /// Whether another member or client may connect for calls. They have separate limits, and clients get half of `streams_max`.
     pub(crate) fn has_room_for_caller(&self, purpose: Purpose) -> bool {
         match purpose {
             Purpose::Client(_) => self.clients < self.accepted_max / 2,
@@ -386,24 +383,24 @@ impl Links {
         }
     }
 
-    /// What both ends of a stream have drawn for it: who dialled, and the other one.
+    /// Returns the nonces of the dialler and the acceptor.
     pub(crate) fn nonces(&self, conn: ConnId) -> Option<(StreamNonce, StreamNonce)> {
         self.links.get(&conn).map(|link| (link.session.dialler, link.session.acceptor))
     }
 
-    /// A stream for calls is sealed by keys that follow from this one.
+    /// Records the keyring key from which the keys of a connection for calls are derived.
     pub(crate) fn note_key(&mut self, conn: ConnId, key: Option<KeyMark>) {
         if let Some(link) = self.links.get_mut(&conn) {
             link.key = key;
         }
     }
 
-    /// Closes the streams for calls whose key has left the ring.
+    /// Closes the connections for calls whose key was removed from the keyring.
     pub(crate) fn close_unkeyed(&mut self, codec: &Codec, out: &mut VecDeque<Output>) {
         self.close_all(|link| link.key.is_some_and(|key| !codec.holds(key)), out);
     }
 
-    /// Where the next frame belongs that comes on a stream.
+    /// Returns the binding of the next incoming frame on a connection.
     pub(crate) fn binding(&self, conn: ConnId) -> Binding {
         match self.links.get(&conn) {
             Some(Link { stage: Stage::Proving(_) | Stage::Open, session, .. }) => {
@@ -414,26 +411,26 @@ impl Links {
         }
     }
 
-    /// The first frame of the other end was opened: it is of this sender.
+    /// Records the sender of the peer's first frame.
     pub(crate) fn heard_first(&mut self, conn: ConnId, stamp: Option<Stamp>) {
         if let Some(link) = self.links.get_mut(&conn) {
             link.session.peer = stamp;
         }
     }
 
-    /// A later frame was opened, and another one is expected next. Whether it is of whom the stream leads to.
+    /// Counts a later incoming frame. Returns whether it has the same sender as the first one.
     pub(crate) fn heard_next(&mut self, conn: ConnId, stamp: Option<Stamp>) -> bool {
         let Some(link) = self.links.get_mut(&conn) else { return false };
         link.session.taken += 1;
         stamp.map(|stamp| stamp.sender) == link.session.peer.map(|first| first.sender)
     }
 
-    /// Who sealed the first frame from the other end.
+    /// Returns the stamp of the peer's first frame.
     pub(crate) fn heard(&self, conn: ConnId) -> Option<Stamp> {
         self.links.get(&conn)?.session.peer
     }
 
-    /// The other end of an accepted stream named itself and said what the stream is for.
+    /// Completes the handshake of an accepted connection, and records its purpose.
     pub(crate) fn greeted_for(&mut self, conn: ConnId, peer: InstanceId, purpose: Purpose, stats: &mut Stats) {
         if let Some(link) = self.links.get_mut(&conn) {
             link.purpose = purpose;
@@ -441,7 +438,7 @@ impl Links {
         self.greeted(conn, peer, stats);
     }
 
-    /// The same, where it still has to show that the Hello was not recorded: until then it is nobody's stream.
+    /// Records a Hello that may still be a replay. The connection is not assigned to a peer until the proof arrives.
     pub(crate) fn awaits_proof(&mut self, conn: ConnId, purpose: Purpose, dialler: StreamNonce, acceptor: StreamNonce) {
         if let Some(link) = self.links.get_mut(&conn) {
             link.stage = Stage::Proving(purpose);
@@ -449,7 +446,7 @@ impl Links {
         }
     }
 
-    /// Whoever was dialled drew this: a first frame shows that this node lives, and what waited follows.
+    /// Records the acceptor's nonce, and sends the proof, followed by the queued frames.
     pub(crate) fn prove(
         &mut self,
         conn: ConnId,
@@ -464,7 +461,7 @@ impl Links {
         link.put_queued(conn, codec, out);
     }
 
-    /// The other end named itself.
+    /// Completes the handshake, now that the peer has identified itself.
     pub(crate) fn greeted(&mut self, conn: ConnId, peer: InstanceId, stats: &mut Stats) {
         let Some(link) = self.links.get_mut(&conn) else { return };
         self.half_open.remove(conn);
@@ -483,12 +480,12 @@ impl Links {
         }
     }
 
-    /// Where a stream leads.
+    /// Returns the remote address of a connection.
     pub(crate) fn addr(&self, conn: ConnId) -> Option<SocketAddr> {
         self.links.get(&conn).map(|link| link.addr)
     }
 
-    /// A stream is gone; whose it was, and what for.
+    /// Removes a connection that has ended. Returns its details, if it had a peer.
     pub(crate) fn closed(&mut self, conn: ConnId) -> Option<Ended> {
         let link = self.links.remove(&conn)?;
         self.accepted -= usize::from(conn.is_accepted());
@@ -508,7 +505,7 @@ impl Links {
         Some(Ended { peer, purpose: link.purpose, was_open, was_dialled, used: link.used })
     }
 
-    /// Closes a stream from this side.
+    /// Closes a connection from this side.
     pub(crate) fn close(&mut self, conn: ConnId, out: &mut VecDeque<Output>) -> Option<Ended> {
         if self.links.contains_key(&conn) {
             out.push_back(Output::Close { conn });
@@ -518,7 +515,7 @@ impl Links {
         ended
     }
 
-    /// Closes the standing streams that an instance dialled: it has dialled another.
+    /// Closes the watch connections that an instance has dialled, because it has dialled a new one.
     pub(crate) fn close_watches_from(&mut self, peer: InstanceId, out: &mut VecDeque<Output>) {
         let accepted = self.links.range(ConnId::accepted(0)..);
         let replaced = accepted.filter(|(_, link)| link.peer == Some(peer) && link.purpose == Purpose::Watch);
@@ -527,8 +524,7 @@ impl Links {
         }
     }
 
-    /// Of the streams that an instance has opened to carry messages the one that has been unused for longest, where they are
-    /// too many.
+    /// If an instance has opened too many connections for messages, returns the least recently used one.
     pub(crate) fn crowded_out(&self, peer: InstanceId) -> Option<ConnId> {
         let carries = |link: &Link| link.stage == Stage::Open && link.purpose.carries_messages();
         let accepted = self.links.range(ConnId::accepted(0)..);
@@ -537,12 +533,12 @@ impl Links {
         of_peer.min_by_key(|(conn, link)| (link.used, **conn)).map(|(&conn, _)| conn).filter(|_| has_too_many)
     }
 
-    /// Closes the streams by which this node speaks with an instance that takes nothing any more.
+    /// Closes all connections to an unresponsive instance, except those for calls.
     pub(crate) fn close_peer(&mut self, peer: InstanceId, out: &mut VecDeque<Output>) {
         self.close_all(|link| link.peer == Some(peer) && link.purpose != Purpose::Calls, out);
     }
 
-    /// Closes every stream of an instance that is gone.
+    /// Closes all connections to an instance that is gone.
     pub(crate) fn close_gone(&mut self, peer: InstanceId, out: &mut VecDeque<Output>) {
         self.close_all(|link| link.peer == Some(peer), out);
     }
@@ -554,7 +550,7 @@ impl Links {
         }
     }
 
-    /// Closes what is idle for so long or never shook hands. Returns what was closed.
+    /// Closes the connections that are idle for `idle_max` or whose handshake has timed out, and returns them.
     pub(crate) fn sweep(&mut self, now: Time, idle_max: Duration, out: &mut VecDeque<Output>) -> Vec<Ended> {
         let is_over = |link: &Link| {
             let limit = match (link.stage, link.purpose) {
@@ -568,35 +564,35 @@ impl Links {
         over.into_iter().filter_map(|conn| self.close(conn, out)).collect()
     }
 
-    /// Whether both ends of a stream know each other.
+    /// Whether the handshake of a connection is complete.
     pub(crate) fn is_open(&self, conn: ConnId) -> bool {
         self.links.get(&conn).is_some_and(|link| link.stage == Stage::Open)
     }
 
-    /// Whether a seed has taken this node's call and not answered yet.
+    /// Whether a seed has accepted this node's connection and not answered yet.
     pub(crate) fn is_joining(&self) -> bool {
         let asks = |link: &Link| matches!(link.purpose, Purpose::Join | Purpose::Examine);
         self.links.values().any(|link| asks(link) && link.stage == Stage::Greeting)
     }
 
-    /// How many accepted streams are open and how many half-open, and how many bytes wait on the fullest of all.
+    /// Returns the numbers of open and of half-open accepted connections, and the size of the longest queue in bytes.
     pub(crate) fn sizes(&self) -> (usize, usize, usize) {
         let half_open = self.half_open.len();
         (self.accepted - half_open, half_open, self.links.values().map(|link| link.queued_bytes).max().unwrap_or(0))
     }
 
-    /// How many streams were accepted, and how many bytes wait for streams that are not open yet.
+    /// Returns the number of accepted connections, and the total bytes that wait for handshakes.
     pub(crate) fn totals(&self) -> (usize, usize) {
         let (open, half_open, _fullest) = self.sizes();
         (open + half_open, self.links.values().map(|link| link.queued_bytes).sum())
     }
 
-    /// How many standing streams there are, either way.
+    /// Returns the number of watch connections, dialled and accepted.
     pub(crate) fn watching(&self) -> usize {
         self.links.values().filter(|link| link.purpose == Purpose::Watch).count()
     }
 
-    /// Whether no stream can become idle: none is there but standing ones.
+    /// Whether no connection can time out: all are open, and none carries protocol messages.
     pub(crate) fn is_at_rest(&self) -> bool {
         self.links.values().all(|link| !link.purpose.carries_messages() && link.stage == Stage::Open)
     }

@@ -1,7 +1,6 @@
-//! What is to be sent: messages are batched per member and leave in as few packets as they fit into, on UDP while
-//! they are few, on a stream when they are many.
+//! Outgoing messages. They are batched per member and sent in as few packets as possible: small batches by UDP, large ones by TCP.
 //!
-//! Fresh records also ride on SWIM's datagrams, in the room that foca leaves; see [`Gossip`].
+//! New records are also piggybacked on SWIM datagrams, in the space that foca leaves. See [`Gossip`].
 
 mod batch;
 
@@ -15,29 +14,29 @@ use super::packet::{HEAD_BYTES, OPEN_BYTES_MAX};
 use crate::proto::wire::{Message, ScopeMessage, encode};
 use crate::proto::{Dot, Identity, InstanceId, ScopeId};
 
-/// What fits into a datagram beside the head, the sender (at most 34 bytes), a scope and its lead.
+/// The space in a datagram beside the header, the sender (at most 34 bytes), a scope and its `Lead`.
 pub(crate) const MESSAGES_BYTES_MAX: usize = OPEN_BYTES_MAX - HEAD_BYTES - 64;
 
-/// Rumours of each kind kept at once. Beyond, anti-entropy is the better way, and the newest are left to it.
+/// The most queued rumours of each kind. Newer ones are left to anti-entropy, which is more efficient at that volume.
 const RUMOURS_OF_A_KIND_MAX: usize = 1_024;
 
-/// Rumours kept at once.
+/// The most queued rumours in total.
 pub(crate) const RUMOURS_MAX: usize = 2 * RUMOURS_OF_A_KIND_MAX;
 
-/// The longest rumour: two fit into a datagram.
+/// The size of the largest rumour. Two fit into a datagram.
 const RUMOUR_BYTES_MAX: usize = MESSAGES_BYTES_MAX / 2;
 
-/// How many rumours are remembered as heard: nearly all that go around at once under a heavy load. What is not
-/// remembered is read and found to be known.
+/// The size of the cache of seen rumours, which covers nearly all that circulate under heavy load. After a cache miss, a rumour is decoded
+/// and then recognised as known.
 const HEARD_MAX: usize = 4_096;
 
-/// The batches, and buffers of those sent before.
+/// The pending batch for each member, and spare buffers.
 #[derive(Debug, Default)]
 pub(crate) struct Outbox {
     batches: BTreeMap<InstanceId, Batch>,
     spare: Vec<Batch>,
     scratch: Vec<u8>,
-    /// The members that read sequels.
+    /// The members that can read deltas.
     pub(crate) readers: BTreeSet<InstanceId>,
 }
 
@@ -52,7 +51,7 @@ impl Outbox {
         batch
     }
 
-    /// Queues a message about no scope.
+    /// Queues a message that is not about a scope.
     pub(crate) fn push(&mut self, to: Identity, message: &Message) {
         self.batch(to).add(Item::new(None, message.topic(), 1), |bytes| encode(bytes, message));
     }
@@ -63,7 +62,7 @@ impl Outbox {
         self.batch(to).add_scoped(scope, &message, |bytes| encode(bytes, &message));
     }
 
-    /// Queues one message about a scope for several members, encoded once at most.
+    /// Queues one message about a scope for several members, encoding it at most once.
     pub(crate) fn push_to_all(&mut self, to: impl Iterator<Item = Identity>, scope: ScopeId, message: ScopeMessage) {
         let (message, mut scratch) = (Message::Scoped(message), std::mem::take(&mut self.scratch));
         scratch.clear();
@@ -105,29 +104,29 @@ impl Outbox {
         self.scratch = scratch;
     }
 
-    /// How much is queued for a member.
+    /// Returns the number of bytes queued for a member.
     pub(crate) fn backlog_bytes(&self, to: InstanceId) -> usize {
         self.batches.get(&to).map_or(0, Batch::len)
     }
 
-    /// For how many members something is queued.
+    /// Returns the number of members with a pending batch.
     pub(crate) fn len(&self) -> usize {
         self.batches.len()
     }
 
-    /// The batch of the first member after this one, around in a circle; give it back with [`recycle`](Self::recycle).
+    /// Removes the batch of the next member after `last`, wrapping around. Return it with [`recycle`](Self::recycle).
     pub(crate) fn pop_after(&mut self, last: InstanceId) -> Option<Batch> {
         let mut after = self.batches.range((Bound::Excluded(last), Bound::Unbounded));
         let next = after.next().or_else(|| self.batches.first_key_value()).map(|(&next, _)| next)?;
         self.batches.remove(&next)
     }
 
-    /// The next batch to send; give it back with [`recycle`](Self::recycle).
+    /// Removes the next batch to send. Return it with [`recycle`](Self::recycle).
     pub(crate) fn pop(&mut self) -> Option<Batch> {
         self.batches.pop_first().map(|(_, batch)| batch)
     }
 
-    /// Keeps the buffers of a sent batch.
+    /// Keeps the buffers of a sent batch for reuse.
     pub(crate) fn recycle(&mut self, mut batch: Batch) {
         const SPARE_MAX: usize = 32;
         const SPARE_BYTES_MAX: usize = 64 * 1024;
@@ -137,51 +136,50 @@ impl Outbox {
     }
 }
 
-/// One fresh record on its way through the cluster.
+/// A new record that is being gossiped.
 #[derive(Debug)]
 struct Rumour {
     scope: ScopeId,
     bytes: Vec<u8>,
     left: u32,
-    /// A write of this node, until it was sent for the first time.
+    /// The dot of this node's own write, until it is first sent.
     unsent: Option<Dot>,
 }
 
-/// How many rumours are still to be told to the member whose turn it is, in as many packets as that takes: none twice.
+/// How many rumours remain to be sent to the current member. They may take several packets, and none is sent twice.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Turn {
     of_members: usize,
     of_children: usize,
 }
 
-/// Fresh records that ride on whatever is sent anyway, each so many times, those of a kind in turn, so that new ones never
-/// starve old ones.
+/// New records that are piggybacked on outgoing packets, each a fixed number of times. The rumours of each kind are sent round-robin, so
+/// new ones never starve old ones.
 #[derive(Debug, Default)]
 pub(crate) struct Gossip {
-    /// What members say of themselves goes first: it is little, and all that is done with children waits for it. Behind the
-    /// claims of a bulk it would take seconds.
+    /// Member records go first. They are few, and all work on children waits for them. Behind a batch of claims they would take seconds.
     of_members: VecDeque<Rumour>,
     of_children: VecDeque<Rumour>,
-    /// Writes of this node that nobody was told of yet and that replace nothing. Serial numbers are those of a scope.
+    /// This node's writes that are not sent yet and replace nothing. Serial numbers are per scope.
     unsent: BTreeSet<(ScopeId, Dot)>,
-    /// Those of them that need not be told, because one that is waiting too replaces them.
+    /// Unsent writes that are skipped, because another queued write replaces them.
     replaced: BTreeSet<(ScopeId, Dot)>,
-    /// What was heard last, by hash; later ones take the place of earlier ones. Empty until there is anything.
+    /// A direct-mapped cache of the hashes of recent rumours, allocated on first use.
     heard: Vec<u64>,
 }
 
 fn rumour_hash(scope: ScopeId, bytes: &[u8]) -> u64 {
-    // An empty place holds 0.
+    // 0 marks an empty slot.
     XxHash3_64::oneshot_with_seed(scope.get(), bytes) | 1
 }
 
 impl Gossip {
-    /// How many messages are passed on.
+    /// Returns the number of queued rumours.
     pub(crate) fn len(&self) -> usize {
         (self.of_members.len() + self.of_children.len()).saturating_sub(self.replaced.len())
     }
 
-    /// Passes a message on in a cluster of so many members; `false` if there is no room for it.
+    /// Queues a message for gossip in a cluster of `members` nodes. Returns `false` if there is no room for it.
     pub(crate) fn add(&mut self, scope: ScopeId, message: ScopeMessage, members: usize, me: InstanceId) -> bool {
         let (written, over) = match &message {
             ScopeMessage::PutOwned(_, record) if record.dot.writer == me => (Some(record.dot), record.over),
@@ -197,8 +195,7 @@ impl Gossip {
             return false;
         }
         self.replace_unsent(scope, written, over);
-        // Everybody who hears of it tells so many, so that all of them together miss one of the members with a chance of
-        // e^-4; what is missed is left to anti-entropy.
+        // If every node sends a rumour this often, a given member misses it with probability e^-4. Anti-entropy repairs that.
         let ln = (7 * (members.max(1) + 1).next_power_of_two().ilog2()).div_ceil(10);
         let left = 4 + ln;
         let rumours = if is_of_member { &mut self.of_members } else { &mut self.of_children };
@@ -206,8 +203,8 @@ impl Gossip {
         true
     }
 
-    /// A claim that was replaced or released before anybody was told of it is not told at all: what comes after it names
-    /// it. Not one that itself replaced another: whoever hears of that one late would not learn that it is over.
+    /// Skips a claim that was replaced or released before it was first sent, since its successor names it. A claim that itself replaced
+    /// another is still sent, or a node that receives the older one late would not learn that it is obsolete.
     fn replace_unsent(&mut self, scope: ScopeId, written: Option<Dot>, over: Option<Dot>) {
         if let Some(over) = over.map(|over| (scope, over)).filter(|over| self.unsent.remove(over)) {
             self.replaced.insert(over);
@@ -225,7 +222,7 @@ impl Gossip {
         self.heard[hash as usize / 2 % HEARD_MAX] = hash;
     }
 
-    /// Whether this was news here before, and nothing has been forgotten since.
+    /// Whether this rumour was seen before, since the cache was last cleared.
     pub(crate) fn has_heard(&self, scope: ScopeId, bytes: &[u8]) -> bool {
         if self.heard.is_empty() || bytes.len() > RUMOUR_BYTES_MAX {
             return false;
@@ -234,28 +231,28 @@ impl Gossip {
         self.heard.get(hash as usize / 2 % HEARD_MAX) == Some(&hash)
     }
 
-    /// What a member said of itself was forgotten with it, and may become news again.
+    /// Clears the cache. The records of a member are forgotten with it, so the same rumours may be new again.
     pub(crate) fn forget_heard(&mut self) {
         self.heard.clear();
     }
 
-    /// Whether there is no room for another rumour of some kind.
+    /// Whether the queue of either kind is full.
     pub(crate) fn is_full(&self) -> bool {
         self.of_members.len().max(self.of_children.len()) >= RUMOURS_OF_A_KIND_MAX
     }
 
-    /// Whether nothing is on its way.
+    /// Whether no rumour is queued.
     pub(crate) fn is_empty(&self) -> bool {
         self.of_members.is_empty() && self.of_children.is_empty()
     }
 
-    /// All that there is to be told to one member.
+    /// Begins a turn that sends all queued rumours to one member.
     pub(crate) fn turn(&self) -> Turn {
         Turn { of_members: self.of_members.len(), of_children: self.of_children.len() }
     }
 
-    /// Appends as many rumours of a turn as fit below `bytes_max`; how many. While there are some of children, those of
-    /// members take half of the room at most, so that no number of them holds up everything else.
+    /// Appends as many rumours of a turn as fit into `bytes_max`, and returns their number. While rumours about children are waiting,
+    /// member records get at most half of the space, so they can't starve the rest.
     pub(crate) fn fill(&mut self, packet: &mut Vec<u8>, bytes_max: usize, turn: &mut Turn) -> usize {
         let half = packet.len() + bytes_max.saturating_sub(packet.len()) / 2;
         let of_members_max = if turn.of_children > 0 { half } else { bytes_max };
@@ -273,7 +270,7 @@ impl Gossip {
         (bytes_max, turn): (usize, &mut usize),
         scope: &mut Option<ScopeId>,
     ) -> usize {
-        /// The scope, and what says that a rumour follows.
+        /// The size of the `Scope` and `Rumour` messages that precede a rumour.
         const LEAD_BYTES: usize = 9 + 4;
         let mut filled = 0;
         while *turn > 0
@@ -322,7 +319,7 @@ mod tests {
 
     const ME: InstanceId = InstanceId::new(1);
 
-    /// The `n`th thing that this node says of itself, over the one before it.
+    /// Returns this node's `n`th member record, which replaces the previous one.
     fn put(n: u64) -> ScopeMessage {
         let value = Owned::Member(Arc::new(MemberRecord { version: n.to_string(), ..member_record() }));
         let dot = |n| Dot { writer: ME, n };
@@ -330,7 +327,7 @@ mod tests {
         ScopeMessage::PutOwned(OwnedKey::member(ME), record)
     }
 
-    /// The messages of one packet, and the bytes of each.
+    /// Fills one packet, and returns its messages with their bytes.
     fn told(gossip: &mut Gossip) -> Vec<(ScopeMessage, Vec<u8>)> {
         let mut packet = Vec::new();
         let mut turn = gossip.turn();
@@ -345,8 +342,8 @@ mod tests {
         told
     }
 
-    /// Goal: a first write that was replaced before anybody heard of it is not told, but nothing is left out of what a
-    /// chain of writes names. Method: four writes in a row, each over the one before it, and one more when they were told.
+    /// Goal: a first write that was replaced before it was sent is skipped, but no other link in a chain of writes is. Method: four writes
+    /// in a row, each replacing the previous one, and one more after they were sent.
     #[test]
     fn a_first_write_that_was_replaced_at_once_is_not_told() {
         let mut gossip = Gossip::default();
@@ -361,8 +358,8 @@ mod tests {
         assert_eq!(messages, [put(2), put(3), put(4), put(5)]);
     }
 
-    /// Goal: a write of one scope never takes the place of one of another, though both count from 1. Method: the first
-    /// writes of two scopes, and the second of one.
+    /// Goal: a write in one scope never replaces a write in another, although both count from 1. Method: the first writes of two scopes,
+    /// and the second write of one.
     #[test]
     fn scopes_have_serial_numbers_of_their_own() {
         let mut gossip = Gossip::default();
@@ -373,8 +370,8 @@ mod tests {
         assert_eq!(messages, [put(1), put(2)]);
     }
 
-    /// Goal: what a member says of itself goes before any number of claims, and has room beside them. Method: as many
-    /// claims as are kept, and then some; the next packet.
+    /// Goal: a member record is queued and sent first, however many claims are waiting. Method: overfill the queue with claims, add a
+    /// member record, and read the next packet.
     #[test]
     fn what_members_say_of_themselves_goes_first() {
         let mut gossip = Gossip::default();
@@ -388,9 +385,8 @@ mod tests {
         assert_eq!(messages[..3], [put(1), claim(1), claim(2)]);
     }
 
-    /// Goal: whoever has its turn is told everything once, in however many packets, and nothing twice, so that as many members
-    /// hear of each rumour as it is told times; and members take no more than half of a packet while claims wait. Method:
-    /// more of both than fit into a packet; those of one turn.
+    /// Goal: a turn sends every rumour exactly once, so each transmission reaches another member, and member records take at most half of a
+    /// packet while claims wait. Method: one turn, with more of both kinds than fit into a packet.
     #[test]
     fn nobody_is_told_a_rumour_twice_in_one_turn() {
         let mut gossip = Gossip::default();
@@ -413,7 +409,7 @@ mod tests {
         assert!(left(&gossip.of_members) && left(&gossip.of_children), "each was told as often");
     }
 
-    /// Goal: a rumour is known again as long as nothing was forgotten, in its own scope only.
+    /// Goal: a rumour is recognised until the cache is cleared, and only in its own scope.
     #[test]
     fn a_rumour_is_heard_again_until_members_are_forgotten() {
         let mut gossip = Gossip::default();

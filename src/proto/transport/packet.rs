@@ -1,32 +1,32 @@
-//! Packets: how they are put together, sealed and opened, and what is refused of them unread.
+//! The packet format: how packets are built, encrypted and verified, and which are refused without being parsed.
 //!
-//! A packet, on UDP or as a frame on a stream, is
+//! In plaintext, a UDP datagram or a frame on a connection is
 //!
 //! ```text
 //! 'h'  version  key  cluster tag (8)   length of SWIM part (u16)   SWIM part   sender   messages ...   checksum (4)
 //! ```
 //!
-//! in plaintext, where `key` is 0. The checksum is the low half of the XXH3-64 of everything before it: UDP and TCP check
-//! 16 bits, which lets one damaged packet in some ten thousands pass, and what passes would be replicated. It says nothing
-//! about who sent a packet. Hashing costs 70 ns for a full datagram and 3 us for 64 kB (measured, x86-64).
+//! where `key` is 0. The checksum is the low half of the XXH3-64 of everything before it. The 16-bit checksums of UDP and TCP let one
+//! damaged packet in tens of thousands pass, and its content would be replicated. The checksum does not authenticate the sender. It
+//! costs 70 ns for a full datagram and 3 us for 64 kB (measured on x86-64).
 //!
-//! With a keyring it is
+//! With a keyring, a packet is
 //!
 //! ```text
-//! 'h'  version  key  cluster tag (8)   nonce (24)   sealed { length of SWIM part   SWIM part   sender   messages ... }   tag (16)
+//! 'h'  version  key  cluster tag (8)   nonce (24)   encrypted { length of SWIM part   SWIM part   sender   messages ... }   tag (16)
 //! ```
 //!
-//! sealed by XChaCha20-Poly1305 (draft-irtf-cfrg-xchacha-03), everything before the sealed part being authenticated with
-//! it. `key` is a short name that follows from the key and does not tell it. The nonce is the sender's instance, eight
-//! bytes drawn at its start, and how many packets it has sealed: no two packets are sealed with one nonce, and the first
-//! two parts name a [`Sender`] that only a holder of a key can speak for.
+//! The cipher is XChaCha20-Poly1305 (draft-irtf-cfrg-xchacha-03), and the header is authenticated as associated data. `key` is a
+//! one-byte id that is derived from the key and does not reveal it. The nonce consists of the sender's instance, eight random bytes
+//! chosen at start-up, and a packet counter. So no nonce is used twice, and the first two parts name a [`Sender`] that only a holder of
+//! a key can impersonate.
 //!
-//! Its 24 bytes have room for all three, so nothing has to be agreed on before the first packet. AES-GCM has twelve, where
-//! random nonces run out and counters need a key for each life. A Noise protocol would give forward secrecy, for a session
-//! between each two nodes. The key that XChaCha derives first is the same for all packets of one [`Sender`], and is derived
-//! each time: a table of them would save about a tenth.
+//! The 24-byte nonce has room for all three parts, so nothing has to be negotiated before the first packet. With the 12 bytes of
+//! AES-GCM, random nonces run out, and counters need a new key for each process. A Noise protocol would give forward secrecy, at the
+//! cost of a session for each pair of nodes. XChaCha's subkey is the same for all packets of one [`Sender`], but is derived each time,
+//! because a cache would save only about 10 %.
 //!
-//! The SWIM part is foca's own datagram, on UDP only. Sender and messages are postcard and may be absent.
+//! The SWIM part is foca's datagram, and is used only on UDP. The sender and the messages are postcard, and may be absent.
 
 use std::fmt;
 
@@ -40,53 +40,53 @@ use zeroize::Zeroizing;
 use crate::config::key::Key;
 use crate::proto::{Identity, InstanceId};
 
-/// The version of packets and of everything in them. Nodes of different versions refuse each other, counted.
+/// The version of the packet format and of all messages. Nodes refuse and count packets of other versions.
 pub const WIRE_VERSION: u8 = 2;
 
 /// The oldest version that this one understands.
 pub const WIRE_VERSION_MIN: u8 = 2;
 
-/// The largest datagram: fits the 1,500 bytes of Ethernet with room for IPv6, UDP and a tunnel's headers.
+/// The largest datagram. It fits into Ethernet's 1,500 bytes with room for IPv6, UDP and tunnel headers.
 pub const DATAGRAM_BYTES_MAX: usize = 1_400;
 
-/// The largest datagram before it gets its end. Plaintext leaves a little more room than is used: batches are the same
-/// with and without keys.
+/// The largest datagram before its tag or checksum is appended. Plaintext uses the same limit, so that batches are the same with and
+/// without keys.
 pub const OPEN_BYTES_MAX: usize = DATAGRAM_BYTES_MAX - TAG_BYTES;
 
-/// Room that foca leaves us in every datagram: the packet head, the sender, and the roots of a few scopes.
+/// The largest SWIM part. The rest of a datagram is reserved for the header, the sender and the root hashes of a few scopes.
 pub const SWIM_BYTES_MAX: usize = OPEN_BYTES_MAX - HEAD_BYTES - 128;
 
-/// Bytes before the SWIM part, where a packet is sealed.
+/// The bytes before the SWIM part of an encrypted packet.
 pub const HEAD_BYTES: usize = CLEAR_BYTES + NONCE_BYTES + LEN_BYTES;
 
-/// Bytes of the tag at the end of a sealed packet.
+/// The size of the authentication tag at the end of an encrypted packet.
 pub const TAG_BYTES: usize = 16;
 
-/// Bytes of the checksum at the end of a packet in plaintext.
+/// The size of the checksum at the end of a plaintext packet.
 pub const CHECKSUM_BYTES: usize = 4;
 
 const MAGIC: u8 = b'h';
 const PLAINTEXT: u8 = 0;
-/// The magic, the version, the key and the tag of the cluster.
+/// The size of the magic byte, the version, the key id and the cluster tag.
 const CLEAR_BYTES: usize = 11;
 const LEN_BYTES: usize = 2;
 const NONCE_BYTES: usize = 24;
 
-/// One process that seals packets, as only a holder of a key can name it.
+/// A process that encrypts packets. Only a holder of a key can send under this name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Sender {
     /// Its instance.
     pub instance: InstanceId,
-    /// Drawn at its start: were an instance ever drawn twice, no nonce would be.
+    /// Chosen at random at start-up, so that nonces stay unique even if an instance id repeats.
     pub salt: [u8; 8],
 }
 
-/// Which packet of which sender it is.
+/// The sender and sequence number of an encrypted packet, which together form its nonce.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stamp {
-    /// Who sealed it.
+    /// The process that encrypted the packet.
     pub sender: Sender,
-    /// Its how-manieth it is.
+    /// The sequence number among that sender's packets.
     pub counter: u64,
 }
 
@@ -106,35 +106,35 @@ impl Stamp {
     }
 }
 
-/// What a node draws for the frames of one stream, so that they fit no other one.
+/// A random value that a node contributes to a connection, so that its frames are invalid on any other.
 pub type StreamNonce = [u8; 16];
 
-/// One of the frames that follow a handshake.
+/// The position of a frame after the handshake.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Turn {
-    /// What the dialling node drew for this stream.
+    /// The dialler's nonce.
     pub dialler: StreamNonce,
-    /// What the other one drew.
+    /// The acceptor's nonce.
     pub acceptor: StreamNonce,
-    /// How many frames went before it in its direction.
+    /// The number of earlier frames in the same direction.
     pub number: u64,
 }
 
-/// A key for one direction of one stream.
+/// A key for one direction of one connection.
 pub type StreamKey = Zeroizing<[u8; 32]>;
 
-/// What a packet is bound to: sealed as one of these, it can't be opened as another.
+/// The context that is authenticated with a packet. A packet encrypted for one binding does not decrypt for another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Binding {
-    /// On UDP.
+    /// A UDP datagram.
     Datagram,
-    /// The first frame of a stream.
+    /// The first frame of a connection.
     Hello,
-    /// The answer to the Hello that brought this.
+    /// The answer to the Hello with this nonce.
     Welcome(StreamNonce),
-    /// A later frame from who dialled.
+    /// A later frame from the dialler.
     Dialled(Turn),
-    /// A later frame from who accepted.
+    /// A later frame from the acceptor.
     Accepted(Turn),
 }
 
@@ -158,82 +158,82 @@ impl Binding {
     }
 }
 
-/// A packet taken apart.
+/// A parsed packet.
 #[derive(Clone, Copy, Debug)]
 pub struct Packet<'a> {
-    /// For foca; empty if there is nothing.
+    /// The part for foca, which may be empty.
     pub swim: &'a [u8],
-    /// Who sent the messages.
+    /// The sender of the messages.
     pub from: Option<Identity>,
-    /// The messages, one after the other.
+    /// The encoded messages.
     pub messages: &'a [u8],
-    /// Who sealed it, where it was.
+    /// The stamp, if the packet was encrypted.
     pub stamp: Option<Stamp>,
-    /// With which key of the ring.
+    /// The index of the keyring key that decrypted it.
     pub key: usize,
 }
 
 /// Why a packet was refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Refused {
-    /// It is not one of ours.
+    /// It is not a valid haulout packet.
     Malformed,
     /// Its checksum is wrong.
     Corrupt,
-    /// It is of this version, which we do not speak.
+    /// It has this wire version, which is not supported.
     WireVersion(u8),
-    /// It is of another cluster.
+    /// It belongs to another cluster.
     OtherCluster,
-    /// It is not sealed, and this node has a keyring.
+    /// It is not encrypted, and this node has a keyring.
     Plaintext,
-    /// It is sealed, and this node has no keyring.
+    /// It is encrypted, and this node has no keyring.
     Sealed,
-    /// It is sealed with a key that is not in the ring.
+    /// It is encrypted with a key that is not in the keyring.
     UnknownKey,
-    /// It names a key of the ring and was not sealed with it, or was changed since, or is bound to something else.
+    /// It names a known key but fails authentication: it was forged, modified or bound to another context.
     Forged,
-    /// It came before, or is too old to know.
+    /// It was received before, or is too old to tell.
     Replayed,
-    /// It is of a sender that no member knows and that has not shown that it goes on.
+    /// Its sender is unknown to all members and has not proven that it is alive.
     Unproven,
-    /// It does not come from where its sender says that it is.
+    /// It does not come from its sender's advertised address.
     Source,
-    /// It names a sender of which nothing is known, and its source sends too many of these.
+    /// Its sender is unknown, and its source address sends too many such packets.
     Rate,
 }
 
-/// A key in use.
+/// A key of the keyring.
 struct RingKey {
-    /// What packets call it.
+    /// The one-byte id of the key in packets.
     name: u8,
     cipher: XChaCha20Poly1305,
-    /// From which the keys of streams follow.
+    /// The key from which connection keys are derived.
     root: Zeroizing<[u8; 32]>,
 }
 
 impl RingKey {
     fn new(key: &Key) -> Self {
         let bytes = (*key.bytes()).into();
-        // One way: who sees the name has one bit in 255 of what tells keys apart, and nothing of the key.
+        // The id is a one-way function of the key, with 255 values. It helps to tell keys apart and reveals nothing else.
         let name = hchacha::<chacha20::R20>(&bytes, &(*b"name of this key").into())[0] % 255 + 1;
         let root = derive(key.bytes(), b"streams of calls");
         RingKey { name, cipher: XChaCha20Poly1305::new(&bytes), root }
     }
 }
 
-/// Another key that follows from this one. One way, as XChaCha derives the key of each nonce.
+/// Derives a subkey with HChaCha20, the one-way function that XChaCha uses for each nonce.
 fn derive(key: &[u8; 32], about: &[u8; 16]) -> Zeroizing<[u8; 32]> {
     Zeroizing::new(hchacha::<chacha20::R20>(&(*key).into(), &(*about).into()).into())
 }
 
-/// What a key of the ring is told from others by.
+/// A fingerprint of a keyring key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KeyMark([u8; 8]);
 
-/// Puts the packets of one node together and takes those of others apart.
+/// Builds this node's packets and parses those of other nodes.
 pub struct Codec {
     cluster: [u8; 8],
-    /// The first one seals. None: plaintext.
+    /// The keyring. The first key encrypts. It is empty in plaintext.
     keys: Vec<RingKey>,
     sender: Sender,
     sealed: u64,
@@ -246,25 +246,24 @@ impl fmt::Debug for Codec {
 }
 
 impl Codec {
-    /// For packets in plaintext.
+    /// Creates a codec for plaintext packets.
     pub fn plaintext(cluster: &str) -> Self {
         Codec::keyed(cluster, &[], Sender { instance: InstanceId::new(0), salt: [0; 8] })
     }
 
-    /// For packets that are sealed with the first of these keys and opened with any. `sender` must be new.
+    /// Creates a codec that encrypts with the first key and decrypts with any. `sender` must never have been used before.
     pub fn keyed(cluster: &str, keys: &[Key], sender: Sender) -> Self {
         let cluster = XxHash3_64::oneshot(cluster.as_bytes()).to_be_bytes();
         Codec { cluster, keys: keys.iter().map(RingKey::new).collect(), sender, sealed: 0 }
     }
 
-    /// Seals with the first of these keys from now on, and opens with any. The counter goes on: no nonce is used again under
-    /// a key that comes back.
+    /// Replaces the keyring. The counter continues, so no nonce is reused if an earlier key returns.
     pub fn set_keys(&mut self, keys: &[Key]) {
         self.keys = keys.iter().map(RingKey::new).collect();
     }
 
-    /// What the frames of a stream for calls are sealed with, each direction with a key of its own, and by which key of the ring. `None`
-    /// in plaintext.
+    /// Derives the keys for both directions of a connection for calls from the keyring key at index `ring`. Also returns that key's
+    /// fingerprint. Returns `None` in plaintext.
     pub fn call_keys(
         &self,
         ring: usize,
@@ -275,29 +274,29 @@ impl Codec {
         Some((mark(root), [b"from the dialler", b"from the acceptr"].map(|way| derive(&stream, way))))
     }
 
-    /// Whether a key is still in the ring.
+    /// Whether a key is still in the keyring.
     pub fn holds(&self, key: KeyMark) -> bool {
         self.keys.iter().any(|ring| mark(&ring.root) == key)
     }
 
-    /// Whether packets are sealed.
+    /// Whether packets are encrypted.
     pub fn is_keyed(&self) -> bool {
         !self.keys.is_empty()
     }
 
-    /// How many bytes longer [`seal`](Self::seal) makes a packet.
+    /// Returns the number of bytes that [`seal`](Self::seal) adds to a packet.
     #[cfg(feature = "doctor")]
     pub fn end_bytes(&self) -> usize {
         if self.is_keyed() { TAG_BYTES } else { CHECKSUM_BYTES }
     }
 
-    /// Starts a packet with this SWIM part in `packet`, which is emptied first; [`seal`](Self::seal) ends it.
+    /// Clears `packet` and starts a new packet with this SWIM part. [`seal`](Self::seal) finishes it.
     pub fn begin(&self, packet: &mut Vec<u8>, swim: &[u8]) {
         packet.clear();
         self.extend(packet, swim);
     }
 
-    /// Appends the head and a SWIM part.
+    /// Appends the header and a SWIM part.
     pub fn extend(&self, packet: &mut Vec<u8>, swim: &[u8]) {
         let key = self.keys.first().map_or(PLAINTEXT, |key| key.name);
         packet.extend_from_slice(&[MAGIC, WIRE_VERSION, key]);
@@ -310,7 +309,7 @@ impl Codec {
         packet.extend_from_slice(&swim[..usize::from(len)]);
     }
 
-    /// Ends the packet that begins at `start`, bound to this.
+    /// Finishes the packet that begins at `start`: encrypts it for `binding`, or appends a checksum in plaintext.
     pub fn seal(&mut self, bytes: &mut Vec<u8>, start: usize, binding: Binding) {
         let Some(key) = self.keys.first() else { return seal_plaintext(bytes, start) };
         self.sealed += 1;
@@ -318,20 +317,20 @@ impl Codec {
         let Some((head, body)) = bytes[start..].split_first_chunk_mut::<{ CLEAR_BYTES + NONCE_BYTES }>() else {
             return;
         };
-        // The ring may have changed since the packet was begun.
+        // The keyring may have changed since the packet was begun.
         head[2] = key.name;
         head[CLEAR_BYTES..].copy_from_slice(&nonce);
         match key.cipher.encrypt_inout_detached(&nonce.into(), &associated(head, binding), body.into()) {
             Ok(tag) => bytes.extend_from_slice(&tag),
-            // Only 256 GB are too long to be sealed; if it happens, nothing may leave in plaintext.
+            // Encryption fails only above 256 GB. Even then, nothing may be sent in plaintext.
             Err(_) => bytes.truncate(start),
         }
     }
 
-    /// Who sealed a datagram, by its own account: nobody has looked at its tag. `None` in plaintext.
+    /// Returns the claimed stamp of a datagram without authenticating it, or `None` in plaintext.
     ///
     /// # Errors
-    /// Why it is refused without that.
+    /// Returns the reason if the header alone shows that the datagram must be refused.
     pub fn look_at(&self, datagram: &[u8]) -> Result<Option<Stamp>, Refused> {
         if datagram.len() > DATAGRAM_BYTES_MAX {
             return Err(Refused::Malformed);
@@ -342,10 +341,10 @@ impl Codec {
         }
     }
 
-    /// Takes a packet apart that came as this. What was sealed is opened into `scratch`.
+    /// Verifies and parses a packet for `binding`. An encrypted packet is decrypted into `scratch`.
     ///
     /// # Errors
-    /// Why it was refused.
+    /// Returns the reason why the packet is refused.
     pub fn open<'a>(
         &self,
         packet: &'a [u8],
@@ -355,10 +354,10 @@ impl Codec {
         self.open_of(self.cluster, packet, binding, scratch)
     }
 
-    /// Takes the first frame of a stream apart that may be of another cluster, so that it can be told apart by name.
+    /// Like [`open`](Self::open), but accepts any cluster tag, so that the first frame from another cluster can be refused by name.
     ///
     /// # Errors
-    /// Why it was refused.
+    /// Returns the reason why the packet is refused.
     pub fn open_foreign<'a>(
         &self,
         packet: &'a [u8],
@@ -382,7 +381,7 @@ impl Codec {
         }
     }
 
-    /// What another version may lay out differently is told apart before anything else is looked at.
+    /// Whether a packet is encrypted. Checks the version first, because other versions may have another layout.
     fn is_sealed(&self, packet: &[u8]) -> Result<bool, Refused> {
         match packet {
             [MAGIC, WIRE_VERSION, PLAINTEXT, ..] if self.is_keyed() => Err(Refused::Plaintext),
@@ -422,9 +421,9 @@ impl Codec {
     }
 }
 
-/// The parts of a sealed packet, none of which is believed yet.
+/// The parts of an encrypted packet, before authentication.
 struct Sealed<'a> {
-    /// What is in the clear.
+    /// The unencrypted header.
     head: &'a [u8; CLEAR_BYTES + NONCE_BYTES],
     body: &'a [u8],
     tag: &'a [u8; TAG_BYTES],
@@ -448,10 +447,10 @@ impl<'a> Sealed<'a> {
 
 #[cfg(feature = "simulation")]
 impl Codec {
-    /// Takes a packet apart whatever it is bound to, as a test that has the keys may: the tag is not looked at.
+    /// Decrypts and parses a packet without checking its tag or binding, for tests that have the keys.
     ///
     /// # Errors
-    /// What it would be refused for in plaintext.
+    /// Returns the reason why the packet would be refused in plaintext.
     pub fn peek<'a>(&self, packet: &'a [u8], scratch: &'a mut Vec<u8>) -> Result<Packet<'a>, Refused> {
         let Some(key) = packet.get(2).and_then(|name| self.keys.iter().find(|key| key.name == *name)) else {
             return self.open(packet, Binding::Datagram, scratch);
@@ -459,14 +458,14 @@ impl Codec {
         let sealed = Sealed::split(packet).ok_or(Refused::Malformed)?;
         scratch.clear();
         scratch.extend_from_slice(sealed.body);
-        // A stream cipher seals and opens by the same step.
+        // In a stream cipher, encryption and decryption are the same operation.
         let step = key.cipher.encrypt_inout_detached(&sealed.nonce().into(), &[], (&mut scratch[..]).into());
         step.map_err(|_| Refused::Malformed)?;
         Packet::parse(scratch, Some(sealed.stamp()))
     }
 }
 
-/// Ends the packet in plaintext that begins at `start` with its checksum.
+/// Appends the checksum to the plaintext packet that begins at `start`.
 pub fn seal_plaintext(bytes: &mut Vec<u8>, start: usize) {
     let checksum = checksum(&bytes[start..]);
     bytes.extend_from_slice(&checksum);
@@ -495,7 +494,7 @@ fn open_plaintext(cluster: [u8; 8], packet: &[u8]) -> Result<Packet<'_>, Refused
 }
 
 impl<'a> Packet<'a> {
-    /// Takes apart what stands behind the clear head.
+    /// Parses what follows the unencrypted header.
     fn parse(bytes: &'a [u8], stamp: Option<Stamp>) -> Result<Self, Refused> {
         let (len, rest) = bytes.split_first_chunk::<LEN_BYTES>().ok_or(Refused::Malformed)?;
         let (swim, rest) = rest.split_at_checked(u16::from_be_bytes(*len).into()).ok_or(Refused::Malformed)?;
@@ -510,7 +509,7 @@ impl<'a> Packet<'a> {
     }
 }
 
-/// What is authenticated beside what is sealed.
+/// Returns the associated data of a packet: its header and its binding.
 fn associated(
     head: &[u8; CLEAR_BYTES + NONCE_BYTES],
     binding: Binding,

@@ -1,8 +1,8 @@
-//! Questions to all members of a large cluster leave a few at a time: their answers would all come at once, and more than a
-//! few hundred do not fit into the socket buffer of whoever asked.
+//! Paces requests to all members of a large cluster. Otherwise the answers would arrive at once, and the socket buffer holds only a few
+//! hundred.
 //!
-//! What one member is asked while it waits for its turn travels together. Each node begins with the members that follow
-//! itself in the order of instances: where many ask all others at once, no member is asked by all of them first.
+//! Requests for the same member are batched while they wait. Each node starts with the members that follow it in instance order, so if many
+//! nodes ask all others at once, they don't all start with the same member.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,26 +12,26 @@ use crate::proto::base::fanout::Fanout;
 use crate::proto::wire::{Message, ScopeMessage};
 use crate::proto::{Identity, InstanceId, ScopeId, Time};
 
-/// How long a turn is. An operating system's timers are hardly finer.
+/// The length of a turn. Operating system timers are not much finer.
 pub(crate) const TURN: Duration = Duration::from_millis(1);
-/// Datagrams of questions per turn for each member that may hear of a change directly, so 64 in all, each question that is to
-/// be passed on counted as one: some 128 answers are outstanding then. 277 small datagrams fit into a receive buffer of
-/// Linux's default size; answers of two turns may come together, each way around a silent member brings more, and others ask
-/// meanwhile: with 96 per turn up to 318 were sent to one of 300 members within a millisecond (simulated, a tenth lost).
+/// Datagrams per turn and unit of fanout, so 64 by default, with each relayed request counted as one. About 128 answers are then
+/// outstanding, and Linux's default receive buffer holds 277 small datagrams. The margin is needed because answers of two turns may arrive
+/// together, each relay around a silent member adds more, and other nodes send requests too. With 96 per turn, one of 300 simulated members
+/// received up to 318 datagrams within a millisecond, at 10 % loss.
 const PER_FANOUT: usize = 4;
 
-/// See the module.
+/// The paced requests that have not been sent yet.
 #[derive(Debug)]
 pub(crate) struct Questions {
     queued: Outbox,
-    /// How many questions each member is to pass on: each is answered by somebody else, in a datagram of its own.
+    /// The number of requests that each member is to relay. Each is answered by another member, in a separate datagram.
     relayed: BTreeMap<InstanceId, usize>,
     /// The member that was asked last.
     last: InstanceId,
     per_turn: usize,
     since: Time,
     asked: usize,
-    /// Whether the next turn is waited for.
+    /// Whether a timer is set for the next turn.
     is_waiting: bool,
 }
 
@@ -49,12 +49,12 @@ impl Questions {
         }
     }
 
-    /// Queues a question for a member.
+    /// Queues a request for a member.
     pub(crate) fn push(&mut self, to: Identity, scope: ScopeId, message: ScopeMessage) {
         self.queued.push_scoped(to, scope, message);
     }
 
-    /// Queues messages for several members that arrive together or not at all.
+    /// Queues messages for several members. They arrive together or not at all.
     pub(crate) fn push_together(
         &mut self,
         to: impl Iterator<Item = Identity>,
@@ -64,23 +64,23 @@ impl Questions {
         self.queued.push_together(to, scope, messages.iter().cloned());
     }
 
-    /// Queues a question that a member is to pass on.
+    /// Queues a request that a member is to relay.
     pub(crate) fn push_relayed(&mut self, relay: Identity, message: &Message) {
         self.queued.push(relay, message);
         *self.relayed.entry(relay.instance).or_default() += 1;
     }
 
-    /// How many members are still to be asked.
+    /// Returns the number of members with queued requests.
     pub(crate) fn len(&self) -> usize {
         self.queued.len()
     }
 
-    /// How many turns it takes to ask so many members.
+    /// Returns the number of turns needed to ask this many members.
     pub(crate) fn turns(&self, members: usize) -> u32 {
         u32::try_from(members / self.per_turn).unwrap_or(u32::MAX)
     }
 
-    /// What leaves next, if it may leave now; give it back with [`recycle`](Self::recycle).
+    /// Removes the next batch, if the current turn has room. Return it with [`recycle`](Self::recycle).
     pub(crate) fn pop(&mut self, now: Time) -> Option<Batch> {
         if now.since(self.since) >= TURN {
             (self.since, self.asked) = (now, 0);
@@ -95,17 +95,17 @@ impl Questions {
         Some(batch)
     }
 
-    /// Keeps the buffers of a batch that has left.
+    /// Keeps the buffers of a sent batch for reuse.
     pub(crate) fn recycle(&mut self, batch: Batch) {
         self.queued.recycle(batch);
     }
 
-    /// Whether somebody has to be woken for the next turn who is not yet.
+    /// Whether the caller must set a timer for the next turn. Returns `true` only once per turn.
     pub(crate) fn needs_turn(&mut self) -> bool {
         self.len() > 0 && !std::mem::replace(&mut self.is_waiting, true)
     }
 
-    /// The next turn has come.
+    /// Notes that the timer has fired.
     pub(crate) fn begin_turn(&mut self) {
         self.is_waiting = false;
     }
@@ -133,7 +133,7 @@ mod tests {
         members.for_each(|number| questions.push(member(number), scope, ScopeMessage::StatusRequest));
     }
 
-    /// Who is asked at a time, in that order.
+    /// Returns the members that are asked at `now`, in order.
     fn asked(questions: &mut Questions, now: Time) -> Vec<u64> {
         let mut asked = Vec::new();
         while let Some(batch) = questions.pop(now) {
@@ -143,8 +143,8 @@ mod tests {
         asked
     }
 
-    /// Goal: so many members are asked per turn and no more, all in the end, and those first that follow whoever asks.
-    /// Method: one of a thousand asks the others; turns are taken on time, early and late.
+    /// Goal: each turn asks a limited number of members, starting after the asker, until all are asked. Method: one of a thousand nodes
+    /// asks the others, with turns taken on time, early and late.
     #[test]
     fn so_many_are_asked_per_turn_and_all_in_the_end() {
         let (mut questions, mut now) = (questions(700, 16), Time::from_nanos(7_000_000));
@@ -166,8 +166,8 @@ mod tests {
         assert_eq!((all.len(), questions.turns(all.len())), (999, 15));
     }
 
-    /// Goal: what one member is asked while it waits travels together, and counts by the datagrams that it fills. Method: four
-    /// per turn; the fifth waits, is asked more meanwhile, and then as much as fills three datagrams.
+    /// Goal: waiting requests for one member are batched, and count by the datagrams that they fill. Method: four per turn; the fifth
+    /// member waits and gets another request, and a later one gets enough for three datagrams.
     #[test]
     fn what_waits_travels_together_and_counts_by_its_datagrams() {
         let (mut questions, now) = (questions(0, 1), Time::from_nanos(7_000_000));
@@ -181,8 +181,8 @@ mod tests {
         assert_eq!(asked(&mut questions, later), [6, 7]);
     }
 
-    /// Goal: questions to be passed on count each, because each is answered by somebody else. Method: four per turn; one member
-    /// is to pass on three, and another one two.
+    /// Goal: each relayed request counts, because each is answered by another member. Method: four per turn; one member relays three
+    /// requests and another two.
     #[test]
     fn what_is_to_be_passed_on_counts_each() {
         let (mut questions, now) = (questions(0, 1), Time::from_nanos(7_000_000));
@@ -194,7 +194,7 @@ mod tests {
         assert_eq!(asked(&mut questions, now + TURN), [3, 4, 5]);
     }
 
-    /// Goal: one wake-up is asked for as long as somebody waits, and another one only when it has come.
+    /// Goal: only one timer is requested at a time, and only while requests are waiting.
     #[test]
     fn one_turn_is_waited_for_at_a_time() {
         let (mut questions, now) = (questions(0, 1), Time::from_nanos(7_000_000));

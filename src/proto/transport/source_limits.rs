@@ -1,14 +1,13 @@
-//! How many datagrams of each source are deciphered although nothing is known of the sender that they name.
+//! Limits, per source address, how many datagrams from unknown senders are decrypted.
 //!
-//! Whoever has no key can make such datagrams up as fast as a line carries them, and each would cost the checking of its
-//! tag. What names a sender that is known, or that members vouch for, is not limited here: a source address proves
-//! nothing, and whoever forges a member's must not silence that member. So only newcomers can be held up, at addresses
-//! that somebody forges; they shake hands on a stream, and are known then.
+//! An attacker without a key can generate such datagrams at line rate, and each would cost a tag check. Datagrams that name a known sender,
+//! or one that members vouch for, are not limited: source addresses can be spoofed, and spoofing a member's address must not silence that
+//! member. So spoofing can only delay new nodes, and those become known through the TCP handshake.
 //!
-//! Whoever sees the traffic can still name a known sender and a counter that it has not reached. Each such packet costs the
-//! checking of one tag.
+//! An attacker who sees the traffic can still name a known sender with a counter that it has not reached. Each such packet costs one tag
+//! check.
 //!
-//! The table has as many buckets as it ever will. Sources that share a bucket share what it allows.
+//! The table has a fixed number of buckets. Sources in the same bucket share its rate limit.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -17,16 +16,15 @@ use twox_hash::XxHash3_64;
 use crate::proto::base::rate_limit::Allowance;
 use crate::proto::{InstanceId, Time};
 
-/// For each bucket, per second: a host full of nodes that all come at once sends fewer, and all buckets together cost a node
-/// less than a twentieth of a processor.
+/// The rate limit per bucket. A host full of nodes that start together sends less, and all buckets together cost under 5 % of a CPU.
 pub(crate) const UNKNOWN_PER_SECOND_MAX: usize = 256;
 const BUCKETS: usize = 64;
 
-/// See the module.
+/// The rate limits for datagrams from unknown senders.
 #[derive(Debug)]
 pub(crate) struct Sources {
     buckets: Vec<Allowance>,
-    /// Other nodes have other sources share a bucket.
+    /// Differs between nodes, so that different sources collide on each.
     seed: u64,
 }
 
@@ -35,7 +33,7 @@ impl Sources {
         Sources { buckets: vec![Allowance::per_second(UNKNOWN_PER_SECOND_MAX, now); BUCKETS], seed: me.get() }
     }
 
-    /// Whether one more datagram is deciphered that came from here.
+    /// Whether another datagram from this address may be decrypted.
     pub(crate) fn admits(&mut self, now: Time, from: SocketAddr) -> bool {
         let hash = match host_of(from) {
             IpAddr::V4(ip) => XxHash3_64::oneshot_with_seed(self.seed, &ip.octets()),
@@ -45,7 +43,7 @@ impl Sources {
     }
 }
 
-/// Who may be one sender: of IPv6 the network, because whoever has one has all of its addresses.
+/// Returns the host that an address belongs to. For IPv6 that is the /64 network, because one host can use all of its addresses.
 pub(crate) fn host_of(addr: SocketAddr) -> IpAddr {
     const NETWORK_BITS: u128 = !0 << 64;
     match addr.ip().to_canonical() {
@@ -64,8 +62,8 @@ mod tests {
         SocketAddr::from(([10, 0, (host / 256) as u8, (host % 256) as u8], 40_000))
     }
 
-    /// Goal: one source uses up nobody's share but that of the few that share its bucket, and all together have a bound.
-    /// Method: one that sends without end, then a hundred that send a little, then a thousand that send without end.
+    /// Goal: a source exhausts only its own bucket, and the total is bounded. Method: one source floods, then a hundred send a little, then
+    /// a thousand flood.
     #[test]
     fn each_source_has_a_bounded_share_and_so_have_all_together() {
         let mut sources = Sources::new(InstanceId::new(7), Time::ZERO);
@@ -79,7 +77,7 @@ mod tests {
         assert_eq!(admitted(0..1_000, 1_000, later), BUCKETS * UNKNOWN_PER_SECOND_MAX);
     }
 
-    /// Goal and method: addresses that one sender may well have are one source, others are not.
+    /// Goal: addresses that one sender can easily have count as one source, and others don't.
     #[test]
     fn a_network_of_ipv6_is_one_host() {
         let of = |text: &str| host_of(text.parse().unwrap());

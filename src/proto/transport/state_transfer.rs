@@ -1,6 +1,6 @@
-//! Moves the state of children between two members: chunks, acknowledgements, retransmission and flow control.
+//! Transfers the state of children between two members: chunks, acknowledgements, retransmission and flow control.
 //!
-//! Which state goes to whom is decided in `scope/state.rs`. Nothing here looks into a state or sends anything itself.
+//! The scope decides which state goes to which member. This module neither interprets a state nor sends anything itself.
 
 mod outgoing;
 #[cfg(test)]
@@ -50,11 +50,11 @@ impl Content {
 /// A part of a transfer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Chunk {
-    /// Bytes of a state. Without any, it announces the state.
+    /// Bytes of a state. A chunk without bytes announces the state.
     Bytes {
         /// The size of the whole state.
         len: u32,
-        /// Where these bytes belong.
+        /// The position of these bytes in the state.
         offset: u32,
         /// The bytes.
         bytes: Bytes,
@@ -64,7 +64,7 @@ pub enum Chunk {
 }
 
 impl Chunk {
-    /// Whether it stays within its state, and that within the limit.
+    /// Whether the chunk lies within its state, and the state is within the size limit.
     pub(crate) fn is_valid(&self) -> bool {
         match self {
             Chunk::Bytes { len, offset, bytes } => {
@@ -74,7 +74,7 @@ impl Chunk {
         }
     }
 
-    /// Whether it is one of several with bytes, which have to arrive in order.
+    /// Whether the chunk is one of several parts of a state, which must arrive in order.
     pub(crate) fn needs_order(&self) -> bool {
         matches!(self, Chunk::Bytes { len, bytes, .. } if (1..*len as usize).contains(&bytes.len()))
     }
@@ -85,7 +85,7 @@ impl Chunk {
 pub enum Receipt {
     /// The receiver has this many bytes from the beginning of the state.
     Partial(u32),
-    /// It needs nothing more.
+    /// The receiver needs nothing more.
     Complete,
 }
 
@@ -108,7 +108,7 @@ impl Incoming {
         (self.0.len() == len).then(|| Content::State(std::mem::take(&mut self.0).into_boxed_slice().into()))
     }
 
-    /// What to tell the sender while the state is incomplete.
+    /// Returns the receipt to send while the state is incomplete.
     pub(crate) fn receipt(&self) -> Receipt {
         Receipt::Partial(self.0.len() as u32)
     }

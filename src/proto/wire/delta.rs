@@ -1,8 +1,7 @@
-//! Messages of a bulk, told by how each differs from the one before it: by its child and a few serial numbers.
+//! Delta encoding for batches. A message is encoded by how it differs from the previous one: its child and a few serial numbers.
 //!
-//! Only the form changes. The sender does what the receiver will do, and sends a sequel only if that gives the very message.
-//!
-//! May not: know what a message means, or reach beyond one packet.
+//! The encoding is lossless. The sender applies the delta as the receiver will, and sends it only if the result equals the message. A delta
+//! never refers to another packet, and this module does not interpret messages.
 
 use std::sync::Arc;
 
@@ -13,25 +12,25 @@ use super::{INLINE_SPEC_BYTES_MAX, ScopeMessage};
 use crate::proto::crdt::{ChildKey, Owned, OwnedKey};
 use crate::spec::{NODE_SELECTOR_MAX, Spec};
 
-/// The first byte of a `Message::Sequel`, by which readers know that they have to keep the message before it.
+/// The first byte of a `Message::Sequel`. It tells a reader to keep the previous message.
 pub(crate) const SEQUEL_TAG: u8 = 29;
 
-/// The steps of children that were written in a row.
+/// The increments between children that were written consecutively.
 const USUAL_STEPS: [i32; 3] = [1; 3];
 
-/// The message before this one in its packet, for another child. All steps wrap around.
+/// A delta: the previous message in the packet, for another child. All increments wrap around.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Sequel {
     /// The child.
     pub key: ChildKey,
-    /// What is added to the serial number and the birth of its life; to the number of the round, or the serial number and the birth of
-    /// the claim; and to the serial number of the record that was replaced. `None` adds 1 to all.
+    /// Three increments: for the serial number and logical clock of the version; for the round, or the serial number and logical clock of
+    /// the claim; and for the serial number of the replaced record. `None` adds 1 to each.
     pub steps: Option<[i32; 3]>,
-    /// Its arguments, if they are others.
+    /// The child's arguments, if they differ.
     pub args: Option<Bytes>,
 }
 
-/// The numbers that a sequel changes. For those that a message lacks stands that of the life.
+/// Returns the numbers that a delta changes. The version's serial number stands in for any that the message lacks.
 #[inline]
 fn numbers(message: &ScopeMessage) -> Option<[u64; 3]> {
     let (life, own, over) = match message {
@@ -46,7 +45,7 @@ fn numbers(message: &ScopeMessage) -> Option<[u64; 3]> {
     Some([life.n, own, over.unwrap_or(life).n])
 }
 
-/// Labels are counted first: a peer may send a million empty ones.
+/// Checks the number of labels first, because a peer may send a million empty ones.
 fn is_large(spec: &Spec) -> bool {
     spec.node_selector.len() > NODE_SELECTOR_MAX || spec.payload_bytes() > INLINE_SPEC_BYTES_MAX
 }
@@ -64,16 +63,16 @@ fn step<'a>(numbers: impl IntoIterator<Item = &'a mut u64>, by: i32) {
 }
 
 impl Sequel {
-    /// Whether a message is one that may have sequels. None that is large may: a few bytes would cost their reader much.
+    /// Whether a delta may follow this message. Large messages are excluded, because a few bytes would cost the reader a lot of work.
     pub(crate) fn may_follow(message: &ScopeMessage) -> bool {
         numbers(message).is_some() && !spec(message).is_some_and(|spec| is_large(spec))
     }
 
-    /// What turns `last` into `next`, which `last` then is. If there is no such thing, `last` is of no more use.
+    /// Returns the delta from `last` to `next`, and applies it to `last`. After `None`, `last` must be discarded.
     #[inline]
     pub(crate) fn between(last: &mut ScopeMessage, next: &ScopeMessage) -> Option<Sequel> {
         let (from, to) = (numbers(last)?, numbers(next)?);
-        // What is cut off here shows in the comparison.
+        // The comparison below catches any truncation.
         let step = |at: usize| to[at].wrapping_sub(from[at]) as i32;
         let steps = Some([step(0), step(1), step(2)]).filter(|steps| *steps != USUAL_STEPS);
         let key = match next {
@@ -85,13 +84,13 @@ impl Sequel {
         };
         let other =
             spec(last).zip(spec(next)).filter(|(last, next)| !Arc::ptr_eq(last, next) && last.args != next.args);
-        // A clone would leave a counter behind with each record.
+        // A clone would allocate a reference count for each record.
         let args = other.map(|(_, next)| Bytes::copy_from_slice(&next.args));
         let sequel = Sequel { key, steps, args };
         (sequel.turn(last) && last == next).then_some(sequel)
     }
 
-    /// Turns a message that it [may follow](Self::may_follow) into the one that it stands for. Says whether that is such a message too.
+    /// Applies the delta to a message that it [may follow](Self::may_follow). Returns whether another delta may follow the result.
     pub(crate) fn turn(&self, message: &mut ScopeMessage) -> bool {
         let [life, own, over] = self.steps.unwrap_or(USUAL_STEPS);
         let (replaced, spec) = match message {

@@ -1,47 +1,47 @@
-//! Why a stream was refused, for somebody who can't read anything else: another version, no key, another key.
+//! Tells a dialler why its connection was refused when it can't read a normal packet: it has another wire version, no key or a wrong key.
 //!
-//! Five bytes that all versions read: `h`, 0 where a packet has its version, the reason, and which versions are spoken. A
-//! sixth one, which the first release passes over, says whether who refuses has settled.
-//! Nobody can vouch for them, so they make a line in the log and an event, and change nothing.
+//! All versions can read the five bytes: `h`, a 0 in place of the version, the reason, and the range of supported versions. A sixth byte,
+//! which 0.1.0 ignores, says whether the refusing node has settled. Hints are not authenticated, so they cause only a log line and an
+//! event.
 
 use super::{WIRE_VERSION, WIRE_VERSION_MIN};
 use crate::proto::transport::packet::Refused;
 
 const LEAD: [u8; 2] = [b'h', 0];
 
-/// What is wrong, as far as the one who refused can see.
+/// What is wrong, as far as the refusing node can see.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Reason {
-    /// The version.
+    /// The wire versions are incompatible.
     WireVersion,
-    /// The dialler sealed, and there is no keyring here.
+    /// The dialler encrypts, and the refusing node has no keyring.
     Sealed,
-    /// The dialler did not seal, and there is a keyring here.
+    /// The dialler does not encrypt, and the refusing node has a keyring.
     Plaintext,
-    /// The dialler's key is not in the keyring here.
+    /// The dialler's key is not in the refusing node's keyring.
     UnknownKey,
-    /// The tag of the cluster.
+    /// The cluster tags differ.
     OtherCluster,
 }
 
-/// See the module.
+/// The reason for a refusal, in a form that every version can read without a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Hint {
     pub(crate) reason: Reason,
-    /// The lowest and the highest version that are spoken where this comes from.
+    /// The lowest and highest wire version that the refusing node supports.
     versions: [u8; 2],
-    /// Whether whoever refused has the state of a scope; nodes of the first release do not say.
+    /// Whether the refusing node has settled in a scope. 0.1.0 does not send this.
     pub(crate) is_settled: Option<bool>,
 }
 
 impl Hint {
-    /// What to tell whose first frame was refused for this reason; `None` if that is not one of ours.
+    /// Returns the hint for a dialler whose first frame was refused, or `None` if the reason is not a configuration mismatch.
     pub(crate) fn about(refused: Refused, is_settled: bool) -> Option<Self> {
         let reason = match refused {
             Refused::WireVersion(_) => Reason::WireVersion,
             Refused::Sealed => Reason::Sealed,
             Refused::Plaintext => Reason::Plaintext,
-            // Two keys may have one name.
+            // Two keys may have the same id.
             Refused::UnknownKey | Refused::Forged => Reason::UnknownKey,
             Refused::OtherCluster => Reason::OtherCluster,
             Refused::Malformed
@@ -61,7 +61,7 @@ impl Hint {
         [&LEAD[..], &[self.reason as u8 + 1], &self.versions, settled.as_slice()].concat()
     }
 
-    /// Reads one; what later versions may append is passed over.
+    /// Parses a hint, ignoring any bytes that later versions append.
     pub(crate) fn from_frame(frame: &[u8]) -> Option<Self> {
         let [h, zero, reason, low, high, ref more @ ..] = *frame else { return None };
         let reason = match reason {
@@ -76,7 +76,7 @@ impl Hint {
         ([h, zero] == LEAD).then_some(Hint { reason, versions: [low, high], is_settled })
     }
 
-    /// What to do about it.
+    /// Describes the problem and its remedy.
     pub(crate) fn explain(self) -> String {
         let [low, high] = self.versions;
         match self.reason {
@@ -98,7 +98,7 @@ impl Hint {
 mod tests {
     use super::*;
 
-    /// Goal: every hint is read as it was meant, whatever follows, and never mistaken for a packet.
+    /// Goal: every hint survives a round trip, whatever follows it, and is never mistaken for a packet.
     #[test]
     fn hints_are_read_by_every_version_and_are_no_packets() {
         let refusals =

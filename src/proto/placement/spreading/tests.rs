@@ -22,8 +22,8 @@ fn moves(before: &[usize], after: &[usize]) -> usize {
     before.iter().zip(after).filter(|(before, after)| before != after).count()
 }
 
-/// Goal: an edit that changes where children live does not pass unseen. If this fails, old and new builds disagree about owners: either
-/// undo the change, or give it an ability of its own.
+/// Goal: no change to placement goes unnoticed. If this test fails, old and new builds disagree about owners, so undo the change or give it
+/// a capability.
 #[test]
 fn the_rule_is_pinned_by_golden_vectors() {
     let answers = |weights: &[u16], count| owners(&children(0, count), &members(0, weights));
@@ -32,7 +32,7 @@ fn the_rule_is_pinned_by_golden_vectors() {
 
 const GOLDEN: [&[usize]; 3] = [&[1, 2, 1, 0, 2, 0], &[1, 2, 4, 3, 2, 0, 4], &[1, 2, 2, 2, 2, 2, 2, 1, 0, 1]];
 
-/// Goal: few children are spread evenly, whatever their number. Method: every number on clusters of 1 to 12 members.
+/// Goal: any number of children is spread evenly. Method: many group sizes on clusters of 1 to 12 members.
 #[test]
 fn the_numbers_of_two_members_differ_by_at_most_one() {
     for count in (0..40).chain([100, 255, 256]) {
@@ -44,7 +44,8 @@ fn the_numbers_of_two_members_differ_by_at_most_one() {
     }
 }
 
-/// Goal: members have what their weight says, to within one; and over many small groups too, where that alone would allow anything.
+/// Goal: each member gets its weighted share to within one. The shares also hold across many groups of one child, for which that bound says
+/// nothing.
 #[test]
 fn numbers_follow_weights() {
     let weights = [1, 2, 3, 10];
@@ -61,8 +62,8 @@ fn numbers_follow_weights() {
     }
 }
 
-/// Goal: where there are three children a member or more, one that joins moves at most twice its share on average. Method: clusters of up to
-/// ten members, each with groups of 3 to 6 children a member.
+/// Goal: with three or more children per member, a join moves at most twice the new member's share on average. Method: clusters of up to
+/// ten members, with groups of 3 to 6 children per member.
 #[test]
 fn few_children_move_when_a_member_joins() {
     for size in 2..=10 {
@@ -81,7 +82,8 @@ fn few_children_move_when_a_member_joins() {
     }
 }
 
-/// Goal: whoever is barred owns nothing, and the others share it. Method: one member is barred from everything, then all from one child.
+/// Goal: a barred member owns nothing, and the others share its children. Method: bar one member from all children, then all members from
+/// one child.
 #[test]
 fn whoever_is_barred_owns_nothing() {
     let (children, members) = (children(0, 12), members(0, &[1; 4]));
@@ -94,7 +96,7 @@ fn whoever_is_barred_owns_nothing() {
     assert_eq!(spread(&children, &[], |_, _| false), [None; 12]);
 }
 
-/// Goal: the cost is in the order of the scores, over every power of two.
+/// Goal: the cost is monotonic in the score, in every octave.
 #[test]
 fn the_cost_never_rises_with_the_score() {
     for score in (0..64).flat_map(|bits| (0..200u64).map(move |i| (1u64 << bits) | (fmix64(i) >> (64 - bits).min(63))))

@@ -1,4 +1,4 @@
-//! A client, its node and the node of its children, whose steps come in random order.
+//! Tests with a client, its relaying node and the host of its children, which take steps in random order.
 
 use bytes::Bytes;
 
@@ -22,17 +22,17 @@ fn child(number: usize) -> Target {
     Target::new(ScopeId::of("s"), ChildId::new(number.to_string()).unwrap())
 }
 
-/// Each part takes the next one for the node of every child.
+/// Three state machines, each of which treats the next one as the host of every child.
 struct Chain {
     parts: [Calls<usize, ()>; 3],
-    /// The number of the last stream that each of the first two has dialled.
+    /// The number of the last connection that each of the first two has dialled.
     streams: [u64; 2],
-    /// The present run of each child, and which calls all its runs have taken.
+    /// The current run of each child, and the calls that its runs have taken.
     children: Vec<(RunMark, Vec<usize>)>,
     calls: Vec<(CallNo, Option<Result<Bytes, CallError>>)>,
-    /// Whether the client's node has heard of every run.
+    /// Whether the relaying node knows every run.
     knows_runs: bool,
-    /// When questions arrive.
+    /// The time at which questions arrive.
     now: Time,
 }
 
@@ -101,7 +101,7 @@ impl Chain {
         }
     }
 
-    /// Brings one frame from a part to the next one, or back. Says whether there was any.
+    /// Delivers one frame from a part to the next one, or back. Returns whether there was a frame.
     fn deliver(&mut self, part: usize, is_back: bool) -> bool {
         [CLIENT, RELAY, HOST].into_iter().for_each(|part| self.follow(part));
         let (dialled, accepted) = (ConnId(self.streams[part]), ConnId::accepted(self.streams[part]));
@@ -119,7 +119,7 @@ impl Chain {
         true
     }
 
-    /// Until nothing happens any more, while these children work.
+    /// Runs until nothing more happens, while these children take requests.
     fn settle(&mut self, working: std::ops::Range<usize>) {
         for _ in 0..10_000 {
             working.clone().for_each(|number| self.work(number, usize::MAX));
@@ -157,7 +157,7 @@ fn random_run(seed: u64, rules: Rules) -> Result<(), &'static str> {
         let (either, recent) = (draw(1, 2), chain.calls[chain.calls.len().saturating_sub(1 + draw(2, 40))].0);
         match draw(3, 100) {
             0 => chain.call(either, REQUESTS_MAX + 10),
-            // Only who has dialled a stream notices its end.
+            // Only the dialler of a connection notices its end.
             1 => chain.parts[either].closed(NOW, ConnId(chain.streams[either])),
             2..5 => chain.restart(either),
             5..8 => chain.parts[CLIENT].give_up(NOW, recent),
@@ -172,14 +172,14 @@ fn random_run(seed: u64, rules: Rules) -> Result<(), &'static str> {
     if chain.parts[RELAY].relays.under_way.is_empty() { Ok(()) } else { Err("left over") }
 }
 
-/// Goal: a client is promised what a node is. Method: bursts that overflow, withdrawals, restarts and broken streams in random order. In
-/// every second run the streams choke early.
+/// Goal: a client gets the same guarantees as a node. Method: overflowing bursts, withdrawals, restarts and broken connections in random
+/// order. In every second run, the connections choke early.
 #[test]
 fn what_is_passed_on_is_done_once_and_in_order() {
     (0..30).for_each(|seed| assert_eq!(random_run(seed, Rules::default()), Ok(()), "seed {seed}"));
 }
 
-/// Goal: those runs can fail. Method: each rule that they rest on is taken out.
+/// Goal: the random runs can detect bugs. Method: disable each rule that they depend on.
 #[cfg(feature = "simulation")]
 #[test]
 fn random_runs_notice_each_missing_rule() {
@@ -193,7 +193,7 @@ fn random_runs_notice_each_missing_rule() {
     }
 }
 
-/// Goal: a node holds only so much for a client, and a busy child holds up no other. Method: one child and then nine get too many
+/// Goal: a node buffers a bounded amount for a client, and a busy child blocks no other. Method: first one child and then nine get too many
 /// requests, and take none for a while.
 #[test]
 fn a_client_waits_for_room() {
@@ -210,7 +210,7 @@ fn a_client_waits_for_room() {
     assert!(chain.calls.iter().all(|(_, ended)| matches!(ended, Some(Ok(_)))));
 }
 
-/// Goal: an older run gets nothing of a client, though its node has had no reply from a later one. Method: run 2 replies, then run 1 is back.
+/// Goal: an older run gets no request from a client that has seen a later run. Method: run 2 replies, and then run 1 returns.
 #[test]
 fn a_node_goes_by_the_run_that_its_client_has_seen() {
     let mut chain = Chain::new(1, Rules::default());
@@ -225,8 +225,8 @@ fn a_node_goes_by_the_run_that_its_client_has_seen() {
     assert_eq!(chain.children[0].1, [0]);
 }
 
-/// Goal: the mark of a run of an earlier cluster neither blocks its client nor reaches the child's node, where it would restart the
-/// child. Method: run 5 replies; then run 1 is there, and the client's node has never heard of run 5.
+/// Goal: the mark of a run from an earlier cluster neither blocks its client nor reaches the host, where it would restart the child.
+/// Method: run 5 replies; then the child is at run 1, and the relaying node does not know run 5.
 #[test]
 fn a_mark_from_an_earlier_cluster_is_waived() {
     let mut chain = Chain::new(1, Rules::default());
@@ -245,8 +245,8 @@ fn a_mark_from_an_earlier_cluster_is_waived() {
     assert!(chain.calls.iter().all(|(_, ended)| matches!(ended, Some(Ok(_)))));
 }
 
-/// Goal: a node does not pile up replies for a client that does not read them, and loses none. Method: the child works through a full
-/// inbox in small steps while nothing reaches the client.
+/// Goal: a node neither piles up nor loses replies for a client that does not read them. Method: the child works through a full inbox in
+/// small steps while nothing reaches the client.
 #[test]
 fn requests_of_a_client_that_does_not_read_are_recalled() {
     let mut chain = Chain::new(1, Rules::default());

@@ -5,13 +5,13 @@ use super::*;
 const OTHER: ConnId = ConnId(2);
 
 impl Pair {
-    /// The run replies to its next request with so many bytes.
+    /// Replies to the run's next request with this many bytes.
     fn reply_with(&mut self, bytes: usize) {
         let (taken, _) = self.take(run(1, 1)).unwrap();
         self.nodes[1].reply(self.now, taken.back, Ok(vec![0; bytes].into()));
     }
 
-    /// A third node asks the child, and gets these answers.
+    /// Sends a question from a third node, and returns the answers.
     fn other_asks(&mut self, question: Question) -> Vec<Answer> {
         self.nodes[1].handle_question(self.now, OTHER, question, &unsure);
         self.other_hears()
@@ -26,7 +26,7 @@ impl Pair {
     }
 }
 
-/// So many requests were sent, and the reply to the first has choked the connection.
+/// Returns a pair with this many requests sent, where the reply to the first has choked the connection.
 fn choked(requests: u32) -> Pair {
     let mut pair = Pair::new();
     pair.nodes[1].lines.choked_bytes = 1_000;
@@ -43,8 +43,8 @@ fn other_request() -> Question {
     Question::Ask { call: 1, to: child("c"), left_ms: 5_000, seen: None, request: request("other") }
 }
 
-/// Goal: a caller that reads slowly gets nothing done until it has caught up, and holds up nobody else. Method: its first reply chokes the
-/// connection while two more of its requests wait, and one of another node behind them.
+/// Goal: the requests of a slow reader are held until it has caught up, and block no other caller. Method: its first reply chokes the
+/// connection while two more of its requests wait, with another node's request behind them.
 #[test]
 fn requests_of_a_choked_connection_are_held() {
     let mut pair = choked(3);
@@ -69,7 +69,8 @@ fn held_requests_make_room_for_other_callers() {
     assert_eq!(pair.take_all(run(1, 1)), (1..count).map(|n| n.to_string()).collect::<Vec<_>>());
 }
 
-/// Goal: replies never close a connection, and a peer that only sends does. Method: more than the limit of each, none of which is read.
+/// Goal: replies never close a connection, but a peer that only sends is disconnected. Method: exceed the limit with each, while nothing is
+/// read.
 #[test]
 fn only_a_peer_that_sends_without_reading_is_disconnected() {
     let mut pair = choked(1);

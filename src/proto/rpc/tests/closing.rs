@@ -2,7 +2,7 @@
 
 use super::*;
 
-/// One call has reached the inbox.
+/// Returns a pair in which one call has reached the inbox.
 fn with_call() -> Pair {
     let mut pair = Pair::new();
     pair.nodes[0].hold(&child("c"));
@@ -73,7 +73,7 @@ fn a_busy_peer_is_not_a_dead_connection() {
     assert_eq!((&pair.ended[&1], &pair.dialled[..]), (&Err(InDoubt::Lost.into()), &[me(1)][..]));
 }
 
-/// Goal: a dead connection to a node of 0.1.1 is replaced too, which is sent nothing that it does not know. Method: silent ticks.
+/// Goal: a dead connection to a 0.1.1 node is replaced too, without sending it unknown messages. Method: silent ticks.
 #[test]
 fn silence_alone_ends_a_connection_to_a_released_node() {
     let mut part = Part::new(me(0), Rules::default());
@@ -93,8 +93,8 @@ fn the_receiver_of_a_slow_upload_reports_progress() {
     assert_eq!(reports.count(), 5);
 }
 
-/// Goal: a handle recovers from a mark whose life nobody knows any more. Method: after a reply of life 2, the child runs in life 3, and
-/// neither node has heard of life 2.
+/// Goal: a handle recovers from a mark whose version no node knows any more. Method: after a reply from version 2, the child runs in
+/// version 3, and neither node knows version 2.
 #[test]
 fn a_mark_that_no_node_knows_is_forgotten() {
     let mut pair = Pair::new();

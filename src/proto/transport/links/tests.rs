@@ -11,7 +11,7 @@ fn identity(instance: u64) -> Identity {
     Identity { addr: SocketAddr::from(([10, 0, 0, 1], 7946)), bump: 0, instance: InstanceId::new(instance) }
 }
 
-/// One end of a stream whose packets are sealed.
+/// One end of an encrypted connection.
 struct Side {
     links: Links,
     codec: Codec,
@@ -40,14 +40,14 @@ impl Side {
         frames.collect()
     }
 
-    /// Opens the first frame of the other end.
+    /// Decrypts the peer's first frame.
     fn greet(&mut self, conn: ConnId, frame: &[u8]) {
         let mut opened = Vec::new();
         let packet = self.codec.open(frame, self.links.binding(conn), &mut opened).expect("it is the first");
         self.links.heard_first(conn, packet.stamp);
     }
 
-    /// Takes a later frame.
+    /// Receives a later frame.
     fn take(&mut self, conn: ConnId, frame: &[u8]) -> Result<bool, Refused> {
         let mut opened = Vec::new();
         let packet = self.codec.open(frame, self.links.binding(conn), &mut opened)?;
@@ -55,7 +55,7 @@ impl Side {
     }
 }
 
-/// A node that queues so many frames for another one, which it dials; what each has sent when the handshake is through.
+/// Queues `queued` frames for another node and completes the handshake. Returns both sides, and the frames sent after the Hello.
 fn shaken_hands(queued: usize, dialler: StreamNonce, acceptor: StreamNonce) -> ([Side; 2], Vec<Vec<u8>>) {
     let [mut a, mut b] = [Side::new(1), Side::new(2)];
     for _ in 0..queued {
@@ -82,8 +82,8 @@ fn shaken_hands(queued: usize, dialler: StreamNonce, acceptor: StreamNonce) -> (
     ([a, b], frames)
 }
 
-/// Goal: frames are taken in the order in which they were sent, each once, and none can be left out.
-/// Method: of a proof and three frames behind it, each is tried before its turn, in its turn and again.
+/// Goal: frames are accepted only in order and only once, and none can be omitted. Method: a proof and three frames, each tried too early,
+/// in order, and again.
 #[test]
 fn sealed_frames_are_taken_in_turn_and_none_is_left_out() {
     let ([_, mut b], frames) = shaken_hands(3, [1; 16], [2; 16]);
@@ -96,8 +96,8 @@ fn sealed_frames_are_taken_in_turn_and_none_is_left_out() {
     }
 }
 
-/// Goal: a frame fits no other stream of the same two nodes, and not the other direction. Method: what one stream carried
-/// is sent on a second one, whose ends have drawn other nonces, one of them the same as before.
+/// Goal: a frame is invalid on another connection between the same nodes, and in the other direction. Method: replay it on a second
+/// connection that shares one of the two nonces.
 #[test]
 fn sealed_frames_fit_no_other_stream_and_no_other_direction() {
     let ([mut a, _], frames) = shaken_hands(1, [1; 16], [2; 16]);
@@ -106,7 +106,7 @@ fn sealed_frames_fit_no_other_stream_and_no_other_direction() {
     assert_eq!(a.take(CONN, &frames[0]), Err(Refused::Forged), "sent back to where it came from");
 }
 
-/// Goal: a stream is nobody's before it is proven. Method: the acceptor has something for the dialler: it dials.
+/// Goal: an accepted connection is not used before the dialler's proof. Method: the acceptor sends a frame before and after the proof.
 #[test]
 fn an_accepted_stream_is_used_only_when_its_dialler_has_proven_itself() {
     let ([_, mut b], frames) = shaken_hands(1, [1; 16], [2; 16]);

@@ -1,17 +1,17 @@
-//! The messages that are queued for one member, encoded. Where they are many, most are sequels of the one before.
+//! The encoded messages that are queued for one member. In a large batch, most are deltas of the previous message.
 
 use super::MESSAGES_BYTES_MAX;
 use crate::proto::stats::traffic::Topic;
 use crate::proto::wire::{Message, ScopeMessage, Sequel, encode, encode_sequel};
 use crate::proto::{Identity, ScopeId};
 
-/// Bytes of a batch above which it takes the stream: two datagrams per pair of members and flush, so that a burst
-/// never overflows the receiver's socket buffer.
+/// The size above which a batch goes over TCP. Two datagrams per member and flush keep a burst from overflowing the receiver's socket
+/// buffer.
 const DATAGRAM_BATCH_BYTES_MAX: usize = 2 * MESSAGES_BYTES_MAX;
 
-/// A batch of fewer items has no sequels: nearly all are so, and keep no copy of anything.
+/// The number of items from which deltas are used. Nearly all batches are smaller, and avoid cloning a message.
 const SEQUELS_FROM: usize = 3;
-/// A message takes no more sequels beyond so many bytes, since one packet has to hold them all.
+/// The most bytes in a message and its deltas, which must share one packet.
 const SEQUELS_BYTES_MAX: usize = 4_096;
 
 /// Messages for one member.
@@ -20,38 +20,38 @@ pub(crate) struct Batch {
     pub(crate) to: Identity,
     bytes: Vec<u8>,
     items: Vec<Item>,
-    /// Whether the member reads sequels.
+    /// Whether the member can read deltas.
     pub(super) reads_sequels: bool,
     last: Option<Box<Last>>,
-    /// About how many bytes more the messages would have without sequels.
+    /// The approximate number of bytes that deltas have saved.
     saved: usize,
 }
 
-/// The last message of a batch, if it may have a sequel.
+/// The last message of a batch, if a delta may follow it.
 #[derive(Debug)]
 struct Last {
     message: ScopeMessage,
-    /// Where its item begins, and how long the first message of that is.
+    /// The offset of its item, and the length of that item's first message.
     start: usize,
     whole_bytes: usize,
 }
 
-/// One message of a batch.
+/// A part of a batch that is never split across packets.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Item {
     pub(crate) scope: Option<ScopeId>,
-    /// Whether the sender's and the receiver's member records should lead it.
+    /// Whether a `Lead` should precede it.
     pub(crate) wants_lead: bool,
-    /// Whether the sender's members should lead it.
+    /// Whether a `Members` should precede it.
     pub(crate) wants_members: bool,
     pub(crate) topic: Topic,
-    /// How many messages it is: they arrive together or not at all.
+    /// The number of messages in it. They arrive together or not at all.
     pub(crate) messages: usize,
     end: usize,
 }
 
 impl Item {
-    /// So many messages that nothing has to lead but their scope.
+    /// Creates an item that needs only its scope before it.
     pub(super) fn new(scope: Option<ScopeId>, topic: Topic, messages: usize) -> Self {
         Item { scope, wants_lead: false, wants_members: false, topic, messages, end: 0 }
     }
@@ -69,7 +69,7 @@ impl Batch {
         self.last = None;
     }
 
-    /// Adds a [`Message::Scoped`]: as a sequel, or else as `write` appends it.
+    /// Adds a [`Message::Scoped`], as a delta if possible, and otherwise by calling `write`.
     pub(super) fn add_scoped(&mut self, scope: ScopeId, message: &Message, write: impl FnOnce(&mut Vec<u8>)) {
         let Message::Scoped(message) = message else { return debug_assert!(false, "it is about no scope") };
         if self.add_sequel(scope, message) {
@@ -107,7 +107,7 @@ impl Batch {
         self.add(Item::new(Some(scope), Topic::Record, messages), |_| {});
     }
 
-    /// Empties it; how many bytes it has room for.
+    /// Empties the batch and returns the capacity of its buffer.
     pub(super) fn clear(&mut self) -> usize {
         self.bytes.clear();
         self.items.clear();
@@ -115,7 +115,7 @@ impl Batch {
         self.bytes.capacity()
     }
 
-    /// Whether the batch should take a stream. Sequels count as whole messages, so that no more is lost with a datagram.
+    /// Whether the batch should go over TCP. Deltas count at their full size, so that a lost datagram does not lose more messages.
     pub(crate) fn is_bulk(&self) -> bool {
         let mut start = 0;
         let mut fits = true;
@@ -126,12 +126,12 @@ impl Batch {
         !fits || self.bytes.len() + self.saved > DATAGRAM_BATCH_BYTES_MAX
     }
 
-    /// How many bytes all messages have.
+    /// Returns the total size of the messages in bytes.
     pub(crate) fn len(&self) -> usize {
         self.bytes.len()
     }
 
-    /// The messages with their bytes.
+    /// Iterates over the items and their bytes.
     pub(crate) fn items(&self) -> impl Iterator<Item = (Item, &[u8])> {
         let mut start = 0;
         self.items.iter().map(move |item| {

@@ -15,7 +15,7 @@ fn codec_with(keys: &[Key]) -> Codec {
     Codec::keyed("reef", keys, Sender { instance: ME, salt: [9; 8] })
 }
 
-/// A packet with a SWIM part, a sender and messages.
+/// Builds a packet with a SWIM part, a sender and messages.
 fn sealed(codec: &mut Codec, binding: Binding) -> Vec<u8> {
     let me = Identity { addr: SocketAddr::from(([10, 0, 0, 1], 7946)), bump: 3, instance: ME };
     let mut packet = Vec::new();
@@ -34,8 +34,7 @@ fn open(codec: &Codec, packet: &[u8], binding: Binding) -> Result<Option<Stamp>,
     Ok(packet.stamp)
 }
 
-/// Goal: what was put together is taken apart the same, sealed or not, and no byte of what is sealed is to be seen. Each
-/// packet has a counter of its own.
+/// Goal: packets survive a round trip with and without encryption, encryption hides the content, and each packet has its own counter.
 #[test]
 fn a_packet_is_opened_as_it_was_sealed() {
     let mut plain = Codec::plaintext("reef");
@@ -50,7 +49,7 @@ fn a_packet_is_opened_as_it_was_sealed() {
     }
 }
 
-/// Goal: the seal is XChaCha20-Poly1305 as it is published. Method: the example of draft-irtf-cfrg-xchacha-03, A.3.1.
+/// Goal: the cipher is standard XChaCha20-Poly1305. Method: the test vector of draft-irtf-cfrg-xchacha-03, A.3.1.
 #[test]
 fn the_cipher_is_the_published_one() {
     let key: [u8; 32] = std::array::from_fn(|n| 0x80 + n as u8);
@@ -68,7 +67,7 @@ fn the_cipher_is_the_published_one() {
     assert_eq!(tag[..], 0xc087_5924_c1c7_9879_47de_afd8_780a_cf49_u128.to_be_bytes());
 }
 
-/// Goal: nothing of a sealed packet can be changed. Method: every bit flipped, every length cut, and one byte appended.
+/// Goal: any change to an encrypted packet is detected. Method: flip every bit, truncate at every length, and append a byte.
 #[test]
 fn any_flipped_bit_and_any_cut_is_refused() {
     let mut codec = codec_with(&[key(1)]);
@@ -85,7 +84,7 @@ fn any_flipped_bit_and_any_cut_is_refused() {
     assert_eq!(open(&codec, &[&packet[..], &[0]].concat(), Binding::Datagram), Err(Refused::Forged));
 }
 
-/// Goal: a packet fits the place that it was sealed for and no other. Method: each at each.
+/// Goal: a packet decrypts only with its own binding. Method: try all pairs of bindings.
 #[test]
 fn a_packet_fits_no_other_place() {
     let (one, two) = ([1; 16], [2; 16]);
@@ -111,8 +110,8 @@ fn a_packet_fits_no_other_place() {
     }
 }
 
-/// Goal: every key of the ring opens and the first one seals, also when the ring changes while a packet is put together;
-/// two keys with one name are told apart. Method: 300 keys, of which two must have one name.
+/// Goal: the first key encrypts and any key decrypts, throughout a key rotation, and two keys with the same id both work. Method: among 300
+/// keys, two must share an id.
 #[test]
 fn every_key_of_the_ring_opens_and_the_first_one_seals() {
     let ring = [key(2), key(1)];
@@ -132,8 +131,8 @@ fn every_key_of_the_ring_opens_and_the_first_one_seals() {
     assert!(open(&codec_with(&[keys[0].clone(), twin.clone()]), &packet, Binding::Datagram).is_ok());
 }
 
-/// Goal: each kind of stranger is told apart. Method: plaintext for a keyed node and the reverse, another cluster, another
-/// version, noise; and who has the key can tell the name of the other cluster.
+/// Goal: each kind of foreign packet is refused with its own reason, and a node with the key can read a packet of another cluster. Method:
+/// plaintext to an encrypting node and the reverse, another cluster, another version, and noise.
 #[test]
 fn strangers_are_told_apart() {
     let (mut plain, mut codec) = (Codec::plaintext("reef"), codec_with(&[key(1)]));
@@ -149,7 +148,7 @@ fn strangers_are_told_apart() {
     assert_eq!(open(&codec, b"GET / HTTP/1.1", Binding::Datagram), Err(Refused::Malformed));
 }
 
-/// Goal: whoever has a key can't speak for another sender by accident: sender and nonce name one instance.
+/// Goal: a packet is refused unless its sender and its nonce name the same instance.
 #[test]
 fn the_sender_is_the_one_who_sealed() {
     let mut codec = Codec::keyed("reef", &[key(1)], Sender { instance: InstanceId::new(5), salt: [0; 8] });

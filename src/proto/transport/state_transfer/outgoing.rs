@@ -1,4 +1,4 @@
-//! The states that are on their way to one member. They are sent one after the other, so that the first child can start early.
+//! The states that are being sent to one member. They are sent one after the other, so that the first child can start early.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -11,17 +11,17 @@ use crate::proto::crdt::ChildKey;
 
 /// The shortest wait for an acknowledgement. A datagram may be lost, or a connection break.
 const RETRY_MIN: Duration = Duration::from_millis(200);
-/// The wait grows by its first value with each retry in a row, up to this factor.
+/// The wait grows linearly with each consecutive retry, up to this factor.
 const RETRY_FACTOR_MAX: u32 = 8;
-/// How often an announcement is repeated. More often, a member that is slow to reply would be flooded with them.
+/// How often an announcement is repeated. A shorter interval would flood a member that is slow to reply.
 const ANNOUNCE_EVERY: Duration = Duration::from_millis(400);
-/// What a transfer takes of the window besides its state.
+/// How much of the window a transfer uses in addition to its state.
 const OVERHEAD_BYTES: usize = 64;
 
-/// How far a transfer is.
+/// The progress of a transfer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Stage {
-    /// It is queued, or on its way.
+    /// It is queued or in flight.
     Sending,
     /// The member has the content.
     Arrived,
@@ -34,10 +34,10 @@ struct Transfer {
     /// Its place in the queue.
     number: u64,
     content: Content,
-    /// Whether it goes in one message, because the member runs 0.1.1.
+    /// Whether it is sent in one message, because the member runs 0.1.1.
     is_whole: bool,
     stage: Stage,
-    /// Positions up to [`end`](Self::end).
+    /// How far it has been sent and acknowledged, up to [`end`](Self::end).
     sent: usize,
     acked: usize,
     /// The position that the member reported last. It falls if the member has dropped a partial state.
@@ -101,7 +101,7 @@ struct Probe {
     in_flight: usize,
 }
 
-/// See the module.
+/// The transfers to one member.
 #[derive(Debug)]
 pub(crate) struct Outgoing {
     transfers: BTreeMap<ChildKey, Transfer>,
@@ -134,27 +134,27 @@ impl Outgoing {
         }
     }
 
-    /// The bytes that have not been acknowledged, whether sent or not.
+    /// Returns the number of unacknowledged bytes, sent or not.
     pub(crate) fn backlog(&self) -> usize {
         self.backlog
     }
 
-    /// The present size of the window, in bytes.
+    /// Returns the current size of the window in bytes.
     pub(crate) fn window(&self) -> usize {
         self.window.bytes()
     }
 
-    /// How long the last measured chunk took to be acknowledged, up to a second.
+    /// Returns the last measured round-trip time, capped at one second.
     pub(crate) fn round_trip(&self) -> Duration {
         self.window.last_rtt().min(Duration::from_secs(1))
     }
 
-    /// When the member last acknowledged new bytes of any state.
+    /// Returns when the member last acknowledged new bytes of any state.
     pub(crate) fn last_progress(&self) -> Time {
         self.last_progress
     }
 
-    /// For how long bytes have waited since then.
+    /// Returns how long bytes have been waiting without progress.
     pub(crate) fn stalled_for(&self) -> Duration {
         self.stalled_for
     }
@@ -167,7 +167,7 @@ impl Outgoing {
         self.transfers.get(key).map(|transfer| transfer.stage)
     }
 
-    /// Queues a transfer. `is_whole`: in one message, however large.
+    /// Queues a transfer. With `is_whole`, the state is sent in one message, however large it is.
     pub(crate) fn add(&mut self, now: Time, key: &ChildKey, content: Content, is_whole: bool) {
         self.remove(key);
         self.added += 1;
@@ -187,7 +187,7 @@ impl Outgoing {
         self.update(key, |transfer| transfer.stage = Stage::Sending);
     }
 
-    /// Sends no more of a state.
+    /// Stops sending a state.
     pub(crate) fn abandon(&mut self, key: &ChildKey) {
         self.update(key, |transfer| transfer.stage = Stage::Abandoned);
         self.probe.take_if(|probe| probe.key == *key);
@@ -198,7 +198,7 @@ impl Outgoing {
         self.transfers.remove(key);
     }
 
-    /// The chunks that fit into the window now.
+    /// Returns the chunks that fit into the window now.
     pub(crate) fn poll_chunks(&mut self, now: Time) -> Vec<(ChildKey, Chunk)> {
         let mut chunks = Vec::new();
         while self.in_flight < self.window.bytes()
@@ -207,7 +207,7 @@ impl Outgoing {
         {
             chunks.push((key, chunk));
         }
-        // The last one waits behind all others.
+        // Time the last chunk, which queues behind all others.
         if self.probe.is_none()
             && let Some((key, _)) = chunks.last()
         {
@@ -217,7 +217,8 @@ impl Outgoing {
         chunks
     }
 
-    /// A chunk that announces a state, if the member may not know of it yet and one is due. It fits into a datagram and ignores the window.
+    /// Returns an announcement of a state, if one is due and the member may not know of the state yet. It fits into a datagram and bypasses
+    /// the window.
     pub(crate) fn announcement(&mut self, now: Time, key: &ChildKey) -> Option<Chunk> {
         let is_due =
             |transfer: &&mut Transfer| !transfer.is_known && !transfer.is_whole && transfer.next_announcement <= now;
@@ -226,7 +227,7 @@ impl Outgoing {
         Some(transfer.chunk(0, 0))
     }
 
-    /// Takes a reply. Returns whether it completes the transfer.
+    /// Applies a receipt. Returns whether it completes the transfer.
     pub(crate) fn acknowledge(&mut self, now: Time, key: &ChildKey, receipt: Receipt) -> bool {
         let acknowledge = |transfer: &mut Transfer| {
             transfer.is_known = true;
@@ -253,7 +254,7 @@ impl Outgoing {
         receipt == Receipt::Complete
     }
 
-    /// Counts `elapsed` as time without progress, and queues again what is overdue. It is sent again at least twice within `timeout`.
+    /// Counts `elapsed` as time without progress, and requeues overdue transfers. Each is retried at least twice within `timeout`.
     pub(crate) fn handle_tick(&mut self, now: Time, elapsed: Duration, timeout: Duration) {
         if self.backlog == 0 {
             return;
@@ -261,7 +262,7 @@ impl Outgoing {
         self.stalled_for += elapsed;
         let patience = ((RETRY_MIN + 2 * self.round_trip()) * (1 + self.retries)).min(timeout / 3).max(RETRY_MIN);
         let is_overdue = |transfer: &Transfer| {
-            // One message shows no progress until it has arrived: a second for each MiB.
+            // A single message shows no progress until it has arrived, so allow a second per MiB.
             let size = Duration::from_micros(if transfer.is_whole { transfer.content.len() as u64 } else { 0 });
             transfer.in_flight() > 0 && now.since(transfer.waits_since) >= patience + size
         };
@@ -277,7 +278,7 @@ impl Outgoing {
         }
     }
 
-    /// The connection has ended, so nothing is waiting in it and a retry can't pile up behind the first attempt.
+    /// Resets the backoff after the connection has ended, since a retry can no longer pile up behind the first attempt.
     pub(crate) fn connection_lost(&mut self) {
         self.retries = 0;
     }

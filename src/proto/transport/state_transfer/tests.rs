@@ -24,8 +24,8 @@ fn len_of(chunk: &Chunk) -> usize {
     if let Chunk::Bytes { bytes, .. } = chunk { bytes.len() } else { 0 }
 }
 
-/// Sends states over a link with `rate` bytes per millisecond that loses each chunk and each receipt for which `is_lost` says so.
-/// Returns the time that it took, and the longest that a chunk waited.
+/// Sends states over a link that carries `rate` bytes per millisecond, and drops each chunk or receipt for which `is_lost` returns `true`.
+/// Returns the total time and the longest queueing delay of a chunk.
 fn transfer(sizes: &[usize], rate: usize, mut is_lost: impl FnMut() -> bool) -> (Duration, Duration) {
     let mut outgoing = Outgoing::new(Window::new(Profile::Lan, usize::MAX));
     for (number, len) in sizes.iter().enumerate() {

@@ -1,16 +1,16 @@
-//! How many bytes of state may be unacknowledged on the way to one member.
+//! Flow control: how many bytes of state may be unacknowledged on the way to one member.
 //!
-//! TCP alone fills every queue on the path, and heartbeats would wait in those queues or be dropped. So the window follows the delay:
-//! it is sized so that a round trip takes [`QUEUE_DELAY`] longer than on an idle path.
+//! TCP alone fills every queue on the path, which would delay or drop heartbeats. So the window is delay-based: it is sized so that a round
+//! trip takes [`QUEUE_DELAY`] longer than on an idle path.
 
 use std::time::Duration;
 
 use super::CHUNK_BYTES;
 use crate::config::Profile;
 
-/// The delay that transfers may add. Half the time that a member has to answer a probe in the default profile.
+/// The delay that transfers may add. It is half the probe timeout of the default profile.
 const QUEUE_DELAY: Duration = Duration::from_millis(50);
-/// A small window may add more. Such a delay mostly comes from a busy processor, which a smaller window would not relieve.
+/// The delay that a small window may add. Such a delay usually comes from a busy CPU, which a smaller window would not relieve.
 const SMALL_QUEUE_DELAY: Duration = Duration::from_millis(150);
 const SMALL_BYTES: usize = 8 * CHUNK_BYTES;
 const BYTES_MIN: usize = 2 * CHUNK_BYTES;
@@ -18,7 +18,7 @@ const BYTES_INITIAL: usize = 4 * CHUNK_BYTES;
 /// Encrypting this much takes the protocol loop a few milliseconds.
 const BYTES_MAX: usize = 4 << 20;
 
-/// See the module.
+/// The send window to one member.
 #[derive(Debug)]
 pub(crate) struct Window {
     bytes: usize,
@@ -29,14 +29,14 @@ pub(crate) struct Window {
 }
 
 impl Window {
-    /// A window that stays below half of `backlog_bytes_max`, the size at which a connection's queue is closed.
+    /// Creates a window that stays below half of `backlog_bytes_max`, the backlog at which a connection is closed.
     pub(crate) fn new(profile: Profile, backlog_bytes_max: usize) -> Self {
         let bytes_max = (backlog_bytes_max / 2).clamp(BYTES_MIN, BYTES_MAX);
         let idle_rtt = profile.probe_rtt() / 2;
         Window { bytes: BYTES_INITIAL.min(bytes_max), bytes_max, idle_rtt, last_rtt: Duration::ZERO }
     }
 
-    /// No flow control, for the simulator's mutants.
+    /// Creates a window without flow control, for the simulator's mutants.
     pub(crate) fn unlimited() -> Self {
         Window { bytes: usize::MAX / 4, bytes_max: usize::MAX / 4, idle_rtt: Duration::MAX, last_rtt: Duration::ZERO }
     }
@@ -49,8 +49,8 @@ impl Window {
         self.last_rtt
     }
 
-    /// A chunk was acknowledged after `rtt`, and `in_flight` bytes were on their way when it was sent. One sample at most doubles or
-    /// halves the window.
+    /// Adjusts the window to a chunk that was acknowledged after `rtt`, and sent while `in_flight` bytes were unacknowledged. One sample at
+    /// most doubles or halves the window.
     pub(super) fn adapt(&mut self, rtt: Duration, in_flight: usize) {
         (self.last_rtt, self.idle_rtt) = (rtt, self.idle_rtt.min(rtt));
         let bytes_for = |delay: Duration| {
@@ -62,7 +62,7 @@ impl Window {
         self.bytes = bytes.clamp(BYTES_MIN, self.bytes_max);
     }
 
-    /// Something had to be sent again.
+    /// Halves the window after a retransmission.
     pub(super) fn shrink(&mut self) {
         self.bytes = (self.bytes / 2).max(BYTES_MIN);
     }

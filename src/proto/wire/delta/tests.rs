@@ -8,7 +8,7 @@ use crate::proto::wire::{Answer, Ask, Fate, Message, Verdict, encode};
 use crate::proto::{Dot, Epoch, Identity, InstanceId, ScopeId};
 use crate::spec::{ChildId, ChildSpec};
 
-/// The message of a kind about the `n`th child of a bulk, with each field as far off as `off` says.
+/// Returns a message of the given kind about the `n`th child of a batch, with each field perturbed by `off`.
 fn message(kind: u64, n: u64, mut off: impl FnMut() -> u64) -> ScopeMessage {
     let key = ChildKey::new(ChildId::new(format!("child/{n}")).unwrap());
     let [life, own, over] = [(); 3].map(|()| Dot { writer: InstanceId::new(off()), n: n.wrapping_add(off()) });
@@ -41,7 +41,7 @@ fn batch(is_reader: bool, push: impl FnOnce(&mut Outbox, Identity)) -> Batch {
     outbox.pop().unwrap()
 }
 
-/// Each item is read by itself, as it may be alone in its packet.
+/// Decodes each item separately, because it may be alone in its packet.
 fn read(batch: &Batch) -> Vec<(ScopeId, ScopeMessage)> {
     let mut all = Vec::new();
     for (item, mut rest) in batch.items() {
@@ -61,8 +61,8 @@ fn read(batch: &Batch) -> Vec<(ScopeId, ScopeMessage)> {
     all
 }
 
-/// Goal: what is read is what was queued, in its scope and its order: above all, no Busy passes for the Free before it. Method: bulks in
-/// which any field is off now and then, by little or by much, and whose numbers wrap around; queued in each of the ways.
+/// Goal: the decoded messages equal the queued ones, in scope and order. In particular, a Busy is never read as the Free before it. Method:
+/// batches with wrapping numbers and occasional small or large perturbations of any field, queued in every way.
 #[test]
 fn sequels_lose_nothing() {
     let mut draws = (1..).map(fmix64);
@@ -84,7 +84,8 @@ fn sequels_lose_nothing() {
     assert!(batch.items().count() < 15_000, "too few were sequels");
 }
 
-/// Goal: a bulk takes less than half the bytes, and a stream all the same. Method: of each kind as many as two datagrams would hold now.
+/// Goal: deltas halve the size of a batch, and it still goes over TCP. Method: for each kind, as many messages as now fit into two
+/// datagrams.
 #[test]
 fn a_bulk_is_shorter_and_still_takes_a_stream() {
     for kind in 0..4 {
@@ -96,7 +97,7 @@ fn a_bulk_is_shorter_and_still_takes_a_stream() {
     }
 }
 
-/// Goal: a parcel stays one item, and children with arguments of their own are sequels too.
+/// Goal: an atomic batch stays one item, and children with different arguments are encoded as deltas too.
 #[test]
 fn a_parcel_is_one_item() {
     let mut puts: Vec<_> = (0..500).map(|n| message(0, n, || 0)).collect();
@@ -110,7 +111,7 @@ fn a_parcel_is_one_item() {
     assert!(short.items().count() == 1 && 2 * short.len() < whole.len());
 }
 
-/// Goal: a few bytes never stand for a large message.
+/// Goal: a small delta never expands to a large message.
 #[test]
 fn nothing_large_has_a_sequel() {
     let key = ChildKey::new(ChildId::new("id").unwrap());
