@@ -1,6 +1,6 @@
-//! What can be tuned, as plain data: one struct that serde reads, one check that returns every reason at once.
+//! The configuration of a node, as plain data: one struct that serde can deserialize, and one check that reports all problems at once.
 //!
-//! No clock and no I/O: addresses are resolved by the runtime.
+//! This module uses no clock and no I/O. The runtime resolves addresses.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -30,9 +30,9 @@ pub(crate) use value::words;
 
 use security::Shown;
 
-/// How a node takes part in a cluster.
+/// The configuration of a node.
 ///
-/// Every field has a default, so a file may hold only what differs:
+/// Every field has a default, so a file needs to contain only the fields that differ:
 ///
 /// ```
 /// // with the `toml` crate: toml::from_str::<haulout::Config>(text)
@@ -41,57 +41,59 @@ use security::Shown;
 /// ```
 #[derive(Clone, PartialEq, Eq, Serialize)]
 pub struct Config {
-    /// The name of the cluster, 1 to 255 bytes. Packets of other clusters are counted and ignored. Default:
-    /// `haulout`.
+    /// The name of the cluster, 1 to 255 bytes. Packets from other clusters are counted and ignored. Default: `haulout`.
     pub cluster: String,
-    /// The stable name of this node, by which children are placed; a restart under the same name moves nothing to
-    /// other places. Unique in the cluster, 1 to 255 bytes. Default (`None`): the advertised `host:port`.
+    /// The stable name of this node: 1 to 255 bytes, unique in the cluster. Placement is based on it, so a node that restarts under the
+    /// same name owns the same children. Default (`None`): the advertised `host:port`.
     pub name: Option<String>,
-    /// The address for UDP and TCP. Port 0 takes a free one. Default: `127.0.0.1:0`.
+    /// The address to listen on, for both UDP and TCP. Port 0 picks a free port. Default: `127.0.0.1:0`.
     pub bind: SocketAddr,
-    /// The address under which others reach this node. Needed behind NAT, and on hosts with
-    /// several addresses. It must end at the process itself, not at a proxy that may restart without it: its port refusing is a
-    /// sign of death. Port 0 means the bound port. Default (`None`): the bound address; if that is unspecified (`0.0.0.0`), the one
-    /// from which this host reaches others, which the node logs.
+    /// The address at which other nodes reach this one. Set it behind NAT and on hosts with several addresses. Port 0 means the bound port.
+    ///
+    /// It must lead to the process itself, not to a proxy that can restart independently, because a refused connection is evidence of a
+    /// crash. Default (`None`): the bound address. If that is unspecified (`0.0.0.0`), the node uses and logs the address from which this
+    /// host reaches others.
     pub advertise: Option<SocketAddr>,
-    /// Nodes to join through, `host:port`, resolved again at each try. Every node of a cluster lists the same ones;
-    /// a node ignores its own address among them. Empty: this node waits to be joined.
+    /// The nodes to join through, as `host:port`. They are resolved again on each attempt. Use the same list on every node: a node ignores
+    /// its own address. Default: empty, so this node waits for others to join it.
     pub seeds: Vec<String>,
-    /// Timings of failure detection. Default: [`Profile::Lan`].
+    /// The timing profile for failure detection. Default: [`Profile::Lan`].
     pub profile: Profile,
-    /// How often the safety net runs: children that are not in a stable state are looked at, a slice of the others
-    /// is audited, and the state is compared with a random member. It bounds the recovery from lost messages;
-    /// everything else is acted on at once. 50 ms to 1 h. Default: 5 s.
+    /// The interval of reconciliation and anti-entropy, 50 ms to 1 h. Default: 5 s.
+    ///
+    /// In each interval, the node checks the children that are not in a stable state, audits a share of the others, and compares its state
+    /// with a random member. This bounds the time to recover from lost messages. Everything else is handled immediately.
     #[serde(serialize_with = "durations::text")]
     pub sync_interval: Duration,
-    /// How long a node waits for a settled member before it settles by itself. `None` (in a file: `"never"`): for
-    /// ever, so the first node of a cluster must set it. Default: 2 s.
+    /// How long a node waits for a settled member before it settles on its own. With `None` (`"never"` in a file) it waits forever, so the
+    /// first node of a cluster must have a timeout. Default: 2 s.
     #[serde(serialize_with = "durations::or_never")]
     pub settle_timeout: Option<Duration>,
-    /// How long a member that was asked and answers nothing holds up a start. `None` (`"never"`): until it is
-    /// declared down. At most the profile's `ask_ttl`. Default: 1 s.
+    /// How long a member that does not answer may delay the start of a child. With `None` (`"never"` in a file), the start waits until the
+    /// member is declared down. At most the profile's [`ask_ttl`](Profile::ask_ttl). Default: 1 s.
     #[serde(serialize_with = "durations::or_never")]
     pub confirm_timeout: Option<Duration>,
     /// How long a child's `init` may take. Default: 30 s.
     #[serde(serialize_with = "durations::text")]
     pub start_timeout: Duration,
-    /// How long `leave` waits for others to take over before it stops the rest. Default: 10 s.
+    /// How long `Node::leave` waits for other nodes to take over children before it stops the remaining ones. Default: 10 s.
     #[serde(serialize_with = "durations::text")]
     pub leave_timeout: Duration,
-    /// The first pause of a child that fails too often; doubled at each further failure. Default: 500 ms.
+    /// The initial restart delay of a child that fails too often. It doubles with each further failure. Default: 500 ms.
     #[serde(serialize_with = "durations::text")]
     pub backoff_min: Duration,
-    /// The longest pause of a child that fails too often. Default: 1 min.
+    /// The maximum restart delay of a child that fails too often. Default: 1 min.
     #[serde(serialize_with = "durations::text")]
     pub backoff_max: Duration,
-    /// Whether a datagram has to come from the address that its sender advertises, and a stream from its host; what does not
-    /// is refused. Say yes where the network keeps hosts from sending in each other's names: who has a key and speaks for
-    /// another member, or repeats what it said, then has to be where that one is. Default: false, because behind NAT, and on
-    /// hosts with several addresses, honest packets come from others.
+    /// Whether to refuse datagrams that do not come from the sender's advertised address, and connections that do not come from its host.
+    ///
+    /// Enable this if the network prevents address spoofing. An attacker who has a key must then be at a member's address to impersonate it
+    /// or replay its messages. Default: `false`, because legitimate packets come from other addresses behind NAT and on hosts with several
+    /// addresses.
     pub check_source: bool,
-    /// How packets are protected. Default: not at all, which is accepted on loopback only.
+    /// How packets are encrypted and authenticated. Default: plaintext, which is accepted only on loopback.
     pub security: Security,
-    /// Bounds of tables and queues.
+    /// Size limits for tables and queues.
     pub limits: Limits,
 }
 
@@ -118,7 +120,7 @@ impl Default for Config {
     }
 }
 
-/// Shows no key, not even one that stands in the place of a name.
+/// Hides keys, even one that was written in place of a name.
 impl fmt::Debug for Config {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Config")

@@ -1,5 +1,6 @@
-//! The public errors: one enum per operation. Each variant's documentation gives the cause, the state it left, and
-//! the remedy.
+//! The public errors: one enum per operation. The documentation of each variant gives the cause, the resulting state and the remedy.
+//!
+//! When a node refuses a client's request, it sends the message of the `SpecError` or `StartError` to the client.
 
 mod calls;
 mod client;
@@ -19,150 +20,154 @@ use crate::spec::{ChildId, GROUP_CHILDREN_MAX, Kind, Spec};
 pub use calls::{CallError, InDoubt, Undelivered};
 pub use client::{ClientError, ConnectError, WatchError};
 
-/// A node that could not be started. Nothing is left behind: no socket, no thread.
+/// The error returned when a node cannot be started. No socket or thread is left behind.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum StartNodeError {
-    /// The configuration can't be used; every reason is listed.
+    /// The configuration is invalid. The error lists every problem.
     #[error(transparent)]
     Config(#[from] ConfigError),
-    /// There is no tokio runtime to run children on. Call `start` from within one.
-    #[error("there is no tokio runtime to run children on: call start from within one")]
+    /// There is no tokio runtime to run children on. Call `start` from within a runtime.
+    #[error("there is no tokio runtime to run children on: call start from within a runtime")]
     NoRuntime,
-    /// Another process has the port, for TCP or UDP. Stop it, or choose another port.
+    /// Another process is using the port for TCP or UDP. Stop that process, or choose another port.
     #[error(
-        "{addr} is in use: stop the process that has this port for TCP or UDP, or set another port in bind (0 takes \
-         a free one)"
+        "{addr} is in use: stop the process that uses this TCP or UDP port, or set another port in bind (0 picks a \
+         free one)"
     )]
     AddressInUse {
         /// The address.
         addr: SocketAddr,
     },
-    /// The sockets could not be opened at this address. Set `bind` to an address of this machine.
-    #[error("can't listen on {addr}: {source}; set bind to an address of this machine")]
+    /// The sockets could not be bound to this address. Set `bind` to an address of this machine.
+    #[error("cannot listen on {addr}: {source}; set bind to an address of this machine")]
     Bind {
         /// The address.
         addr: SocketAddr,
-        /// What the operating system said.
+        /// The operating system's error.
         source: io::Error,
     },
-    /// The file that `security.file` names can't be read. Correct it, or let the node's user read the file.
-    #[error("can't read keys from {path}: {source}; correct security.file, or let this user read it", path = hide(&path.to_string_lossy()))]
+    /// The file named by `security.file` cannot be read. Correct the path, or give the node's user read permission.
+    #[error(
+        "cannot read keys from {path}: {source}; correct security.file, or give this user read permission",
+        path = hide(&path.to_string_lossy())
+    )]
     KeyFile {
-        /// The file.
+        /// The path of the file.
         path: PathBuf,
-        /// What the operating system said.
+        /// The operating system's error.
         source: io::Error,
     },
-    /// The environment variable that `security.env` names is not set. Set it, or correct the name.
-    #[error("the environment variable {name} has no keys: set it, or correct security.env")]
+    /// The environment variable named by `security.env` is not set. Set it, or correct the name.
+    #[error("the environment variable {name} contains no keys: set it, or correct security.env")]
     KeyVariable {
-        /// Its name.
+        /// The name of the variable.
         name: String,
     },
-    /// What a file or an environment variable holds is no key.
-    #[error("can't use the key in {place}: {source}")]
+    /// A key file or environment variable contains an invalid key. Replace it with a valid one.
+    #[error("cannot use the key in {place}: {source}")]
     Key {
-        /// The file with the line, or the variable.
+        /// The file and line, or the variable.
         place: String,
-        /// What is wrong with it.
+        /// What is wrong with the key.
         source: KeyError,
     },
-    /// A file of keys is empty or no text, or a key is written as something else than base64. Do what the reason says.
-    #[error("can't use the keys in {place}: {reason}")]
+    /// A key file is empty or is not text, or a key is not encoded as standard base64. `reason` gives the remedy.
+    #[error("cannot use the keys in {place}: {reason}")]
     KeyText {
-        /// The file, with the line if it is one key, or the variable.
+        /// The file (with the line, if a single key is affected), or the variable.
         place: String,
-        /// What is there, and what to do.
+        /// What is wrong, and how to fix it.
         reason: String,
     },
-    /// There are no keys in all places that `security` names, or more than 16.
+    /// The sources named in `security` contain no keys, or more than 16 in total. Add a key, or remove old ones.
     #[error(
-        "the keyring has {count} keys, it must have 1 to {KEYS_MAX}: remove old ones, or make one with `{HOW_TO_MAKE}`"
+        "the keyring has {count} keys but must have 1 to {KEYS_MAX}: remove old keys, or generate one with \
+         `{HOW_TO_MAKE}`"
     )]
     KeyCount {
-        /// How many there are.
+        /// The number of keys.
         count: usize,
     },
-    /// The operating system gave no thread, no timer or no random numbers.
-    #[error("the operating system refused {what}: {source}; check the limits of this process")]
+    /// The operating system could not provide a thread, a timer or random numbers. Check the resource limits of the process.
+    #[error("the operating system could not provide {what}: {source}; check the resource limits of this process")]
     System {
-        /// What was asked for.
+        /// The resource that was requested.
         what: &'static str,
-        /// What it said.
+        /// The operating system's error.
         source: io::Error,
     },
-    /// The protocol loop ended while it started: a bug, which is in the log.
-    #[error("the protocol loop ended while it started, which is a bug: report it with the log")]
+    /// The protocol loop exited during startup. This is a bug; the log has the details.
+    #[error("the protocol loop exited during startup: this is a bug, please report it with the log")]
     Crashed,
 }
 
-/// A keyring that was not taken over. The one before stays in use.
+/// The error returned when a keyring cannot be replaced. The previous keyring stays in use.
 #[derive(Clone, Copy, Debug, Error, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum SetKeyringError {
-    /// The node was started in plaintext. Start it again with a keyring: a running one can't change over, because neither
-    /// kind of node hears the other.
-    #[error("this node was started in plaintext and stays so: restart it with a keyring")]
+    /// The node was started in plaintext mode. Restart it with a keyring. A running node cannot switch modes, because plaintext and
+    /// encrypted nodes reject each other's packets.
+    #[error("this node was started in plaintext mode and cannot switch: restart it with a keyring")]
     Plaintext,
-    /// The ring is empty or has more than 16 keys.
-    #[error("the new keyring has {count} keys, it must have 1 to {KEYS_MAX}: the old one stays in use")]
+    /// The new keyring is empty or has more than 16 keys.
+    #[error("the new keyring has {count} keys but must have 1 to {KEYS_MAX}: the old keyring stays in use")]
     KeyCount {
-        /// How many it has.
+        /// The number of keys.
         count: usize,
     },
-    /// The node is gone.
+    /// The node has left the cluster.
     #[error(transparent)]
     Unavailable(#[from] Unavailable),
 }
 
-/// A child spec that can't be accepted. Nothing was changed.
+/// The error returned for an invalid child spec. Nothing was changed.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum SpecError {
-    /// The id is empty or too long. Choose one of 1 to 255 bytes.
-    #[error("child id has {len} bytes, it must have 1 to 255")]
+    /// The id is empty or too long. Use 1 to 255 bytes.
+    #[error("child id is {len} bytes long: it must be 1 to 255 bytes")]
     IdLength {
-        /// Its length.
+        /// The length in bytes.
         len: usize,
     },
-    /// The kind is empty or too long. Choose one of 1 to 255 bytes.
-    #[error("kind has {len} bytes, it must have 1 to 255")]
+    /// The kind is empty or too long. Use 1 to 255 bytes.
+    #[error("kind is {len} bytes long: it must be 1 to 255 bytes")]
     KindLength {
-        /// Its length.
+        /// The length in bytes.
         len: usize,
     },
-    /// The serialized arguments are too large. Pass a reference to the data instead of the data.
+    /// The serialized arguments exceed 64 KiB. Pass a reference to the data, such as a key or URL, instead.
     #[error("arguments have {len} bytes, at most 65536 are allowed: pass a reference to the data instead")]
     ArgsLength {
-        /// Their length.
+        /// The length in bytes.
         len: usize,
     },
-    /// The labels that a node must have are too many or too long.
+    /// The node selector has more than 8 labels or more than 1,024 bytes. Options such as a group or a leave stage count as labels.
     #[error(
         "the node selector has {labels} labels of {bytes} bytes in all, at most 8 labels of 1024 bytes are allowed (a group \
          and a stage of leaving count as one each)"
     )]
     NodeSelector {
-        /// How many there are.
+        /// The number of labels.
         labels: usize,
-        /// How long they are together.
+        /// Their total length in bytes.
         bytes: usize,
     },
-    /// The name of the group is empty or too long. Choose one of 1 to 255 bytes.
+    /// The group name is empty or too long. Use 1 to 255 bytes.
     #[error("the name of the group has {len} bytes, it must have 1 to 255")]
     GroupLength {
-        /// Its length.
+        /// The length in bytes.
         len: usize,
     },
-    /// The group has as many children as can be spread evenly. Use several groups, or none: many children spread well by
-    /// themselves.
+    /// The group already has [`GROUP_CHILDREN_MAX`] children. Use several groups, or no group: large numbers of children spread evenly
+    /// without one.
     #[error("group {group} has {GROUP_CHILDREN_MAX} children, as many as a group may have: use another one, or none")]
     GroupFull {
         /// The name of the group.
         group: Box<str>,
     },
-    /// The children of the group have another kind or another node selector. Give the child the same ones, or another group.
+    /// The child's kind or node selector differs from that of its group. Use the same kind and selector, or another group.
     #[error(
         "the children of group {group} are of kind {kind} and have one node selector, which this child has not: give it the \
          same ones, or another group"
@@ -170,44 +175,44 @@ pub enum SpecError {
     GroupDiffers {
         /// The name of the group.
         group: Box<str>,
-        /// The kind of its children.
+        /// The kind of the group's children.
         kind: Kind,
     },
-    /// The stage at which a leaving node gives the child away is none. Only specs that were not made by haulout have such a one. Set it
-    /// by [`leave_stage`](crate::ChildSpec::leave_stage).
+    /// The leave stage is invalid. This happens only with specs that haulout did not create. Set the stage with
+    /// [`leave_stage`](crate::ChildSpec::leave_stage).
     #[error(
         "{text:?} is no stage of a leave: it must be a number from -128 to 127 other than 0, without + and leading zeros"
     )]
     LeaveStage {
-        /// What stands in its place.
+        /// The invalid value.
         text: Box<str>,
     },
-    /// A child can't wait for its node for so long. Choose from 1 ms to an hour, or let it move at once.
+    /// The time to wait for the node is out of range. Use 1 ms to 1 hour, or let the child move immediately.
     #[error("a child can't wait {text} ms for its node: it must be a whole number from 1 to 3600000, which is an hour")]
     NodeWait {
-        /// How many milliseconds it should have been.
+        /// The invalid value, in milliseconds.
         text: Box<str>,
     },
-    /// A child of a group can't wait for its node: where it belongs depends on the others, which move when the node is gone. Take it out of
-    /// the group, or let it move.
+    /// A child in a group cannot wait for its node: its placement depends on the rest of the group, which is rebalanced when the node goes
+    /// down. Remove the child from the group, or let it move.
     #[error(
         "children of group {group} can't wait for a node, because the group is spread anew when one goes: choose one of the two"
     )]
     NodeWaitInGroup {
-        /// The group.
+        /// The name of the group.
         group: Box<str>,
     },
     /// The arguments could not be serialized.
-    #[error("arguments can't be serialized: {0}")]
+    #[error("cannot serialize the arguments: {0}")]
     Serialize(String),
-    /// The arguments can't be read as a child of the type that was asked for.
-    #[error("arguments can't be read: {0}")]
+    /// The arguments cannot be deserialized as the requested child type.
+    #[error("cannot deserialize the arguments: {0}")]
     Deserialize(String),
-    /// The arguments were serialized, but can't be read again, or only as another value: a field is not written and has no default, or
-    /// a `Deserialize` of one's own expects something else than its `Serialize` writes.
+    /// The serialized arguments do not deserialize, or deserialize to a different value. Either a skipped field has no default, or a custom
+    /// `Deserialize` does not match its `Serialize`.
     #[error(
-        "arguments of type {type_name} can't be read back ({reason}), so no node could run the child: give fields that are \
-         not written #[serde(default)], and let Deserialize read what Serialize writes"
+        "arguments of type {type_name} cannot be deserialized again ({reason}), so no node could run the child: add \
+         #[serde(default)] to skipped fields, and make Deserialize match Serialize"
     )]
     NotReadBack {
         /// The name of the type that implements `Child`.
@@ -217,37 +222,40 @@ pub enum SpecError {
     },
 }
 
-/// State that a child can't hand over, or can't read. It changes nothing: the child goes on, and what was handed over before stays.
+/// The error returned when a child cannot hand over or read its state. The child keeps running, and any state that it handed over earlier
+/// is kept.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum StateError {
-    /// It can't be serialized, or the type that the run gave to `inherited` could not read it back. The reason names the field.
-    #[error("state of type {type_name} can't be serialized: {reason}")]
+    /// The state cannot be serialized, or the type that this run passed to `inherited` could not deserialize it. `reason` names the field.
+    #[error("cannot serialize state of type {type_name}: {reason}")]
     Serialize {
-        /// The name of its type.
+        /// The name of the state's type.
         type_name: &'static str,
         /// What went wrong.
         reason: String,
     },
-    /// It is too large. Write the data where the next run finds it, and hand over a reference.
+    /// The state is too large. Store the data where the next run can find it, and hand over a reference.
     #[error(
-        "state of type {type_name} has {len} bytes, at most {max} are allowed: hand over a reference to the data instead"
+        "state of type {type_name} is {len} bytes, but at most {max} are allowed: hand over a reference to the data \
+         instead"
     )]
     TooLarge {
-        /// The name of its type.
+        /// The name of the state's type.
         type_name: &'static str,
-        /// How many bytes it takes.
+        /// The serialized size in bytes.
         len: usize,
-        /// The most: 1 MiB, or what `NodeBuilder::state_bytes_max` says.
+        /// The limit in bytes: `NodeBuilder::state_bytes_max`, 1 MiB by default.
         max: usize,
     },
-    /// The run before has left something else, maybe in another version of the service. Begin without, or give new fields
-    /// `#[serde(default)]`.
+    /// The previous run handed over a different type, possibly from another version of the service. Add `#[serde(default)]` to new fields,
+    /// or start without the state.
     #[error(
-        "what the run before has left is no {type_name}: {reason}; give new fields #[serde(default)], or begin without"
+        "cannot deserialize the previous run's state as {type_name}: {reason}; add #[serde(default)] to new fields, \
+         or start without the state"
     )]
     Deserialize {
-        /// The name of the type that was asked for.
+        /// The name of the requested type.
         type_name: &'static str,
         /// What went wrong.
         reason: String,
@@ -260,257 +268,265 @@ impl From<std::convert::Infallible> for SpecError {
     }
 }
 
-/// Why a call did not reach a supervisor. Nothing was changed.
+/// The reason why a node cannot serve a request. Nothing was changed.
 #[derive(Clone, Copy, Debug, Error, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Unavailable {
-    /// The node has left the cluster or was dropped. Start a new one.
+    /// The node has left the cluster or was dropped. Start a new node.
     #[error("this node has left the cluster: start a new one")]
     NodeGone,
-    /// The node is leaving and takes no more starts. Ask another node.
+    /// The node is leaving and accepts no more starts. Use another node.
     #[error("this node is leaving the cluster: ask another one")]
     Leaving,
-    /// The node has not settled yet and too many calls wait already. Try again later.
-    #[error("too many calls wait for this node to settle (limits.waiting_calls_max): try again later")]
+    /// The node has not settled yet, and `limits.waiting_calls_max` requests are already waiting. Try again later.
+    #[error("too many requests are waiting for this node to settle (limits.waiting_calls_max): try again later")]
     Busy,
-    /// The cluster has refused this node for half a minute: it runs nothing, and knows nothing. [`Event::Standing`] and the log say
-    /// why.
+    /// The cluster has refused this node for 30 s, so it runs no children and has no state. [`Event::Standing`] and the log give the
+    /// reason.
     ///
     /// [`Event::Standing`]: crate::Event::Standing
-    #[error("the cluster refuses this node, so it runs nothing: its log says why")]
+    #[error("the cluster refuses this node, so it runs no children: see its log for the reason")]
     Refused,
-    /// For half a minute no datagram has come through, though seeds answer by TCP. Open the port for UDP, both ways.
-    #[error("no datagram reaches this node or leaves it, so it runs nothing: open its port for UDP, both ways")]
+    /// The seeds answer over TCP, but no UDP datagram has got through for 30 s. Open the port for UDP in both directions.
+    #[error("UDP to or from this node is blocked, so it runs no children: open its port for UDP in both directions")]
     Unheard,
-    /// For half a minute the seeds have named other nodes only by addresses of the other IP version. Change `bind` or `seeds`.
-    #[error("this node is bound to another IP version than its seeds, so it runs nothing: change bind or seeds")]
+    /// For 30 s, the seeds have resolved only to addresses of the other IP version. Change `bind` or `seeds`.
+    #[error("this node and its seeds use different IP versions, so it runs no children: change bind or seeds")]
     OtherIpVersion,
 }
 
-/// A `start_child` that was not accepted.
+/// The error returned by `Supervisor::start_child`.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum StartError {
-    /// A child with this id is live with another spec. Nothing changed. To replace it, chain `or_update` or call
-    /// `update_child`; or terminate it first.
+    /// A child with this id already exists with a different spec. Nothing was changed. Replace it with `or_update` or `update_child`, or
+    /// terminate it first.
     #[error(
-        "child is already started with another spec (kind {}, {} bytes of arguments, {:?}): replace it with \
+        "child is already started with a different spec (kind {}, {} bytes of arguments, {:?}): replace it with \
          or_update or update_child, or terminate it first",
         existing.kind, existing.args.len(), existing.restart
     )]
     AlreadyStarted {
-        /// The spec of the live child.
+        /// The spec of the existing child.
         existing: Box<Spec>,
     },
-    /// The request was accepted and stays so, but the child did not run as asked for with `running`. If its time was over,
-    /// `Supervisor::why_not_running` says why.
-    #[error("the start was accepted and stays so, but the child is not known to run: {0}")]
+    /// The start was accepted and remains in effect, but the wait requested with `running` failed. After a timeout,
+    /// `Supervisor::why_not_running` gives the reason.
+    #[error("the start was accepted and remains in effect, but the child is not known to be running: {0}")]
     NotRunning(#[source] WaitError),
     /// The scope is full. Terminate children, or raise `limits.children_max` on every node.
     #[error(
         "the scope has {max} children, as many as limits.children_max allows: terminate some, or raise it on every node"
     )]
     TooManyChildren {
-        /// How many it may have.
+        /// The maximum number of children.
         max: usize,
     },
-    /// The spec can't be accepted.
+    /// The spec is invalid.
     #[error(transparent)]
     Spec(#[from] SpecError),
-    /// The call did not reach the supervisor.
+    /// The node cannot serve the request.
     #[error(transparent)]
     Unavailable(#[from] Unavailable),
 }
 
-/// An `update_child` that was not accepted.
+/// The error returned by `Supervisor::update_child`.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum UpdateError {
-    /// No child with this id is known, neither here nor at the members that were asked. Start it instead.
+    /// Neither this node nor the members that it asked know a child with this id. Start the child instead.
     #[error("no child with this id is known: start it instead")]
     NotFound,
-    /// The request was accepted and stays so, but the child did not run as asked for with `running`. If its time was over,
-    /// `Supervisor::why_not_running` says why.
-    #[error("the update was accepted and stays so, but the child is not known to run: {0}")]
+    /// The update was accepted and remains in effect, but the wait requested with `running` failed. After a timeout,
+    /// `Supervisor::why_not_running` gives the reason.
+    #[error("the update was accepted and remains in effect, but the child is not known to be running: {0}")]
     NotRunning(#[source] WaitError),
-    /// The spec can't be accepted.
+    /// The spec is invalid.
     #[error(transparent)]
     Spec(#[from] SpecError),
-    /// The call did not reach the supervisor.
+    /// The node cannot serve the request.
     #[error(transparent)]
     Unavailable(#[from] Unavailable),
 }
 
-/// A `terminate_child` that was not accepted.
+/// The error returned by `Supervisor::terminate_child`. Nothing was changed.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum TerminateError {
-    /// No child with this id is known, neither here nor at the members that were asked.
-    #[error("no child with this id is known, here or at the members that were asked")]
+    /// Neither this node nor the members that it asked know a child with this id.
+    #[error("no child with this id is known to this node or to the members that it asked")]
     NotFound,
     /// The id is empty or too long.
     #[error(transparent)]
     Spec(#[from] SpecError),
-    /// The call did not reach the supervisor.
+    /// The node cannot serve the request.
     #[error(transparent)]
     Unavailable(#[from] Unavailable),
 }
 
-/// An `apply` that was not carried out, or not to the end.
+/// The error returned when `Supervisor::apply` was refused or did not complete.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ApplyError {
-    /// A higher revision of the set was applied, before or meanwhile. That one stands, whatever this one had begun to change.
-    /// Nothing is to be done, unless the revision should have been higher.
-    #[error("revision {revision} of this set, which is higher, was applied: it stands")]
+    /// A higher revision of the set was applied before or during this call. It takes precedence over any changes that this call had begun.
+    /// No action is needed, unless this revision was meant to be the higher one.
+    #[error("a higher revision of this set ({revision}) was applied and remains in effect")]
     Outdated {
-        /// The higher one.
+        /// The higher revision.
         revision: u64,
     },
-    /// This revision of the set was applied with other children, which stay. Raise the revision whenever the list changes.
+    /// This revision of the set was already applied with different children, which are kept. Increase the revision whenever the list
+    /// changes.
     #[error(
-        "revision {revision} of this set was applied with other children, which stay: raise it whenever the list changes"
+        "revision {revision} of this set was already applied with different children, which are kept: increase the \
+         revision whenever the list changes"
     )]
     SameRevision {
         /// The revision.
         revision: u64,
     },
-    /// The name of the set is empty, has a slash, or is longer than 253 bytes. Nothing was changed.
-    #[error("{name:?} can't be the name of a set: give it 1 to 253 bytes without a slash")]
+    /// The set name is empty, contains a slash, or is longer than 253 bytes. Nothing was changed.
+    #[error("{name:?} is not a valid set name: use 1 to 253 bytes without a slash")]
     SetName {
         /// The name.
         name: Box<str>,
     },
-    /// A child has an id outside of the set. Nothing was changed. Begin its id with the name of the set and a slash.
+    /// A child's id is outside the set. Nothing was changed. Prefix the id with the set name and a slash.
     #[error("child {id} is not in the set: give it the id {set}/{id}")]
     OutsideOfSet {
-        /// The child.
+        /// The id of the child.
         id: ChildId,
         /// The name of the set.
         set: Box<str>,
     },
-    /// Two children of the list have one id. Nothing was changed.
-    #[error("child {id} is listed twice")]
+    /// Two children in the list have the same id. Nothing was changed. Remove one of them.
+    #[error("child {id} is listed twice: remove one entry")]
     DuplicateChild {
         /// The id.
         id: ChildId,
     },
-    /// A child of the list can't be in its group beside those before it. Nothing was changed.
-    #[error("child {id} can't be in its group: {reason}")]
+    /// A child conflicts with the children of its group that come earlier in the list. Nothing was changed.
+    #[error("child {id} cannot be added to its group: {reason}")]
     Group {
-        /// The child.
+        /// The id of the child.
         id: ChildId,
-        /// Why.
+        /// The conflict.
         reason: SpecError,
     },
-    /// The scope is full. What did not fit was not started. Terminate children, or raise `limits.children_max` on every node;
-    /// then apply the same revision again.
+    /// The scope is full, and the children that did not fit were not started. Terminate children, or raise `limits.children_max` on every
+    /// node. Then apply the same revision again.
     #[error(
-        "the scope may have {max} children (limits.children_max), so not all were started: terminate some or raise it on \
-         every node, then apply this revision again"
+        "the scope is limited to {max} children (limits.children_max), so not all were started: terminate some or \
+         raise the limit on every node, then apply this revision again"
     )]
     TooManyChildren {
-        /// How many it may have.
+        /// The maximum number of children.
         max: usize,
     },
-    /// The call did not reach the supervisor, or the node left while it was carried out: then a part is done. Apply the same
-    /// revision again through another node.
-    #[error("{0}; a part may be done, so apply this revision again")]
+    /// The node cannot serve the request, or left while applying it. In that case the set is partly applied. Apply the same revision again
+    /// through another node.
+    #[error("{0}; the set may be partly applied, so apply this revision again")]
     Unavailable(#[from] Unavailable),
 }
 
-/// A wait for a child that did not end well. The child itself is not affected.
+/// The error returned when waiting for a child fails. The child is not affected.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum WaitError {
-    /// It did not run within the time. `Supervisor::why_not_running` says why, and so does the log of the node that was asked.
-    #[error("the child did not run within the given time: why_not_running and the log of this node say why")]
+    /// The child was not running before the timeout. `Supervisor::why_not_running` and the log of this node give the reason.
+    #[error("timed out waiting for the child to run: see why_not_running or this node's log for the reason")]
     Timeout,
-    /// It is not known, or was terminated meanwhile.
-    #[error("no child with this id is known, or it was terminated meanwhile")]
+    /// The child is unknown, or was terminated during the wait.
+    #[error("no child with this id is known, or it was terminated during the wait")]
     NotFound,
     /// The id is empty or too long.
     #[error(transparent)]
     Spec(#[from] SpecError),
-    /// The call did not reach the supervisor.
+    /// The node cannot serve the request.
     #[error(transparent)]
     Unavailable(#[from] Unavailable),
 }
 
-/// A `whereis` that could not be answered.
+/// The error returned by `Supervisor::whereis`.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum WhereisError {
     /// The id is empty or too long.
     #[error(transparent)]
     Spec(#[from] SpecError),
-    /// The call did not reach the supervisor.
+    /// The node cannot serve the request.
     #[error(transparent)]
     Unavailable(#[from] Unavailable),
 }
 
-/// A scope that can't be joined. Nothing was changed.
+/// The error returned when a scope cannot be joined. Nothing was changed.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum JoinScopeError {
-    /// This node is in the scope already. Clone the first supervisor instead.
-    #[error("this node has joined scope {0:?} already: clone its supervisor")]
+    /// This node has already joined the scope. Clone the existing supervisor instead.
+    #[error("this node has already joined scope {0:?}: clone its supervisor instead")]
     AlreadyJoined(Arc<str>),
-    /// The node is in as many scopes as it may be.
-    #[error("this node has joined {0} scopes, as many as limits.scopes_max allows")]
+    /// The node has joined the maximum number of scopes. Raise `limits.scopes_max`.
+    #[error("this node has already joined the maximum of {0} scopes: raise limits.scopes_max")]
     TooManyScopes(usize),
-    /// The scope's name is empty or longer than 255 bytes.
-    #[error("scope name has {len} bytes, it must have 1 to 255")]
+    /// The scope name is empty or longer than 255 bytes.
+    #[error("scope name is {len} bytes long: it must be 1 to 255 bytes")]
     NameLength {
-        /// Its length.
+        /// The length in bytes.
         len: usize,
     },
-    /// Kinds, labels and version of this node are too much to tell every member.
+    /// This node's kinds, labels and version are too large to send to every member. The limits are 8,192 bytes in total and 16 labels.
     #[error(
-        "kinds, labels and version have {bytes} bytes in {labels} labels, at most 8192 bytes and 16 labels are allowed"
+        "kinds, labels and version total {bytes} bytes with {labels} labels: at most 8192 bytes and 16 labels are \
+         allowed"
     )]
     RecordTooLarge {
-        /// How many bytes they have together.
+        /// Their total size in bytes.
         bytes: usize,
-        /// How many labels there are.
+        /// The number of labels.
         labels: usize,
     },
-    /// Two registrations of one kind.
+    /// The same kind was registered twice. Former kinds count as registrations too.
     #[error("kind {0:?} is registered twice")]
     DuplicateKind(Arc<str>),
-    /// Two start-up children have one id.
+    /// Two start-up children have the same id.
     #[error("start-up child {0:?} is listed twice")]
     DuplicateChild(Arc<str>),
-    /// A start-up child or a kind can't be accepted.
+    /// A start-up child or a kind is invalid.
     #[error(transparent)]
     Spec(#[from] SpecError),
-    /// The node is gone or leaving.
+    /// The node has left or is leaving.
     #[error(transparent)]
     Unavailable(#[from] Unavailable),
 }
 
-/// A `leave` that did not end cleanly.
+/// The error returned when `Node::leave` does not complete cleanly.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum LeaveError {
-    /// These children had not ended a second after they were aborted (a thread that never yields). The node stays
-    /// in the cluster, draining, and keeps others from starting them. Call `leave` again, or end the process.
-    #[error("{} children did not end although they were aborted, so the node stays: {children:?}", children.len())]
+    /// These children were still running one second after they were aborted, because they block their threads. The node remains in the
+    /// cluster, draining, and prevents other nodes from starting them. Call `leave` again, or exit the process.
+    #[error(
+        "{} children did not end after being aborted, so the node has not left: {children:?}; call leave again, or \
+         exit the process",
+        children.len()
+    )]
     StillRunning {
-        /// Which.
+        /// The ids of the children.
         children: Vec<ChildId>,
     },
-    /// The node is gone already.
+    /// The node has already left.
     #[error(transparent)]
     Unavailable(#[from] Unavailable),
-    /// `leave_timeout` was over while the states of these children were still being transferred. The node has left, and the children run
-    /// elsewhere without them. Raise `leave_timeout` to the time that all states of a node take on your network.
+    /// `leave_timeout` expired while the state of these children was being transferred. The node has left, and the children run elsewhere
+    /// without their state. Raise `leave_timeout` to the time that your network needs to transfer all of a node's state.
     #[error(
-        "leave_timeout was over in the middle of a state transfer, so the node has left and {} states are lost: raise leave_timeout",
+        "leave_timeout expired during a state transfer, so the node has left and the state of {} children is lost: \
+         raise leave_timeout",
         children.len()
     )]
     StatesLost {
-        /// Which children, of all scopes.
+        /// The ids of the children, across all scopes.
         children: Vec<ChildId>,
     },
 }

@@ -1,8 +1,8 @@
 //! A distributed supervisor for clustered services.
 //!
-//! Every instance of a service embeds this library. The instances find each other by gossip (SWIM) and share out
-//! *children*: long-running async tasks, each of which runs on exactly one live node. A child can be started and
-//! terminated from any node. When a node joins, leaves or dies, only the children that have to move do.
+//! Every instance of a service embeds this library. The instances discover each other by gossip (SWIM) and distribute *children* among
+//! themselves: long-running async tasks, each of which runs on exactly one live node, within the limits described below. Any node can start
+//! or terminate a child. When a node joins, leaves or dies, only the affected children move.
 //!
 //! # Example
 #![cfg_attr(feature = "runtime", doc = "```no_run")]
@@ -24,8 +24,8 @@
 //!
 //! # #[tokio::main(flavor = "current_thread")]
 //! # async fn main() -> Result<(), BoxError> {
-//! let bind = std::env::args().nth(1).unwrap_or("127.0.0.1:7946".into()).parse()?; // another port in each process
-//! let seeds = vec!["127.0.0.1:7946".into(), "127.0.0.1:7947".into()]; // the same in each
+//! let bind = std::env::args().nth(1).unwrap_or("127.0.0.1:7946".into()).parse()?; // a different port in each process
+//! let seeds = vec!["127.0.0.1:7946".into(), "127.0.0.1:7947".into()]; // the same in every process
 //! let config = Config { bind, seeds, ..Config::default() };
 //! let node = Node::builder(config).start().await?;
 //! let supervisor = node.scope("monitors").kind::<Monitor>().join().await?;
@@ -41,107 +41,110 @@
 //!
 //! | term | meaning |
 //! |---|---|
-//! | *node* | one `Node` in one process, with one port for UDP and TCP |
-//! | *scope* | a name under which supervisors cooperate; a node can join many |
-//! | *child* | a task with an id that the user chooses, unique in its scope |
-//! | *kind* | how to run a child. Code can't be sent, so a spec names a kind and carries serialized arguments, and only nodes that registered the kind get the child |
-//! | *owner* | the node to which placement assigns a child |
-//! | *epoch* | the number of a run of a child, higher than that of every earlier run known |
+//! | *node* | One `Node` in one process, with one port for both UDP and TCP. A *member* is a node as the other nodes know it. |
+//! | *scope* | A name under which supervisors cooperate. A node can join many scopes. |
+//! | *child* | A task with a user-chosen id that is unique in its scope. |
+//! | *kind* | The name of the code that runs a child. A spec carries a kind and serialized arguments, and only nodes that registered the kind run the child. |
+//! | *owner* | The node to which placement assigns a child. |
+//! | *run* | One execution of a child. Each restart, move or update begins a new run. |
+//! | *epoch* | The number of a run. It is higher than that of every known earlier run of the child. |
+//! | *settled* | A node has settled in a scope once it has synchronised the scope's state and may own children. |
 //!
 #![doc = include_str!("../docs/guarantees.md")]
 //!
 //! # Children
 //!
-//! A child is a value of a type that implements `Child`, or bytes given to a closure (`ScopeBuilder::kind_fn`). It runs as
-//! a task of its own on the tokio runtime on which the node was started. The protocol has its own thread, so a child that
-//! blocks its thread holds up other tasks there, but never the node. After a second (in profile `wan` a few) a warning and
-//! [`Event::ChildBlocks`] name it.
+//! A child is either a value of a type that implements `Child`, or a closure that receives its arguments as bytes
+//! (`ScopeBuilder::kind_fn`). It runs as a separate task on the tokio runtime on which the node was started. The protocol has its own
+//! thread, so a child that blocks its thread delays other tasks on that thread, but never the node. After one second (a few seconds in the
+//! `wan` profile), a warning and [`Event::ChildBlocks`] identify the child.
 //!
-//! A child that fails is restarted where it is, as its [`Restart`] policy says. Beyond `max_restarts` within
-//! `max_restart_window` it waits longer before each restart, which listings show; its siblings are not affected.
-//! `Supervisor::why_not_running` says why a child does not run.
+//! A child that fails is restarted on the same node, according to its [`Restart`] policy. After more than `max_restarts` restarts within
+//! `max_restart_window`, it backs off: it waits longer before each restart. Listings show this, and other children are not affected.
+//! `Supervisor::why_not_running` explains why a child is not running.
 //!
-//! A child is stopped as its [`Shutdown`] policy says: first it is signalled (`ChildContext::stopping`), then it is aborted
-//! when its time is up. An abort takes effect where the child next awaits.
+//! A child is stopped according to its [`Shutdown`] policy. It first receives a stop signal (`ChildContext::stopping`), and is aborted when
+//! the timeout expires. An abort takes effect at the child's next await point.
 //!
 //! # Why a child starts and stops
 //!
-//! `ChildContext::start_reason` says what became of the run before:
+//! `ChildContext::start_reason` reports what happened to the previous run:
 //!
-//! | [`StartReason`] | the run before | what it left behind |
+//! | [`StartReason`] | the previous run | what it may have left behind |
 //! |---|---|---|
-//! | `FirstKnown` | No live node knows of one. | nothing, unless the whole cluster was restarted |
-//! | `Restarted` | It ended on this node, and this is how. | what its code leaves in that case |
-//! | `Moved` | Another node had the child and gave it up. | finished work, if the child tidies up when it is told to stop |
-//! | `Updated` | It had another spec, and has ended. | the same |
-//! | `TakenOver` | Its node crashed or fell silent. | maybe half-done work; if the node is only silent, the run may go on there |
-//! | `Unknown` | There was one, and no more is known. | maybe half-done work |
+//! | `FirstKnown` | No live node knows of one. | Nothing, unless the whole cluster was restarted. |
+//! | `Restarted` | It ended on this node, with the given outcome. | Whatever its code leaves behind in that case. |
+//! | `Moved` | It was on another node, which released the child. | Finished work, if the child cleans up on the stop signal. |
+//! | `Updated` | It had a different spec, and has ended. | The same as for `Moved`. |
+//! | `TakenOver` | Its node crashed or stopped responding. | Unfinished work. If the node is only unresponsive, the run may still be active there. |
+//! | `Unknown` | There was one, but nothing more is known. | Unfinished work. |
 //!
-//! `ChildContext::stop_reason` says why the child is to end, and `ChildContext::time_left` when it is aborted:
+//! `ChildContext::stop_reason` reports why the child must stop, and `ChildContext::time_left` how long it has until it is aborted:
 //!
-//! | [`StopReason`] | afterwards the child |
+//! | [`StopReason`] | what happens next |
 //! |---|---|
-//! | `Terminated` | runs nowhere |
-//! | `Updated` | starts again with its new spec |
-//! | `Moved` | starts on the node that is named |
-//! | `Leaving` | starts on the node that is named; if none is, on one that can run it, as soon as there is one |
-//! | `Superseded` | runs on another node already: let that one write |
-//! | `StartTimeout` | is started again after a pause |
+//! | `Terminated` | The child does not run again. |
+//! | `Updated` | It restarts with its new spec. |
+//! | `Moved` | It starts on the named node. |
+//! | `Leaving` | It starts on the named node. If no node is named, it starts as soon as some node can run it. |
+//! | `Superseded` | It is already running on another node. Leave all writes to that run. |
+//! | `StartTimeout` | It is restarted after a delay. |
 //!
-//! What a child leaves with `ChildContext::hand_over`, its next run gets from `ChildContext::inherited`.
+//! A child can pass state to its next run with `ChildContext::hand_over`. The next run reads it with `ChildContext::inherited`.
 //!
-//! A child with [`Restart::Temporary`] starts again only after `Updated`. The reasons are made of what nodes know anyway, so asking
-//! costs no message.
+//! A child with [`Restart::Temporary`] starts again only after `Updated`. Both reasons are derived from what the node already knows, so
+//! reading them sends no messages.
 //!
-//! # The end of a node
+//! # Node shutdown
 //!
 //! | event | what happens |
 //! |---|---|
-//! | `Node::leave` | The node hands every child over, then goes. A child with [`Shutdown::Infinity`] holds this up until it ends. |
-//! | The last handle is dropped (`Node`, `Supervisor`) | The node leaves in the same way in the background. Handles that a child or the closure of a kind keeps count too. |
-//! | The tokio runtime of the children is shut down | The children are gone with it, and the node leaves at once. |
-//! | The process dies | The others notice it, in one data centre usually within 0.1 s, and take the children over. |
+//! | `Node::leave` is called | The node moves its children to other nodes, then leaves the cluster. A child with [`Shutdown::Infinity`] delays this until it ends. |
+//! | The last handle (`Node`, `Supervisor`) is dropped | The node leaves in the same way, in the background. Handles held by a child or by the closure of a kind also count. |
+//! | The children's tokio runtime is shut down | The children are dropped with it, and the node leaves immediately. |
+//! | The process dies | The other nodes detect it, usually within 0.1 s in one data centre, and take over its children. |
 //!
 //! # What may block
 //!
-//! Nothing that you hold, block or are slow at stops a node or makes others give it up:
+//! Slow or blocking application code cannot stall a node or cause other nodes to declare it down:
 //!
-//! | held up | meanwhile |
+//! | what blocks | effect while it blocks |
 //! |---|---|
-//! | a value borrowed from the `watch` of `Supervisor::members` or `Node::standing`, even across a call | This value is not updated. |
-//! | the log, by a full pipe for instance | Lines wait, then [some are left out](operations#a-log-that-is-blocked). Events come up to a second late. |
-//! | the recorder of the feature `metrics` | Nothing is published. Then the newest figures are. |
-//! | the thread of a child | Other tasks on it wait, see [above](#children). |
-//! | `Drop` of what the closure of a kind (`kind_fn`, `kind_with`) has captured | Nothing else waits. |
+//! | A borrow of the `watch` from `Supervisor::members` or `Node::standing`, even across an await | That value is not updated. |
+//! | The log, for example on a full pipe | Lines are queued, then [some are dropped](operations#a-log-that-is-blocked). Events arrive up to a second late. |
+//! | The recorder of the `metrics` feature | No metrics are published. The latest values are published afterwards. |
+//! | The thread of a child | Other tasks on that thread wait; see [Children](#children). |
+//! | `Drop` of a value captured by the closure of a kind (`kind_fn`, `kind_with`) | None. |
 //!
-//! If two of these last at the same time, the others wait too: lists, lines and figures come late, but calls are answered. `Node::leave`
-//! waits for all of them, for up to 2 s. Only the `Waker` of an executor of your own must never block, because the protocol itself wakes
-//! whoever awaits an answer or an event.
+//! If two of these block at the same time, the rest are delayed too: member lists, log lines and metrics arrive late, but the API still
+//! responds. `Node::leave` waits up to 2 s for all of them. The one thing that must never block is the `Waker` of a custom executor,
+//! because the protocol thread itself wakes the tasks that await a reply or an event.
 //!
-//! # More pages
+//! # Further reading
 //!
-//! - [`operations`]: metrics, log lines, and what to do about them.
-//! - `docs/configuration.md`: every field of [`Config`], keys and their rotation, profiles, limits, `haulout-doctor`.
-//! - `docs/calls.md`: how any node asks a child something, and what to do if a call fails.
-//! - `docs/clients.md`: the same from outside the cluster.
-//! - `docs/placement.md`: where children run, how a few heavy ones are spread evenly, and which stay.
-//! - `docs/deployments.md`: how a new version of a service adds, changes and ends children.
-//! - `docs/arguments.md`: how the arguments of children may change from one version of a service to the next.
-//! - `docs/kubernetes.md`, `docs/systemd-and-compose.md`: a service in containers and on hosts, with manifests.
-//! - `docs/failure-detection.md`: how soon a lost node is noticed; firewalls, NAT and proxies.
-//! - `docs/performance.md`: measured figures.
-//! - `SECURITY.md`: who is trusted, and what attackers can and can't do.
+//! - [`operations`]: metrics and log messages, and how to respond to them.
+//! - `docs/configuration.md`: every field of [`Config`], keys and key rotation, profiles, limits, `haulout-doctor`.
+//! - `docs/calls.md`: how to call a child from any node, and what to do when a call fails.
+//! - `docs/clients.md`: how to call and manage children from outside the cluster.
+//! - `docs/placement.md`: where children run, how to spread a few heavy ones evenly, and how to keep them from moving.
+//! - `docs/deployments.md`: how a new version of a service adds, updates and terminates children.
+//! - `docs/arguments.md`: how the arguments of children may change between versions of a service.
+//! - `docs/kubernetes.md`, `docs/systemd-and-compose.md`: running a service in containers and on hosts, with manifests.
+//! - `docs/failure-detection.md`: how quickly a failed node is detected; firewalls, NAT and proxies.
+//! - `docs/upgrading.md`: running a cluster with nodes of different haulout versions.
+//! - `docs/performance.md`: benchmark results.
+//! - `SECURITY.md`: the trust model, and what attackers can and cannot do.
 //!
-//! They are in the repository and in the packaged crate.
+//! These pages are in the repository and in the packaged crate.
 //!
 //! # Features
 //!
-//! | feature | adds |
+//! | feature | enables |
 //! |---|---|
-//! | `runtime` (default) | the tokio side. Without it only the deterministic state machine is built, for the simulator |
-//! | `metrics` | every figure of a node as a metric, through the facade `metrics`; see [`operations`] |
-//! | `doctor` | the module `doctor` and the program `haulout-doctor`, which check whether nodes can reach each other |
-//! | `simulation` | for `haulout-sim` only: lets a simulated node leave out rules of the protocol and do what is rare |
+//! | `runtime` (default) | The tokio-based API. Without it, only the deterministic state machine is built, for the simulator. |
+//! | `metrics` | Publishing all of a node's metrics through the `metrics` facade; see [`operations`]. |
+//! | `doctor` | The `doctor` module and the `haulout-doctor` program, which check whether nodes can reach each other. |
+//! | `simulation` | For `haulout-sim` only: lets a simulated node disable protocol rules and force rare code paths. |
 
 // Compiles the examples of the README with the other documentation tests.
 #[cfg(all(doctest, feature = "runtime"))]

@@ -1,6 +1,6 @@
-//! What a child is: its id, its kind, its spec, and the policies by which it is restarted and stopped.
+//! The description of a child: its id, kind and spec, and its restart and shutdown policies.
 //!
-//! Plain data. How a child *runs* is in [`crate::runtime`]; who runs it is decided in `proto`.
+//! Plain data. [`crate::runtime`] runs children, and `proto` decides which node runs them.
 
 pub(crate) mod argument_forms;
 mod group;
@@ -31,20 +31,21 @@ pub use node_wait::NODE_WAIT_MAX;
 pub use set::{Applied, ChildSet, Revision};
 pub(crate) use sort::sort_by_id;
 
-/// The longest child id and the longest kind, in bytes.
+/// The maximum length of a child id or a kind, in bytes.
 pub const NAME_BYTES_MAX: usize = 255;
 
-/// The largest serialized argument of a child, in bytes. It must fit, with its id and kind, into one stream frame
-/// many times over, so that one spec never holds up the others.
+/// The maximum size of a child's serialized arguments, in bytes.
+///
+/// Many specs of this size, with their ids and kinds, must fit into one TCP frame, so that one spec never delays the others.
 pub const ARGS_BYTES_MAX: usize = 64 * 1024;
-/// The most labels that a spec may ask of a node.
+/// The maximum number of labels in a node selector.
 pub const NODE_SELECTOR_MAX: usize = 8;
-/// The most bytes that all of them may have.
+/// The maximum total length of the labels in a node selector, in bytes.
 const NODE_SELECTOR_BYTES_MAX: usize = 1024;
 
-/// The name of a child, unique in its scope: 1 to 255 bytes chosen by the user.
+/// The id of a child: 1 to 255 bytes, chosen by the user and unique in its scope.
 ///
-/// Cheap to clone. Shown as text where it is UTF-8, otherwise in hexadecimal.
+/// Cheap to clone. It is displayed as text if it is valid UTF-8, and in hexadecimal otherwise.
 ///
 /// ```
 /// use haulout::ChildId;
@@ -57,24 +58,24 @@ const NODE_SELECTOR_BYTES_MAX: usize = 1024;
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct ChildId(IdBytes);
 
-/// The longest id that needs no allocation of its own: what fits beside a length into the room that a pointer, a count
-/// and their padding would take. Ids are read from every message and kept of every child.
+/// The longest id that is stored inline: with its length, it fits into the space of a pointer, a count and their padding. This matters
+/// because ids are decoded from every message and stored for every child.
 const SHORT_BYTES_MAX: usize = 22;
 
-/// The bytes of an id. The short ones are always `Short`, padded with zeros.
+/// The bytes of an id. A short id is always stored as `Short`, padded with zeros.
 #[derive(Clone, PartialEq, Eq, Hash)]
 enum IdBytes {
     Short(Short),
     Long(Arc<[u8]>),
 }
 
-/// Copied whole, which is faster than part by part behind a tag.
+/// An inline id. It is copied as a whole, which is faster than copying separate fields behind a tag.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 #[repr(C, align(8))]
 struct Short {
-    /// The last one is the length.
+    /// The last byte is the length.
     bytes: [u8; SHORT_BYTES_MAX + 1],
-    /// Always `false`: the values that it can't have tell long ids apart.
+    /// Always `false`. Its invalid bit patterns give the enum a niche for the `Long` variant.
     niche: bool,
 }
 
@@ -83,10 +84,10 @@ impl Short {
 }
 
 impl ChildId {
-    /// Makes an id of these bytes.
+    /// Creates an id from bytes.
     ///
     /// # Errors
-    /// [`SpecError::IdLength`] unless there are 1 to 255 of them.
+    /// [`SpecError::IdLength`] if `bytes` is empty or longer than 255 bytes.
     pub fn new(bytes: impl AsRef<[u8]>) -> Result<Self, SpecError> {
         let bytes = bytes.as_ref();
         if bytes.is_empty() || bytes.len() > NAME_BYTES_MAX {
@@ -101,7 +102,7 @@ impl ChildId {
         Ok(ChildId(IdBytes::Short(short)))
     }
 
-    /// The bytes of the id.
+    /// Returns the bytes of the id.
     pub fn as_bytes(&self) -> &[u8] {
         match &self.0 {
             IdBytes::Short(Short { bytes, .. }) => &bytes[..usize::from(bytes[SHORT_BYTES_MAX])],
@@ -109,7 +110,7 @@ impl ChildId {
         }
     }
 
-    /// Whether both are short and equal, or share their bytes.
+    /// A fast equality check: whether both ids are short and equal, or share one allocation. May return `false` for equal long ids.
     #[inline]
     pub(crate) fn is_plainly(&self, other: &ChildId) -> bool {
         match (&self.0, &other.0) {
@@ -119,14 +120,14 @@ impl ChildId {
         }
     }
 
-    /// Smaller than every id; only a bound for searches.
+    /// Returns a value that sorts before every valid id, for use as a search bound.
     pub(crate) fn lowest() -> Self {
         ChildId(IdBytes::Short(Short::EMPTY))
     }
 }
 
 impl Ord for ChildId {
-    /// By their bytes.
+    /// Compares the bytes lexicographically.
     fn cmp(&self, other: &Self) -> Ordering {
         self.as_bytes().cmp(other.as_bytes())
     }
@@ -200,7 +201,7 @@ impl<'de> Deserialize<'de> for ChildId {
     }
 }
 
-/// Reads an id where it stands, as ids are read more often than anything else.
+/// Deserializes an id without an intermediate buffer, because ids are decoded more often than anything else.
 struct IdVisitor;
 
 impl<'de> Visitor<'de> for IdVisitor {
@@ -230,15 +231,15 @@ impl<'de> Visitor<'de> for IdVisitor {
     }
 }
 
-/// The name under which a node registers how to run a child: 1 to 255 bytes of text.
+/// The name under which a node registers the code that runs a child: a string of 1 to 255 bytes.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 pub struct Kind(Arc<str>);
 
 impl Kind {
-    /// Makes a kind of this text.
+    /// Creates a kind from a string.
     ///
     /// # Errors
-    /// [`SpecError::KindLength`] unless it has 1 to 255 bytes.
+    /// [`SpecError::KindLength`] if `text` is empty or longer than 255 bytes.
     pub fn new(text: impl AsRef<str>) -> Result<Self, SpecError> {
         let text = text.as_ref();
         if text.is_empty() || text.len() > NAME_BYTES_MAX {
@@ -247,7 +248,7 @@ impl Kind {
         Ok(Kind(Arc::from(text)))
     }
 
-    /// The text of the kind.
+    /// Returns the kind as a string slice.
     pub fn as_str(&self) -> &str {
         &self.0
     }
@@ -271,14 +272,14 @@ impl<'de> Deserialize<'de> for Kind {
     }
 }
 
-/// Reads a kind where it stands.
+/// Deserializes a kind without an intermediate buffer.
 struct KindVisitor;
 
 impl Visitor<'_> for KindVisitor {
     type Value = Kind;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "a text of 1 to {NAME_BYTES_MAX} bytes")
+        write!(f, "a string of 1 to {NAME_BYTES_MAX} bytes")
     }
 
     fn visit_str<E: serde::de::Error>(self, text: &str) -> Result<Kind, E> {
@@ -286,28 +287,28 @@ impl Visitor<'_> for KindVisitor {
     }
 }
 
-/// When a child that ended is started again, as in OTP.
+/// The restart policy of a child, as in OTP: whether it is restarted when it ends.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Restart {
-    /// Always. The default.
+    /// The child is always restarted. This is the default.
     #[default]
     Permanent,
-    /// Only after an error or a panic. After success it is done: removed everywhere, started nowhere again.
+    /// The child is restarted only after an error or a panic. If it returns `Ok`, it has completed and is removed from the scope.
     Transient,
-    /// Never, and it is never moved either. After any exit it is done.
+    /// The child is never restarted and never moved. After any exit, it has completed and is removed from the scope.
     Temporary,
 }
 
-/// How a child is stopped, as in OTP.
+/// The shutdown policy of a child, as in OTP: how it is stopped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Shutdown {
-    /// Signal it, wait so long, then abort it. The default, with 5 s.
+    /// Sends the stop signal, waits for this long, then aborts the child. This is the default, with 5 s.
     Timeout(Duration),
-    /// Abort it at once. Its future is dropped at its next await point.
+    /// Aborts the child immediately. Its future is dropped at its next await point.
     Brutal,
-    /// Signal it and wait for as long as it takes. A child that never ends holds up its own move for ever.
+    /// Sends the stop signal and waits indefinitely. A child that never ends blocks its own move forever.
     Infinity,
 }
 
@@ -317,33 +318,34 @@ impl Default for Shutdown {
     }
 }
 
-/// Everything about a child except its id. Two starts of one id are the same request if this is equal.
+/// Everything that describes a child except its id. Two starts of the same id are the same request if their specs are equal.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Spec {
-    /// What runs it.
+    /// The kind, which selects the code that runs the child.
     pub kind: Kind,
-    /// Its serialized arguments, at most [`ARGS_BYTES_MAX`]. Those of a typed child are in postcard, which has no names of fields; a
-    /// type that postcard can't bring back has a form of haulout's own.
+    /// The serialized arguments, at most [`ARGS_BYTES_MAX`] bytes. Typed children use postcard, which has no field names. Types that
+    /// postcard cannot round-trip use haulout's own encoding.
     pub args: Bytes,
-    /// When it is started again.
+    /// The restart policy.
     pub restart: Restart,
-    /// How it is stopped.
+    /// The shutdown policy.
     pub shutdown: Shutdown,
-    /// How many restarts within [`max_restart_window`](Self::max_restart_window) are immediate; past that the child
-    /// backs off.
+    /// How many restarts within [`max_restart_window`](Self::max_restart_window) are immediate. Beyond that, the child backs off.
     pub max_restarts: u32,
     /// The window in which restarts are counted.
     pub max_restart_window: Duration,
-    /// The labels that a node must have to run it, in order. Empty: any node that knows its kind may. Its [`group`](Self::group) and
-    /// other options stand among them, if it has any.
+    /// The labels that a node must have to run the child, sorted by name. If empty, any node that registered the kind may run it. The
+    /// child's [`group`](Self::group) and other options are also stored here.
     pub node_selector: NodeSelector,
 }
 
-/// Labels and the values that a node must have given them, ordered by label.
+/// The labels that a node must have, as name and value, sorted by name.
 pub type NodeSelector = Box<[(Box<str>, Box<str>)]>;
 
 impl Spec {
-    /// Whether a node with these labels may run it, whatever its options. Costs a comparison per pair, of at most 8 and 16 labels.
+    /// Whether a node with these labels matches the node selector. Options stored in the selector are ignored.
+    ///
+    /// Compares each of the selector's labels (at most 8) with each of the node's (at most 16).
     pub fn selects(&self, labels: &[(String, String)]) -> bool {
         let has = |(key, value): &(Box<str>, Box<str>)| {
             labels.iter().any(|(label, text)| **key == **label && **value == **text)
@@ -351,12 +353,12 @@ impl Spec {
         self.node_selector.iter().filter(options::is_label).all(has)
     }
 
-    /// What this node would not have let through, and somebody else has sent.
+    /// Whether a spec received from another node exceeds the limits that this node enforces.
     pub(crate) fn is_too_large(&self) -> bool {
         self.args.len() > ARGS_BYTES_MAX || selector_error(&self.node_selector).is_some()
     }
 
-    /// The bytes of what users chose freely, besides its kind.
+    /// Returns the size in bytes of the user-supplied data, excluding the kind.
     pub(crate) fn payload_bytes(&self) -> usize {
         self.args.len() + selector_bytes(&self.node_selector)
     }
@@ -372,7 +374,7 @@ fn selector_error(selector: &NodeSelector) -> Option<SpecError> {
     (!fits).then_some(SpecError::NodeSelector { labels: selector.len(), bytes })
 }
 
-/// What a user asks for: a child id, what runs it, with which arguments and policies.
+/// A request to run a child: its id, kind, arguments and policies.
 ///
 /// ```
 /// use haulout::{ChildSpec, Restart};
@@ -386,7 +388,7 @@ fn selector_error(selector: &NodeSelector) -> Option<SpecError> {
 pub struct ChildSpec {
     pub(crate) id: ChildId,
     pub(crate) spec: Spec,
-    /// What follows the arguments where they have the names of their fields with them; mostly empty otherwise. See `forms`.
+    /// The bytes that follow the plain arguments if they also have a named form, and usually empty otherwise. See `forms`.
     pub(crate) names: Box<[u8]>,
 }
 
@@ -396,7 +398,7 @@ impl fmt::Debug for ChildSpec {
     }
 }
 
-/// By what users see of it.
+/// Compares only what is visible to users.
 impl PartialEq for ChildSpec {
     fn eq(&self, other: &Self) -> bool {
         self.id == other.id && self.spec.without_order() == other.spec.without_order()
@@ -406,10 +408,10 @@ impl PartialEq for ChildSpec {
 impl Eq for ChildSpec {}
 
 impl ChildSpec {
-    /// A spec for a kind by name, with arguments that are already bytes.
+    /// Creates a spec from the name of a kind and arguments that are already serialized.
     ///
     /// # Errors
-    /// [`SpecError`] if id or kind are empty or longer than 255 bytes, or the arguments longer than 64 kB.
+    /// [`SpecError`] if the id or the kind is empty or longer than 255 bytes, or if the arguments exceed 64 KiB.
     pub fn raw<I>(id: I, kind: impl AsRef<str>, args: impl Into<Bytes>) -> Result<Self, SpecError>
     where
         I: TryInto<ChildId>,
@@ -431,8 +433,8 @@ impl ChildSpec {
         Ok(ChildSpec { id: id.try_into()?, spec, names: Box::default() })
     }
 
-    /// A child spec of an id and everything else, such as [`id`](Self::id) and [`spec`](Self::spec) of one that was saved. Both
-    /// can be written and read by serde.
+    /// Creates a child spec from an id and a [`Spec`], such as the saved [`id`](Self::id) and [`spec`](Self::spec) of another one. Both
+    /// types implement serde's `Serialize` and `Deserialize`.
     ///
     /// ```
     /// use haulout::{ChildSpec, Spec};
@@ -456,22 +458,24 @@ impl ChildSpec {
         Ok(child.restart(restart).shutdown(shutdown).max_restarts(max_restarts, max_restart_window))
     }
 
-    /// Sets when the child is started again. Default: [`Restart::Permanent`].
+    /// Sets the restart policy. Default: [`Restart::Permanent`].
     #[must_use]
     pub fn restart(mut self, restart: Restart) -> Self {
         self.spec.restart = restart;
         self
     }
 
-    /// Sets how the child is stopped. Default: signalled, aborted after 5 s.
+    /// Sets the shutdown policy. Default: the child receives the stop signal and is aborted after 5 s.
     #[must_use]
     pub fn shutdown(mut self, shutdown: Shutdown) -> Self {
         self.spec.shutdown = shutdown;
         self
     }
 
-    /// Sets how many restarts within `window` are immediate; past that the child backs off, visibly and without an
-    /// effect on its siblings. 0: it backs off from the first. Default: Elixir's 3 in 5 s.
+    /// Sets how many restarts within `window` are immediate. Default: 3 in 5 s, as in Elixir.
+    ///
+    /// Beyond that, the child backs off. Listings show this, and other children are not affected. With 0, it backs off before the first
+    /// restart.
     #[must_use]
     pub fn max_restarts(mut self, restarts: u32, window: Duration) -> Self {
         self.spec.max_restarts = restarts;
@@ -479,12 +483,12 @@ impl ChildSpec {
         self
     }
 
-    /// Lets the child run only on nodes that have all of these labels, with these values, in its scope
-    /// (`ScopeBuilder::label`). Default: none, so that any node that knows its kind may.
-    /// While no live node has them the child is [`Unplaced`](crate::Unplaced). Of a label that is named twice the last
-    /// value counts.
+    /// Restricts the child to nodes that have all of these labels, with these values, in its scope (`ScopeBuilder::label`). Default: no
+    /// labels, so any node that registered the kind may run it.
     ///
-    /// What it costs: the labels travel with the spec, and every placement of such a child compares them.
+    /// While no live node matches, the child is [`Unplaced`](crate::Unplaced). If a label is given twice, the last value is used.
+    ///
+    /// The labels are replicated with the spec and compared each time the child is placed.
     ///
     /// ```
     /// use haulout::ChildSpec;
@@ -496,7 +500,7 @@ impl ChildSpec {
     /// ```
     ///
     /// # Errors
-    /// [`SpecError::NodeSelector`] for more than 8 labels, or more than 1,024 bytes of them.
+    /// [`SpecError::NodeSelector`] if there are more than 8 labels, or they exceed 1,024 bytes in total.
     pub fn node_selector<K, V>(mut self, labels: impl IntoIterator<Item = (K, V)>) -> Result<Self, SpecError>
     where
         K: Into<Box<str>>,
@@ -508,12 +512,12 @@ impl ChildSpec {
         self.checked()
     }
 
-    /// The id of the child.
+    /// Returns the child's id.
     pub fn id(&self) -> &ChildId {
         &self.id
     }
 
-    /// Everything else about the child.
+    /// Returns the child's kind, arguments and policies.
     pub fn spec(&self) -> &Spec {
         &self.spec
     }

@@ -1,4 +1,4 @@
-//! What users are told: listings, members, events. Plain data.
+//! Plain data that is reported to users: listings, members and events.
 
 mod child_status;
 pub(crate) mod reasons;
@@ -14,55 +14,55 @@ use crate::proto::{Epoch, InstanceId};
 use crate::spec::{ChildId, Kind, Spec};
 pub use child_status::ChildStatus;
 
-/// One child as this node knows it.
+/// A child's entry in a listing, as known to this node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct ChildInfo {
-    /// Its id.
+    /// The child's id.
     pub id: ChildId,
-    /// What runs it.
+    /// The child's kind.
     pub kind: Kind,
-    /// The name of the node that runs it (or backs off with it), if any is known.
+    /// The name of the node on which the child is running or backing off, if known.
     pub node: Option<Arc<str>>,
-    /// What it is doing.
+    /// The child's current state.
     pub state: ChildState,
-    /// The epoch of the run, zero where it has never run.
+    /// The epoch of the run, or zero if the child has never run.
     pub epoch: Epoch,
-    /// Since when it is in this state, by the clock of the node that runs it; `None` where it does not run.
+    /// When the child entered this state, by the clock of the node that runs it. `None` if it is not running.
     pub since: Option<SystemTime>,
-    /// How often it was restarted after a failure on the node that runs it.
+    /// How many times the child was restarted after a failure on its current node.
     pub restarts: u32,
-    /// Why it last failed there, at most 256 bytes.
+    /// The child's last error on that node, truncated to 256 bytes.
     pub last_error: Option<Arc<str>>,
-    /// Whether it stays on that node while others come and go ([`ChildSpec::staying`](crate::ChildSpec::staying)).
+    /// Whether the child stays on that node when other nodes join or leave ([`ChildSpec::staying`](crate::ChildSpec::staying)).
     pub stays: bool,
 }
 
 impl ChildInfo {
-    /// Puts a listing in the order of its ids; of two with one id the later one stays.
+    /// Sorts a listing by id. Of entries with the same id, the last one is kept.
     pub(crate) fn sorted(mut listing: Vec<ChildInfo>) -> Vec<ChildInfo> {
         crate::spec::sort_by_id(&mut listing, |child| &child.id);
         listing
     }
 }
 
-/// What a child is doing.
+/// The lifecycle state of a child.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum ChildState {
-    /// Accepted; its owner has not claimed it yet.
+    /// The start was accepted, but the child's owner has not claimed it yet.
     Pending,
-    /// Its `init` is running.
+    /// The child's `init` is running.
     Starting,
-    /// It runs.
+    /// The child is running.
     Running,
-    /// It was told to stop and has not ended yet.
+    /// The child has received the stop signal and has not ended yet.
     Stopping,
-    /// It failed too often and waits before it is started again.
+    /// The child failed too often and is waiting to be restarted.
     Backoff,
-    /// No live member can run it.
+    /// No live member can run the child.
     Unplaced(Unplaced),
-    /// Its node, which has this name, is gone or leaves, and it waits for that one to come back
+    /// The child's node, named here, is down or leaving, and the child is waiting for it to return
     /// ([`ChildSpec::wait_for_node`](crate::ChildSpec::wait_for_node)).
     WaitingForNode(Arc<str>),
 }
@@ -81,19 +81,20 @@ impl fmt::Display for ChildState {
     }
 }
 
-/// Why no node runs a child.
+/// The reason why no node can run a child.
+#[doc(alias = "Unschedulable")]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Unplaced {
-    /// No live member of the scope advertises its kind.
+    /// No live member of the scope has registered the child's kind.
     UnknownKind,
-    /// Every member that advertises its kind failed to decode its arguments, or can't start it; the last error seen.
+    /// Every member with this kind failed to decode the child's arguments or to start it. Contains the last error seen.
     Declined(Arc<str>),
-    /// Every member that could run it is draining.
+    /// Every member that could run the child is draining.
     Draining,
-    /// Members know its kind, and none of them has the labels that its node selector asks for.
+    /// Some members have registered the kind, but none of them matches the child's node selector.
     NodeSelector,
-    /// Members could run it and may not yet: they have not settled, or have the name of another live member.
+    /// The members that could run the child have not settled yet, or have the same name as another live member.
     NotReady,
 }
 
@@ -107,52 +108,55 @@ impl fmt::Display for Unplaced {
                 f.write_str("no live member that knows its kind has the labels of its node selector")
             }
             Unplaced::NotReady => {
-                f.write_str("every member that could run it has not settled yet, or has the name of another one")
+                f.write_str("every member that could run it is still settling or has a name conflict")
             }
         }
     }
 }
 
-/// Why a child does not run, as the node that was asked knows it. Nodes are named as in [`MemberInfo::name`], or by their
-/// instance while their name is not known yet.
+/// The reason why a child is not running, as known to the queried node.
+///
+/// Nodes are identified by [`MemberInfo::name`], or by their instance id while their name is not known.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum NotRunning {
-    /// The node that was asked does not have the state of the scope yet, and this is how it stands to its cluster.
+    /// The queried node does not have the scope's state yet. Contains its join status.
     NotSettled(Standing),
-    /// No live member can run it.
+    /// No live member can run the child.
     Unplaced(Unplaced),
-    /// It is this node's turn to start it. It asks the other members first, or starts others before.
+    /// The named node is about to start the child. It is waiting for start permission from the other members, or starting other children
+    /// first.
     Pending {
-        /// Which node.
+        /// The name of the node.
         node: Arc<str>,
     },
-    /// Its `init` has not returned.
+    /// The child's `init` has not returned yet.
     Starting {
-        /// On which node.
+        /// The name of the node.
         node: Arc<str>,
-        /// Why the run before failed, if one did there.
+        /// The error of the previous run, if one failed on that node.
         last_error: Option<Arc<str>>,
     },
-    /// An earlier run of it has not ended: of the spec before an update, or on a node that hands it over.
+    /// An earlier run has not ended yet: a run with the spec from before an update, or one on the node that the child is moving from.
     Stopping {
-        /// On which node.
+        /// The node of the earlier run.
         node: Arc<str>,
     },
-    /// It failed, and waits before it is started again.
+    /// The child failed and is waiting to be restarted.
     Backoff {
-        /// On which node.
+        /// The name of the node.
         node: Arc<str>,
-        /// How often it was restarted there.
+        /// How many times the child was restarted on that node.
         restarts: u32,
-        /// Why it failed last; `None` if it ended without an error.
+        /// The last error, or `None` if the run ended without an error.
         last_error: Option<Arc<str>>,
     },
-    /// Its node is gone or leaves, and it waits for that one to come back ([`ChildSpec::wait_for_node`](crate::ChildSpec::wait_for_node)).
+    /// The child's node is down or leaving, and the child is waiting for it to return
+    /// ([`ChildSpec::wait_for_node`](crate::ChildSpec::wait_for_node)).
     WaitingForNode {
-        /// For which node.
+        /// The name of the node.
         node: Arc<str>,
-        /// After which time it starts elsewhere.
+        /// The time left until the child starts elsewhere.
         left: Duration,
     },
 }
@@ -160,14 +164,14 @@ pub enum NotRunning {
 impl fmt::Display for NotRunning {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let error = match self {
-            NotRunning::NotSettled(standing) => return write!(f, "the node that was asked {}", unsettled(standing)),
+            NotRunning::NotSettled(standing) => return write!(f, "the queried node {}", unsettled(standing)),
             NotRunning::Unplaced(reason) => return reason.fmt(f),
-            NotRunning::Pending { node } => return write!(f, "{node} is to start it and has not begun yet"),
+            NotRunning::Pending { node } => return write!(f, "it is waiting to be started on {node}"),
             NotRunning::Stopping { node } => return write!(f, "an earlier run of it has not ended yet on {node}"),
             NotRunning::WaitingForNode { node, left } => {
                 return write!(
                     f,
-                    "it waits for {node} to come back, for {} s at most",
+                    "it is waiting for {node} to come back, for at most {} s",
                     left.as_millis().div_ceil(1_000)
                 );
             }
@@ -176,7 +180,7 @@ impl fmt::Display for NotRunning {
                 last_error
             }
             NotRunning::Backoff { node, restarts, last_error } => {
-                write!(f, "it waits on {node} to be started again, after {restarts} restarts")?;
+                write!(f, "it is backing off on {node} after {restarts} restarts")?;
                 last_error
             }
         };
@@ -184,13 +188,13 @@ impl fmt::Display for NotRunning {
     }
 }
 
-/// What keeps a node from having the state of a scope.
+/// Describes why a node does not have the state of a scope.
 fn unsettled(standing: &Standing) -> String {
     match standing {
-        Standing::Looking => "still looks for its cluster".into(),
-        Standing::Refused { by, reason } => format!("is refused by {by}: {reason}"),
-        Standing::Unheard { .. } => "gets no datagrams through; open its port for UDP, both ways".into(),
-        Standing::OtherIpVersion { seed } => format!("is bound to another IP version than its seeds, such as {seed}"),
+        Standing::Looking => "is still looking for its cluster".into(),
+        Standing::Refused { by, reason } => format!("was refused by {by}: {reason}"),
+        Standing::Unheard { .. } => "cannot exchange datagrams; open its port for UDP in both directions".into(),
+        Standing::OtherIpVersion { seed } => format!("uses a different IP version than its seeds, such as {seed}"),
         Standing::Alone | Standing::Member => "does not have the state of the scope yet".into(),
     }
 }
@@ -201,67 +205,68 @@ fn unsettled(standing: &Standing) -> String {
 pub struct Location {
     /// The name of the node.
     pub node: Arc<str>,
-    /// Its advertised address.
+    /// The node's advertised address.
     pub addr: SocketAddr,
     /// The epoch of the run.
     pub epoch: Epoch,
 }
 
-/// One live member of a scope.
+/// A live member of a scope.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct MemberInfo {
-    /// Its stable name.
+    /// The member's stable name.
     pub name: Arc<str>,
-    /// Its advertised address.
+    /// The member's advertised address.
     pub addr: SocketAddr,
-    /// This instance of it.
+    /// The id of this instance of the member. A restarted node has a new one.
     pub instance: InstanceId,
-    /// Its share of children relative to others.
+    /// The member's share of the children, relative to the weights of other members.
     pub weight: u16,
-    /// What it can run.
+    /// The kinds that the member can run.
     pub kinds: Vec<Kind>,
-    /// What it was labelled with.
+    /// The member's labels, as name and value.
     pub labels: Vec<(String, String)>,
-    /// The version of the service that it is.
+    /// The version of the service that the member runs, or an empty string if it declared none.
     pub version: String,
-    /// Whether it has joined the scope's state and may own children.
+    /// Whether the member has synchronised the scope's state and may own children.
     pub settled: bool,
-    /// Whether it is leaving and owns nothing any more.
+    /// Whether the member is leaving and no longer owns any children.
     pub draining: bool,
-    /// The name under which children are placed on it: its own, or that of a member that it has replaced in a deployment.
+    /// The name that placement uses for the member: its own, or that of a member that it replaced in a rolling update.
     pub place: Arc<str>,
-    /// Whether it waits for the place of an older member, and owns only what no other one can run.
+    /// Whether the member is waiting to replace an older member. Until then, it owns only children that no other member can run.
     pub waits_for_place: bool,
 }
 
 /// Which children `Supervisor::which_children` lists.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Which {
-    /// Those that this node runs, starts, stops or backs off with.
+    /// The children that are starting, running, stopping or backing off on this node.
     Local,
     /// Every child of the scope that this node knows of.
     Global,
 }
 
-/// Why a run of a child ended.
+/// How a run of a child ended.
+#[doc(alias = "ExitReason")]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Outcome {
-    /// It returned `Ok`.
+    /// The child returned `Ok`.
     Success,
-    /// It returned an error, shortened to 256 bytes.
+    /// The child returned an error. Contains its message, truncated to 256 bytes.
     Error(Arc<str>),
-    /// It panicked.
+    /// The child panicked. Contains the panic message.
     Panic(Arc<str>),
-    /// It was stopped by this node, having been told to.
+    /// The child ended after this node sent it the stop signal.
     Stopped,
-    /// It was aborted, because it did not end in time or was to be stopped brutally.
+    /// The child was aborted, because it did not stop in time or its policy is [`Shutdown::Brutal`](crate::Shutdown::Brutal).
     Aborted,
 }
 
 impl Outcome {
-    /// The text of an error or a panic.
+    /// Returns the message of an error or a panic, and `None` for other outcomes.
     pub fn error(&self) -> Option<&Arc<str>> {
         match self {
             Outcome::Error(text) | Outcome::Panic(text) => Some(text),
@@ -270,59 +275,60 @@ impl Outcome {
     }
 }
 
-/// A member that was asked whether a child may start and answered nothing for `confirm_timeout`.
+/// A member that did not answer a request for start permission within `confirm_timeout`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SilentMember {
-    /// Its stable name, or its address if it is not in the scope.
+    /// The member's stable name, or its address if it is not in the scope.
     pub name: Arc<str>,
-    /// Its advertised address.
+    /// The member's advertised address.
     pub addr: SocketAddr,
-    /// This instance of it.
+    /// The id of this instance of the member.
     pub instance: InstanceId,
 }
 
-/// Why input from the network was refused.
+/// The reason why input from the network was refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum RefusalReason {
-    /// No honest node sends it.
+    /// The input is malformed. A correct node never sends it.
     Malformed,
-    /// Its checksum is wrong: it was damaged on the way.
+    /// The checksum is wrong: the packet was damaged in transit.
     Corrupt,
-    /// It is of another version of the protocol.
+    /// The packet uses a different protocol version.
     WireVersion,
-    /// It is of another cluster.
+    /// The packet belongs to another cluster.
     OtherCluster,
-    /// It is in plaintext, and this node has a keyring.
+    /// The packet is not encrypted, but this node has a keyring.
     Plaintext,
-    /// It is sealed, and this node has no keyring.
+    /// The packet is encrypted, but this node has no keyring.
+    #[doc(alias = "Encrypted")]
     Sealed,
-    /// It is sealed with a key that this node does not have.
+    /// The packet is encrypted with a key that this node does not have.
     UnknownKey,
-    /// It names a key of this node and was not sealed with it, or was changed since.
+    /// The packet names one of this node's keys, but was not encrypted with it or was modified afterwards.
     Forged,
-    /// It came before.
+    /// The packet was received before, or is too old to rule that out.
     Replayed,
-    /// Nobody knows that its sender lives.
+    /// The sender is unknown and has not yet proven that it is alive.
     Unproven,
-    /// It did not come from where its sender says that it is.
+    /// The packet did not come from the address that its sender advertises.
     Source,
-    /// Its source sends too much of which nothing is known.
+    /// The source address exceeded the rate limit for packets from unknown senders.
     Rate,
-    /// Streams are opened on which nothing is said; the oldest made room.
+    /// Too many connections have not completed their handshake. The oldest one was closed.
     HalfOpenStreams,
-    /// As many streams are open as may be.
+    /// The number of open connections has reached `limits.streams_max`.
     StreamsFull,
-    /// One member has more streams open than it may; the oldest made room.
+    /// One member has too many open connections. Its oldest one was closed.
     PeerStreams,
 }
 
 impl fmt::Display for RefusalReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            RefusalReason::Malformed => "no correct node sends it",
-            RefusalReason::Corrupt => "it was damaged on the way",
-            RefusalReason::WireVersion => "it is of another version of the protocol",
+            RefusalReason::Malformed => "it is malformed",
+            RefusalReason::Corrupt => "it was damaged in transit",
+            RefusalReason::WireVersion => "it uses a different protocol version",
             RefusalReason::OtherCluster => "it belongs to another cluster",
             RefusalReason::Plaintext => "it is in plaintext, and this node has a keyring",
             RefusalReason::Sealed => "it is encrypted, and this node has no keyring",
@@ -332,61 +338,64 @@ impl fmt::Display for RefusalReason {
             RefusalReason::Unproven => "its sender is unknown and has not yet proven that it is alive",
             RefusalReason::Source => "it does not come from the address that its sender advertises",
             RefusalReason::Rate => "its source sends too many packets from unknown senders",
-            RefusalReason::HalfOpenStreams => "too many streams are open without a handshake, so the oldest was closed",
-            RefusalReason::StreamsFull => "as many streams are open as limits.streams_max allows",
-            RefusalReason::PeerStreams => "one member has too many streams open, so its oldest was closed",
+            RefusalReason::HalfOpenStreams => "too many connections have no handshake yet, so the oldest was closed",
+            RefusalReason::StreamsFull => "the number of open connections has reached limits.streams_max",
+            RefusalReason::PeerStreams => "one member has too many open connections, so its oldest was closed",
         })
     }
 }
 
-/// Which packets between this node and a member do not arrive.
+/// The traffic that is blocked between this node and a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 pub enum Blocked {
-    /// Datagrams to the member: its port has to be open for UDP.
+    /// Datagrams to the member. Open its port for UDP.
     DatagramsTo,
-    /// Datagrams of the member, and maybe those to it too: this node's port has to be open for UDP.
+    /// Datagrams from the member, and possibly also to it. Open this node's port for UDP.
     DatagramsFrom,
-    /// Streams to the member: its port has to be open for TCP.
+    /// Connections to the member. Open its port for TCP.
     StreamsTo,
 }
 
-/// How a node stands to its cluster. Only a member, or one that is alone, runs children.
+/// The join status of a node. Only a node that is `Member` or `Alone` runs children.
 ///
-/// It is decided by what the seeds answer. [`Event::Standing`] tells of each change, and the log says once a minute what is wrong
-/// while this lasts.
+/// The status is derived from the answers of the seeds. [`Event::Standing`] reports each change, and a problem is logged once a minute for
+/// as long as it lasts.
+#[doc(alias = "JoinStatus", alias = "ClusterStatus")]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Standing {
-    /// The seeds are being looked up and asked, for 30 s at the latest. Children wait.
+    /// The node is resolving and contacting its seeds, for at most 30 s. Children wait.
+    #[doc(alias = "Joining")]
     Looking,
-    /// The cluster turns this node away. Children wait. It goes on asking, since that often passes by itself: a name is free
-    /// again when its last holder is known to be gone.
+    /// The cluster refuses this node. Children wait. The node keeps retrying, because the cause is often temporary: for example, a name
+    /// becomes free once its previous holder is known to be down.
     Refused {
-        /// The address of the seed that said so.
+        /// The address of the seed that refused.
         by: SocketAddr,
-        /// Why, and what to do.
+        /// The reason and the remedy.
         reason: Arc<str>,
     },
-    /// A seed answers by TCP, and datagrams do not come through. Children wait. Open the port for UDP, both ways.
+    /// A seed answers over TCP, but UDP datagrams do not get through. Children wait. Open the port for UDP in both directions.
+    #[doc(alias = "UdpBlocked")]
     Unheard {
         /// The address that this seed advertises.
         seed: SocketAddr,
     },
-    /// No other node was found, or none is left: this one runs everything.
+    /// No other node was found, or none is left. This node runs all children.
     Alone,
-    /// Another node of the cluster is active.
+    /// At least one other node of the cluster is active.
     Member,
-    /// The seeds name other nodes, but only by IPv4 addresses while this node is bound to IPv6, or the other way round. Children wait,
-    /// and the seeds are resolved again every second. Bind all nodes to the same IP version.
+    /// The seeds resolve only to IPv4 addresses of other nodes while this node is bound to IPv6, or vice versa. Children wait, and the
+    /// seeds are resolved again every second. Bind all nodes to the same IP version.
     OtherIpVersion {
-        /// One of the addresses that this node can't use.
+        /// One of the addresses that this node cannot use.
         seed: SocketAddr,
     },
 }
 
 impl Standing {
-    /// Whether an operator would do the same about both.
+    /// Whether both statuses are the same, ignoring which seed they came from.
     pub(crate) fn says_the_same(&self, other: &Standing) -> bool {
         match (self, other) {
             (Standing::Refused { reason, .. }, Standing::Refused { reason: other, .. }) => reason == other,
@@ -396,191 +405,190 @@ impl Standing {
         }
     }
 
-    /// Whether this node runs nothing until somebody changes its configuration or its network.
+    /// Whether this node runs no children until its configuration or network is fixed.
     pub(crate) fn is_shut_out(&self) -> bool {
         matches!(self, Standing::Refused { .. } | Standing::Unheard { .. } | Standing::OtherIpVersion { .. })
     }
 
-    /// Whether this node may run children, as soon as it has the state of their scope.
+    /// Whether this node has been admitted to its cluster, so that it may run children once it has the state of their scope.
+    #[doc(alias = "is_admitted", alias = "is_joined")]
     pub fn is_let_in(&self) -> bool {
         matches!(self, Standing::Alone | Standing::Member)
     }
 }
 
-/// What a supervisor tells about its scope and its node, in the order in which this node saw it.
+/// An event in a scope or on its node. Events are delivered in the order in which this node observed them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Event {
     /// This node has the scope's state and may own children from now on.
     Settled,
-    /// Nobody has the scope's state, and fewer members are there than `ScopeBuilder::members_min` asks for,
-    /// so no child runs yet. Told when this node would begin otherwise, and once a minute while that lasts.
+    /// No member has the scope's state yet, and fewer members have joined than `ScopeBuilder::members_min` requires, so no child is
+    /// running. Reported when this node would otherwise settle, and then once a minute.
     MembersMissing {
-        /// How many more have to join the scope.
+        /// How many more members must join the scope.
         missing: usize,
     },
-    /// A child runs on this node.
+    /// A child is now running on this node.
     ChildStarted {
-        /// Which.
+        /// The child's id.
         id: ChildId,
-        /// Its run.
+        /// The epoch of the run.
         epoch: Epoch,
     },
-    /// This node starts a child although some members did not permit it: they had answered nothing for
-    /// `confirm_timeout` and were not known to run it. If one of them does, the child runs twice until it is heard
-    /// again or declared down.
+    /// This node is starting a child without permission from some members. They did not answer within `confirm_timeout` and were not known
+    /// to be running it. If one of them is, the child runs twice until that member responds again or is declared down.
     StartedUnconfirmed {
-        /// Which.
+        /// The child's id.
         id: ChildId,
-        /// Its run.
+        /// The epoch of the run.
         epoch: Epoch,
-        /// Who was silent.
+        /// The members that did not answer.
         silent: Vec<SilentMember>,
     },
     /// A run on this node ended.
     ChildExited {
-        /// Which.
+        /// The child's id.
         id: ChildId,
-        /// Its run.
+        /// The epoch of the run.
         epoch: Epoch,
-        /// How.
+        /// How the run ended.
         outcome: Outcome,
     },
-    /// More children are to start on this node than may at once (`limits.starting_max`): a bulk start, a failover of many,
-    /// a cold start of the cluster. Told after a second, again every second while that lasts, and once more when none waits
-    /// for its turn.
+    /// More children need to start on this node than `limits.starting_max` allows at once, as in a batch start, a large failover or a cold
+    /// start of the cluster. Reported after one second, then every second, and once more when the queue is empty.
     StartsUnderWay {
-        /// Children that wait or start, in this scope.
+        /// The number of children in this scope that are queued or starting.
         left: u64,
-        /// Children that run here.
+        /// The number of children that are running on this node.
         running: u64,
-        /// For how long the one that has waited longest has run nowhere, as far as this node knows; zero for those that
-        /// run elsewhere until they can start here.
+        /// The downtime so far of the child that has waited longest, as far as this node knows. Children that keep running elsewhere until
+        /// they can start here count as zero.
         waited: Duration,
     },
-    /// A child on this node could not be started. It is tried again, unless it is Temporary.
+    /// A child failed to start on this node. The start is retried, unless the child is Temporary.
     ChildStartFailed {
-        /// Which.
+        /// The child's id.
         id: ChildId,
-        /// Its run.
+        /// The epoch of the run.
         epoch: Epoch,
-        /// Why.
+        /// The error message.
         error: Arc<str>,
     },
-    /// A child on this node blocks the thread on which it runs: it has not come back from one poll, and holds up whatever
-    /// else is to run there. Told after a second, and again whenever that has doubled.
+    /// A child on this node is blocking its thread: a single poll has not returned, which delays all other tasks on that thread. Reported
+    /// after one second, and again each time the duration doubles.
     ChildBlocks {
-        /// Which.
+        /// The child's id.
         id: ChildId,
-        /// For how long at least.
+        /// A lower bound for how long the child has been blocking.
         lasted: Duration,
     },
-    /// A child on this node is started again only after `delay`: it could not be started, or ended too often, or the others
-    /// have just declared this node down.
+    /// A child on this node will be restarted after `delay`, because it failed to start, it ended too often, or the other members have just
+    /// declared this node down.
     ChildBackoff {
-        /// Which.
+        /// The child's id.
         id: ChildId,
-        /// How long it waits.
+        /// The time until the restart.
         delay: Duration,
     },
-    /// A Permanent child on this node has returned `Ok` twice in a row, and is started again each time, as its policy says. If it is
-    /// done then, give it [`Restart::Transient`](crate::Restart::Transient). Told once while the node has the child.
+    /// A Permanent child on this node returned `Ok` twice in a row and was restarted each time, as its policy requires. If `Ok` means that
+    /// its work is done, use [`Restart::Transient`](crate::Restart::Transient). Reported only once while the child is on this node.
     PermanentReturned {
-        /// Which.
+        /// The child's id.
         id: ChildId,
     },
-    /// A child on this node is done (Transient after success, Temporary after any exit) and removed everywhere.
+    /// A child on this node has completed (Transient after success, Temporary after any exit) and is removed from the scope.
     ChildCompleted {
-        /// Which.
+        /// The child's id.
         id: ChildId,
         /// How its last run ended.
         outcome: Outcome,
     },
-    /// This node does not understand the child's arguments, or can't start it, and hands it to the next member.
+    /// This node cannot decode a child's arguments or cannot start it, and passes it on to the next member.
     ChildDeclined {
-        /// Which.
+        /// The child's id.
         id: ChildId,
-        /// Why.
+        /// The error message.
         error: Arc<str>,
     },
-    /// A child ran on two nodes for at most so long, and one of them stopped it. Told by the one that stopped.
+    /// A child was running on two nodes, and this node stopped its copy. Only the node that stopped its copy reports this.
     DuplicateResolved {
-        /// Which.
+        /// The child's id.
         id: ChildId,
-        /// From the moment at which this node's run and the other's could both be alive, as seen here.
+        /// An upper bound for the overlap, measured by this node from the moment when both runs could have been active.
         lasted: Duration,
     },
-    /// A start that was acknowledged here lost to a concurrent one of the same id with another spec.
+    /// A start that this node acknowledged lost to a concurrent start of the same id with a different spec.
     StartLost {
-        /// Which.
+        /// The child's id.
         id: ChildId,
         /// The spec that lost.
         lost: Box<Spec>,
     },
-    /// A start-up child of this node is live with another spec. That stays while members list different ones, as in a rolling
-    /// deploy, and for good if a user has written it.
+    /// One of this node's start-up children already exists with a different spec. That spec is kept while members list different ones, as
+    /// in a rolling update, or permanently if a user has set it.
     StartupDiffers {
-        /// Which.
+        /// The child's id.
         id: ChildId,
     },
     /// A member of the scope is up.
     MemberUp(MemberInfo),
-    /// The process of a member has ended: its streams closed, its port refuses and it answers nothing, as this node and
-    /// another one see it (in a cluster of two, as this node alone does). Told by those that found it out, and followed by
-    /// `MemberDown` everywhere.
+    /// A member's process has exited: its connections closed, its port refuses new ones, and it does not respond. This node and one other
+    /// have observed it (in a cluster of two, this node alone). Only the nodes that detected the crash report it; `MemberDown` follows on
+    /// every node.
     MemberCrashed(MemberInfo),
-    /// A member of the scope is down, left, or was superseded by a restart at its address.
+    /// A member of the scope is down, has left, or was replaced by a restarted node at the same address.
     MemberDown(MemberInfo),
-    /// A member of the scope is alive, others reach it, and some packets between it and this node do not arrive: a firewall, or a
-    /// port that is open for one protocol alone. Children go on, with detours. Told once an hour while it lasts.
+    /// A member is alive and reachable from other nodes, but some traffic between it and this node is blocked, for example by a firewall or
+    /// a port that is open for only one protocol. Children keep running, and messages take other routes. Reported once an hour while it
+    /// lasts.
     MemberUnreached {
-        /// Which.
+        /// The member.
         member: MemberInfo,
-        /// What does not arrive.
+        /// The traffic that is blocked.
         blocked: Blocked,
     },
-    /// Two live nodes have one name; the one named here owns no children until the other is gone.
+    /// Two live nodes have the same name. The one at `loser` owns no children until the other is gone.
     NameConflict {
-        /// The name.
+        /// The shared name.
         name: Arc<str>,
-        /// Where the one that loses is.
+        /// The address of the node that lost the conflict.
         loser: SocketAddr,
     },
-    /// Another process speaks from this node's address. This node stopped taking part until it is gone.
+    /// Another process is using this node's address. This node does not participate until that process is gone.
     AddressConflict,
-    /// The others had declared this node down; it is back under a new identity and compares what it runs with them.
+    /// The other members had declared this node down. It has rejoined under a new identity and is reconciling its children with them.
     Rejoined,
     /// A seed refused this node.
     JoinRefused {
-        /// The seed.
+        /// The address of the seed.
         seed: SocketAddr,
-        /// Why, and what to do.
+        /// The reason and the remedy.
         reason: Arc<str>,
     },
-    /// Somebody sends what this node does not take. Told when a reason comes up first, and then at most once a minute;
-    /// `Node::stats` counts everything.
+    /// This node refused input from the network. Reported on the first occurrence of each reason, and then at most once a minute.
+    /// `Node::stats` counts every occurrence.
     InputRefused {
-        /// Why it was refused.
+        /// Why the input was refused.
         reason: RefusalReason,
-        /// How often since this reason was told last.
+        /// The number of occurrences since this reason was last reported.
         count: u64,
-        /// Where the last one seems to come from. In a datagram anybody can claim any address.
+        /// The apparent source of the last one. The source address of a datagram can be spoofed.
         from: SocketAddr,
     },
-    /// Somebody used a serial number of this instance: two processes share an instance id, or state is corrupt.
+    /// Another process used one of this instance's serial numbers: two processes share an instance id, or state is corrupt.
     SerialConflict,
-    /// This node stands otherwise to its cluster than before. All scopes of a node are told, and one that is joined later is told
-    /// how it stands then.
+    /// This node's join status changed. Every scope of the node receives the event, and a scope that is joined later receives the status at
+    /// that time.
     Standing(Standing),
-    /// This node leaves, and has children of this scope to hand over. Told when it begins, every second while something changes, and when
-    /// the last child has ended here.
+    /// This node is leaving and is moving this scope's children to other nodes. Reported at the beginning, every second while something
+    /// changes, and when the last child has ended on this node.
     LeaveUnderWay {
-        /// Children that still run here, or stop.
+        /// The number of children that are still running or stopping on this node.
         left: u64,
-        /// How many there were in all.
+        /// The total number of children to move.
         of: u64,
-        /// One that was told to stop at least a second ago and has not ended, if there is any: the one that has kept the node waiting
-        /// for longest.
+        /// The child that has delayed the node longest, among those that received the stop signal at least a second ago and have not ended.
         waits_for: Option<ChildId>,
     },
 }
@@ -589,8 +597,7 @@ pub enum Event {
 mod tests {
     use super::*;
 
-    /// Goal: a listing is in the order of ids and has each once, with what was read last. Method: ids that differ early,
-    /// late or not at all.
+    /// Goal: a listing is sorted by id and keeps only the last entry for each id. Method: ids that differ early, late or not at all.
     #[test]
     fn a_sorted_listing_has_each_child_once() {
         let listed = |id: &str, restarts| ChildInfo {

@@ -1,5 +1,5 @@
-//! Says whether the nodes of a configuration can reach each other.
-#![allow(clippy::print_stdout, clippy::print_stderr, reason = "a program for the command line")]
+//! Checks whether the nodes of a configuration can reach each other.
+#![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command-line program")]
 
 use std::fmt;
 use std::fs;
@@ -12,17 +12,17 @@ use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Level, Metadata, Subscriber};
 
 const USAGE: &str = "\
-Finds out whether the nodes of a haulout configuration can reach each other.
+Checks whether the nodes of a haulout configuration can reach each other.
 
-  haulout-doctor check --config FILE   examines the seeds and the members that they tell of, from this host
-  haulout-doctor serve --config FILE   takes the place of this host's node, to be examined and to examine back
+  haulout-doctor check --config FILE   checks the seeds, and the members that they report, from this host
+  haulout-doctor serve --config FILE   stands in for this host's node: answers checks and checks the way back
 
-FILE is the node's configuration, as TOML. With `--env` instead of `--config FILE`, the variables HAULOUT_... are read.
+FILE is the node's configuration in TOML. With `--env` instead of `--config FILE`, the HAULOUT_... variables are read.
 
-Where nodes run, one check on each host shows the ways from it. Before any runs, `serve` on one host and `check` on the others
-show both ways between them. One line is printed for each thing that was looked at; neither becomes a member of the cluster.
+If nodes are running, run `check` on each host to test the paths from that host. If none is running yet, run `serve` on one host
+and `check` on the others to test both directions. Each check prints one line. Neither command joins the cluster.
 
-Exit code: 0 nothing failed, 1 something failed, 2 nothing could be examined (command line, configuration, keys, port).";
+Exit code: 0 all checks passed, 1 a check failed, 2 nothing could be checked (command line, configuration, keys, port).";
 
 const FAILED: u8 = 1;
 const UNUSABLE: u8 = 2;
@@ -42,7 +42,7 @@ fn main() -> ExitCode {
             return ExitCode::from(UNUSABLE);
         }
     };
-    // There is no other one in this program.
+    // Cannot fail: this program sets no other subscriber.
     let _ = tracing::subscriber::set_global_default(Warnings);
     match run(command, file) {
         Ok(0) => ExitCode::SUCCESS,
@@ -54,9 +54,9 @@ fn main() -> ExitCode {
     }
 }
 
-/// The configuration in a file; or what is wrong with the file. Its lines are not shown: there may be a key in them.
+/// Reads a configuration file. Errors never quote its lines, which may contain a key.
 fn read(file: &str) -> Result<Config, String> {
-    let bytes = fs::read(file).map_err(|error| format!("can't be read: {error}"))?;
+    let bytes = fs::read(file).map_err(|error| format!("cannot be read: {error}"))?;
     let line_at = |at: usize| 1 + bytes[..at.min(bytes.len())].iter().filter(|byte| **byte == b'\n').count();
     if bytes.starts_with(&[0xff, 0xfe]) || bytes.starts_with(&[0xfe, 0xff]) || bytes.contains(&0) {
         return Err("is saved as UTF-16: save it as UTF-8".into());
@@ -68,19 +68,19 @@ fn read(file: &str) -> Result<Config, String> {
         let number = line_at(error.span().map_or(0, |span| span.start));
         let line = text.lines().nth(number - 1).unwrap_or_default();
         let has_key = Key::hide_in(line) != line;
-        let hint = if has_key { "; keys stand in quotes, in a list: keys = [\"...\"]" } else { "" };
-        format!("is no configuration: line {number}: {}{hint}", error.message())
+        let hint = if has_key { "; keys must be quoted and in a list: keys = [\"...\"]" } else { "" };
+        format!("is not a valid configuration: line {number}: {}{hint}", error.message())
     })
 }
 
-/// How many checks failed; or why nothing could be examined.
+/// Runs the command. Returns the number of failed checks, or the reason why nothing could be checked.
 fn run(command: &str, file: Option<&str>) -> Result<usize, String> {
     let config = match file {
         Some(file) => read(file).map_err(|why| format!("{file} {}", Key::hide_in(&why)))?,
         None => Config::from_env().map_err(|error| error.to_string())?,
     };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(|error| format!("the operating system gave no timers: {error}"))?;
+    let runtime = runtime.map_err(|error| format!("cannot start the tokio runtime: {error}"))?;
     let print = |finding: &Finding| println!("{finding}");
     let done = runtime.block_on(async {
         match command {
@@ -91,7 +91,7 @@ fn run(command: &str, file: Option<&str>) -> Result<usize, String> {
     done.map_err(|error| error.to_string())
 }
 
-/// Prints the library's warnings, about a misspelt variable for instance, where the service would log them.
+/// Prints the library's warnings that a service would log, for example about a misspelt variable.
 struct Warnings;
 
 impl Subscriber for Warnings {

@@ -1,4 +1,4 @@
-//! How durations are written: as text, `5s`, `250ms`, `1m 30s`, and `never` for `None`.
+//! Serializes durations as strings, such as `5s`, `250ms` and `1m 30s`, and `None` as `never`.
 
 use std::time::Duration;
 

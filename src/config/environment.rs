@@ -1,4 +1,4 @@
-//! The configuration of a container without a file: every field has a variable.
+//! Reads the configuration from environment variables. Every field has one.
 
 use std::ffi::OsString;
 
@@ -9,24 +9,24 @@ use crate::config::key::bare;
 use crate::config::suggest::nearest;
 use crate::logging::line;
 
-/// What every variable begins with.
+/// The prefix of every variable.
 const PREFIX: &str = "HAULOUT_";
 
-/// How many unknown variables a line of the log names.
+/// The maximum number of unknown variables in one log line.
 const NAMED_MAX: usize = 16;
 
 impl Config {
-    /// The configuration that the environment variables `HAULOUT_...` hold, for a service in a container without a file.
+    /// Reads the configuration from the `HAULOUT_...` environment variables, for example in a container without a configuration file.
     ///
-    /// The name of a variable is that of the field in capitals, with that of its table before it: `HAULOUT_SEEDS`,
-    /// `HAULOUT_SECURITY_FILE`, `HAULOUT_LIMITS_CHILDREN_MAX`. Values are written as in a file, without quotes; several seeds or keys
-    /// have commas or white space between them. What has no variable, or an empty one, keeps its default.
+    /// A variable's name is the field's name in upper case, preceded by the name of its table if it has one: `HAULOUT_SEEDS`,
+    /// `HAULOUT_SECURITY_FILE`, `HAULOUT_LIMITS_CHILDREN_MAX`. Values are written as in a file, without quotes. Separate several seeds or
+    /// keys with commas or whitespace. A field keeps its default if its variable is unset or empty.
     ///
-    /// A variable that is no field is passed over, and a warning in the log names the nearest one: Kubernetes sets such variables
-    /// itself for a service that is called `haulout-...`. Set up the log first to see it.
+    /// Unknown variables are ignored, because Kubernetes sets such variables for a Service named `haulout-...`. A warning suggests the
+    /// closest valid name; set up logging first to see it.
     ///
     /// # Errors
-    /// [`ConfigError`] with every variable whose value can't be read. [`Config::check`] and the start of a node look at the rest.
+    /// [`ConfigError`] listing every variable whose value cannot be parsed. [`Config::check`] and starting a node validate the rest.
     ///
     /// # Example
     /// ```
@@ -48,10 +48,10 @@ impl Config {
     }
 }
 
-/// What variables say, and which of those with our prefix say nothing to us, each with the one that may be meant.
+/// Returns the configuration, and the unknown variables that have the prefix, each with a suggested name.
 fn from_variables(all: impl Iterator<Item = (OsString, OsString)>) -> (Result<Config, ConfigError>, Vec<String>) {
     let (mut config, mut secured, mut reasons, mut unknown) = (Config::default(), Vec::new(), Vec::new(), Vec::new());
-    // The order of the environment is that in which somebody set it.
+    // Sorted, because the order of the environment is arbitrary.
     let ours = all.filter_map(|(name, value)| Some((name.to_str()?.strip_prefix(PREFIX)?.to_owned(), value)));
     let mut ours: Vec<(String, OsString)> = ours.collect();
     ours.sort();
@@ -75,7 +75,7 @@ fn from_variables(all: impl Iterator<Item = (OsString, OsString)>) -> (Result<Co
         };
         reasons.extend(set.err().map(|reason| format!("{PREFIX}{name} {reason}")));
     }
-    // This variable has keys, and any name.
+    // The variable that `security.env` names can have any name, so it is not unknown.
     let holds_keys = secured.iter().find_map(|(field, value)| match value {
         Value::Text(name) if field == "env" => Some(name.clone()),
         _ => None,
@@ -91,7 +91,7 @@ fn from_variables(all: impl Iterator<Item = (OsString, OsString)>) -> (Result<Co
     (config, unknown.iter().take(NAMED_MAX).map(|name| with_nearest(name)).collect())
 }
 
-/// The name of a field's variable, without our prefix.
+/// Returns the name of a field's variable, without the prefix.
 fn variable(table: &str, field: &str) -> String {
     let dot = if table.is_empty() { "" } else { "_" };
     format!("{table}{dot}{field}").to_uppercase()
@@ -101,7 +101,7 @@ fn with_nearest(name: &str) -> String {
     let node = NODE.iter().map(|field| variable("", field.name));
     let limits = LIMITS.iter().map(|field| variable("limits", field.name));
     let all: Vec<String> = node.chain(limits).chain(security::NAMES.map(|field| variable("security", field))).collect();
-    // `HAULOUT_KEYS` lacks its table, as `HAULOUT_CHILDREN_MAX` does.
+    // First look for a name that only lacks its table, such as `HAULOUT_KEYS` or `HAULOUT_CHILDREN_MAX`.
     let below = all.iter().find(|field| field.split_once('_').is_some_and(|(_, field)| field == name));
     match below.map(String::as_str).or_else(|| nearest(name, all.iter().map(String::as_str))) {
         Some(meant) => format!("{PREFIX}{name} (did you mean {PREFIX}{meant}?)"),
@@ -120,8 +120,8 @@ mod tests {
         from_variables(variables.iter().map(|(name, value)| (OsString::from(name), OsString::from(value))))
     }
 
-    /// Goal: a container is configured without a file. Method: one field of each type and table, as a list of variables and as
-    /// `--env-file` leaves it, with quotes.
+    /// Goal: a container can be configured without a file. Method: one field of each type and table, both unquoted and with the quotes that
+    /// `--env-file` keeps.
     #[test]
     fn variables_are_read_like_a_file() {
         let (config, unknown) = read(&[
@@ -152,10 +152,10 @@ mod tests {
         assert_eq!(read(&[]), (Ok(Config::default()), Vec::new()));
     }
 
-    /// Goal: a name that means nothing stops no node, and the one that was meant is named. Method: slips, a table that is missing,
-    /// and what Kubernetes sets for a Service.
+    /// Goal: an unknown variable is not an error, and the intended name is suggested. Method: typos, a missing table, and a variable that
+    /// Kubernetes sets for a Service.
     #[test]
-    fn unknown_variables_are_told_with_the_nearest() {
+    fn unknown_variables_are_reported_with_a_suggestion() {
         let (config, unknown) = read(&[
             ("HAULOUT_SEED", "a:1"),
             ("HAULOUT_KEYS", "AAEC"),
@@ -172,9 +172,9 @@ mod tests {
         assert_eq!(unknown, expected);
     }
 
-    /// Goal: every wrong value is named by its variable, and no key is shown. Method: one of each table.
+    /// Goal: every invalid value is reported with its variable, and no key is shown. Method: one value of each table.
     #[test]
-    fn wrong_values_are_told_at_once_and_by_variable() {
+    fn all_invalid_values_are_reported_by_variable() {
         let key = Key::new([9; 32]).to_base64();
         let (config, _) = read(&[
             ("HAULOUT_SYNC_INTERVAL", "5"),

@@ -1,8 +1,8 @@
-//! Every field with the way to read it, and the readers of files that go by these tables. The environment is read by the same
-//! ones.
+//! The tables of all fields with their parsers, and the `Deserialize` implementations that use them. Environment variables are read through
+//! the same tables.
 //!
-//! Readers of files show the line in which an error is, and logs keep it. So a value that holds a key never leads to an error here:
-//! it makes [`Security::Unusable`], which `Config::check` refuses.
+//! File parsers quote the offending line in their errors, which end up in logs. So a value that contains a key never causes an error here.
+//! It produces [`Security::Unusable`] instead, which `Config::check` rejects.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -14,13 +14,13 @@ use super::{Config, Limits, Profile, Security, security};
 use crate::config::redact::{is_secret, shown};
 use crate::config::suggest::hint;
 
-/// A field, and what puts a value into it or says what is wrong with the value.
+/// A field, with the function that parses and stores its value or describes what is wrong with it.
 pub(super) struct Field<T> {
     pub(super) name: &'static str,
     pub(super) set: fn(&mut T, Value) -> Result<(), String>,
 }
 
-/// Makes the table of the fields of a struct: the name of each, and the method of [`Value`] that reads it.
+/// Builds the field table of a struct from each field's name and the method of [`Value`] that parses it.
 macro_rules! fields {
     ($of:ty: $($name:ident $read:ident)*) => {
         &[$(Field {
@@ -30,7 +30,7 @@ macro_rules! fields {
     };
 }
 
-/// The fields of the node itself; `security` and `limits` are tables of their own.
+/// The top-level fields. `security` and `limits` are separate tables.
 pub(super) const NODE: &[Field<Config>] = fields! { Config:
     cluster text
     name text_if_any
@@ -48,7 +48,7 @@ pub(super) const NODE: &[Field<Config>] = fields! { Config:
     check_source truth
 };
 
-/// The fields below `limits`.
+/// The fields of the `limits` table.
 pub(super) const LIMITS: &[Field<Limits>] = fields! { Limits:
     scopes_max number
     members_max number
@@ -60,7 +60,7 @@ pub(super) const LIMITS: &[Field<Limits>] = fields! { Limits:
     starting_max number
 };
 
-/// What serde asks for by name, also where it leaves out everything else (`#[serde(flatten)]`).
+/// The field names given to serde, which passes on only these under `#[serde(flatten)]`.
 const NAMES: &[&str] = &{
     let mut names = ["security"; NODE.len() + 2];
     let mut at = 0;
@@ -86,7 +86,7 @@ impl Value {
     }
 }
 
-/// What to say of a name below `table` (empty for the node itself) that is none of `names`.
+/// Returns the message for a field of `table` (empty for the top level) that is not one of `names`.
 pub(super) fn unknown(table: &str, name: &str, names: impl IntoIterator<Item = &'static str> + Clone) -> String {
     let belongs_to = if NODE.iter().any(|field| field.name == name) {
         Some("")
@@ -96,7 +96,7 @@ pub(super) fn unknown(table: &str, name: &str, names: impl IntoIterator<Item = &
         security::NAMES.contains(&name).then_some("security")
     };
     let what = match belongs_to {
-        Some("") => format!("move it up, above [{table}]: what follows the name of a table belongs to the table"),
+        Some("") => format!("move it above [{table}], because all fields after a table header belong to that table"),
         Some(other) => format!("move it below [{other}]"),
         None => hint(name, names),
     };
@@ -105,14 +105,14 @@ pub(super) fn unknown(table: &str, name: &str, names: impl IntoIterator<Item = &
     format!("unknown field {shown}{of}: {what}")
 }
 
-/// Reads one field of a map, whose name has been read.
+/// Deserializes the value of one field whose name has already been read.
 struct Setting<'a, T: 'static> {
-    /// `security`, `limits`, or nothing for the node itself.
+    /// `security`, `limits`, or empty for the top level.
     table: &'static str,
     fields: &'static [Field<T>],
     name: &'a str,
     target: &'a mut T,
-    /// What is wrong where a key stands.
+    /// The errors of values that contain a key.
     hidden: &'a mut Vec<String>,
 }
 
@@ -121,7 +121,7 @@ impl<'de, T> DeserializeSeed<'de> for Setting<'_, T> {
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<(), D::Error> {
         let value = match self.name {
-            // Some formats write it without quotes, which only those know who ask for a name.
+            // Some formats write it without quotes, and accept that only when an identifier is requested.
             "profile" => deserializer.deserialize_identifier(AnyValue)?,
             "bind" | "advertise" if !deserializer.is_human_readable() => {
                 let addr = Option::<SocketAddr>::deserialize(deserializer)?;
@@ -147,7 +147,7 @@ impl<'de, T> DeserializeSeed<'de> for Setting<'_, T> {
     }
 }
 
-/// Refuses what stands where a table belongs, without an error if it is a key.
+/// Rejects a value that should have been a table. If the value contains a key, the error goes to `hidden` instead.
 fn no_table<E: Error>(name: &str, value: &Value, hidden: &mut Vec<String>) -> Result<(), E> {
     let reason = format!("{name} {value}: write a table of fields");
     if !value.has_secret() {
@@ -157,10 +157,10 @@ fn no_table<E: Error>(name: &str, value: &Value, hidden: &mut Vec<String>) -> Re
     Ok(())
 }
 
-/// Refuses what is said twice, which some formats allow.
+/// Rejects a duplicate field, which some formats allow.
 fn once<E: Error>(seen: &mut Vec<String>, name: &str) -> Result<(), E> {
     if seen.iter().any(|before| before == name) {
-        return Err(E::custom(format!("`{name}` is there twice: keep one")));
+        return Err(E::custom(format!("duplicate field `{name}`: remove one")));
     }
     seen.push(name.to_owned());
     Ok(())
@@ -222,7 +222,7 @@ impl<'de> Deserialize<'de> for Config {
     }
 }
 
-/// Reads the table `limits`.
+/// Deserializes the `limits` table.
 struct Below<'a> {
     limits: &'a mut Limits,
     hidden: &'a mut Vec<String>,

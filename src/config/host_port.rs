@@ -1,4 +1,4 @@
-//! `host:port` as people write it: the one reader for seeds and for whatever else names a place on the network.
+//! Parses `host:port`, for seeds and all other network addresses that users write.
 
 use std::fmt;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
@@ -6,16 +6,16 @@ use std::str::FromStr;
 
 use crate::config::redact::hide;
 
-/// The longest name that the name service knows.
+/// The maximum length of a DNS name.
 const HOST_BYTES_MAX: usize = 253;
 
-/// A host, by name or address, and a port of it: how [`Config::seeds`](crate::Config::seeds) are written.
+/// A host name or IP address with a port, as in [`Config::seeds`](crate::Config::seeds).
 ///
-/// White space around it is passed over. An IPv6 address is put in brackets. One without them is still read if its last group can
-/// be the port, as [`is_ambiguous`](HostPort::is_ambiguous) then says.
+/// Surrounding whitespace is ignored. Write an IPv6 address in brackets. Without brackets, it is still accepted if its last group is a
+/// valid port, and [`is_ambiguous`](HostPort::is_ambiguous) then returns `true`.
 ///
 /// # Errors
-/// Parsing fails with what is wrong and what to write, for instance for a URL, several addresses in one text, or a missing port.
+/// Parsing fails with a [`HostPortError`], for example for a URL, several addresses in one string, or a missing port.
 ///
 /// # Example
 /// ```
@@ -34,23 +34,23 @@ pub struct HostPort {
     is_ambiguous: bool,
 }
 
-/// Why a text is no [`HostPort`], and what to write.
+/// The error returned when a string is not a valid [`HostPort`]. The message says what is wrong and how to correct it.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct HostPortError(String);
 
 impl HostPort {
-    /// The name or address, without brackets.
+    /// Returns the host name or IP address, without brackets.
     pub fn host(&self) -> &str {
         &self.host
     }
 
-    /// The port: 1 to 65535.
+    /// Returns the port, 1 to 65535.
     pub fn port(&self) -> u16 {
         self.port
     }
 
-    /// Whether this was an IPv6 address without brackets, whose last group was taken for the port: `fd00::1:7946`.
+    /// Whether this was parsed from an IPv6 address without brackets, whose last group was taken as the port: `fd00::1:7946`.
     pub fn is_ambiguous(&self) -> bool {
         self.is_ambiguous
     }
@@ -64,11 +64,12 @@ impl HostPort {
             return Err(format!("is a URL: write {}", if place.contains(':') { place } else { "host:port" }));
         }
         if text.contains([',', ';']) || text.split_whitespace().count() > 1 {
-            return Err("is more than one address: list each by itself, as host:port".into());
+            return Err("is more than one address: list each separately, as host:port".into());
         }
         if let Some(rest) = text.strip_prefix('[') {
             let (host, port) = rest.split_once(']').ok_or("has no closing bracket: write [address]:port")?;
-            let addr: Ipv6Addr = host.parse().map_err(|_| format!("has no IPv6 address in brackets, but {host:?}"))?;
+            let addr: Ipv6Addr =
+                host.parse().map_err(|_| format!("has no IPv6 address in brackets: found {host:?}"))?;
             let port = port.strip_prefix(':').ok_or_else(|| format!("has no port: write [{addr}]:port"))?;
             return Ok(HostPort { host: addr.to_string(), port: read_port(port)?, is_ambiguous: false });
         }
@@ -85,9 +86,9 @@ impl HostPort {
         let is_known = |c: char| c.is_alphanumeric() || "-._".contains(c);
         match host.chars().find(|c| !is_known(*c)) {
             _ if host.is_empty() => Err("has no host: write host:port".into()),
-            Some(odd) => Err(format!("has {odd:?} in the name of the host: write host:port")),
+            Some(odd) => Err(format!("has {odd:?} in the host name: write host:port")),
             None if host.len() > HOST_BYTES_MAX => {
-                Err(format!("has a host of {} bytes: write a real name", host.len()))
+                Err(format!("has a host name of {} bytes: at most {HOST_BYTES_MAX} are allowed", host.len()))
             }
             None => Ok(HostPort { host: host.into(), port: read_port(port)?, is_ambiguous: false }),
         }
@@ -103,7 +104,7 @@ fn read_port(text: &str) -> Result<u16, String> {
     }
 }
 
-/// An address of this machine and a port, which may be 0; or what is wrong with it, and what to write.
+/// Parses a local IP address and a port, which may be 0. The error says what is wrong and how to correct it.
 pub(crate) fn read_address(text: &str) -> Result<SocketAddr, String> {
     let text = text.trim();
     if let Ok(addr) = text.parse() {
@@ -113,10 +114,7 @@ pub(crate) fn read_address(text: &str) -> Result<SocketAddr, String> {
         (_, Ok(place)) if place.is_ambiguous() => format!("{text:?} has no brackets: write {place}"),
         (Ok(ip), _) => format!("{text:?} has no port: write {}", SocketAddr::new(ip, 7946)),
         (_, Ok(place)) => {
-            format!(
-                "{text:?} has a name for a host: write the IP address of this machine, like 10.0.0.5:{}",
-                place.port()
-            )
+            format!("{text:?} has a host name: write an IP address of this machine, like 10.0.0.5:{}", place.port())
         }
         (_, Err(error)) => error.to_string(),
     };
@@ -127,7 +125,7 @@ impl FromStr for HostPort {
     type Err = HostPortError;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        // Editors put a mark at the beginning of a file.
+        // Some editors begin a file with a byte-order mark.
         let trimmed = text.trim_start_matches('\u{feff}').trim();
         HostPort::read(trimmed).map_err(|wrong| HostPortError(hide(&format!("{trimmed:?} {wrong}"))))
     }
@@ -152,9 +150,9 @@ impl fmt::Display for HostPort {
 mod tests {
     use super::*;
 
-    /// Goal: what people write for one place is that place. Method: each text, and how it is written back.
+    /// Goal: every accepted spelling parses to the intended address. Method: parse each one and format it again.
     #[test]
-    fn a_place_is_read_in_every_form_that_has_one_meaning() {
+    fn accepted_spellings_are_normalised() {
         for (text, written) in [
             ("db:5432", "db:5432"),
             (" 127.0.0.1:7946\t", "127.0.0.1:7946"),
@@ -169,9 +167,9 @@ mod tests {
         }
     }
 
-    /// Goal: whoever writes an address of this machine wrongly is told how to write it. Method: as above.
+    /// Goal: the error for an invalid local address says how to correct it. Method: common mistakes.
     #[test]
-    fn an_address_is_read_or_refused_with_what_to_write() {
+    fn an_invalid_local_address_is_refused_with_a_correction() {
         for text in ["10.0.0.5:7946", " [::]:0 ", "0.0.0.0:7946"] {
             assert_eq!(read_address(text), Ok(text.trim().parse().unwrap()));
         }
@@ -179,7 +177,7 @@ mod tests {
             ("10.0.0.5", "has no port: write 10.0.0.5:7946"),
             ("::1", "has no port: write [::1]:7946"),
             ("fd00::1:7946", "has no brackets: write [fd00::1]:7946"),
-            ("localhost:7946", "has a name for a host"),
+            ("localhost:7946", "has a host name"),
             ("localhost", "has no port: write localhost:port"),
             (":7946", "has no host"),
             ("", "is empty"),
@@ -189,9 +187,9 @@ mod tests {
         }
     }
 
-    /// Goal: whoever writes anything else is told what is wrong with it and what to write. Method: mistakes as people make them.
+    /// Goal: the error for an invalid `host:port` says what is wrong and how to correct it. Method: common mistakes.
     #[test]
-    fn anything_else_is_refused_with_what_to_write() {
+    fn an_invalid_host_port_is_refused_with_a_correction() {
         for (text, reason) in [
             ("", "is empty"),
             ("db", "has no port: write db:port"),
@@ -210,8 +208,8 @@ mod tests {
             ("[::1:80", "has no closing bracket"),
             ("[db]:80", "has no IPv6 address in brackets"),
             ("a:b:80", "has more than one colon"),
-            ("\"db\":80", "has '\"' in the name"),
-            ("db/x:80", "has '/' in the name"),
+            ("\"db\":80", "has '\"' in the host name"),
+            ("db/x:80", "has '/' in the host name"),
         ] {
             let error = text.parse::<HostPort>().expect_err(text).to_string();
             assert!(error.starts_with(&format!("{text:?} {reason}")), "{error}");

@@ -1,4 +1,4 @@
-//! Pre-shared keys, as text and as configuration. What is done with them is in `proto/packet.rs`.
+//! Pre-shared keys and their text form. `proto::transport::packet` encrypts with them.
 
 use std::fmt;
 use std::str::FromStr;
@@ -10,23 +10,23 @@ use zeroize::Zeroize;
 
 use crate::config::redact::hide;
 
-/// Bytes of a key.
+/// The length of a key in bytes.
 const BYTES: usize = 32;
 
-/// Characters of a key as text.
+/// The length of a key in base64.
 const TEXT_BYTES: usize = 44;
 
-/// How many keys a ring may hold: a rotation needs two, and each further one that has the same short name costs every
-/// packet that is not for this cluster an attempt.
+/// The maximum number of keys in a keyring. Rotation needs two. Each further key with the same short id costs one more decryption attempt
+/// for every packet that is not for this cluster.
 pub(crate) const KEYS_MAX: usize = 16;
 
-/// How an operator makes a key, for messages that ask for one.
+/// The command that generates a key, for error messages.
 pub(crate) const HOW_TO_MAKE: &str = "head -c 32 /dev/urandom | base64";
 
-/// A secret that the nodes of a cluster share: 32 random bytes, written as 44 characters of base64.
+/// A secret shared by the nodes of a cluster: 32 random bytes, written as 44 characters of base64.
 ///
-/// Whoever has it is trusted with everything that the cluster does. `Debug` does not show it; serializing a
-/// [`Config`](crate::Config) that holds it does.
+/// Anyone who has the key has full control of the cluster. `Debug` hides it, but serializing a [`Config`](crate::Config) that contains it
+/// does not.
 ///
 /// # Example
 /// ```
@@ -39,38 +39,39 @@ pub(crate) const HOW_TO_MAKE: &str = "head -c 32 /dev/urandom | base64";
 pub struct Key([u8; BYTES]);
 
 impl Key {
-    /// The key with these bytes. They must be random: a password or its hash can be guessed.
+    /// Creates a key from bytes. They must be random: a password or its hash can be guessed.
     pub const fn new(bytes: [u8; 32]) -> Self {
         Key(bytes)
     }
 
-    /// A new key from the operating system's random numbers.
+    /// Generates a key with the operating system's random number generator.
     ///
     /// # Panics
-    /// If the operating system has none, which no supported one lets happen once it is up.
+    /// If the operating system cannot provide random numbers, which does not happen on a supported system once it has booted.
     #[cfg(feature = "runtime")]
     pub fn generate() -> Self {
         let mut key = Key([0; BYTES]);
-        getrandom::fill(&mut key.0).expect("the operating system has random numbers");
+        getrandom::fill(&mut key.0).expect("the operating system should provide random numbers");
         key
     }
 
-    /// The key as text, to be stored where only the nodes can read it.
+    /// Returns the key in base64. Store it where only the nodes can read it.
     pub fn to_base64(&self) -> String {
         let mut text = [0; TEXT_BYTES];
         Base64::encode(&self.0, &mut text).map(str::to_owned).unwrap_or_default()
     }
 
-    /// This text with `(hidden)` in the place of whatever looks like a key, for messages about files that may hold keys.
+    /// Returns `text` with everything that looks like a key replaced by `(hidden)`.
     ///
-    /// Readers of files show the line that they can't read. If that may be one with a key, show their error so. What is hidden has
-    /// 32 characters or more and looks random, or is a key in base64 or hexadecimal digits; long random names are hidden as well.
+    /// File parsers quote the offending line in their errors. Pass such an error through this function if the file may contain keys. It
+    /// hides keys in base64 or hexadecimal, and any random-looking word of 32 characters or more, including long random names.
     ///
     /// # Example
     /// ```
     /// let error = "line 7: expected a quote: keys = AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=";
     /// assert_eq!(haulout::Key::hide_in(error), "line 7: expected a quote: keys = (hidden)");
     /// ```
+    #[doc(alias = "redact")]
     pub fn hide_in(text: &str) -> String {
         hide(text)
     }
@@ -92,20 +93,21 @@ impl fmt::Debug for Key {
     }
 }
 
-/// A text that is no key. It is not shown, since it may be one with a slip.
+/// The error returned when a string is not a valid key. It does not include the string, which may be a key with a typo.
 #[derive(Clone, Copy, Debug, Error, PartialEq, Eq)]
 #[error(
-    "a key is 32 bytes as 44 characters of base64, this text of {len} characters is none: make one with `{HOW_TO_MAKE}`"
+    "a key is 32 bytes written as 44 characters of base64, but this value of {len} characters is not: generate one \
+     with `{HOW_TO_MAKE}`"
 )]
 pub struct KeyError {
-    /// How many characters the text has.
+    /// The length of the string in characters.
     pub len: usize,
 }
 
 impl FromStr for Key {
     type Err = KeyError;
 
-    /// White space and quotes around the key are passed over: a file of variables may keep them.
+    /// Ignores whitespace and quotes around the key, which an environment file may keep.
     fn from_str(text: &str) -> Result<Self, KeyError> {
         let text = bare(text);
         let mut key = Key([0; BYTES]);
@@ -116,30 +118,30 @@ impl FromStr for Key {
     }
 }
 
-/// Without what editors, spreadsheets and files of variables leave around a text: a byte-order mark, white space, quotes.
+/// Strips what editors, spreadsheets and environment files leave around a value: a byte-order mark, whitespace and quotes.
 pub(crate) fn bare(text: &str) -> &str {
     let text = text.trim_start_matches('\u{feff}').trim();
     let inner = ['"', '\''].into_iter().find_map(|quote| text.strip_prefix(quote)?.strip_suffix(quote));
     inner.unwrap_or(text).trim()
 }
 
-/// The key that this text is, or what the text is instead and what to do.
+/// Parses a key. The error says what the string is instead and how to correct it.
 pub(crate) fn read(text: &str) -> Result<Key, String> {
     text.parse().map_err(|error: KeyError| other_form(text).map_or_else(|| error.to_string(), str::to_owned))
 }
 
-/// What is said of 32 bytes that are written in another way than ours.
+/// Returns a specific error message if `text` is 32 bytes in another encoding than standard base64.
 pub(crate) fn other_form(text: &str) -> Option<&'static str> {
     let text = bare(text);
     let is_key = |text: &str| Base64UrlUnpadded::decode(text, &mut [0; BYTES]).is_ok_and(|bytes| bytes.len() == BYTES);
     if text.len() == 2 * BYTES && text.bytes().all(|byte| byte.is_ascii_hexdigit()) {
-        Some("a key is written as base64, and these are hexadecimal digits: pass them through `xxd -r -p | base64`")
+        Some("a key must be base64, but this is hexadecimal: convert it with `xxd -r -p | base64`")
     } else if is_key(text.strip_suffix('=').unwrap_or(text)) && text.contains(['-', '_']) {
         Some(
-            "a key is written as plain base64, and this is URL-safe: write + for each -, / for each _, and = at the end",
+            "a key must be standard base64, but this is URL-safe base64: replace - with + and _ with /, and end it with =",
         )
     } else if Base64Unpadded::decode(text, &mut [0; BYTES]).is_ok_and(|bytes| bytes.len() == BYTES) {
-        Some("a key ends with =, and here it is missing: write it")
+        Some("a key must end with =: add it")
     } else {
         None
     }
@@ -174,9 +176,9 @@ impl<'de> Deserialize<'de> for Key {
 mod tests {
     use super::*;
 
-    /// Goal: a key survives being written down, and shows itself only when asked to. Method: there and back, by every way.
+    /// Goal: a key survives serialization, and `Debug` hides it. Method: round trips through base64 and serde.
     #[test]
-    fn a_key_is_read_as_it_was_written_and_hidden_from_debug() {
+    fn a_key_round_trips_and_is_hidden_from_debug() {
         let key = Key::new(std::array::from_fn(|n| n as u8 * 7));
         let text = key.to_base64();
         assert_eq!(text.len(), TEXT_BYTES);
@@ -186,13 +188,13 @@ mod tests {
         assert!(!format!("{key:?}").contains(&text[..4]));
     }
 
-    /// Goal: what is no key is refused, with what one looks like and without showing what was given.
+    /// Goal: the error for an invalid key says how to generate one, and does not show the input.
     #[test]
-    fn what_is_no_key_is_refused_without_being_shown() {
+    fn an_invalid_key_is_refused_without_being_shown() {
         let text = Key::new([1; 32]).to_base64();
         let short = Base64::encode(&[1; 31], &mut [0; TEXT_BYTES]).expect("there is room").to_owned();
         for wrong in ["", "secret", &text[1..], &format!("{text}="), &format!("{}!", &text[..43]), &short] {
-            let error = wrong.parse::<Key>().expect_err("it is no key").to_string();
+            let error = wrong.parse::<Key>().expect_err("it is not a key").to_string();
             assert!(error.contains("/dev/urandom") && (wrong.is_empty() || !error.contains(wrong)), "{error}");
         }
     }

@@ -1,37 +1,40 @@
-//! Bounds of what a node holds.
+//! The resource limits of a node.
 
 use serde::Serialize;
 
-/// Bounds of tables and queues; each refusal is counted.
+/// Size limits for a node's tables and queues. Everything that is refused because of a limit is counted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Limits {
-    /// Scopes that one node may join. Default: 64.
+    /// The maximum number of scopes that one node may join. Default: 64.
     pub scopes_max: usize,
-    /// Living members that one node knows beside itself; more stay out, and the log says so. Those that are down are remembered
-    /// for a day in the places that are left. Default: 16,384.
+    /// The maximum number of live members that a node tracks, excluding itself. Further nodes are not admitted, which is logged. Unused
+    /// slots hold members that are down, for one day. Default: 16,384.
     pub members_max: usize,
-    /// Children per scope. Default: 4 million.
+    /// The maximum number of children per scope. Default: 4 million.
     pub children_max: usize,
-    /// Open streams per node. At most a quarter of them, and 64, are standing ones of members that this node watches; a
-    /// node has about six. Half as many clients are let in beside them. Default: 1,024.
+    /// The maximum number of open TCP connections per node. At most a quarter of them, and no more than 64, are persistent connections of
+    /// members that this node monitors; a node typically has about six. In addition, the node accepts half this number of clients. Default:
+    /// 1,024.
+    #[doc(alias = "connections_max")]
     pub streams_max: usize,
-    /// Bytes queued for one stream; past that it is closed and the rest left to anti-entropy. Default: 256 MiB, the
-    /// records of a million children.
+    /// The maximum number of bytes queued on one connection. Beyond it, the connection is closed and anti-entropy delivers the rest.
+    /// Default: 256 MiB, enough for the records of a million children.
     pub stream_backlog_bytes_max: usize,
-    /// Bytes of datagrams that the kernel keeps until they are read, and as many that wait to be sent, 64 KiB to 1 GiB. It may
-    /// grant less of both. The log and `datagram_buffer_bytes` of `Node::stats` say how much it grants for received ones.
-    /// Default: 4 MiB, a few thousand packets, which a node finds that has stalled for a second in a cluster of a thousand;
-    /// what finds no room is lost and repaired later.
-    pub datagram_buffer_bytes: usize,
-    /// Calls that wait for the node to settle. Default: 1 million.
-    pub waiting_calls_max: usize,
-    /// Children that this node starts at once, or has others stop for it: as many `init`s run, or gaps of moves are open,
-    /// and the others wait their turn, scope by scope. Default: 256, so that children whose `init` returns at once are
-    /// not held up, and slow ones do not pile up on what they all depend on.
+    /// The size in bytes of each of the kernel's UDP receive and send buffers, 64 KiB to 1 GiB. The kernel may grant less. The log and
+    /// `datagram_buffer_bytes` in `Node::stats` show the granted receive size. Datagrams that do not fit are dropped, and the loss is
+    /// repaired later.
     ///
-    /// Retries after a backoff get at most three quarters of these slots, and a quarter while other starts wait. Children that a call
-    /// waits for use a reserve beyond them: a quarter of this number (at least 8), and up to eight times that for chains of calls
-    /// from `init`.
+    /// Default: 4 MiB, or a few thousand packets, which is what accumulates when a node stalls for a second in a cluster of a thousand.
+    pub datagram_buffer_bytes: usize,
+    /// The maximum number of commands, such as starts, that may wait for the node to settle. Default: 1 million.
+    pub waiting_calls_max: usize,
+    /// The maximum number of children that this node starts concurrently. It counts children whose `init` is running, and children that
+    /// another node is stopping so that they can move here. The rest are queued, scope by scope. Default: 256, which does not delay
+    /// children with a fast `init` and keeps slow ones from overloading a shared dependency.
+    ///
+    /// Retries after a backoff get at most three quarters of these slots, or a quarter while other starts are queued. Children that a call
+    /// is waiting for use an additional reserve: a quarter of this number (at least 8), and up to eight times that for chains of calls from
+    /// `init`.
     pub starting_max: usize,
 }
 

@@ -4,23 +4,24 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-/// Timings of failure detection, by how far apart the nodes are.
+/// The timings of failure detection. Choose a profile by the network distance between the nodes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Profile {
-    /// Loopback, tests, one rack: a silent node is given up after about 1.5 s.
+    /// For loopback, tests or a single rack. An unresponsive node is declared down after about 1.5 s.
     Local,
-    /// One data centre: about 2 s.
+    /// For one data centre. An unresponsive node is declared down after about 2 s. This is the default.
     #[default]
     Lan,
-    /// Several regions: about 14 s.
+    /// For several regions. An unresponsive node is declared down after about 14 s.
     Wan,
 }
 
 impl Profile {
-    /// How long a permission to start counts, from the sending of the question. Shorter than
-    /// [`suspicion_min`](Self::suspicion_min), so that what a silent node was permitted has expired before others take
-    /// over; and longer than the default of `confirm_timeout`.
+    /// Returns how long a start permission is valid, measured from when it was requested.
+    ///
+    /// It is shorter than [`suspicion_min`](Self::suspicion_min), so that the permissions of an unresponsive node expire before other nodes
+    /// take over, and longer than the default `confirm_timeout`.
     pub const fn ask_ttl(self) -> Duration {
         match self {
             Profile::Local => Duration::from_millis(1_200),
@@ -29,7 +30,7 @@ impl Profile {
         }
     }
 
-    /// How often a node probes a member.
+    /// Returns the interval at which a node probes a member.
     pub const fn probe_period(self) -> Duration {
         match self {
             Profile::Local => Duration::from_millis(300),
@@ -38,7 +39,8 @@ impl Profile {
         }
     }
 
-    /// How long a direct probe may take before others are asked to probe too.
+    /// Returns how long a direct probe may take before other members are asked to probe indirectly.
+    #[doc(alias = "probe_timeout")]
     pub const fn probe_rtt(self) -> Duration {
         match self {
             Profile::Local => Duration::from_millis(150),
@@ -47,9 +49,11 @@ impl Profile {
         }
     }
 
-    /// How often a node sends one of its three watchers a heartbeat. Twice as often as it probes, for half the price:
-    /// nobody answers. Random probes leave a member out for a second or two, now and then for four; heartbeats are missed
-    /// on time.
+    /// Returns the interval at which a node sends a heartbeat to one of the three members that monitor it.
+    ///
+    /// Heartbeats are twice as frequent as probes and cost half as much, because they are not answered. Random probing can skip a member
+    /// for one or two seconds, occasionally four, whereas a missing heartbeat is noticed on time.
+    #[doc(alias = "heartbeat_interval")]
     pub const fn pulse_period(self) -> Duration {
         match self {
             Profile::Local => Duration::from_millis(150),
@@ -58,8 +62,8 @@ impl Profile {
         }
     }
 
-    /// How long a member that is asked whether it lives has for each answer, before it is asked again: a fifth of
-    /// [`probe_rtt`](Self::probe_rtt), which also pays for detours.
+    /// Returns how long a member has to answer a liveness check before it is repeated. This is a fifth of [`probe_rtt`](Self::probe_rtt),
+    /// which also has to allow for indirect routes.
     pub const fn question_period(self) -> Duration {
         match self {
             Profile::Local => Duration::from_millis(30),
@@ -68,8 +72,8 @@ impl Profile {
         }
     }
 
-    /// How long a suspect has to refute at least, however many confirm that it is silent. In `lan`, a process that stands
-    /// still for a second has most of another one left: it is not suspected at once.
+    /// Returns the minimum time that a suspect has to refute the suspicion, however many members confirm it. In `lan`, a process that
+    /// pauses for a second still has most of a second left, because it is not suspected immediately.
     pub const fn suspicion_min(self) -> Duration {
         match self {
             Profile::Local => Duration::from_millis(1_250),
@@ -78,8 +82,9 @@ impl Profile {
         }
     }
 
-    /// How long a suspect has to refute where nobody confirms that it is silent, in a cluster of up to 10; it grows with
-    /// the logarithm of the size.
+    /// Returns the time that a suspect has to refute a suspicion that no other member confirms, in a cluster of up to 10 nodes. In larger
+    /// clusters, the time grows with the logarithm of the size.
+    #[doc(alias = "suspicion_timeout")]
     pub const fn suspect_to_down_after(self) -> Duration {
         match self {
             Profile::Local => Duration::from_millis(1_500),
@@ -88,7 +93,7 @@ impl Profile {
         }
     }
 
-    /// How often fresh membership updates and records are passed on to a few random members.
+    /// Returns the interval at which new membership updates and records are gossiped to a few random members.
     pub const fn gossip_interval(self) -> Duration {
         match self {
             Profile::Local => Duration::from_millis(100),

@@ -1,15 +1,15 @@
-//! Keeps keys out of messages. People put them in wrong places, so whatever a message quotes goes through [`shown`].
+//! Keeps keys out of messages. Users put keys in the wrong fields, so everything that a message quotes goes through [`shown`].
 
-/// From here on a text may be a key with a slip: half of one has 22 characters.
+/// The minimum length of a string that may be a mistyped key. Half a key has 22 characters.
 const RUN_MIN: usize = 32;
 
-/// Whether this text is a key, or holds one, or most of one. Names, paths and addresses are not taken for keys; an id of 64
-/// hexadecimal digits is, because a key may be written so.
+/// Whether `text` contains a key or most of one. Names, paths and addresses do not match. An id of 64 hexadecimal digits does, because a
+/// key may be written that way.
 pub(crate) fn is_secret(text: &str) -> bool {
     text.split(|c| !is_of_key(c)).any(is_secret_run)
 }
 
-/// The text with something else in the place of every key.
+/// Returns `text` with every key replaced by `(hidden)`.
 pub(crate) fn hide(text: &str) -> String {
     let mut hidden = String::with_capacity(text.len());
     for part in text.split_inclusive(|c| !is_of_key(c)) {
@@ -28,7 +28,7 @@ fn is_secret_run(run: &str) -> bool {
     run.len() >= RUN_MIN && (is_random(run) || is_encoded(run))
 }
 
-/// What a message says of a text that somebody wrote: the text in quotes, or that it is hidden.
+/// Formats user input for a message: in quotes, or as a note that it is hidden.
 pub(crate) fn shown(text: &str) -> String {
     if is_secret(text) {
         format!("(hidden, because it looks like a key: {} characters)", text.chars().count())
@@ -37,18 +37,19 @@ pub(crate) fn shown(text: &str) -> String {
     }
 }
 
-/// Whether this text, which should be a name or a path, is a key. Surer than [`is_secret`], because it decides whether a node starts.
+/// Whether `text`, which should be a name or a path, contains a key. Stricter than [`is_secret`], because a match stops a node from
+/// starting.
 pub(crate) fn is_key(text: &str) -> bool {
     let is_whole = |run: &str| is_padded(run) || run.len() == 43 && is_random(run);
     text.split(|c| !is_of_key(c)).any(is_whole)
 }
 
-/// Nothing else of this length ends so.
+/// Whether `run` has the length and padding of a key in base64, which other strings are unlikely to have.
 fn is_padded(run: &str) -> bool {
     (40..=44).contains(&run.len()) && run.ends_with('=')
 }
 
-/// Whether these are 32 bytes in base64 or as hexadecimal digits, even if they are not random at all.
+/// Whether `run` is 32 bytes in base64 or hexadecimal, even if they are not random.
 fn is_encoded(run: &str) -> bool {
     let has = |is: fn(&u8) -> bool| run.as_bytes().iter().any(is);
     let is_word = run.bytes().all(|byte| byte.is_ascii_alphanumeric());
@@ -58,9 +59,9 @@ fn is_encoded(run: &str) -> bool {
         || is_hex && has(u8::is_ascii_digit) && has(u8::is_ascii_alphabetic)
 }
 
-/// Whether small letters, capitals and digits alternate as they do in random base64: at two of three places, and hardly ever at less
-/// than two of five. In names and paths they do at one of three. What has the length of a key and none of the marks of a path is
-/// taken for one from a quarter on.
+/// Whether lower-case letters, upper-case letters and digits alternate as often as in random base64. There, the character class changes at
+/// two of three positions, and rarely at fewer than two of five. In names and paths it changes at one of three. For a string that has the
+/// length of a key and does not look like a path, the threshold is one of four.
 fn is_random(run: &str) -> bool {
     let class = |byte: &u8| match byte {
         b'a'..=b'z' => 0,
@@ -82,10 +83,10 @@ mod tests {
     use super::*;
     use crate::Key;
 
-    /// Goal: a key is known for one, wherever it stands and with the slips that people make. Method: many keys, each whole and cut,
-    /// alone and within other text.
+    /// Goal: a key is recognised in any context, even with common mistakes. Method: many keys, each whole and truncated, alone and inside
+    /// other text.
     #[test]
-    fn a_key_is_known_in_every_form() {
+    fn a_key_is_recognised_in_every_form() {
         let mut state = 7_u64;
         let mut byte = || {
             state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
@@ -109,14 +110,14 @@ mod tests {
         assert!(is_secret(&"0f".repeat(32)));
     }
 
-    /// Goal: what looks random and is none of our keys stops no node. Method: an id of a container, and a path with a hash.
+    /// Goal: random-looking strings that are not keys do not stop a node from starting. Method: a container id, and a path with a hash.
     #[test]
-    fn ids_and_hashes_are_no_keys() {
+    fn ids_and_hashes_are_not_keys() {
         assert!(!is_key(&"0f".repeat(32)));
         assert!(!is_key("/nix/store/y8zrvy7kjd3jsbkh8j3ckfqmj4b6sw5h-Checkout/keys"));
     }
 
-    /// Goal: messages go on naming what people wrote. Method: long names, paths and addresses of all kinds.
+    /// Goal: messages still quote ordinary input. Method: a variety of long names, paths and addresses.
     #[test]
     fn names_and_paths_are_shown() {
         for text in [

@@ -1,4 +1,4 @@
-//! How packets are protected, and how that is written. Whatever is wrong with it is told without the texts that are there.
+//! The security settings and their parser. Error messages never quote a value that may be a key.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -11,50 +11,51 @@ use super::value::Value;
 use crate::config::key::{self, Key};
 use crate::config::redact::shown;
 
-/// The fields below `security`.
+/// The fields of the `security` table.
 pub(super) const NAMES: [&str; 5] = ["mode", "allow_beyond_loopback", "keys", "file", "env"];
 
-/// From here on what stands where a key belongs may be one.
+/// A string of at least this length is treated as a possible key if it is written where keys belong.
 const SECRET_BYTES_MIN: usize = 16;
 
-/// How packets are protected from those who are not in the cluster.
+/// How packets are encrypted and authenticated.
 ///
-/// Nodes with a keyring and nodes in plaintext refuse and count each other's packets.
+/// Nodes with a keyring and nodes in plaintext mode refuse each other's packets, and count them.
 ///
-/// In a file, `mode` may be left out where there is any of `keys`, `file` and `env`.
+/// In a file, `mode` may be omitted if `keys`, `file` or `env` is set.
 #[derive(Clone, PartialEq, Eq, Serialize)]
 #[serde(tag = "mode", rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Security {
-    /// Nothing: whoever can send a packet to a node owns the cluster. Accepted on loopback only.
+    /// No protection: anyone who can send a packet to a node controls the cluster. By default, this is accepted only on loopback.
     Plaintext {
-        /// Accept it on other networks too. Say yes only where every host that can reach the port is trusted.
+        /// Accepts plaintext on other networks too. Enable this only if every host that can reach the port is trusted.
         allow_beyond_loopback: bool,
     },
-    /// Every packet is sealed with the first key and opened with any of them. Keys come from the three places in this
-    /// order, at most 16 in all; the same keys on every node, but for the time of a rotation.
+    /// The first key encrypts every packet, and any key decrypts. Keys are loaded from `keys`, `file` and `env`, in that order, up to 16 in
+    /// total. Every node must have the same keys, except during a rotation.
     ///
-    /// A key is made by [`Key::generate`](crate::Key) or `head -c 32 /dev/urandom | base64`.
+    /// Generate a key with [`Key::generate`](crate::Key) or `head -c 32 /dev/urandom | base64`.
     Keyring {
-        /// Keys themselves. Default: none.
+        /// Keys that are given directly. Default: none.
         keys: Vec<Key>,
-        /// A file with one key per line; empty lines and what follows a `#` are passed over. Read when the node starts.
-        /// Default: none.
+        /// A file with one key per line, read when the node starts. Empty lines and comments that begin with `#` are ignored. Default:
+        /// none.
         file: Option<PathBuf>,
-        /// The name of an environment variable with keys, separated by commas or white space. Read when the node starts.
+        /// The name of an environment variable that contains keys, separated by commas or whitespace. It is read when the node starts.
         /// Default: none.
         env: Option<String>,
     },
-    /// What a file or the environment says can't be used, and a key is near: [`Config::check`](crate::Config::check) refuses it with
-    /// these reasons. It is read without an error, because an error would show the line of the file, with the key.
+    /// The configuration is invalid at a place that may contain a key. [`Config::check`](crate::Config::check) rejects it with these
+    /// reasons. Deserialization succeeds, because a parse error would quote the line with the key.
+    #[doc(alias = "Invalid")]
     Unusable {
-        /// What is wrong and what to write, without any key.
+        /// What is wrong and how to correct it. The messages contain no keys.
         reasons: Vec<String>,
     },
 }
 
 impl Security {
-    /// The keys that are here, without those in a file or a variable; `None` for plaintext.
+    /// Returns the keys that are given directly, without those in a file or variable. `None` if there is no keyring.
     pub(crate) fn keys(&self) -> Option<&[Key]> {
         match self {
             Security::Plaintext { .. } | Security::Unusable { .. } => None,
@@ -69,7 +70,7 @@ impl Default for Security {
     }
 }
 
-/// Shows no key, not even one that stands in the place of a file or a variable.
+/// Hides keys, even one that was written in place of a file or variable name.
 impl fmt::Debug for Security {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -86,7 +87,7 @@ impl fmt::Debug for Security {
     }
 }
 
-/// A text whose `Debug` hides a key.
+/// A string whose `Debug` output hides keys.
 pub(super) struct Shown(pub(super) String);
 
 impl fmt::Debug for Shown {
@@ -107,7 +108,7 @@ impl<'de> Deserialize<'de> for Security {
     }
 }
 
-/// Whether anything in it is a key, or too long to be sure that it is none.
+/// Whether `value` contains a key, or a string that is long enough to be one.
 fn may_hold_key(value: &Value) -> bool {
     let is_long = |value: &Value| matches!(value, Value::Text(text) if text.len() >= SECRET_BYTES_MIN);
     let is_near = |(name, value): &(String, Value)| match value {
@@ -117,7 +118,7 @@ fn may_hold_key(value: &Value) -> bool {
     value.has_secret() || matches!(value, Value::Table(entries) if entries.iter().any(is_near))
 }
 
-/// What these fields mean, or everything that is wrong with them. `called` says what a field is called where it was written.
+/// Parses the `security` table, or returns all of its errors. `called` returns a field's name as the user wrote it.
 pub(super) fn read(value: Value, called: impl Fn(&str) -> String) -> Result<Security, Vec<String>> {
     let entries = match value {
         Value::Table(entries) => entries,
@@ -140,7 +141,7 @@ pub(super) fn read(value: Value, called: impl Fn(&str) -> String) -> Result<Secu
     }
 }
 
-/// What was written, field by field.
+/// The fields as the user wrote them.
 #[derive(Default)]
 struct Written {
     mode: Option<String>,
@@ -148,7 +149,7 @@ struct Written {
     keys: Vec<Key>,
     file: Option<String>,
     env: Option<String>,
-    /// Why an earlier reading was unusable.
+    /// The reasons of a serialized `Security::Unusable`.
     reasons: Vec<String>,
 }
 
@@ -162,14 +163,16 @@ impl Written {
             "reasons" => self.reasons = value.texts()?,
             _ => {
                 for (entry, text) in (1..).zip(value.texts()?) {
-                    self.keys.push(key::read(&text).map_err(|error| format!("has no key in entry {entry}: {error}"))?);
+                    self.keys.push(
+                        key::read(&text).map_err(|error| format!("has an invalid key in entry {entry}: {error}"))?,
+                    );
                 }
             }
         }
         Ok(())
     }
 
-    /// Layers of configuration leave fields of the other mode behind, with their defaults.
+    /// Determines the mode. Default values of the other mode's fields are ignored, because layered configurations leave them behind.
     fn mode(self, called: &impl Fn(&str) -> String) -> Result<Security, String> {
         let Written { mode, allow_beyond_loopback, keys, file, env, reasons } = self;
         let given = [("keys", !keys.is_empty()), ("file", file.is_some()), ("env", env.is_some())];

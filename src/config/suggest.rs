@@ -1,12 +1,12 @@
-//! The name that somebody meant who wrote another one.
+//! Suggests the intended name for a misspelt one.
 
-/// The one of these names that is most like what was written, if any is like it. Case, hyphens and underscores don't count.
+/// Returns the name that is most similar to `written`, if any is similar enough. Case, hyphens and underscores are ignored.
 pub(crate) fn nearest<'a>(written: &str, names: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     let written = plain(written);
     let distances = names.into_iter().filter_map(|name| {
         let plain = plain(name);
         let (shorter, longer) = (written.len().min(plain.len()), written.len().max(plain.len()));
-        // `children` for `children_max` lacks much, and is clear.
+        // A prefix such as `children` for `children_max` has a large edit distance, but is a clear match.
         let is_part = shorter >= 4 && (plain.starts_with(&written) || written.starts_with(&plain));
         let distance = if is_part { 1 } else { distance(&written, &plain) };
         (distance * 3 <= longer).then_some((distance, name))
@@ -14,13 +14,13 @@ pub(crate) fn nearest<'a>(written: &str, names: impl IntoIterator<Item = &'a str
     distances.min_by_key(|(distance, _)| *distance).map(|(_, name)| name)
 }
 
-/// What follows the name of something unknown: what was meant, or everything that could have been.
+/// Returns the hint for an unknown name: a suggestion, or else the list of valid names.
 pub(crate) fn hint<'a>(written: &str, names: impl IntoIterator<Item = &'a str> + Clone) -> String {
     match nearest(written, names.clone()) {
         Some(name) => format!("did you mean `{name}`?"),
         None => {
             let names: Vec<String> = names.into_iter().map(|name| format!("`{name}`")).collect();
-            format!("there are {}", names.join(", "))
+            format!("expected one of {}", names.join(", "))
         }
     }
 }
@@ -29,7 +29,7 @@ fn plain(name: &str) -> Vec<char> {
     name.chars().filter(|c| c.is_alphanumeric()).flat_map(char::to_lowercase).collect()
 }
 
-/// How many characters must be put in, left out, changed or swapped with their neighbour to make one of the other.
+/// Returns the edit distance, counting insertions, deletions, substitutions and transpositions of adjacent characters.
 fn distance(from: &[char], to: &[char]) -> usize {
     let (mut before, mut above) = (Vec::new(), (0..=to.len()).collect::<Vec<usize>>());
     for (row, a) in from.iter().enumerate() {
@@ -51,9 +51,9 @@ fn distance(from: &[char], to: &[char]) -> usize {
 mod tests {
     use super::*;
 
-    /// Goal: slips lead to the right name, and what is something else leads nowhere. Method: slips as people make them.
+    /// Goal: a typo yields the intended name, and an unrelated word yields none. Method: common typos.
     #[test]
-    fn a_slip_leads_to_the_name_that_was_meant() {
+    fn a_typo_yields_the_intended_name() {
         let names = ["seeds", "sync_interval", "settle_timeout", "start_timeout", "children_max", "bind"];
         for (written, meant) in [
             ("seed", Some("seeds")),
@@ -69,11 +69,11 @@ mod tests {
             assert_eq!(nearest(written, names), meant, "{written}");
         }
         assert_eq!(hint("seed", names), "did you mean `seeds`?");
-        assert_eq!(hint("port", ["bind", "name"]), "there are `bind`, `name`");
+        assert_eq!(hint("port", ["bind", "name"]), "expected one of `bind`, `name`");
     }
 
     #[test]
-    fn swapped_neighbours_are_one_slip() {
+    fn a_transposition_is_one_edit() {
         let count = |a: &str, b: &str| distance(&plain(a), &plain(b));
         assert_eq!(
             (count("abc", "acb"), count("abc", "abc"), count("", "ab"), count("kitten", "sitting")),

@@ -1,4 +1,4 @@
-//! What a configuration must hold to: one check that returns every reason at once.
+//! Validates a configuration and reports all problems at once.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -11,27 +11,28 @@ use crate::config::host_port::HostPort;
 use crate::config::key::{HOW_TO_MAKE, KEYS_MAX};
 use crate::config::redact::{is_key, is_secret};
 
-/// What to do with a key that stood where others may have read it.
-const MAKE_ANEW: &str = "make a new key if others can have read this one";
+/// The advice for a key that was written where others may have read it.
+const REPLACE_KEY: &str = "replace the key if others may have read it";
 
-/// Everything that is wrong with a [`Config`], so that it can be put right in one go.
+/// The error returned for an invalid [`Config`]. It lists every problem, so that all can be fixed at once.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 pub struct ConfigError {
-    /// One sentence per field: what is wrong and what to change.
+    /// One message per problem, with the field and the correction.
     pub reasons: Vec<String>,
 }
 
 impl fmt::Display for ConfigError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "configuration can't be used: {}", self.reasons.join("; "))
+        write!(f, "invalid configuration: {}", self.reasons.join("; "))
     }
 }
 
 impl Config {
-    /// Checks everything that can be checked without a network.
+    /// Validates everything that can be checked without network access.
     ///
     /// # Errors
-    /// [`ConfigError`] with *every* reason, each naming the field and what to change.
+    /// [`ConfigError`] listing *every* problem, each with the field and the correction.
+    #[doc(alias = "validate")]
     pub fn check(&self) -> Result<(), ConfigError> {
         let mut reasons = Vec::new();
         let mut require = |holds: bool, reason: String| {
@@ -40,13 +41,13 @@ impl Config {
             }
         };
         let cluster_len = self.cluster.len();
-        require((1..=255).contains(&cluster_len), format!("cluster has {cluster_len} bytes, give it 1 to 255"));
+        require((1..=255).contains(&cluster_len), format!("cluster has {cluster_len} bytes, it must have 1 to 255"));
         if let Some(name) = &self.name {
-            require((1..=255).contains(&name.len()), format!("name has {} bytes, give it 1 to 255", name.len()));
+            require((1..=255).contains(&name.len()), format!("name has {} bytes, it must have 1 to 255", name.len()));
         }
         for (field, text) in [("cluster", Some(&self.cluster)), ("name", self.name.as_ref())] {
             let is_key = text.is_some_and(|text| is_key(text));
-            require(!is_key, format!("{field} holds a key: write a name, which everybody may see, and {MAKE_ANEW}"));
+            require(!is_key, format!("{field} contains a key: write a name that is not secret, and {REPLACE_KEY}"));
         }
         self.check_addresses(&mut require);
         self.check_security(&mut require);
@@ -61,12 +62,12 @@ impl Config {
             ("waiting_calls_max", limits.waiting_calls_max, 1 << 28),
             ("starting_max", limits.starting_max, 1 << 20),
         ] {
-            require((1..=max).contains(&value), format!("limits.{field} is {value}, set it to 1 to {max}"));
+            require((1..=max).contains(&value), format!("limits.{field} is {value}, it must be between 1 and {max}"));
         }
         let (bytes, min, max) = (limits.datagram_buffer_bytes, 64 << 10, 1 << 30);
         require(
             (min..=max).contains(&bytes),
-            format!("limits.datagram_buffer_bytes is {bytes}, set it to {min} to {max} bytes"),
+            format!("limits.datagram_buffer_bytes is {bytes}, it must be between {min} and {max} bytes"),
         );
         if reasons.is_empty() { Ok(()) } else { Err(ConfigError { reasons }) }
     }
@@ -79,14 +80,17 @@ impl Config {
             );
             require(
                 advertise.is_ipv4() == self.bind.is_ipv4(),
-                format!("advertise {advertise} and bind {} are of different IP versions, use one", self.bind),
+                format!(
+                    "advertise {advertise} and bind {} have different IP versions, use the same for both",
+                    self.bind
+                ),
             );
         }
         for seed in &self.seeds {
             match seed.parse::<HostPort>() {
                 Err(error) => require(false, format!("seed {error}")),
-                // Names of hosts are asked for on the network.
-                Ok(_) => require(!is_secret(seed), format!("seeds holds a key: write host:port, and {MAKE_ANEW}")),
+                // A key in a host name would be sent to the DNS server.
+                Ok(_) => require(!is_secret(seed), format!("seeds contains a key: write host:port, and {REPLACE_KEY}")),
             }
         }
         require(self.seeds.len() <= 64, format!("seeds has {} entries, list at most 64", self.seeds.len()));
@@ -95,7 +99,7 @@ impl Config {
         require(
             !is_link_local,
             format!(
-                "{reachable} is a link-local address, which means another interface on each host: advertise a wider one"
+                "{reachable} is a link-local address, which is valid on only one link: advertise a routable address"
             ),
         );
     }
@@ -107,16 +111,18 @@ impl Config {
             Security::Plaintext { allow_beyond_loopback } => require(
                 *allow_beyond_loopback || is_local,
                 format!(
-                    "security is plaintext and {reachable} is not loopback: whoever can send a packet to it would \
-                     control the cluster; make a key with `{HOW_TO_MAKE}` (or haulout::Key::generate()) and give it to \
-                     every node under [security] with mode = \"keyring\" and file or env; or, if every host on the \
-                     network is trusted, say so with mode = \"plaintext\" and allow_beyond_loopback = true"
+                    "security is plaintext and {reachable} is not loopback, so anyone who can send it a packet would \
+                     control the cluster: generate a key with `{HOW_TO_MAKE}` (or haulout::Key::generate()) and give it \
+                     to every node under [security] with mode = \"keyring\" and file or env; or, if every host on the \
+                     network is trusted, set mode = \"plaintext\" and allow_beyond_loopback = true"
                 ),
             ),
             Security::Keyring { keys, file, env } => {
                 require(
                     !keys.is_empty() || file.is_some() || env.is_some(),
-                    format!("security is a keyring and names no keys, file or env: make a key with `{HOW_TO_MAKE}`"),
+                    format!(
+                        "security is a keyring but names no keys, file or env: generate a key with `{HOW_TO_MAKE}`"
+                    ),
                 );
                 let len = keys.len();
                 require(len <= KEYS_MAX, format!("security.keys has {len} keys, keep at most {KEYS_MAX}"));
@@ -124,15 +130,15 @@ impl Config {
                 require(
                     !is_key(&path),
                     format!(
-                        "security.file holds a key: write the path of a file with keys, or keys = [\"...\"]; {MAKE_ANEW}"
+                        "security.file contains a key: write the path of a key file, or keys = [\"...\"]; {REPLACE_KEY}"
                     ),
                 );
                 let name = env.as_deref().unwrap_or_default();
                 require(
                     !is_secret(name) || name.bytes().all(|byte| byte.is_ascii_uppercase() || byte == b'_'),
                     format!(
-                        "security.env holds a key: write the name of an environment variable with keys, or \
-                         keys = [\"...\"]; {MAKE_ANEW}"
+                        "security.env contains a key: write the name of an environment variable, or keys = [\"...\"]; \
+                         {REPLACE_KEY}"
                     ),
                 );
             }
@@ -156,7 +162,7 @@ impl Config {
                 if field == "confirm_timeout" { format!(" (profile {:?})", self.profile) } else { String::new() };
             require(
                 (min..=max).contains(&value),
-                format!("{field} is {}, set it to {} to {}{bound}", text(value), text(min), text(max)),
+                format!("{field} is {}, it must be between {} and {}{bound}", text(value), text(min), text(max)),
             );
         }
     }

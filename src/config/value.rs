@@ -1,5 +1,6 @@
-//! A value as people and programs write it: a file knows numbers, an environment only text, and layers of configuration both.
-//! What a field takes is read from any of them. Reasons begin behind the name of the field, and never show a key.
+//! An untyped configuration value, and its conversions to the types of fields. A file has numbers, the environment has only strings, and a
+//! layered configuration has both, so each conversion accepts either. Error messages are written to follow the field's name, and never show
+//! a key.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -10,10 +11,10 @@ use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor}
 use crate::config::host_port::read_address;
 use crate::config::redact::{is_secret, shown};
 
-/// A value, before anybody knows what it is meant for.
+/// A value whose target type is not known yet.
 #[derive(Debug)]
 pub(super) enum Value {
-    /// `null`, or nothing behind the name.
+    /// `null`, or no value after the name.
     Nothing,
     Truth(bool),
     Number(i128),
@@ -24,7 +25,7 @@ pub(super) enum Value {
 }
 
 impl Value {
-    /// Whether a key stands anywhere in it.
+    /// Whether the value contains a key anywhere.
     pub(super) fn has_secret(&self) -> bool {
         match self {
             Value::Text(text) => is_secret(text),
@@ -34,14 +35,14 @@ impl Value {
         }
     }
 
-    /// A name. Layers of configuration make a number of the name `7`.
+    /// Converts to a string. Numbers are accepted, because layered configurations turn the name `7` into one.
     pub(super) fn text(self) -> Result<String, String> {
         match self {
             Value::Text(text) => Ok(text),
             Value::Number(number) => Ok(number.to_string()),
             Value::Truth(truth) => Ok(truth.to_string()),
-            // What it was before it became a number is lost: 1.10 and 1.1 are the same.
-            other => Err(format!("{other}: write text in quotes")),
+            // A float has lost its original spelling: 1.10 and 1.1 are equal.
+            other => Err(format!("{other}: write a string in quotes")),
         }
     }
 
@@ -49,13 +50,13 @@ impl Value {
         if matches!(self, Value::Nothing) { Ok(None) } else { self.text().map(Some) }
     }
 
-    /// A list, or one text with commas or white space between its entries.
+    /// Converts a list, or one string whose entries are separated by commas or whitespace.
     pub(super) fn texts(self) -> Result<Vec<String>, String> {
         match self {
             Value::Nothing => Ok(Vec::new()),
             Value::Text(text) => Ok(words(&text).map(str::to_owned).collect()),
             Value::List(values) => values.into_iter().map(Value::text).collect(),
-            other => Err(format!("{other}: write a list of texts, like [\"...\", \"...\"]")),
+            other => Err(format!("{other}: write a list of strings, like [\"...\", \"...\"]")),
         }
     }
 
@@ -71,7 +72,7 @@ impl Value {
     pub(super) fn number(self) -> Result<usize, String> {
         let number = match &self {
             Value::Number(number) => usize::try_from(*number).ok(),
-            // As TOML has them: 16_384.
+            // Allows digit separators, as in TOML: 16_384.
             Value::Text(text) => text.trim().replace('_', "").parse().ok(),
             _ => None,
         };
@@ -80,7 +81,7 @@ impl Value {
 
     pub(super) fn duration(self) -> Result<Duration, String> {
         match &self {
-            // No setting takes months, so `5M` means minutes.
+            // No setting is measured in months, so `5M` means minutes.
             Value::Text(text) => humantime::parse_duration(&text.trim().to_lowercase()).map_err(|error| {
                 let why = if is_secret(text) { String::new() } else { format!(" ({error})") };
                 format!("{self}: write a duration with its unit, like \"5s\" or \"250ms\"{why}")
@@ -112,12 +113,12 @@ impl Value {
     }
 }
 
-/// What stands between commas and white space.
+/// Splits `text` at commas and whitespace.
 pub(crate) fn words(text: &str) -> impl Iterator<Item = &str> {
     text.split(|c: char| c == ',' || c.is_whitespace()).filter(|word| !word.is_empty())
 }
 
-/// How a reason begins: `is 5`.
+/// Formats the beginning of an error message, such as `is 5`.
 impl fmt::Display for Value {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -138,7 +139,7 @@ impl<'de> Deserialize<'de> for Value {
     }
 }
 
-/// Takes whatever there is, so that no format makes a message of its own, which would show it.
+/// Accepts any value, so that the parser never produces its own error, which would quote the value.
 pub(super) struct AnyValue;
 
 impl<'de> Visitor<'de> for AnyValue {
@@ -217,7 +218,7 @@ impl<'de> Visitor<'de> for AnyValue {
     }
 }
 
-/// The name of a field, or another word that some formats write without quotes.
+/// A field name, or another word that some formats write without quotes.
 pub(super) struct Name(pub(super) String);
 
 impl<'de> Deserialize<'de> for Name {

@@ -1,6 +1,6 @@
-//! Why a call to a child has brought no reply.
+//! The errors of calls to children.
 //!
-//! These errors travel to clients: a new variant goes behind the last one that is serialized.
+//! These errors are serialized and sent to clients, so add new variants after the last serialized one.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use thiserror::Error;
 use super::{SpecError, Unavailable};
 use crate::status::NotRunning;
 
-/// A call to a child that has brought no reply. It says whether the child may have carried out the request.
+/// The error returned when a call to a child produces no reply. The variant tells whether the child may have processed the request.
 ///
 /// # Example
 /// ```no_run
@@ -19,112 +19,116 @@ use crate::status::NotRunning;
 /// # impl Request for Deposit { const NAME: &'static str = "deposit"; type Reply = u64; }
 /// # async fn example(account: haulout::ChildRef) {
 /// match account.call(Deposit { amount: 5 }).await {
-///     Ok(balance) => println!("{balance} now"),
-///     Err(CallError::Undelivered(why)) => println!("nothing was done, so try again: {why}"),
-///     Err(CallError::InDoubt(why)) => println!("look whether it was done: {why}"),
+///     Ok(balance) => println!("new balance: {balance}"),
+///     Err(CallError::Undelivered(why)) => println!("not processed, safe to retry: {why}"),
+///     Err(CallError::InDoubt(why)) => println!("outcome unknown, check before retrying: {why}"),
 /// }
 /// # }
 /// ```
 #[derive(Clone, Debug, Error, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CallError {
-    /// The child has not carried out the request, and will not. It is safe to call again.
-    #[error("nothing was done: {0}")]
+    /// The child has not processed the request and never will. It is safe to retry.
+    #[error("the request was not processed: {0}")]
     Undelivered(#[from] Undelivered),
-    /// The child may have carried out the request, or be about to. Ask it before you call again.
-    #[error("it may have been done: {0}")]
+    /// The child may have processed the request, or may still do so. Retry only if the request is idempotent, or after checking the
+    /// outcome.
+    #[error("the request may have been processed: {0}")]
     InDoubt(#[from] InDoubt),
 }
 
-/// Why a child has not carried out a request.
+/// The reason why a child did not process a request.
 #[derive(Clone, Debug, Error, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Undelivered {
-    /// No child with this id is known. Start it.
+    /// No child with this id is known. Start it first.
     #[error("there is no such child")]
     NotFound,
-    /// It does not run, and either can run nowhere or did not run before the time of the call was up.
-    #[error("the child does not run: {0}")]
+    /// The child is not running. Either no node can run it, or it did not start before the call timed out.
+    #[error("the child is not running: {0}")]
     NotRunning(NotRunning),
-    /// It was not reached before the time of the call was up: it moves, or its node can't be reached. Call again.
-    #[error("the child was not reached in time: it moves, or its node can't be reached")]
+    /// The call timed out before it reached the child, because the child is moving or its node is unreachable. Retry the call.
+    #[error("timed out before reaching the child: it is moving, or its node is unreachable")]
     NotReached,
-    /// It has not begun to take requests before the time of the call was up. It is about to start or to move, so give it more time; or it
-    /// never reads its inbox, by `ctx.inbox()` and `next`.
-    #[error("the child did not take requests in time: it starts or moves, or never reads its inbox (ctx.inbox())")]
+    /// The call timed out before the child began to accept requests. If the child is starting or moving, use a longer timeout. Otherwise
+    /// check that it reads its inbox with `ctx.inbox()` and `next`.
+    #[error(
+        "timed out before the child accepted requests: it is starting or moving, or never reads its inbox (ctx.inbox())"
+    )]
     NoInbox,
-    /// Its inbox was full until the time of the call was up. Call less often, or give the child less to do.
-    #[error("the inbox of the child stayed full")]
+    /// The child's inbox was full until the call timed out. Reduce the call rate or the child's workload.
+    #[error("the child's inbox was full until the call timed out")]
     InboxFull,
-    /// It waited in the inbox until the time of the call was up. The child is busy: give it more time.
-    #[error("the child was busy and had not taken the request when the time was up")]
+    /// The call timed out while the request was queued in the inbox. The child is busy; use a longer timeout.
+    #[error("timed out in the child's inbox: the child is busy")]
     NotTaken,
-    /// The child does not know requests of this name. A later version of the service may.
-    #[error("the child does not take such requests")]
+    /// The child does not handle requests with this name. A later version of the service may.
+    #[error("the child does not handle this type of request")]
     UnknownRequest,
-    /// The child could not read the request. Its type has changed between the versions of the service.
-    #[error("the child could not read the request: {0}")]
+    /// The child could not deserialize the request, because its type changed between versions of the service.
+    #[error("the child could not deserialize the request: {0}")]
     Unreadable(Arc<str>),
-    /// The child has refused it, for this reason.
-    #[error("the child has refused: {0}")]
+    /// The child refused the request for the given reason.
+    #[error("the child refused the request: {0}")]
     Refused(Arc<str>),
-    /// The request does not serialize, or its own type could not read it back. The text names the field.
-    #[error("the request does not serialize: {0}")]
+    /// The request cannot be serialized, or its own type could not deserialize it again. The message names the field.
+    #[error("cannot serialize the request: {0}")]
     Unwritable(Arc<str>),
-    /// The request is larger than 16 MiB, or than `NodeBuilder::call_bytes_max` allows. Send it in parts.
-    #[error("the request has {bytes} bytes, and {max} are the most: send it in parts")]
+    /// The request is larger than `NodeBuilder::call_bytes_max`, 16 MiB by default. Split it into smaller requests.
+    #[error("the request is {bytes} bytes, but at most {max} are allowed: split it into smaller requests")]
     TooLarge {
-        /// How large it is.
+        /// The serialized size in bytes.
         bytes: usize,
-        /// The most.
+        /// The limit in bytes.
         max: usize,
     },
     /// The name of the request is empty or longer than 255 bytes.
-    #[error("the name of a request has 1 to 255 bytes, and not {bytes}")]
+    #[error("request name is {bytes} bytes long: it must be 1 to 255 bytes")]
     Name {
-        /// How many bytes it has.
+        /// The length in bytes.
         bytes: usize,
     },
-    /// The child runs on a node of haulout 0.1.0. Deploy a later one there.
-    #[error("{node}, where the child runs, is too old to take calls")]
+    /// The child runs on a haulout 0.1.0 node, which does not support calls. Upgrade that node.
+    #[error("the child runs on {node}, which is too old to support calls: upgrade haulout on that node")]
     NodeTooOld {
         /// The name of that node.
         node: Arc<str>,
     },
-    /// The call did not reach the supervisor.
+    /// The node cannot serve the request.
     #[error(transparent)]
     Unavailable(#[from] Unavailable),
-    /// No node has let this client in before the time of the call was up. The text names each seed, and what is wrong with it.
-    #[error("no node lets this client in: {0}")]
+    /// No node accepted this client before the call timed out. The message lists each seed and its error.
+    #[error("no node accepts this client: {0}")]
     NoNode(Arc<str>),
-    /// The id of the child can't be one. Unlike the others, this variant can't be serialized.
+    /// The child id is invalid. Unlike the other variants, this one cannot be serialized.
     #[error(transparent)]
     #[serde(skip)]
     Spec(#[from] SpecError),
 }
 
-/// Why it is not known whether a child has carried out a request.
+/// The reason why it is unknown whether a child processed a request.
 #[derive(Clone, Debug, Error, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum InDoubt {
-    /// The child has taken the request and had not replied when the time of the call was up.
-    #[error("the child had not replied when the time was up")]
+    /// The child received the request but did not reply before the call timed out.
+    #[doc(alias = "Timeout")]
+    #[error("timed out waiting for the child's reply")]
     TimeUp,
-    /// The child has dropped the request without a reply.
-    #[error("the child dropped the request without a reply")]
+    /// The child dropped the request without replying.
+    #[error("the child dropped the request without replying")]
     Dropped,
-    /// The child has panicked over the request.
-    #[error("the child panicked over the request")]
+    /// The child panicked while handling the request.
+    #[error("the child panicked while handling the request")]
     Crashed,
-    /// The stream to the node of the child has ended: that node was killed, left, or was cut off.
-    #[error("the connection to the node of the child has ended")]
+    /// The connection to the child's node was lost: that node was killed, left the cluster or became unreachable.
+    #[error("the connection to the child's node was lost")]
     Lost,
-    /// The reply came from a run of the child that is over, after one from a later run.
-    #[error("a later run of the child has replied meanwhile")]
+    /// The reply came from a superseded run of the child, after a later run had already replied to a call.
+    #[error("the reply came from a run of the child that a later run has superseded")]
     Superseded,
-    /// The reply can't be read: its type has changed between the versions of the service. The request was carried out.
-    #[error("the reply can't be read: {0}")]
+    /// The reply cannot be deserialized, because its type changed between versions of the service. The request was processed.
+    #[error("cannot deserialize the reply: {0}")]
     Unreadable(Arc<str>),
-    /// The reply is larger than the node of the child allows, or does not serialize. The request was carried out.
+    /// The reply exceeds the size limit of the child's node, or cannot be serialized. The request was processed.
     #[error("the child could not send its reply: {0}")]
     Unsent(Arc<str>),
 }

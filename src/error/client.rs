@@ -1,4 +1,4 @@
-//! Why a client has not got what it asked for, and why a child can't be watched.
+//! The errors of clients and of watches.
 
 use std::sync::Arc;
 
@@ -7,39 +7,42 @@ use thiserror::Error;
 use super::{CallError, InDoubt, SpecError, StartNodeError, Unavailable, Undelivered};
 use crate::spec::Spec;
 
-/// A client that could not connect. Nothing is left behind.
+/// The error returned when a client cannot connect. No resources are left behind.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum ConnectError {
-    /// The configuration or its keys can't be used, as they could not for a node.
+    /// The configuration or its keys are invalid, for the same reasons as for a node.
     #[error(transparent)]
     Setup(#[from] StartNodeError),
-    /// No seed has let it in. The text names each one, and what is wrong with it. If the cluster is just starting, connect again.
-    #[error("no node lets this client in: {0}")]
+    /// No seed accepted the client. The message lists each seed and its error. If the cluster is still starting, retry.
+    #[error("no node accepts this client: {0}")]
     NoNode(Arc<str>),
 }
 
-/// A start, update, terminate or listing of a client that has failed.
+/// The error returned when a client fails to start, update, terminate or list children.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ClientError {
-    /// A child with this id is live with another spec. Nothing changed. Update it, or terminate it first.
-    #[error("child is already started with another spec (kind {}): replace it with update_child, or terminate it first", existing.kind)]
+    /// A child with this id already exists with a different spec. Nothing was changed. Update the child, or terminate it first.
+    #[error(
+        "child is already started with a different spec (kind {}): replace it with update_child, or terminate it first",
+        existing.kind
+    )]
     AlreadyStarted {
-        /// The spec of the live child.
+        /// The spec of the existing child.
         existing: Box<Spec>,
     },
-    /// No child with this id is known. Nothing changed.
+    /// No child with this id is known. Nothing was changed.
     #[error("no child with this id is known")]
     NotFound,
-    /// The node has refused, because the scope or a group is full for instance. Nothing changed; the text says what to do.
-    #[error("the node has refused: {0}")]
+    /// The node refused the request, for example because the scope or a group is full. Nothing was changed. The message gives the remedy.
+    #[error("the node refused the request: {0}")]
     Refused(Arc<str>),
-    /// No node has let this client in. The text names each seed, and what is wrong with it. Ask again: the client goes on trying.
-    #[error("no node lets this client in: {0}")]
+    /// No node accepted this client. The message lists each seed and its error. The client keeps reconnecting, so retry the request.
+    #[error("no node accepts this client: {0}")]
     NoNode(Arc<str>),
-    /// The node has died or has not answered in time, and may have done what was asked. Ask again: doing it twice does no harm.
-    #[error("the node has not answered, and may have done it: ask again")]
+    /// The node died or did not answer in time, and may have executed the request. These requests are idempotent, so retry.
+    #[error("the node did not answer and may have executed the request: it is safe to retry")]
     Unanswered,
     /// The id is empty or too long.
     #[error(transparent)]
@@ -47,31 +50,31 @@ pub enum ClientError {
 }
 
 impl ClientError {
-    /// What it means if a call fails that was for the node itself.
+    /// Converts the error of a call that was addressed to the node itself.
     #[cfg_attr(not(feature = "runtime"), allow(dead_code, reason = "clients need the runtime"))]
     pub(crate) fn of(error: CallError) -> Self {
         match error {
             CallError::Undelivered(Undelivered::NoNode(why)) => ClientError::NoNode(why),
             CallError::Undelivered(Undelivered::Refused(why)) => ClientError::Refused(why),
             CallError::Undelivered(Undelivered::Unreadable(why)) | CallError::InDoubt(InDoubt::Unreadable(why)) => {
-                ClientError::Refused(format!("it has another version of haulout than this client ({why})").into())
+                ClientError::Refused(format!("it runs a different version of haulout than this client ({why})").into())
             }
             CallError::Undelivered(_) | CallError::InDoubt(_) => ClientError::Unanswered,
         }
     }
 }
 
-/// A child that can't be watched at the moment. The child itself is not affected, and the watch may be asked again.
+/// The error returned when a child cannot be watched at the moment. The child is not affected, and the watch can be polled again.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum WatchError {
     /// The id is empty or too long.
     #[error(transparent)]
     Spec(#[from] SpecError),
-    /// The node of the handle has left, or is not let into its cluster.
+    /// The handle's node has left, or has not been admitted to its cluster.
     #[error(transparent)]
     Unavailable(#[from] Unavailable),
-    /// The client of the handle has found no node for 5 s, or was refused.
+    /// The handle's client found no node for 5 s, or was refused.
     #[error(transparent)]
     Client(#[from] ClientError),
 }

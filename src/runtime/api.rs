@@ -1,4 +1,4 @@
-//! The handles and builders that users call: the node, scopes and supervisors.
+//! The public handles and builders for nodes, scopes and supervisors.
 
 pub(crate) mod apply;
 pub(crate) mod node;

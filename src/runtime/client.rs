@@ -1,4 +1,4 @@
-//! A client: uses the children of a scope from outside its cluster, through one node at a time.
+//! The client, which uses the children of a scope from outside the cluster, through one node at a time.
 
 mod dialler;
 mod handshake;
@@ -17,14 +17,14 @@ use crate::proto::{Command, Reply, ScopeId};
 use crate::spec::{ChildId, ChildSpec};
 use crate::status::ChildInfo;
 
-/// How often a listing begins anew because the client has gone to another node.
+/// The maximum number of attempts at a listing. A listing starts over when the client switches to another node.
 const LISTINGS_MAX: usize = 3;
 
-/// Calls, starts, terminates, lists and watches the children of one scope from outside its cluster. Cheap to clone.
+/// A handle to call, start, terminate, list and watch the children of one scope from outside the cluster. Cheap to clone.
 ///
-/// It is no member: it runs nothing, listens on no port, and nobody waits for it or misses it. It keeps one TCP stream to one of its seeds,
-/// which passes everything on. When that node leaves, dies or is silent for 3 s, the client goes to another seed. The stream is closed when
-/// the client and all handles from it are dropped.
+/// A client is not a member: it runs no children, listens on no port, and no node waits for it or monitors it. It keeps one TCP connection
+/// to one of its seeds, which forwards its requests. If that node leaves, dies or is silent for 3 s, the client switches to another seed.
+/// The connection closes when the client and all handles obtained from it are dropped.
 ///
 /// # Example
 /// ```no_run
@@ -50,19 +50,22 @@ pub struct Client {
 }
 
 impl Client {
-    /// Connects to a seed that has settled in this scope. Of the configuration it uses `cluster`, `seeds` and `security`, so that of
-    /// the nodes will do. Its tasks run on the tokio runtime on which this is called.
+    /// Connects to a seed that has settled in this scope.
+    ///
+    /// The client uses only `cluster`, `seeds` and `security`, so it can share the nodes' configuration. Its tasks run on the tokio runtime
+    /// from which this is called.
     ///
     /// # Errors
-    /// [`ConnectError`] when every seed was tried once; one that is silent takes 3 s and a name that does not resolve up to 6 s, beside
-    /// the others.
+    /// [`ConnectError`] after every seed was tried once. The attempts overlap: a seed that does not respond takes 3 s, and a name that does
+    /// not resolve takes up to 6 s.
     pub async fn connect(config: Config, scope: impl AsRef<str>) -> Result<Client, ConnectError> {
         let scope: Arc<str> = scope.as_ref().into();
         Ok(Client { gateway: dialler::connect(config, ScopeId::of(&scope)).await?, scope })
     }
 
-    /// A handle to call and watch a child by, as [`Supervisor::child`](crate::Supervisor::child). A call takes one hop more than that of a
-    /// node, unless the child runs on the node of the client.
+    /// Returns a handle for calling and watching a child, like [`Supervisor::child`](crate::Supervisor::child).
+    ///
+    /// A call takes one more hop than a call from a node, unless the child runs on the node to which the client is connected.
     pub fn child<I>(&self, id: I) -> ChildRef
     where
         I: TryInto<ChildId>,
@@ -71,38 +74,40 @@ impl Client {
         self.access().child(id)
     }
 
-    /// Makes one request of many children, as [`Supervisor::call_each`](crate::Supervisor::call_each).
+    /// Sends the same request to many children, like [`Supervisor::call_each`](crate::Supervisor::call_each).
     ///
     /// # Errors
-    /// As for [`which_children`](Self::which_children); no child was asked then.
+    /// The same as [`which_children`](Self::which_children), in which case no child was called.
     pub fn call_each<R: Request>(&self, request: R) -> CallEach<R, ClientError> {
         let client = self.clone();
         CallEach::new(self.access(), &request, Box::pin(async move { client.which_children().await }))
     }
 
-    /// Starts a child, as [`Supervisor::start_child`](crate::Supervisor::start_child). It resolves when two nodes have it, or the only one.
-    /// Calls wait until it runs, and a [watch](ChildRef::watch) tells when it does.
+    /// Starts a child, like [`Supervisor::start_child`](crate::Supervisor::start_child).
+    ///
+    /// Resolves when two nodes have stored the spec, or one if the scope has no other. Calls to the child wait until it is running, and a
+    /// [watch](ChildRef::watch) reports when it is.
     ///
     /// # Errors
-    /// [`ClientError::AlreadyStarted`] if the id is live with another spec; any other [`ClientError`] within 5 s.
+    /// [`ClientError::AlreadyStarted`] if the id exists with a different spec. Any other [`ClientError`] is returned within 5 s.
     pub async fn start_child(&self, spec: ChildSpec) -> Result<Started, ClientError> {
         let is_new = self.change(Change::Start(spec.id().clone(), spec.into())).await?;
         Ok(if is_new { Started::New } else { Started::Existing })
     }
 
-    /// Replaces the spec of a live child, as [`Supervisor::update_child`](crate::Supervisor::update_child).
+    /// Replaces the spec of an existing child, like [`Supervisor::update_child`](crate::Supervisor::update_child).
     ///
     /// # Errors
-    /// [`ClientError::NotFound`] if there is no such child; any other [`ClientError`] within 5 s.
+    /// [`ClientError::NotFound`] if there is no such child. Any other [`ClientError`] is returned within 5 s.
     pub async fn update_child(&self, spec: ChildSpec) -> Result<(), ClientError> {
         self.change(Change::Update(spec.id().clone(), spec.into())).await.map(drop)
     }
 
-    /// Terminates a child, as [`Supervisor::terminate_child`](crate::Supervisor::terminate_child).
+    /// Terminates a child, like [`Supervisor::terminate_child`](crate::Supervisor::terminate_child).
     ///
     /// # Errors
-    /// [`ClientError::NotFound`] if there is no such child, also if a node has terminated it and left before it could say so; any other
-    /// [`ClientError`] within 5 s.
+    /// [`ClientError::NotFound`] if there is no such child, which includes the case that a node terminated it and left before it could
+    /// reply. Any other [`ClientError`] is returned within 5 s.
     pub async fn terminate_child<I>(&self, id: I) -> Result<(), ClientError>
     where
         I: TryInto<ChildId>,
@@ -113,10 +118,10 @@ impl Client {
         self.change(Change::Terminate(id?)).await.map(drop)
     }
 
-    /// Lists all children of the scope as the node of the client knows them, ordered by id. Costs a round trip for each 512 of them.
+    /// Lists all children of the scope as known to the connected node, sorted by id. Costs one round trip per 512 children.
     ///
     /// # Errors
-    /// [`ClientError`] if one of these is not answered within 5 s.
+    /// [`ClientError`] if one of these round trips is not answered within 5 s.
     pub async fn which_children(&self) -> Result<Vec<ChildInfo>, ClientError> {
         'anew: for _ in 0..LISTINGS_MAX {
             let mut listed = self.gateway.ask(List { end: None }, CALL_TIMEOUT).await?;
@@ -133,11 +138,13 @@ impl Client {
         Err(ClientError::Unanswered)
     }
 
-    /// Replaces the keyring for the streams that are opened from now on. A client goes through the steps of
-    /// [`Node::set_keyring`](crate::Node::set_keyring) together with the nodes, which close its stream when they drop its key.
+    /// Replaces the keyring for connections that are opened from now on.
+    ///
+    /// During a key rotation, perform the steps of [`Node::set_keyring`](crate::Node::set_keyring) on clients together with the nodes. A
+    /// node closes a client's connection when it removes the key that the connection uses.
     ///
     /// # Errors
-    /// [`SetKeyringError`]; the old ring stays.
+    /// [`SetKeyringError`]. The previous keyring stays in use.
     pub async fn set_keyring(&self, keys: Vec<Key>) -> Result<(), SetKeyringError> {
         match self.access().dispatcher.command(Command::SetKeyring { keys }, None).await? {
             Reply::KeyringSet(result) => result,
@@ -145,7 +152,7 @@ impl Client {
         }
     }
 
-    /// Says whether anything was changed.
+    /// Sends a command. Returns whether it changed anything.
     async fn change(&self, change: Change) -> Result<bool, ClientError> {
         match self.gateway.ask(change, CALL_TIMEOUT).await? {
             Changed::Done { is_new } => Ok(is_new),

@@ -1,10 +1,10 @@
-//! The two forms of typed arguments in one string of bytes: postcard, then the same value with the names of its fields, then a trailer.
-//! Which types there are and how they are read is for the runtime. Here the string is only taken apart, compared and shortened.
+//! The two forms of typed arguments, stored in one byte string: the plain form (postcard), the named form (the same value with field
+//! names), and a trailer. The runtime knows the types and deserializes them. This module only splits, compares and shortens the string.
 //!
-//! Maps are sorted in the named form. If their order is part of the value, it follows that form, with a trailer of its own. Nodes of
-//! 0.1.1 take it for the end of the named form, where their reader ignores it.
+//! Maps are sorted in the named form. If their order is part of the value, the order is appended to that form with its own trailer. 0.1.1
+//! nodes treat it as the end of the named form, where their decoder ignores it.
 //!
-//! Nodes of the first release know postcard alone, and refuse bytes behind it. For them the end is cut off.
+//! 0.1.0 nodes understand only postcard and reject trailing bytes, so they receive only the plain form.
 
 use std::borrow::Cow;
 
@@ -14,51 +14,51 @@ use twox_hash::XxHash3_64;
 use super::{ChildId, ChildSpec, Spec};
 use crate::proto::wire::values::EXTENDED;
 
-/// The bytes at the end that say where postcard ends.
+/// The size of the trailer, which records where the plain form ends.
 const TRAILER_BYTES: usize = 8;
 
-/// Another one than anybody takes who hashes the same bytes.
+/// A hash seed that other code is unlikely to use for the same bytes.
 const SEED: u64 = 0x6861_756c_6f75_7431;
 
-/// The trailer behind both forms: two bytes with the length of the first one, and six of a hash over everything before. So bytes of
-/// users that only look like this are not to be expected: it takes 2⁴⁸ children to meet one.
+/// Computes the trailer that follows both forms: the length of the plain form in two bytes, and six bytes of a hash of everything before
+/// it. Raw arguments match this by accident in only one of 2⁴⁸ children.
 fn trailer(postcard_bytes: u16, forms: &[u8]) -> [u8; TRAILER_BYTES] {
     let hash = XxHash3_64::oneshot_with_seed(SEED ^ u64::from(postcard_bytes), forms);
     (hash << 16 | u64::from(postcard_bytes)).to_le_bytes()
 }
 
-/// The most that a node reads of arguments.
+/// The newest argument encoding that a node can decode.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Encoding {
-    /// Postcard: haulout 0.1.0.
+    /// Postcard only: haulout 0.1.0.
     #[default]
     Plain,
     /// Also the named form: haulout 0.1.1.
     Named,
-    /// Also the order of maps, and an extended named form.
+    /// Also the order of maps, and the extended named form.
     Exact,
 }
 
-/// The arguments of a child as they can be read. At least one form is there.
+/// The forms of a child's arguments. At least one is present.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Forms<'a> {
-    /// In postcard, or the bytes that a user gave it. `None` for a type that postcard can't bring back.
+    /// The postcard encoding, or the user's raw bytes. `None` for a type that postcard cannot round-trip.
     pub(crate) plain: Option<&'a [u8]>,
-    /// With the names of fields.
+    /// The encoding with field names.
     ///
-    /// If it is extended, one more byte follows the value: 1 if there is a `HashMap` in it.
+    /// In the extended form, one more byte follows the value: 1 if the value contains a `HashMap`.
     pub(crate) named: Option<&'a [u8]>,
-    /// The order of the maps in the named form, if it counts.
+    /// The order of the maps in the named form, if it is significant.
     pub(crate) order: Option<&'a [u8]>,
 }
 
 impl<'a> Forms<'a> {
-    /// Takes arguments apart. Costs a hash over them.
+    /// Splits arguments into their forms. Costs one hash of the arguments.
     pub(crate) fn of(args: &'a [u8]) -> Self {
         let raw = Forms { plain: Some(args), named: None, order: None };
-        let Some((forms, told)) = args.split_last_chunk::<TRAILER_BYTES>() else { return raw };
-        let postcard_bytes = u16::from_le_bytes([told[0], told[1]]);
-        if usize::from(postcard_bytes) >= forms.len() || trailer(postcard_bytes, forms) != *told {
+        let Some((forms, found)) = args.split_last_chunk::<TRAILER_BYTES>() else { return raw };
+        let postcard_bytes = u16::from_le_bytes([found[0], found[1]]);
+        if usize::from(postcard_bytes) >= forms.len() || trailer(postcard_bytes, forms) != *found {
             return raw;
         }
         let (plain, named) = forms.split_at(postcard_bytes.into());
@@ -66,22 +66,22 @@ impl<'a> Forms<'a> {
     }
 
     fn of_parts(plain: &'a [u8], named: &'a [u8]) -> Self {
-        let split = named.split_last_chunk::<TRAILER_BYTES>().and_then(|(both, told)| {
-            let order_bytes = u16::from_le_bytes([told[0], told[1]]);
+        let split = named.split_last_chunk::<TRAILER_BYTES>().and_then(|(both, found)| {
+            let order_bytes = u16::from_le_bytes([found[0], found[1]]);
             let (named, order) = both.split_at(both.len().checked_sub(order_bytes.into())?);
-            (trailer(order_bytes, order) == *told).then_some((named, Some(order)))
+            (trailer(order_bytes, order) == *found).then_some((named, Some(order)))
         });
         let (named, order) = split.unwrap_or((named, None));
         Forms { plain: Some(plain).filter(|plain| !plain.is_empty()), named: Some(named), order }
     }
 
-    /// The length of [`joined`](Self::joined).
+    /// Returns the length of [`joined`](Self::joined).
     pub(crate) fn joined_len(self) -> usize {
         let with_trailer = |part: Option<&[u8]>| part.map_or(0, |part| part.len() + TRAILER_BYTES);
         self.plain.map_or(0, <[u8]>::len) + with_trailer(self.named) + with_trailer(self.order)
     }
 
-    /// The string that [`of`](Self::of) takes apart, if it is no longer than arguments may be.
+    /// Joins the forms into one byte string. [`of`](Self::of) reverses this if the result is within the size limit for arguments.
     pub(crate) fn joined(self) -> Vec<u8> {
         let (mut args, plain) = (Vec::with_capacity(self.joined_len()), self.plain.unwrap_or_default());
         args.extend_from_slice(plain);
@@ -95,18 +95,19 @@ impl<'a> Forms<'a> {
         args
     }
 
-    /// Whether the named form is one that no released node reads.
+    /// Whether the named form is the extended one, which 0.1.0 and 0.1.1 nodes cannot decode.
     pub(crate) fn is_extended(self) -> bool {
         self.named.is_some_and(|named| named.starts_with(&EXTENDED))
     }
 
-    /// The named form, if start-up children and sets are identified by it. In the place of an extended one, released nodes have only the
-    /// plain form. That identifies them then, unless it differs from process to process.
+    /// Returns the named form if it is what identifies start-up children and sets. Instead of an extended form, 0.1.0 and 0.1.1 nodes have
+    /// only the plain form, so that is used then, unless it differs between processes.
     pub(crate) fn identifying(self) -> Option<&'a [u8]> {
         self.named.filter(|named| !self.is_extended() || self.plain.is_none() || named.ends_with(&[1]))
     }
 
-    /// What a node that knows only this encoding writes for the same value. If it would refuse the value, the forms stay as they are.
+    /// Returns what a node that supports only this encoding writes for the same value. If it would reject the value, the forms are
+    /// unchanged.
     pub(crate) fn reduced(self, to: Encoding) -> Self {
         match to {
             Encoding::Exact => self,
@@ -118,25 +119,25 @@ impl<'a> Forms<'a> {
         }
     }
 
-    /// Whether these forms have a part that those of the same arguments lack.
+    /// Whether these forms contain a part that `held`, the stored forms of the same arguments, lacks.
     pub(crate) fn adds_to(self, held: Forms<'_>) -> bool {
         let adds_order = self.order.is_some() && held.order.is_none() && self.plain == held.plain;
         adds_order || self.named.is_some() && held.named.is_none()
     }
 
-    /// Whether they are the same arguments: one form is enough, since a map may have another order in each writing of the other.
+    /// Whether both are the same arguments. One equal form is enough, because the other form may order a map differently each time.
     fn are_same(self, other: Forms<'_>) -> bool {
         let is_equal = |one: Option<&[u8]>, other: Option<&[u8]>| one.is_some() && one == other;
         is_equal(self.plain, other.plain) || is_equal(self.named, other.named)
     }
 
-    /// What is left for nodes that read no names, if that differs from what there is.
+    /// Returns the plain form for nodes that cannot decode the named one, or `None` unless both forms are present.
     pub(crate) fn shortened(self) -> Option<&'a [u8]> {
         self.named.and(self.plain)
     }
 }
 
-/// Whether two specs ask for the same. Every comparison of specs comes here. Equal ones, which is nearly all, cost no more than that.
+/// Whether two specs are equivalent. All comparisons of specs end up here. Identical specs, the usual case, take the fast path.
 fn are_same<'a>(one: &'a Spec, forms: impl FnOnce() -> Forms<'a>, other: &Spec) -> bool {
     if std::ptr::eq(one, other) || one == other {
         return true;
@@ -150,19 +151,19 @@ fn are_same<'a>(one: &'a Spec, forms: impl FnOnce() -> Forms<'a>, other: &Spec) 
 }
 
 impl Spec {
-    /// Whether this one asks for the same as another, in whichever forms the arguments of each are.
+    /// Whether this spec is equivalent to `other`, whichever forms their arguments have.
     pub(crate) fn is_same(&self, other: &Spec) -> bool {
         are_same(self, || Forms::of(&self.args), other)
     }
 
-    /// The same for nodes that know only this encoding; `None` if that changes nothing.
+    /// Returns this spec for nodes that support only the given encoding, or `None` if it would be unchanged.
     pub(crate) fn reduced(&self, to: Encoding) -> Option<Spec> {
         let forms = Forms::of(&self.args);
         let reduced = Some(forms.reduced(to)).filter(|reduced| *reduced != forms)?;
         Some(Spec { args: reduced.joined().into(), ..self.clone() })
     }
 
-    /// The same without the order of maps in the named form.
+    /// Returns this spec without the order of maps in the named form.
     pub(crate) fn without_order(&self) -> Cow<'_, Spec> {
         match Forms::of(&self.args) {
             Forms { order: None, .. } => Cow::Borrowed(self),
@@ -170,7 +171,7 @@ impl Spec {
         }
     }
 
-    /// As users see it: with the plain form alone, if there is one.
+    /// Returns this spec as users see it: with only the plain form, if there is one.
     pub(crate) fn shown(&self) -> Spec {
         let args = Forms::of(&self.args).shortened().map_or_else(|| self.args.clone(), Bytes::copy_from_slice);
         Spec { args, ..self.clone() }
@@ -178,24 +179,24 @@ impl Spec {
 }
 
 impl ChildSpec {
-    /// The spec of a child that is desired.
+    /// Creates a child spec from a spec in the desired state.
     pub(crate) fn of_desired(id: ChildId, desired: &Spec) -> Self {
         let spec = desired.shown();
         let end = if spec.args.len() < desired.args.len() { &desired.args[spec.args.len()..] } else { &[] };
         ChildSpec { id, spec, names: end.into() }
     }
 
-    /// Whether this asks for what is desired already.
+    /// Whether this spec is equivalent to the one in the desired state.
     pub(crate) fn asks_for(&self, desired: &Spec) -> bool {
         are_same(&self.spec, || self.forms(), desired)
     }
 
-    /// Whether it differs from another in nothing but its id, byte by byte.
+    /// Whether this spec is byte-for-byte equal to `other`, apart from the id.
     pub(crate) fn is_like(&self, other: &ChildSpec) -> bool {
         self.names == other.names && self.spec == other.spec
     }
 
-    /// Its arguments in both forms, if there are two.
+    /// Returns the forms of the arguments.
     pub(crate) fn forms(&self) -> Forms<'_> {
         match self.names.split_last_chunk::<TRAILER_BYTES>() {
             Some((named, _)) => Forms::of_parts(&self.spec.args, named),
@@ -203,7 +204,7 @@ impl ChildSpec {
         }
     }
 
-    /// The same as [`desired`](Self::desired) of a clone, without the copies that this would throw away.
+    /// Returns the same as [`desired`](Self::desired) on a clone, without the unnecessary copies.
     pub(crate) fn to_desired(&self, encoding: Encoding) -> Spec {
         let args = match encoding {
             Encoding::Exact if self.names.is_empty() => return self.spec.clone(),
@@ -214,7 +215,7 @@ impl ChildSpec {
         Spec { kind, args: args.into(), node_selector, ..self.spec }
     }
 
-    /// What is replicated of it among nodes that all know this encoding.
+    /// Converts this into the spec that is replicated among nodes that all support the given encoding.
     pub(crate) fn desired(self, encoding: Encoding) -> Spec {
         if encoding == Encoding::Exact && self.names.is_empty() {
             return self.spec;
@@ -223,7 +224,7 @@ impl ChildSpec {
     }
 }
 
-/// Arguments in two forms.
+/// Joins a plain and a named form.
 #[cfg(test)]
 pub(crate) fn both(plain: &[u8], named: &[u8]) -> Vec<u8> {
     Forms { plain: Some(plain), named: Some(named), order: None }.joined()
@@ -238,10 +239,10 @@ mod tests {
         ChildSpec::raw("id", "kind", args).unwrap().spec
     }
 
-    /// Goal: bytes of users are never taken for something else. Method: both forms are found, and with any byte changed, added or left out
-    /// the whole is what a user gave.
+    /// Goal: raw arguments are never mistaken for joined forms. Method: intact forms are split; with any byte changed, added or removed,
+    /// the whole string is treated as raw.
     #[test]
-    fn only_whole_forms_are_taken_apart() {
+    fn only_intact_forms_are_split() {
         let args = both(b"plain", b"named");
         assert_eq!(Forms::of(&args), Forms { plain: Some(b"plain"), named: Some(b"named"), order: None });
         assert_eq!(Forms::of(&both(b"", b"named")), Forms { plain: None, named: Some(b"named"), order: None });
@@ -256,13 +257,13 @@ mod tests {
         }
     }
 
-    /// Goal: later versions of haulout find both forms where this one put them. Method: one trailer, byte by byte.
+    /// Goal: later versions of haulout can still split arguments written by this one. Method: compare one trailer with fixed bytes.
     #[test]
-    fn the_trailer_is_what_it_was() {
+    fn the_trailer_format_is_stable() {
         assert_eq!(trailer(5, b"plainnamed"), [5, 0x00, 0x8b, 0xd6, 0x6b, 0xde, 0x99, 0xff]);
     }
 
-    /// Goal: one form in common is enough, and nothing else may differ. Method: pairs of specs, in both directions.
+    /// Goal: one equal form is enough, and no other field may differ. Method: compare pairs of specs in both directions.
     #[test]
     fn specs_are_the_same_if_either_form_of_their_arguments_is() {
         let one = spec(both(b"plain", b"named"));
@@ -278,9 +279,9 @@ mod tests {
         assert!(!spec(both(b"", b"a")).is_same(&spec(both(b"", b"b"))));
     }
 
-    /// Goal: what users see of a child can be started again with all that it had. Method: there and back.
+    /// Goal: a spec that is shown to users can be started again without losing a form. Method: a round trip.
     #[test]
-    fn what_is_desired_is_shown_without_names_and_keeps_them() {
+    fn a_shown_spec_hides_the_named_form_but_keeps_it() {
         let desired = spec(both(b"plain", b"named"));
         let shown = ChildSpec::of_desired(ChildId::new("id").unwrap(), &desired);
         assert_eq!(shown.spec().args, b"plain"[..]);

@@ -1,4 +1,4 @@
-//! Groups of children that are spread evenly: how a spec names its group.
+//! The option that puts a child into a group whose children are spread evenly.
 
 use std::collections::BTreeMap;
 
@@ -6,10 +6,10 @@ use super::options::{GROUP, INIT_FIRST, LEAVE_STAGE, option_in};
 use super::{ChildId, ChildSpec, NAME_BYTES_MAX, Spec};
 use crate::error::SpecError;
 
-/// The most children that are spread as one group. Further ones are placed as if they had none.
+/// The maximum number of children in a group. Any further children are placed as if they had no group.
 pub const GROUP_CHILDREN_MAX: usize = 256;
 
-/// The first child of a list that can't be in its group beside those before it, and why.
+/// Returns the first child in a list that conflicts with the earlier children of its group, and the error.
 pub(crate) fn misfit(children: &[ChildSpec]) -> Option<(&ChildId, SpecError)> {
     let mut groups: BTreeMap<&str, (&Spec, usize)> = BTreeMap::new();
     children.iter().find_map(|child| {
@@ -20,14 +20,14 @@ pub(crate) fn misfit(children: &[ChildSpec]) -> Option<(&ChildId, SpecError)> {
 }
 
 impl Spec {
-    /// Whether the same nodes may run both, so that they can be spread together.
+    /// Whether the same nodes may run both specs, so that they can share a group.
     pub(crate) fn fits(&self, other: &Spec) -> bool {
         let matters = |pair: &&(Box<str>, Box<str>)| ![LEAVE_STAGE, INIT_FIRST].contains(&&*pair.0);
         let [one, other_one] = [self, other].map(|spec| spec.node_selector.iter().filter(matters));
         self.kind == other.kind && one.eq(other_one)
     }
 
-    /// Why a child can't be in its group, which has this first child and so many in all.
+    /// Returns the error if this spec cannot join its group, which has `count` children beginning with `first`.
     pub(crate) fn misfit(&self, first: &Spec, count: usize) -> Option<SpecError> {
         let group = self.group()?.into();
         if !self.fits(first) {
@@ -36,12 +36,12 @@ impl Spec {
         (count >= GROUP_CHILDREN_MAX).then_some(SpecError::GroupFull { group })
     }
 
-    /// The group with which the child is spread evenly, if it has one: see [`ChildSpec::in_group`].
+    /// Returns the child's group, if it has one. See [`ChildSpec::in_group`].
     pub fn group(&self) -> Option<&str> {
         option_in(&self.node_selector, GROUP)
     }
 
-    /// What is wrong with the name of its group.
+    /// Returns the error if the group name is invalid.
     pub(super) fn group_error(&self) -> Option<SpecError> {
         let len = self.group()?.len();
         (len == 0 || len > NAME_BYTES_MAX).then_some(SpecError::GroupLength { len })
@@ -49,23 +49,23 @@ impl Spec {
 }
 
 impl ChildSpec {
-    /// Puts the child into a group of this name, whose children are spread evenly over the nodes of the scope. Default: none.
+    /// Adds the child to the named group, whose children are spread evenly over the nodes of the scope. Default: no group.
     ///
-    /// Without a group each child is placed by itself. That is fair to thousands of children, while three of them may well meet on one
-    /// node. At rest the numbers of children that two nodes have of a group differ by at most one, and nodes of other weights have more
-    /// or less of them accordingly. Meant for few and heavy children.
+    /// Groups are meant for a small number of heavy children. Without a group, each child is placed independently. That balances thousands
+    /// of children well, but three children can easily end up on the same node. In a stable cluster, the numbers of a group's children on
+    /// any two nodes of equal weight differ by at most one. Nodes with other weights get proportionally more or fewer.
     ///
-    /// - All children of a group must have the same kind and the same [`node_selector`](Self::node_selector), all or none of them
-    ///   [stay](Self::staying) where they run, and there may be 256 of them. A start or an update that would break this is refused
-    ///   ([`SpecError::GroupDiffers`], [`SpecError::GroupFull`]). To change kind or selector, update one child after the other: those
-    ///   that differ from the oldest one are placed without the group until the others have followed.
-    /// - A child that starts or ends may move others of its group, mostly one or two. So start those that belong together at
-    ///   once. `docs/placement.md` has the figures.
-    /// - A [`Temporary`](crate::Restart::Temporary) child is never moved, so the group is even only as long as none ends.
-    /// - Nodes of version 0.1.0 do not run children of groups.
+    /// - A group has at most 256 children. They must have the same kind and [`node_selector`](Self::node_selector), and either all or none
+    ///   of them must [stay](Self::staying) on their node. A start or update that violates this is refused ([`SpecError::GroupDiffers`],
+    ///   [`SpecError::GroupFull`]). To change the kind or selector, update the children one at a time: those that differ from the oldest
+    ///   child are placed without the group until the rest are updated.
+    /// - Starting or ending a child may move other children of its group, usually one or two, so start a group's children together.
+    ///   `docs/placement.md` has measurements.
+    /// - A [`Temporary`](crate::Restart::Temporary) child is never moved, so such a group stays balanced only until a child ends.
+    /// - Nodes of haulout 0.1.0 do not run children that have a group.
     ///
-    /// What it costs: whenever a child of the group or a member comes or goes, the group is placed again, which takes microseconds. The
-    /// name counts as one of the 8 labels of the node selector, and is found there under `haulout:group`.
+    /// The group is placed again whenever one of its children or a member is added or removed, which takes microseconds. The name is stored
+    /// in the node selector as `haulout:group` and counts as one of its 8 labels.
     ///
     /// ```
     /// use haulout::ChildSpec;
@@ -77,8 +77,9 @@ impl ChildSpec {
     /// ```
     ///
     /// # Errors
-    /// [`SpecError::GroupLength`] unless the name has 1 to 255 bytes, and [`SpecError::NodeSelector`] if the labels of the node selector
-    /// leave no room for it.
+    /// [`SpecError::GroupLength`] if the name is empty or longer than 255 bytes, and [`SpecError::NodeSelector`] if the node selector is
+    /// full.
+    #[doc(alias = "spread", alias = "anti_affinity")]
     pub fn in_group(self, name: impl AsRef<str>) -> Result<Self, SpecError> {
         self.with_option(GROUP, Some(name.as_ref()))
     }
@@ -92,7 +93,7 @@ mod tests {
         ChildSpec::raw("id", "kind", "").unwrap()
     }
 
-    /// Goal: a group and a node selector do not get in each other's way. Method: both, in either order, and each given twice.
+    /// Goal: a group and a node selector do not interfere. Method: set both, in either order, and set each twice.
     #[test]
     fn a_group_and_labels_are_independent() {
         let one = spec().in_group("a").unwrap().node_selector([("zone", "b")]).unwrap();
@@ -105,7 +106,7 @@ mod tests {
         assert_eq!(spec().spec().group(), None);
     }
 
-    /// Goal: what was saved comes back with its group, and is checked as if it were new. Method: there and back, and a forged name.
+    /// Goal: a saved spec keeps its group and is validated like a new one. Method: a round trip, and an invalid name.
     #[test]
     fn a_saved_spec_keeps_its_group() {
         let one = spec().in_group("a").unwrap();
@@ -114,7 +115,7 @@ mod tests {
         assert_eq!(ChildSpec::from_parts("id", forged), Err(SpecError::GroupLength { len: 0 }));
     }
 
-    /// Goal: a list with children that can't be spread together is refused. Method: one child too many, one of another kind, and neither.
+    /// Goal: a list whose children cannot share a group is refused. Method: one child too many, one of another kind, and a valid list.
     #[test]
     fn lists_are_checked() {
         let named = |n: usize| ChildSpec::raw(n.to_string(), "kind", "").unwrap().in_group("a").unwrap();
@@ -127,7 +128,7 @@ mod tests {
         assert_eq!(misfit(&list), Some((&list[1].id, differs)));
     }
 
-    /// Goal: names are checked like other names, and so is the room for them.
+    /// Goal: the length of a group name is validated, and the name counts as a label.
     #[test]
     fn names_are_checked() {
         for len in [0, NAME_BYTES_MAX + 1] {

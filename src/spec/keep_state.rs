@@ -3,26 +3,26 @@
 use super::{ChildSpec, Spec};
 use crate::error::SpecError;
 
-/// Its name among the options that share one pair of the node selector.
+/// The name of this option in the shared `haulout:options` label.
 pub(crate) const KEEP_STATE: &str = "keep-state";
 
 impl Spec {
-    /// Whether the child keeps its state across updates: see [`ChildSpec::keep_state`].
+    /// Whether the child keeps its state across updates. See [`ChildSpec::keep_state`].
     pub fn keeps_state(&self) -> bool {
         self.shared_options().any(|option| option == KEEP_STATE)
     }
 }
 
 impl ChildSpec {
-    /// Keeps the state that the child hands over when its spec is replaced, by `update_child`, `or_update` or `apply`. Default: the first
-    /// run of the new spec begins without state.
+    /// Keeps the child's handed-over state when `update_child`, `or_update` or `apply` replaces its spec. Default: the first run with the
+    /// new spec starts without state.
     ///
-    /// - The state is kept if the old or the new spec has this option, so a rollback keeps it too. To begin anew, terminate the child and
-    ///   start it again.
-    /// - Start-up children need no option: they keep their state when their list changes.
-    /// - Nodes of versions 0.1.0 and 0.1.1 do not run such children.
+    /// - The state is kept if either the old or the new spec has this option, so it also survives a rollback. To discard it, terminate the
+    ///   child and start it again.
+    /// - Start-up children do not need this option: they always keep their state when their list changes.
+    /// - Nodes of haulout 0.1.0 and 0.1.1 do not run children with this option.
     ///
-    /// It takes one of the 8 labels of the node selector, `haulout:options`.
+    /// The option is stored in the node selector under `haulout:options`, which counts as one of its 8 labels.
     ///
     /// ```
     /// use haulout::ChildSpec;
@@ -33,7 +33,7 @@ impl ChildSpec {
     /// ```
     ///
     /// # Errors
-    /// [`SpecError::NodeSelector`] if the labels of the node selector leave no room for it.
+    /// [`SpecError::NodeSelector`] if the node selector is full.
     pub fn keep_state(self) -> Result<Self, SpecError> {
         self.with_shared_option(KEEP_STATE)
     }

@@ -1,4 +1,4 @@
-//! Children that wait for their node when it is gone: how a spec says for how long.
+//! The option that makes a child wait for its node to return.
 
 use std::time::Duration;
 
@@ -6,17 +6,18 @@ use super::options::{NODE_WAIT, option_in};
 use super::{ChildSpec, Restart, Spec};
 use crate::error::SpecError;
 
-/// The longest time for which a child can wait for its node. A node that stays away for longer was taken away rather than restarted, and
-/// members have to remember it until nobody waits any more.
+/// The maximum time that a child can wait for its node: one hour.
+///
+/// A node that is away for longer was removed rather than restarted, and members must remember it for as long as a child is waiting.
 pub const NODE_WAIT_MAX: Duration = Duration::from_secs(3600);
 
-/// The time that a text names, written as this node would write it: equal times have to be equal specs.
+/// Parses a wait time. Only the canonical form is accepted, so that equal times give equal specs.
 fn read(text: &str) -> Option<Duration> {
     let millis = text.parse().ok().filter(|millis: &u64| millis.to_string() == text)?;
     Some(Duration::from_millis(millis)).filter(|wait| !wait.is_zero() && *wait <= NODE_WAIT_MAX)
 }
 
-/// Why the value of the option can't be one, if so.
+/// Returns the error if the option is invalid for this spec.
 pub(super) fn node_wait_error(spec: &Spec) -> Option<SpecError> {
     let text = option_in(&spec.node_selector, NODE_WAIT)?;
     match spec.group() {
@@ -27,13 +28,12 @@ pub(super) fn node_wait_error(spec: &Spec) -> Option<SpecError> {
 }
 
 impl Spec {
-    /// How long the child waits for its node when that is gone, if it does: see [`ChildSpec::wait_for_node`].
+    /// Returns how long the child waits for its node to return, or `None` if it does not wait. See [`ChildSpec::wait_for_node`].
     pub fn waits_for_node(&self) -> Option<Duration> {
         option_in(&self.node_selector, NODE_WAIT).and_then(read)
     }
 
-    /// The same for a child that this makes a difference to: what has no second run waits for none, and what is spread with a group has no
-    /// node of its own.
+    /// Returns the effective wait time. A Temporary child has no second run and a child in a group has no fixed node, so neither waits.
     pub(crate) fn node_wait(&self) -> Option<Duration> {
         let wait = self.waits_for_node()?;
         (self.restart != Restart::Temporary && self.group().is_none()).then_some(wait)
@@ -41,24 +41,25 @@ impl Spec {
 }
 
 impl ChildSpec {
-    /// Has the child wait for its node when that leaves or crashes, for so long at most. Default: it starts on another node at once, and
-    /// moves back when the first one is there again.
+    /// Makes the child wait up to `wait_max` for its node to return after that node leaves or crashes. Default: the child starts on another
+    /// node immediately, and moves back when its node returns.
     ///
-    /// For nodes whose names come back, as those of a Kubernetes StatefulSet, and children that can be down for a while better than they can
-    /// move twice. The time counts from when the other members know that the node is gone. If a node of the same name joins within it, with
-    /// whichever address, it starts the child. Otherwise the child starts elsewhere.
+    /// Use this if node names survive restarts, as in a Kubernetes StatefulSet, and a short downtime costs less than moving twice. The wait
+    /// begins when the other members learn that the node is gone. If a node with the same name joins in time, at any address, it starts the
+    /// child. Otherwise the child starts elsewhere.
     ///
-    /// - **While it waits, the child runs nowhere,** also after a crash. So choose little more than a restart of your service takes.
-    /// - Where names do not come back, it waits in vain whenever its node leaves.
-    /// - `Supervisor::why_not_running` and listings name the node for which a child waits.
-    /// - It waits no longer once it was updated, or when the node is back and can't run it any more.
-    /// - It waits only for a node to which placement would assign it again. One that [stayed](Self::staying) elsewhere starts at once.
-    /// - It belongs to nodes by their names: in a deployment no other one takes it over with the place of an older node.
-    /// - A node that joins while the other one is leaving may not know that yet, and starts the child.
-    /// - A [`Temporary`](crate::Restart::Temporary) child waits for nothing, since it never starts again.
-    /// - Nodes of version 0.1.0 do not run such children.
+    /// - **The child does not run while it waits,** even after a crash. Choose a time only slightly longer than a restart of your service.
+    /// - If node names are not reused, the child waits for the full time whenever its node leaves.
+    /// - `Supervisor::why_not_running` and listings show which node a child is waiting for.
+    /// - The wait ends when the child is updated, or when the node returns and can no longer run it.
+    /// - The child waits only for a node to which placement would assign it again. A child that [stayed](Self::staying) on another node
+    ///   starts immediately.
+    /// - The child is tied to the node's name: in a rolling update, a new node that replaces an older one does not take it over.
+    /// - A node that joins while the child's node is leaving may not know about the wait yet, and then starts the child.
+    /// - A [`Temporary`](crate::Restart::Temporary) child never waits, because it is never restarted.
+    /// - Nodes of haulout 0.1.0 do not run children with this option.
     ///
-    /// It counts as one of the 8 labels of the node selector, and is found there under `haulout:node-wait`, in milliseconds.
+    /// The time is stored in the node selector as `haulout:node-wait`, in milliseconds, and counts as one of its 8 labels.
     ///
     /// ```
     /// use std::time::Duration;
@@ -70,8 +71,8 @@ impl ChildSpec {
     /// ```
     ///
     /// # Errors
-    /// [`SpecError::NodeWait`] for less than a millisecond or more than an hour, [`SpecError::NodeWaitInGroup`] for a child of a
-    /// [group](Self::in_group), and [`SpecError::NodeSelector`] if the labels of the node selector leave no room for it.
+    /// [`SpecError::NodeWait`] if `wait_max` is less than 1 ms or more than an hour, [`SpecError::NodeWaitInGroup`] if the child is in a
+    /// [group](Self::in_group), and [`SpecError::NodeSelector`] if the node selector is full.
     pub fn wait_for_node(self, wait_max: Duration) -> Result<Self, SpecError> {
         self.with_option(NODE_WAIT, Some(&wait_max.as_millis().to_string()))
     }
@@ -85,8 +86,7 @@ mod tests {
         ChildSpec::raw("id", "kind", "").unwrap()
     }
 
-    /// Goal: times come back as they were given, and those that make no sense are refused with the reason. Method: the first and the last that
-    /// can be, and their neighbours.
+    /// Goal: valid times are preserved, and invalid ones are refused with the reason. Method: both ends of the range, and their neighbours.
     #[test]
     fn times_are_kept_or_refused() {
         let millis = Duration::from_millis;
@@ -102,7 +102,7 @@ mod tests {
         assert_eq!(spec().spec().waits_for_node(), None);
     }
 
-    /// Goal: a child of a group can't wait, in whichever order the two are asked for, and what another version may send harms nobody.
+    /// Goal: a group and a wait exclude each other in either order, and invalid values from another version are harmless.
     #[test]
     fn a_child_of_a_group_does_not_wait() {
         let refused = SpecError::NodeWaitInGroup { group: "a".into() };

@@ -1,6 +1,6 @@
-//! Options of a child that travel among the labels of its node selector, because nodes of the first release know no other field for them.
+//! Child options. They are stored as reserved labels of the node selector, because the 0.1.0 wire format has no other field for them.
 //!
-//! Members have no such labels, so those nodes run no child with an option, and pass its record on as it is.
+//! No member has such labels, so 0.1.0 nodes never run a child with an option, and forward its record unchanged.
 
 use std::collections::BTreeSet;
 
@@ -11,70 +11,69 @@ use crate::error::SpecError;
 
 /// The name of the group with which the child is spread evenly.
 pub(super) const GROUP: &str = "haulout:group";
-/// The stage at which a leaving node gives the child away.
+/// The stage in which a leaving node moves the child.
 pub(super) const LEAVE_STAGE: &str = "haulout:leave-stage";
-/// Whether the child stays where it runs; its value is empty.
+/// Present if the child stays on its node. The value is empty.
 const STAYS: &str = "haulout:stays";
-/// Whether `init` runs on the new node before the old one stops the child; its value is empty.
+/// Present if `init` runs on the new node before the old node stops the child. The value is empty.
 pub(super) const INIT_FIRST: &str = "haulout:init-first";
-/// For how many milliseconds the child waits for its node when that is gone.
+/// How many milliseconds the child waits for its node to return.
 pub(super) const NODE_WAIT: &str = "haulout:node-wait";
 
-/// All options after 0.1.1, in order and separated by commas, because released nodes allow only 8 pairs.
+/// All options added after 0.1.1, sorted and separated by commas. They share one label because 0.1.0 and 0.1.1 allow only 8.
 const SHARED: &str = "haulout:options";
 
-/// Every reserved pair that this revision knows. What it does not know is a label for it, which no member has.
+/// The reserved labels that this version knows. An unknown one is treated as an ordinary label, which no member has.
 const ALL: [&str; 6] = [GROUP, LEAVE_STAGE, STAYS, INIT_FIRST, NODE_WAIT, SHARED];
 
 type Pair = (Box<str>, Box<str>);
 
-/// Whether a pair of a node selector asks for a label that members have.
+/// Whether a pair of a node selector is an ordinary label rather than an option.
 pub(super) fn is_label((name, _): &&Pair) -> bool {
     !ALL.contains(&&**name)
 }
 
-/// What a node selector says of an option.
+/// Returns the value of an option in a node selector.
 pub(super) fn option_in<'a>(selector: &'a NodeSelector, name: &str) -> Option<&'a str> {
     selector.iter().find(|(option, _)| **option == *name).map(|(_, value)| &**value)
 }
 
 impl Spec {
-    /// Whether it has options that nodes of the first release do not know.
+    /// Whether the spec has options, which 0.1.0 nodes do not support.
     pub(crate) fn has_options(&self) -> bool {
         self.node_selector.iter().any(|pair| !is_label(&pair))
     }
 
-    /// Its options that came after 0.1.1. A later revision may have written some that this one does not know.
+    /// Returns the options added after 0.1.1. They may include unknown ones that a later version wrote.
     pub(crate) fn shared_options(&self) -> impl Iterator<Item = &str> {
         option_in(&self.node_selector, SHARED).into_iter().flat_map(|options| options.split(','))
     }
 
-    /// Whether the child stays where it runs, whoever joins: see [`ChildSpec::staying`].
+    /// Whether the child stays on its node when other nodes join. See [`ChildSpec::staying`].
     pub fn stays(&self) -> bool {
         option_in(&self.node_selector, STAYS).is_some()
     }
 
-    /// Whether its `init` runs first when the child moves: see [`ChildSpec::init_first`].
+    /// Whether the child's `init` runs on the new node before the child moves. See [`ChildSpec::init_first`].
     pub fn inits_first(&self) -> bool {
         option_in(&self.node_selector, INIT_FIRST).is_some()
     }
 }
 
 impl ChildSpec {
-    /// Has the child stay where it runs until its node leaves, dies or can't run it any more. Default: it moves when a node joins to which
-    /// placement assigns it.
+    /// Keeps the child on its node until that node leaves, dies or can no longer run it. Default: the child moves when a node joins to
+    /// which placement assigns it.
     ///
-    /// For children that are costly to interrupt: a long computation, a cache that takes minutes to fill, a session with thousands of
-    /// clients. What it costs: after nodes have come and gone, such children are not spread evenly any more, until they end or their nodes
-    /// leave. A node that joins gets those that start from then on.
+    /// Use this for children that are expensive to interrupt, such as a long computation, a cache that takes minutes to fill, or a session
+    /// with thousands of clients. The cost is balance: after nodes have joined and left, such children remain unevenly spread until they
+    /// end or their nodes leave. A new node gets only its share of those that start after it has joined.
     ///
-    /// - [`ChildInfo::stays`](crate::ChildInfo::stays) shows in listings which children do.
-    /// - A child that crashes is started again on the same node. One that has to [wait](crate::ChildState::Backoff) for its next start
-    ///   moves as any other.
-    /// - If both sides of a split run it, one of the two runs ends when the split heals.
-    /// - Nodes of version 0.1.0 do not run such children.
+    /// - [`ChildInfo::stays`](crate::ChildInfo::stays) shows the option in listings.
+    /// - A child that crashes is restarted on the same node. A child in [backoff](crate::ChildState::Backoff) moves like any other.
+    /// - If both sides of a network partition run the child, one of the two runs is stopped when the partition heals.
+    /// - Nodes of haulout 0.1.0 do not run children with this option.
     ///
-    /// It counts as one of the 8 labels of the node selector, and is found there under `haulout:stays`.
+    /// The option is stored in the node selector as `haulout:stays` and counts as one of its 8 labels.
     ///
     /// ```
     /// use haulout::ChildSpec;
@@ -85,26 +84,27 @@ impl ChildSpec {
     /// ```
     ///
     /// # Errors
-    /// [`SpecError::NodeSelector`] if the labels of the node selector leave no room for it.
+    /// [`SpecError::NodeSelector`] if the node selector is full.
+    #[doc(alias = "sticky", alias = "pinned")]
     pub fn staying(self) -> Result<Self, SpecError> {
         self.with_option(STAYS, Some(""))
     }
 
-    /// When the child moves, runs its `init` on the new node first, and only then stops it on the old one. Default: it
-    /// is stopped first, and is down while `init` runs.
+    /// When the child moves, runs its `init` on the new node before stopping it on the old one. Default: the child is stopped first, and is
+    /// down while `init` runs.
     ///
-    /// For children whose `init` is slow and harmless to do twice, as one that loads a model or warms a cache. It must not take what the old
-    /// run still needs: a lock, a port, a place in a queue. Take those in `run`, which begins only when the old run has
-    /// ended.
+    /// Use this if `init` is slow and safe to run twice, for example if it loads a model or warms a cache. `init` must not acquire anything
+    /// that the old run still needs, such as a lock, a port or a position in a queue. Acquire those in `run`, which begins only after the
+    /// old run has ended.
     ///
-    /// - In `init` the epoch is not final, `start_reason` says that the
-    ///   child moves, and nothing is inherited yet. In `run` all three are as they should be.
-    /// - If `init` fails, the child goes on where it runs.
-    /// - A run that is prepared may be dropped, if another node joins meanwhile for instance.
-    /// - Children that nobody runs are started as ever, also after a crash.
-    /// - Nodes of version 0.1.0 do not run such children.
+    /// - During `init`, the epoch is not final, `start_reason` reports a move, and `inherited` returns no state yet. In `run`, all three
+    ///   have their final values.
+    /// - If `init` fails, the child keeps running on the old node.
+    /// - A prepared run may be discarded, for example if another node joins in the meantime.
+    /// - A child that is not running anywhere, for example after a crash, starts as usual.
+    /// - Nodes of haulout 0.1.0 do not run children with this option.
     ///
-    /// It counts as one of the 8 labels of the node selector, and is found there under `haulout:init-first`.
+    /// The option is stored in the node selector as `haulout:init-first` and counts as one of its 8 labels.
     ///
     /// ```
     /// use haulout::ChildSpec;
@@ -115,12 +115,13 @@ impl ChildSpec {
     /// ```
     ///
     /// # Errors
-    /// [`SpecError::NodeSelector`] if the labels of the node selector leave no room for it.
+    /// [`SpecError::NodeSelector`] if the node selector is full.
+    #[doc(alias = "prewarm", alias = "warm_up")]
     pub fn init_first(self) -> Result<Self, SpecError> {
         self.with_option(INIT_FIRST, Some(""))
     }
 
-    /// Sets an option, or takes it away.
+    /// Sets an option, or removes it if `value` is `None`.
     pub(super) fn with_option(mut self, name: &str, value: Option<&str>) -> Result<Self, SpecError> {
         let others = self.spec.node_selector.iter().filter(|(other, _)| **other != *name).cloned();
         let mut selector: Vec<_> = others.chain(value.map(|value| (name.into(), value.into()))).collect();
@@ -129,21 +130,21 @@ impl ChildSpec {
         self.checked()
     }
 
-    /// Sets one of the options that share a pair.
+    /// Sets one of the options that share a label.
     pub(super) fn with_shared_option(self, option: &str) -> Result<Self, SpecError> {
         let options: BTreeSet<&str> = self.spec.shared_options().chain([option]).collect();
         let value = Vec::from_iter(options).join(",");
         self.with_option(SHARED, Some(&value))
     }
 
-    /// Checks what its node selector holds.
+    /// Validates the node selector and the options in it.
     pub(super) fn checked(self) -> Result<Self, SpecError> {
         let error = self.spec.group_error().or_else(|| stage_error(&self.spec)).or_else(|| node_wait_error(&self.spec));
         let error = error.or_else(|| selector_error(&self.spec.node_selector));
         error.map_or(Ok(self), Err)
     }
 
-    /// The options that it has already, as pairs for another node selector.
+    /// Returns the options that are set, so that a new node selector can keep them.
     pub(super) fn options(&self) -> impl Iterator<Item = Pair> {
         self.spec.node_selector.iter().filter(|pair| !is_label(pair)).cloned()
     }
@@ -157,7 +158,7 @@ mod tests {
         ChildSpec::raw("id", "kind", "").unwrap()
     }
 
-    /// Goal: options and labels do not get in each other's way. Method: all of them, in two orders; what is saved comes back.
+    /// Goal: options and labels do not interfere. Method: set them in two orders, and round-trip the spec.
     #[test]
     fn options_and_labels_are_independent() {
         let one = spec().staying().unwrap().in_group("a").unwrap().node_selector([("zone", "b")]).unwrap();
@@ -170,7 +171,7 @@ mod tests {
         assert!(!plain.spec().stays() && !plain.spec().has_options());
     }
 
-    /// Goal: an option for which there is no room is refused. Method: as many labels as there may be.
+    /// Goal: an option is refused if the node selector is full. Method: the maximum number of labels.
     #[test]
     fn options_need_room() {
         let labels = |count: usize| spec().node_selector((0..count).map(|n| (n.to_string(), ""))).unwrap();

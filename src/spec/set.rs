@@ -1,4 +1,4 @@
-//! A set of children that a user wants to run under one name, and nothing else beside them.
+//! A named set of children, which `Supervisor::apply` makes the only children under that name.
 
 use std::fmt;
 
@@ -8,34 +8,33 @@ use super::sort::order_by_id;
 use super::{ChildId, ChildSpec, NAME_BYTES_MAX, misfit};
 use crate::error::ApplyError;
 
-/// What ends the name of a set in the ids of its children.
+/// Separates the set name from the rest of a child's id.
 const END_OF_NAME: u8 = b'/';
 
-/// Which list of a set is meant.
+/// Identifies one version of a set's list of children.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Revision {
-    /// As the user counts. The highest one counts.
+    /// The user's revision number. The highest one wins.
     pub number: u64,
-    /// A hash over the list.
+    /// A hash of the list.
     pub digest: u64,
 }
 
-/// The children of a set, checked.
+/// The validated children of a set.
 #[derive(Clone, Debug)]
 pub struct ChildSet {
     mark: ChildId,
     revision: Revision,
     children: Vec<ChildSpec>,
-    /// Their places in the order of their ids.
+    /// The indices of `children`, sorted by id.
     order: Vec<u32>,
 }
 
 impl ChildSet {
-    /// Checks the children of a set. Costs a sort, and a hash over each spec.
+    /// Validates the children of a set. Costs a sort, and a hash of each spec.
     ///
     /// # Errors
-    /// [`ApplyError`] for a name that can't be one, a child outside of the set, an id that is there twice, and a group that
-    /// can't be spread.
+    /// [`ApplyError`] for an invalid name, a child outside the set, a duplicate id, or a conflict within a group.
     pub fn new(name: &str, revision: u64, children: impl IntoIterator<Item = ChildSpec>) -> Result<Self, ApplyError> {
         let bytes = [name.as_bytes(), &[END_OF_NAME]].concat();
         let is_name = !name.is_empty() && !name.as_bytes().contains(&END_OF_NAME) && bytes.len() < NAME_BYTES_MAX;
@@ -57,29 +56,29 @@ impl ChildSet {
         Ok(ChildSet { mark, revision: Revision { number: revision, digest }, children, order })
     }
 
-    /// The id under which the revision of the set is kept. No child of it can have this one.
+    /// Returns the id under which the set's revision is stored. No child of the set can have this id.
     pub fn mark(&self) -> &ChildId {
         &self.mark
     }
 
-    /// Which list this is.
+    /// Returns the revision of this list.
     pub fn revision(&self) -> Revision {
         self.revision
     }
 
-    /// The children, as they were given.
+    /// Returns the children in the order in which they were given.
     pub fn children(&self) -> &[ChildSpec] {
         &self.children
     }
 
-    /// Whether a child runs under the name of the set, and is not listed.
+    /// Whether `id` has the set's prefix but is not in the list.
     pub fn lacks(&self, id: &ChildId) -> bool {
         is_under(&self.mark, id)
             && self.order.binary_search_by(|place| self.children[*place as usize].id.cmp(id)).is_err()
     }
 }
 
-/// Its name, its revision and how many children it has.
+/// Shows the name, the revision and the number of children.
 impl fmt::Display for ChildSet {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "revision {} of {} with {} children", self.revision.number, self.mark, self.children.len())
@@ -90,7 +89,7 @@ fn is_under(mark: &ChildId, id: &ChildId) -> bool {
     id.as_bytes().len() > mark.as_bytes().len() && id.as_bytes().starts_with(mark.as_bytes())
 }
 
-/// A hash over a child, with the form of its arguments that is the same in each process.
+/// Hashes a child, using the form of its arguments that is the same in every process.
 fn digest(child: &ChildSpec, scratch: &mut Vec<u8>) -> u64 {
     let spec = &child.spec;
     let policies = (&spec.kind, spec.restart, spec.shutdown, spec.max_restarts, spec.max_restart_window);
@@ -98,11 +97,11 @@ fn digest(child: &ChildSpec, scratch: &mut Vec<u8>) -> u64 {
     let args = forms.identifying().or(forms.plain).unwrap_or_default();
     scratch.clear();
     let encoded = postcard::to_io(&(&child.id, policies, &spec.node_selector, args), &mut *scratch);
-    debug_assert!(encoded.is_ok(), "a spec can't fail to be encoded");
+    debug_assert!(encoded.is_ok(), "encoding a spec cannot fail");
     XxHash3_64::oneshot(scratch)
 }
 
-/// What `Supervisor::apply` did, as numbers of children.
+/// The result of `Supervisor::apply`: how many children it started, updated, terminated and left unchanged.
 ///
 /// ```
 /// let applied = haulout::Applied::default();
@@ -111,13 +110,13 @@ fn digest(child: &ChildSpec, scratch: &mut Vec<u8>) -> u64 {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Applied {
-    /// Those that are new.
+    /// The number of new children.
     pub started: usize,
-    /// Those that were live with another spec, which was replaced.
+    /// The number of existing children whose spec was replaced.
     pub updated: usize,
-    /// Those that were live and not listed.
+    /// The number of existing children that were not in the list.
     pub terminated: usize,
-    /// Those that were live with an equal spec.
+    /// The number of existing children that already had an equal spec.
     pub unchanged: usize,
 }
 
@@ -137,7 +136,7 @@ mod tests {
         ChildSpec::raw(id, "kind", "").unwrap()
     }
 
-    /// Goal: what can't be meant is refused by name. Method: names, ids outside of the set, and one twice.
+    /// Goal: an invalid set is refused with a specific error. Method: invalid names, ids outside the set, and a duplicate id.
     #[test]
     fn sets_are_checked() {
         for name in ["", "a/b", "/", &"x".repeat(254)] {
@@ -153,15 +152,15 @@ mod tests {
         assert_eq!(twice, Err(ApplyError::DuplicateChild { id: ChildId::new("a/1").unwrap() }));
     }
 
-    /// Goal: a set knows what it lacks, and nothing outside of it.
+    /// Goal: `lacks` is true only for unlisted ids inside the set.
     #[test]
-    fn what_is_not_listed_is_lacking() {
+    fn a_set_lacks_only_unlisted_ids_with_its_prefix() {
         let set = ChildSet::new("a", 1, ["a/1", "a/3"].map(child)).unwrap();
         let lacks = |id| set.lacks(&ChildId::new(id).unwrap());
         assert!(lacks("a/2") && lacks("a/1/2") && !lacks("a/1") && !lacks("a/") && !lacks("ab/2") && !lacks("b"));
     }
 
-    /// Goal: one list has one digest, in whichever order it is given and each process writes a map; another list has another one.
+    /// Goal: the digest does not depend on the order of the children or of map entries, and different lists have different digests.
     #[test]
     fn equal_lists_have_equal_digests() {
         let digest = |children: Vec<ChildSpec>| ChildSet::new("a", 1, children).unwrap().revision().digest;

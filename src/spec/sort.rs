@@ -1,20 +1,20 @@
-//! Puts long lists of large things in the order of their ids, without a second list of them.
+//! Sorts long lists of large items by child id, without copying the list.
 
 use super::ChildId;
 
-/// What is sorted are numbers of so many bytes of an id, and its place in the list in the remaining bits.
-const LEAD_BYTES: usize = 12;
-const PLACE_BITS: usize = 128 - 8 * LEAD_BYTES;
-/// About as many reads of memory as a processor has under way.
+/// A sort key is a `u128`: this many bytes of the id, followed by the item's index in the remaining bits.
+const KEY_BYTES: usize = 12;
+const INDEX_BITS: usize = 128 - 8 * KEY_BYTES;
+/// Roughly the number of memory reads that a processor can have in flight.
 const SWAPS_AT_ONCE: usize = 24;
 
-/// The places of a list in the order of its ids, and apart from them those whose id comes again later in the list.
+/// Returns the indices of a list sorted by id, and separately the indices of items whose id occurs again later in the list.
 pub(super) fn order_by_id<T>(list: &[T], id: impl Fn(&T) -> &ChildId) -> (Vec<u32>, Vec<u32>) {
     let Some(first) = list.first().map(|first| id(first).as_bytes()) else { return Default::default() };
     let shared = list.iter().fold(first.len(), |shared, one| {
         first[..shared].iter().zip(id(one).as_bytes()).take_while(|(one, other)| one == other).count()
     });
-    // The bytes behind what all share nearly always decide. Here they lie side by side, as numbers.
+    // The bytes after the common prefix almost always decide the order. As contiguous integers, they sort quickly.
     let lead = |one: &T| {
         let bytes = id(one).as_bytes()[shared..].iter().take(LEAD_BYTES).zip((0..16).rev());
         bytes.fold(0, |lead, (byte, at)| lead | u128::from(*byte) << (8 * at))
@@ -33,7 +33,7 @@ pub(super) fn order_by_id<T>(list: &[T], id: impl Fn(&T) -> &ChildId) -> (Vec<u3
     (places, repeated)
 }
 
-/// Sorts by id. Of those with one id the last one stays.
+/// Sorts by id. Of items with the same id, the last one is kept.
 pub(crate) fn sort_by_id<T>(list: &mut Vec<T>, id: impl Fn(&T) -> &ChildId) {
     let (mut places, repeated) = order_by_id(list, &id);
     let len = places.len();
@@ -54,7 +54,7 @@ pub(crate) fn sort_by_id<T>(list: &mut Vec<T>, id: impl Fn(&T) -> &ChildId) {
     list.truncate(len);
 }
 
-/// All are read first, so that they wait for memory together.
+/// Performs the swaps. All items are read first, so that their cache misses overlap.
 fn swap_all<T>(list: &mut [T], swaps: &mut Vec<(usize, usize)>, id: impl Fn(&T) -> &ChildId) {
     for (_, from) in swaps.iter() {
         std::hint::black_box(id(&list[*from]).as_bytes().len());
@@ -67,8 +67,8 @@ mod tests {
     use super::*;
     use crate::proto::base::hash::fmix64;
 
-    /// Goal: the order is that of a plain sort. Method: lists of ids of two bytes, one of them 0, so that many are equal, begin alike
-    /// for longer than a lead, or differ only in length; behind beginnings of any length that all share.
+    /// Goal: the order is that of a plain sort. Method: ids made of the bytes 0 and 1, so that many are equal, match for longer than a sort
+    /// key or differ only in length, after common prefixes of varying length.
     #[test]
     fn the_order_is_that_of_a_plain_sort() {
         for len in 0..200 {

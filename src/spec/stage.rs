@@ -1,44 +1,43 @@
-//! The order in which a leaving node gives its children away: how a spec names its place in it.
+//! The option that sets the order in which a leaving node drains its children.
 
 use super::options::{LEAVE_STAGE, option_in};
 use super::{ChildSpec, Spec};
 use crate::error::SpecError;
 
-/// The stage that a text names, written as this node would write it: equal stages have to be equal specs.
+/// Parses a stage. Only the canonical form is accepted, so that equal stages give equal specs.
 fn read(text: &str) -> Option<i8> {
     text.parse().ok().filter(|stage: &i8| *stage != 0 && stage.to_string() == text)
 }
 
-/// Why the value of the option can't be one, if so.
+/// Returns the error if the option's value is invalid.
 pub(super) fn stage_error(spec: &Spec) -> Option<SpecError> {
     let text = option_in(&spec.node_selector, LEAVE_STAGE).filter(|text| read(text).is_none())?;
     Some(SpecError::LeaveStage { text: text.into() })
 }
 
 impl Spec {
-    /// The stage at which a leaving node gives the child away, 0 unless it has another one: see [`ChildSpec::leave_stage`].
+    /// Returns the stage in which a leaving node moves the child, 0 by default. See [`ChildSpec::leave_stage`].
     pub fn leave_stage(&self) -> i8 {
         option_in(&self.node_selector, LEAVE_STAGE).and_then(read).unwrap_or(0)
     }
 }
 
 impl ChildSpec {
-    /// Sets at which stage a node that leaves (`Node::leave`) gives the child away: the lowest stage first, and 0 for all that
-    /// have no other one. Default: 0.
+    /// Sets the stage in which a leaving node (`Node::leave`) moves the child to another node. Lower stages move first. Default: 0.
     ///
-    /// For children that need others on their node, such as consumers that write through one connection: with -1 they go before it,
-    /// or with 1 it goes after them. A stage begins when all children of the stages before have ended on the leaving node and run
-    /// elsewhere, or were stopped because no other node can run them. Until then its own children go on as if nothing had happened.
+    /// Use this for children that depend on others on their node. For example, if consumers write through one shared writer, give the
+    /// consumers stage -1 or the writer stage 1. A stage begins once every child of the earlier stages has ended on the leaving node and
+    /// either runs elsewhere or was stopped because no other node can run it. Until then, the children of that stage keep running normally.
     ///
-    /// - The order is that of all children of the leaving node, whatever their scopes. Starts, failovers, and moves to a node that joins
-    ///   have no order.
-    /// - Each stage may hold up the next ones for its equal share of the time that is left of `leave_timeout`: with two stages and the
-    ///   default of 10 s that is 5 s. So a child that does not end, or starts nowhere else, does not keep the others.
-    /// - When `leave_timeout` is over, all that still run are told to stop at once.
-    /// - Nodes of version 0.1.0 do not run children of a stage other than 0.
+    /// - The order applies to all children of the leaving node, across scopes. Starts, failovers and moves to a joining node are not
+    ///   ordered.
+    /// - Each stage may delay the following ones by an equal share of the remaining `leave_timeout`: 5 s with two stages and the default of
+    ///   10 s. So a child that does not stop, or does not start elsewhere, cannot block the others.
+    /// - When `leave_timeout` expires, all remaining children receive the stop signal at once.
+    /// - Nodes of haulout 0.1.0 do not run children with a stage other than 0.
     ///
-    /// What it costs: some milliseconds for each stage of a leave, and nothing where all children of a node have the same. A stage
-    /// other than 0 counts as one of the 8 labels of the node selector, and is found there under `haulout:leave-stage`.
+    /// Each stage adds a few milliseconds to a leave. There is no cost if all children of a node have the same stage. A stage other than 0
+    /// is stored in the node selector as `haulout:leave-stage` and counts as one of its 8 labels.
     ///
     /// ```
     /// use haulout::ChildSpec;
@@ -50,7 +49,8 @@ impl ChildSpec {
     /// ```
     ///
     /// # Errors
-    /// [`SpecError::NodeSelector`] if the labels of the node selector leave no room for it.
+    /// [`SpecError::NodeSelector`] if the node selector is full.
+    #[doc(alias = "shutdown_order", alias = "drain_order")]
     pub fn leave_stage(self, stage: i8) -> Result<Self, SpecError> {
         let text = (stage != 0).then(|| stage.to_string());
         self.with_option(LEAVE_STAGE, text.as_deref())
@@ -65,7 +65,7 @@ mod tests {
         ChildSpec::raw("id", "kind", "").unwrap()
     }
 
-    /// Goal: every stage comes back, and 0 is the same as none. Method: all of them, each set over another one.
+    /// Goal: every stage is preserved, and 0 equals no stage. Method: set each stage over a previous one.
     #[test]
     fn stages_are_kept() {
         for stage in i8::MIN..=i8::MAX {
@@ -75,9 +75,9 @@ mod tests {
         }
     }
 
-    /// Goal: a stage, a group and labels do not get in each other's way. Method: all three, in two orders.
+    /// Goal: a stage, a group and labels do not interfere. Method: set all three, in two orders.
     #[test]
-    fn a_stage_stands_beside_a_group_and_labels() {
+    fn a_stage_is_independent_of_the_group_and_labels() {
         let one = spec().leave_stage(-1).unwrap().in_group("a").unwrap().node_selector([("zone", "b")]).unwrap();
         let other = spec().node_selector([("zone", "b")]).unwrap().in_group("a").unwrap().leave_stage(-1).unwrap();
         assert_eq!(one, other);
@@ -87,7 +87,7 @@ mod tests {
         assert!(!one.spec().fits(spec().in_group("a").unwrap().spec()));
     }
 
-    /// Goal: what was saved or written by hand is read or refused, and what another version may send harms nobody.
+    /// Goal: a saved or hand-written stage is validated, and invalid values from another version are harmless.
     #[test]
     fn a_saved_stage_is_checked() {
         let one = spec().leave_stage(-128).unwrap();

@@ -1,4 +1,4 @@
-//! What whoever watches a child is told.
+//! The status that is reported to the watchers of a child.
 
 use std::fmt;
 
@@ -7,27 +7,27 @@ use serde::{Deserialize, Serialize};
 use super::{Location, NotRunning, Outcome};
 use crate::proto::Epoch;
 
-/// How a child stands, as the node knows it through which it is watched.
+/// The status of a watched child, as known to the node that serves the watch.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum ChildStatus {
-    /// It runs there. After a restart on the same node only the epoch is another one.
+    /// The child is running at this location. After a restart on the same node, only the epoch differs.
     Running(Location),
-    /// It is wanted and does not run at the moment.
+    /// The child exists but is not running at the moment.
     NotRunning(NotRunning),
-    /// It is done: a Transient child after success, a Temporary one after any exit.
+    /// The child has completed: a Transient child after success, or a Temporary child after any exit.
     Completed {
-        /// Its last run.
+        /// The epoch of the last run.
         epoch: Epoch,
-        /// How that has ended.
+        /// How the last run ended.
         outcome: Outcome,
     },
-    /// There is no such child: it was never started or was terminated, or no member that answers knows how it has ended.
+    /// There is no such child: it was never started, it was terminated, or no responding member knows how it ended.
     Gone,
 }
 
 impl ChildStatus {
-    /// Whether somebody is told of it who knows that. Neither time that passes is news, nor that an outcome was forgotten.
+    /// Whether a watcher that last saw `known` must be notified. A shrinking wait time or a forgotten outcome does not count as a change.
     pub(crate) fn is_news_after(&self, known: Option<&ChildStatus>) -> bool {
         match (known, self) {
             (Some(ChildStatus::Completed { .. }), ChildStatus::Gone) => false,
@@ -43,11 +43,13 @@ impl ChildStatus {
 impl fmt::Display for ChildStatus {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            ChildStatus::Running(location) => write!(f, "it runs on {} in epoch {}", location.node, location.epoch),
+            ChildStatus::Running(location) => {
+                write!(f, "it is running on {} in epoch {}", location.node, location.epoch)
+            }
             ChildStatus::NotRunning(why) => why.fmt(f),
             ChildStatus::Completed { outcome, .. } => match outcome.error() {
-                Some(error) => write!(f, "it has failed: {error}"),
-                None => f.write_str("it is done"),
+                Some(error) => write!(f, "it failed: {error}"),
+                None => f.write_str("it has completed"),
             },
             ChildStatus::Gone => f.write_str("there is no such child"),
         }

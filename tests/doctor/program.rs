@@ -66,10 +66,10 @@ fn no_key_is_printed() {
     let ring = |line: &str| format!("[security]\nmode = \"keyring\"\n{line}\n");
     let keys = File::new("keys", &format!("{KEY}x\n"));
     for (text, expected) in [
-        (ring(&format!("keys = [{KEY}]")), "keys stand in quotes, in a list"),
+        (ring(&format!("keys = [{KEY}]")), "keys must be quoted and in a list"),
         (ring(&format!("keys = \"{KEY}")), "line 3: "),
-        (ring("keys = [\"a-short-secret\"]"), "security.keys has no key in entry 1"),
-        (ring(&format!("env = \"{KEY}\"")), "security.env holds a key"),
+        (ring("keys = [\"a-short-secret\"]"), "security.keys has an invalid key in entry 1"),
+        (ring(&format!("env = \"{KEY}\"")), "security.env contains a key"),
         (ring(&format!("key = \"{KEY}\"")), "unknown field `key` in [security]: did you mean `keys`?"),
         (ring(&format!("file = {:?}", keys.0)), "line 1: a key is 32 bytes"),
         (format!("{KEY}\n"), "line 1: "),

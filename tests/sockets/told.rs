@@ -57,9 +57,9 @@ async fn a_child_is_told_where_it_moves() {
     cluster.quiet(&ids).await;
     cluster.end().await;
     let told = expected([
-        ("no earlier run is known", "moves to n1"),
-        ("moved from n0", "this node leaves, and n0 takes it over"),
-        ("moved from n1", "this node leaves"),
+        ("no earlier run is known", "moving to n1"),
+        ("moved from n0", "this node is leaving, and n0 takes it over"),
+        ("moved from n1", "this node is leaving"),
     ]);
     for id in &moved {
         assert_eq!(reasons(&cluster.journal, id), told, "{id}");

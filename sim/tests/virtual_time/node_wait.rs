@@ -123,7 +123,10 @@ fn listings_say_for_which_node_a_child_waits() {
         let reason = cluster.node(node).map(|it| it.why_not_running(scope, &id(&waits[0])));
         let Some(Ok(Some(reason))) = reason else { panic!("{reason:?}") };
         assert!(matches!(&reason, NotRunning::WaitingForNode { left, .. } if (secs(48)..secs(51)).contains(left)));
-        assert!(reason.to_string().starts_with(&format!("it waits for {name} to come back, for 5")), "{reason}");
+        assert!(
+            reason.to_string().starts_with(&format!("it is waiting for {name} to come back, for at most 5")),
+            "{reason}"
+        );
     }
     cluster.restart(home);
     cluster.converge(REST);

@@ -1,4 +1,4 @@
-//! One call for all the children that are to run under one name.
+//! `Supervisor::apply`: reconciles a named set of children with a list.
 
 use std::future::IntoFuture;
 
@@ -9,27 +9,26 @@ use crate::proto::{Command, Reply};
 use crate::spec::{Applied, ChildSet, ChildSpec};
 
 impl Supervisor {
-    /// Has exactly these children run under the name of a set: those that are missing are started, those with another spec updated,
-    /// and what else runs under that name is terminated. No other child is touched.
+    /// Makes `children` the only children in the named set: starts missing ones, updates those with a different spec, and terminates the
+    /// other children of the set. Children outside the set are not affected.
     ///
-    /// The ids of the children begin with the name and a slash: `mail/42` is in the set `mail`. The list belongs to a revision,
-    /// which rises with each change of it: a number in the configuration, or the time at which that was written. A lower revision
-    /// than the highest that was applied changes nothing, so a node of the version before, which restarts in the middle of a
-    /// deployment, takes nothing back. The same revision can be applied again and again, by every node, and brings back what has
-    /// ended since.
+    /// A child belongs to a set if its id begins with the set's name and a slash: `mail/42` is in the set `mail`. Increase `revision`
+    /// whenever the list changes; use a number from the configuration, or the time when it was written. A revision lower than the highest
+    /// applied one changes nothing, so an old node that restarts during a rolling update cannot undo the change. Any node can apply the
+    /// same revision repeatedly, which restarts listed children that were removed in the meantime.
     ///
-    /// Await it: it resolves when the list is accepted, and every member that takes part knows of what was updated and terminated. If the
-    /// future is dropped before that, it is carried out all the same. For large sets it takes less time than a call for each child.
+    /// The future resolves when the list is accepted and every participating member knows about the updates and terminations. Once the
+    /// command is sent, dropping the future does not cancel it. For large sets, this is faster than one command per child.
     ///
-    /// [`ScopeBuilder::children`](crate::ScopeBuilder::children) is for children that are part of the program: they follow the versions of it that
-    /// run, without a revision.
+    /// For children that are part of the program, use [`ScopeBuilder::children`](crate::ScopeBuilder::children): they follow the running
+    /// versions of the program and need no revision.
     ///
-    /// Revisions are compared as far as members hear of each other. If both sides of a split apply one, the higher one is kept when it heals;
-    /// then apply that again. While a node of version 0.1.0 is in the scope, revisions are not kept.
+    /// Only members that can reach each other compare revisions. If both sides of a network partition apply one, the higher revision is
+    /// kept when the partition heals; apply it again then. Revisions are not stored while a node of haulout 0.1.0 is in the scope.
     ///
     /// # Errors
-    /// [`ApplyError::Outdated`] for a lower revision, [`ApplyError::SameRevision`] if the list has changed and the revision has not.
-    /// Each variant says what has happened to the children.
+    /// [`ApplyError::Outdated`] if a higher revision was applied, and [`ApplyError::SameRevision`] if the list changed but the revision did
+    /// not. Each variant of [`ApplyError`] documents what happened to the children.
     ///
     /// # Example
     /// ```no_run
@@ -47,12 +46,13 @@ impl Supervisor {
     /// # Ok(())
     /// # }
     /// ```
+    #[doc(alias = "reconcile")]
     pub fn apply(&self, set: impl AsRef<str>, revision: u64, children: impl IntoIterator<Item = ChildSpec>) -> Apply {
         Apply { supervisor: self.clone(), set: ChildSet::new(set.as_ref(), revision, children) }
     }
 }
 
-/// An [`apply`](Supervisor::apply) on its way; await it.
+/// A pending [`apply`](Supervisor::apply). Await it to send the command.
 #[derive(Debug)]
 #[must_use = "nothing happens until it is awaited"]
 pub struct Apply {

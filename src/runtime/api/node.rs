@@ -1,4 +1,4 @@
-//! The handle of a node: start, leave, and the way every call takes to the protocol loop.
+//! The node handle: starting and leaving, and the channel through which all handles reach the protocol loop.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -23,13 +23,26 @@ use crate::runtime::observe::workers::Workers;
 use crate::runtime::rpc::Dispatcher;
 use crate::status::Standing;
 
-/// A node of a cluster in this process: one UDP socket and one TCP listener on one port, a thread of its own for the protocol, and two
-/// that bring its users what they can hold up, such as lines of the log. Its first call to a child starts one more, for timeouts. Cheap to clone.
+/// A handle to a cluster node in this process. Cheap to clone.
 ///
-/// When the last handle is dropped (this one, its clones and every [`Supervisor`](crate::Supervisor) of it), the node
-/// leaves in the background as [`leave`](Self::leave) does: it hands its children over for up to `leave_timeout`, stops
-/// the rest, and goes. When the tokio runtime on which it was started is shut down, its children are dropped with it,
-/// so the node leaves at once. To be sure that it has left before the process ends, await [`leave`](Self::leave).
+/// A node has one UDP socket and one TCP listener on the same port, a thread for the protocol, and two worker threads for anything that
+/// application code can block, such as logging. Its first call to a child starts one more thread, for timeouts.
+///
+/// When the last handle is dropped (this one, its clones and every [`Supervisor`](crate::Supervisor) of the node), the node leaves in the
+/// background as [`leave`](Self::leave) does: it moves its children to other nodes for up to `leave_timeout`, then stops the rest. If the
+/// tokio runtime on which it was started shuts down, its children are dropped and the node leaves immediately. To be sure that it has left
+/// before the process exits, await [`leave`](Self::leave).
+///
+/// # Example
+/// ```
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> Result<(), haulout::BoxError> {
+/// let node = haulout::Node::builder(haulout::Config::default()).start().await?;
+/// println!("{} listens on {}", node.name(), node.addr());
+/// node.leave().await?;
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Clone)]
 pub struct Node {
     inner: Arc<Inner>,
@@ -47,40 +60,40 @@ struct Inner {
     dispatcher: Arc<Dispatcher>,
 }
 
-/// What is fixed for the life of a node.
+/// The properties of a node that never change.
 pub(crate) struct About {
     pub(crate) name: String,
     pub(crate) addr: SocketAddr,
     pub(crate) instance: InstanceId,
 }
 
-/// What handles ask of the protocol loop.
+/// A request from a handle to the protocol loop.
 pub(crate) enum LoopRequest {
-    /// A command, and where its answer goes. At its timeout a wait is cancelled.
+    /// A command and the channel for its reply. A command that is still waiting at its timeout is cancelled.
     Command { request: RequestId, command: Command, timeout: Option<Duration>, reply: oneshot::Sender<Reply> },
     /// Joins a scope.
     Join { request: RequestId, setup: ScopeSetup, parts: ScopeParts, reply: oneshot::Sender<Reply> },
-    /// Nobody waits for the answer any more.
+    /// Cancels a request whose caller has stopped waiting.
     Cancel(RequestId),
-    /// Reads what [`StateView::peek`] could not, because the loop was at work.
+    /// Performs a read that [`StateView::peek`] could not, because the loop was busy.
     Read(Box<dyn FnOnce(&proto::Node) + Send>),
-    /// The figures.
+    /// Requests the node's metrics.
     Stats(oneshot::Sender<Stats>),
-    /// Opens a stream for calls to this node.
+    /// Opens a connection for calls to this member.
     Dial(InstanceId),
-    /// A stream for calls has ended.
+    /// A connection for calls has closed.
     ConnectionEnded(ConnId),
-    /// A child of this node has to start anew, above this run.
+    /// A local child must restart with an epoch higher than this one.
     Outrun(Target, Epoch),
     /// A connection to this member has been silent.
     CheckCalls(InstanceId, ConnId),
-    /// The connections of this member are served; the token of its check.
+    /// The connections of this member are being served. Contains the token of its check.
     ConfirmCalls(InstanceId, u64),
-    /// The `init` of a run waits for a child.
+    /// The `init` of a run is waiting for a child.
     Dependency(RunId, Target),
 }
 
-/// Makes a [`Node`]; from [`Node::builder`].
+/// A builder for a [`Node`], created by [`Node::builder`].
 #[derive(Clone, Debug)]
 #[must_use = "nothing happens until it is started"]
 pub struct NodeBuilder {
@@ -89,16 +102,18 @@ pub struct NodeBuilder {
 }
 
 impl NodeBuilder {
-    /// Takes rules out, to show that a test notices. Nothing happens without the feature `simulation`.
+    /// Disables protocol rules, to verify that a test detects it. Has no effect without the `simulation` feature.
     #[doc(hidden)]
     pub fn rules(mut self, rules: Rules) -> Self {
         self.choices.rules = rules;
         self
     }
 
-    /// Sets the largest request that this node makes of a child, and the largest reply of its children, in bytes: 1 to 16 MiB. Larger
-    /// ones are refused before they leave, as [`Undelivered::TooLarge`](crate::Undelivered::TooLarge) and
-    /// [`InDoubt::Unsent`](crate::InDoubt::Unsent). Default: 16 MiB, which is as much as any node takes.
+    /// Sets the maximum size of the requests that this node sends to children and of the replies that its children send, from 1 byte to
+    /// 16 MiB. Default: 16 MiB, the most that any node accepts.
+    ///
+    /// Larger messages are not sent. The call fails with [`Undelivered::TooLarge`](crate::Undelivered::TooLarge) or
+    /// [`InDoubt::Unsent`](crate::InDoubt::Unsent).
     ///
     /// # Example
     /// ```
@@ -109,20 +124,21 @@ impl NodeBuilder {
         self
     }
 
-    /// Sets the largest state that a child of this node can [hand over](crate::ChildContext::hand_over), in bytes: 1 to 64 MiB. Default:
-    /// 1 MiB. A child is down while its state is transferred, and its next run keeps the serialized state in memory.
+    /// Sets the maximum size of the state that a child on this node can [hand over](crate::ChildContext::hand_over), from 1 byte to 64 MiB.
+    /// Default: 1 MiB.
     ///
-    /// Nodes take states of any allowed size, whatever their own setting. Those of version 0.1.1 take at most 1 MiB.
+    /// A child is down while its state is transferred, and its next run keeps the serialized state in memory. A node accepts incoming state
+    /// of up to 64 MiB regardless of its own setting, but nodes of haulout 0.1.1 accept at most 1 MiB.
     pub fn state_bytes_max(mut self, bytes: usize) -> Self {
         self.choices.state_bytes_max = bytes;
         self
     }
 
-    /// Sets for how long a transfer of state from this node may make no progress: at most a minute. After that the child starts without
-    /// its state; with zero, always. Default: 2 s.
+    /// Sets how long a state transfer from this node may stall before the child starts without its state, at most one minute. With zero,
+    /// children always start without their state. Default: 2 s.
     ///
-    /// It does not limit how long a transfer takes. Progress is every 16 KiB that the receiving node acknowledges, of any state.
-    /// Four round trips are added, and an overloaded node stretches it as it does its other timeouts.
+    /// This does not limit the total duration of a transfer. Every 16 KiB that the receiving node acknowledges, of any child's state,
+    /// counts as progress. Four round-trip times are added to the timeout, and an overloaded node extends it like its other timeouts.
     ///
     /// # Example
     /// ```
@@ -135,11 +151,13 @@ impl NodeBuilder {
         self
     }
 
-    /// Opens the sockets and starts the node. It resolves when the node listens; it finds the others in the
-    /// background. Children will run on the tokio runtime on which this is called.
+    /// Opens the sockets and starts the node.
+    ///
+    /// Resolves once the node is listening. It discovers the other nodes in the background. Children run on the tokio runtime from which
+    /// this is called.
     ///
     /// # Errors
-    /// [`StartNodeError`], which says what to change; nothing is left behind.
+    /// [`StartNodeError`], which says what to change. No socket or thread is left behind.
     pub async fn start(self) -> Result<Node, StartNodeError> {
         let leave_timeout = self.config.leave_timeout;
         let (started, calls, workers) = launch::node(self.config, self.choices).await?;
@@ -151,28 +169,28 @@ impl NodeBuilder {
 }
 
 impl Node {
-    /// Begins to make a node with this configuration.
+    /// Returns a builder for a node with this configuration.
     pub fn builder(config: Config) -> NodeBuilder {
         NodeBuilder { config, choices: Choices::default() }
     }
 
-    /// The stable name of the node, by which children are placed.
+    /// Returns the node's stable name, on which placement is based.
     pub fn name(&self) -> &str {
         &self.inner.about.name
     }
 
-    /// The advertised address.
+    /// Returns the advertised address.
     pub fn addr(&self) -> SocketAddr {
         self.inner.about.addr
     }
 
-    /// This instance of the node.
+    /// Returns the id of this instance of the node. A restarted node has a new one.
     pub fn instance(&self) -> InstanceId {
         self.inner.about.instance
     }
 
-    /// How this node stands to its cluster, now and whenever that changes: whether it was let in, and if not, why. Closed when the
-    /// node is gone.
+    /// Returns a receiver for the node's join status: whether the node was admitted to its cluster and, if not, why. The channel closes
+    /// when the node has left.
     ///
     /// # Example
     /// ```
@@ -185,16 +203,17 @@ impl Node {
     /// # Ok(())
     /// # }
     /// ```
+    #[doc(alias = "join_status", alias = "status")]
     pub fn standing(&self) -> watch::Receiver<Standing> {
         self.inner.standing.clone()
     }
 
-    /// For how long the protocol loop of this node has been held up: next to nothing while it turns, also while the node has nothing
-    /// to do. Answered at once, whatever the loop does.
+    /// Returns the lag of the node's event loop. It is close to zero on a healthy node, including an idle one. Returns immediately, even if
+    /// the loop is stuck.
     ///
-    /// This is the question for a liveness probe, since only a new process helps a node whose loop stands still. A loop that works is
-    /// late by milliseconds, on a busy host by more; 10 s mean that it is stuck or that the whole process was stopped. Do not restart
-    /// a node for its [`standing`](Self::standing): one that has lost all others is the last that knows the children.
+    /// Use this for a liveness probe, because only a restart fixes a stuck loop. A working loop lags by milliseconds, or more on a busy
+    /// host. A lag of 10 s means that the loop is stuck or that the whole process was paused. Do not restart a node because of its
+    /// [`standing`](Self::standing): a node that has lost all other members is the last one that knows the children.
     ///
     /// # Errors
     /// [`Unavailable::NodeGone`] if the node has left, or if its loop has panicked.
@@ -214,36 +233,38 @@ impl Node {
     /// # Ok(())
     /// # }
     /// ```
+    #[doc(alias = "lag", alias = "liveness", alias = "health")]
     pub fn lateness(&self) -> Result<Duration, Unavailable> {
         if self.inner.calls.is_closed() { Err(Unavailable::NodeGone) } else { Ok(self.inner.lag.lateness()) }
     }
 
-    /// What the node has counted since it started, and how it stands. Costs a walk over the members, so ask once a
-    /// second, not for each request.
+    /// Returns the node's metrics: its counters since it started, and its current gauges.
+    ///
+    /// The cost is linear in the number of members, so call this about once a second rather than for each request.
     ///
     /// # Errors
-    /// [`Unavailable::NodeGone`] if it has left.
+    /// [`Unavailable::NodeGone`] if the node has left.
+    #[doc(alias = "metrics")]
     pub async fn stats(&self) -> Result<Stats, Unavailable> {
         let (reply, answer) = oneshot::channel();
         self.send(LoopRequest::Stats(reply));
         answer.await.map_err(|_| Unavailable::NodeGone)
     }
 
-    /// Replaces the keyring: the first key seals from now on, and each opens. The configuration of the node, and what it would
-    /// read at its next start, is not touched.
+    /// Replaces the keyring. From now on, the first key encrypts and any key decrypts. This does not change the configuration that the node
+    /// reads at its next start.
     ///
-    /// To change the key of a cluster without downtime, go through it three times, on every node and, for the next start, in
-    /// its configuration:
+    /// To rotate the key of a cluster without downtime, perform these steps on every node and in its configuration:
     ///
-    /// 1. add the new key behind the old one: every node can now read both;
-    /// 2. put the new key first: every node seals with it;
-    /// 3. remove the old key: nobody who has only that one is heard any more.
+    /// 1. Add the new key after the old one. Every node can now decrypt with both.
+    /// 2. Move the new key to the front. Every node now encrypts with it.
+    /// 3. Remove the old key. Nodes that have only the old key are now refused.
     ///
-    /// Each step has to be through everywhere before the next begins. Between two steps nodes that have taken one and nodes
-    /// that have not hear each other, also across a partition that heals later.
+    /// Complete each step on all nodes before beginning the next. Nodes that are one step apart can communicate, including after a network
+    /// partition heals.
     ///
     /// # Errors
-    /// [`SetKeyringError`]; the old ring stays.
+    /// [`SetKeyringError`]. The previous keyring stays in use.
     ///
     /// # Example
     /// ```no_run
@@ -253,6 +274,7 @@ impl Node {
     /// node.set_keyring(vec![new]).await                          // and once more
     /// # }
     /// ```
+    #[doc(alias = "rotate_key")]
     pub async fn set_keyring(&self, keys: Vec<Key>) -> Result<(), SetKeyringError> {
         match self.call(Command::SetKeyring { keys }, None).await? {
             Reply::KeyringSet(result) => result,
@@ -260,25 +282,27 @@ impl Node {
         }
     }
 
-    /// Begins to join a scope: supervisors cooperate within one scope only.
+    /// Returns a builder for joining the named scope. Supervisors cooperate only within a scope. The name must have 1 to 255 bytes.
     pub fn scope(&self, name: impl Into<String>) -> ScopeBuilder {
         ScopeBuilder::new(self.clone(), name.into())
     }
 
-    /// Leaves the cluster: hands every child over, then goes. It resolves when the sockets are closed.
+    /// Moves all children to other nodes and leaves the cluster. Resolves when the sockets are closed.
     ///
-    /// The node stays until the next runs of its children have the states that they [handed over](crate::ChildContext::hand_over).
-    /// Children that nobody takes over within the configured `leave_timeout` are stopped by their shutdown policies, and their states get
-    /// one more second. Calls in flight, those of clients too, get their own time within `leave_timeout`. Every call after it fails with
-    /// [`Unavailable::NodeGone`].
+    /// The node stays until the next runs of its children have received their [handed-over](crate::ChildContext::hand_over) state. Children
+    /// that no node takes over within `leave_timeout` are stopped according to their shutdown policies, and their state gets one more
+    /// second to transfer. Calls in flight, including those of clients, may finish within their own timeouts, up to `leave_timeout`. All
+    /// later requests fail with [`Unavailable::NodeGone`].
     ///
-    /// Those that others need can go last: see [`ChildSpec::leave_stage`](crate::ChildSpec::leave_stage).
-    /// [`Event::LeaveUnderWay`](crate::Event::LeaveUnderWay) and the log tell how far it is.
+    /// Use [`ChildSpec::leave_stage`](crate::ChildSpec::leave_stage) to move children last that others depend on.
+    /// [`Event::LeaveUnderWay`](crate::Event::LeaveUnderWay) and the log report progress.
     ///
     /// # Errors
-    /// [`LeaveError::StillRunning`] if children did not end although they were aborted; the node is then still there,
-    /// draining. [`LeaveError::StatesLost`] if the time ran out in the middle of a state transfer; the node has then left. A state that
-    /// has no successor or times out is logged and counted as lost, and is not an error.
+    /// - [`LeaveError::StillRunning`] if children did not end after being aborted. The node remains in the cluster, draining.
+    /// - [`LeaveError::StatesLost`] if `leave_timeout` expired during a state transfer. The node has left.
+    ///
+    /// State that no node takes over, or whose transfer stalls, is logged and counted as lost but is not an error.
+    #[doc(alias = "drain", alias = "shutdown")]
     pub async fn leave(&self) -> Result<(), LeaveError> {
         match self.call(Command::Leave { timeout: self.inner.leave_timeout }, None).await? {
             Reply::Left(result) => result,
@@ -286,7 +310,7 @@ impl Node {
         }
     }
 
-    /// Sends a command to the protocol loop and waits for its answer, telling the loop if this future is dropped.
+    /// Sends a command to the protocol loop and waits for the reply. Dropping the future notifies the loop.
     pub(crate) async fn call(&self, command: Command, timeout: Option<Duration>) -> Result<Reply, Unavailable> {
         self.ask(|request, reply| LoopRequest::Command { request, command, timeout, reply }).await
     }
@@ -305,7 +329,7 @@ impl Node {
         answer_or_cancel(answer, || self.send(LoopRequest::Cancel(request))).await
     }
 
-    /// This node's part in calls to children.
+    /// Returns the dispatcher of this node's calls to children.
     pub(crate) fn dispatcher(&self) -> &Arc<Dispatcher> {
         &self.inner.dispatcher
     }
@@ -314,12 +338,12 @@ impl Node {
         &self.inner.workers
     }
 
-    /// Reads the state machine at once; `None` if the loop is at work just now or gone.
+    /// Reads the state machine without waiting. Returns `None` if the loop is busy or has ended.
     pub(crate) fn peek<T>(&self, read: impl FnOnce(&proto::Node) -> T) -> Option<T> {
         self.inner.view.peek(read)
     }
 
-    /// Reads the state machine, at once if it can be.
+    /// Reads the state machine directly if possible, and through the protocol loop otherwise.
     pub(crate) async fn look<T: Send + 'static>(
         &self,
         look: impl Fn(&proto::Node) -> T + Copy + Send + 'static,
@@ -331,7 +355,7 @@ impl Node {
         }
     }
 
-    /// Has the protocol loop read the state machine.
+    /// Reads the state machine on the protocol loop.
     pub(crate) async fn read<T: Send + 'static>(
         &self,
         read: impl FnOnce(&proto::Node) -> T + Send + 'static,
@@ -342,13 +366,14 @@ impl Node {
         answer.await.map_err(|_| Unavailable::NodeGone)
     }
 
-    /// If the node is gone the call is dropped, which its answer shows. Awaiting that spends the task's budget, as returning early would not.
+    /// Sends a request to the loop. If the node is gone, the request is dropped, which closes its reply channel. Awaiting that channel uses
+    /// the task's cooperative budget, which an early return would not.
     fn send(&self, call: LoopRequest) {
         let _ = self.inner.calls.send(call);
     }
 }
 
-/// Waits for the answer of the protocol loop. If this is dropped before, the call is cancelled.
+/// Waits for the protocol loop's reply. Calls `cancel` if the future is dropped first.
 pub(crate) async fn answer_or_cancel(
     answer: oneshot::Receiver<Reply>,
     cancel: impl FnOnce(),
@@ -371,7 +396,7 @@ impl<F: FnOnce()> Drop for Waiting<F> {
     }
 }
 
-/// An answer of the wrong type: a bug, which must not become a panic in the user's process.
+/// Handles a reply of the wrong type. That is a bug, but it must not panic in the user's process.
 pub(crate) fn unexpected(reply: Reply) -> Unavailable {
     debug_assert!(false, "unexpected reply {reply:?}");
     tracing::error!(?reply, "bug: a call got the reply of another call; report it");

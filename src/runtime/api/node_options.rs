@@ -1,4 +1,4 @@
-//! What is chosen on the builder of a node. These are no fields of `Config`, because a new one would break programs that name all.
+//! The options of `NodeBuilder`. They are not fields of `Config`, because a new field would break programs that list all of them.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use crate::proto::{Rules, STATE_BYTES_DEFAULT, STATE_BYTES_MAX, STATE_TIMEOUT};
 
 const STATE_TIMEOUT_MAX: Duration = Duration::from_secs(60);
 
-/// See the module.
+/// The settings of a node that are not in its `Config`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Choices {
     pub(crate) rules: Rules,
@@ -36,9 +36,10 @@ impl Choices {
         ];
         let wrong = sizes.into_iter().filter(|(_, bytes, max)| !(1..=*max).contains(bytes));
         let mut reasons: Vec<_> =
-            wrong.map(|(name, bytes, max)| format!("{name} is {bytes}, set it to 1 to {max}")).collect();
+            wrong.map(|(name, bytes, max)| format!("{name} is {bytes}, it must be between 1 and {max}")).collect();
         if self.state_timeout > STATE_TIMEOUT_MAX {
-            reasons.push(format!("state_timeout is {:?}, set it to at most {STATE_TIMEOUT_MAX:?}", self.state_timeout));
+            reasons
+                .push(format!("state_timeout is {:?}, it must be at most {STATE_TIMEOUT_MAX:?}", self.state_timeout));
         }
         if reasons.is_empty() { Ok(()) } else { Err(ConfigError { reasons }) }
     }

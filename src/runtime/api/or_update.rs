@@ -1,4 +1,4 @@
-//! Starting a child whatever was started under its id before.
+//! `StartChild::or_update`: starts a child, or replaces its spec if it already exists.
 
 use std::future::IntoFuture;
 
@@ -6,18 +6,18 @@ use super::supervisor::{BoxCall, StartChild, Started, left_of};
 use crate::error::{StartError, UpdateError};
 use crate::runtime::clock::Clock;
 
-/// What [`StartChild::or_update`] did.
+/// The result of [`StartChild::or_update`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum StartedOrUpdated {
-    /// It started the child, which is new.
+    /// The child did not exist and was started.
     New,
-    /// It replaced the spec of the live child: that is stopped, then started with the new one.
+    /// The child existed with a different spec. It is stopped, then started with the new spec.
     Updated,
-    /// The child was live with an equal spec; nothing changed.
+    /// The child already existed with an equal spec. Nothing was changed.
     Existing,
 }
 
-/// A [`start_child`](crate::runtime::Supervisor::start_child) on its way that may replace a spec; await it.
+/// A pending [`start_child`](crate::runtime::Supervisor::start_child) that may replace an existing spec. Await it to send the command.
 #[derive(Debug)]
 #[must_use = "nothing happens until it is awaited"]
 pub struct StartOrUpdate {
@@ -29,12 +29,12 @@ impl StartOrUpdate {
         StartOrUpdate { start }
     }
 
-    /// See [`StartChild::replicated`].
+    /// Also waits until `members` other members have acknowledged the command. See [`StartChild::replicated`].
     pub fn replicated(self, members: usize) -> Self {
         StartOrUpdate { start: self.start.replicated(members) }
     }
 
-    /// Resolves only when the child runs with this spec; see [`StartChild::running`]. The time is that of the whole call.
+    /// Also waits until the child is running with this spec. `timeout` covers the whole operation. See [`StartChild::running`].
     pub fn running(self, timeout: std::time::Duration) -> Self {
         StartOrUpdate { start: self.start.running(timeout) }
     }
@@ -42,7 +42,7 @@ impl StartOrUpdate {
     async fn call(self) -> Result<StartedOrUpdated, StartError> {
         let StartChild { supervisor, spec, replicated, running } = self.start;
         let clock = Clock::start();
-        // Goes round again only if somebody has terminated the child between the two calls.
+        // Repeats only if the child was terminated between the start and the update.
         loop {
             let mut start = supervisor.start_child(spec.clone()).replicated(replicated);
             start.running = running.map(|timeout| left_of(timeout, &clock));

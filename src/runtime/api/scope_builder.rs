@@ -1,4 +1,4 @@
-//! Joining a scope: what this node can run there and how much of it.
+//! Joining a scope: the kinds that this node can run there, its start-up children, and its placement settings.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -18,7 +18,7 @@ use crate::runtime::observe::workers::{DeferredDrop, DeliveryQueue};
 use crate::spec::{ChildSpec, Kind};
 use crate::status::{Event, MemberInfo};
 
-/// How a node is to take part in a scope; made by [`Node::scope`], ended by [`join`](Self::join).
+/// A builder for this node's membership in a scope. Create it with [`Node::scope`] and finish it with [`join`](Self::join).
 #[must_use = "nothing happens until it is joined"]
 pub struct ScopeBuilder {
     node: Node,
@@ -30,10 +30,10 @@ pub struct ScopeBuilder {
 /// What the protocol loop needs to serve a scope.
 pub(crate) struct ScopeParts {
     pub(crate) name: Arc<str>,
-    /// With what users' closures have captured.
+    /// Holds whatever the user's closures have captured.
     pub(crate) runners: DeferredDrop<BTreeMap<Kind, Runner>>,
     pub(crate) events: broadcast::Sender<Event>,
-    /// To the receivers of users, who may have the list borrowed.
+    /// Delivers the member list to users' receivers, which may be holding a borrow of it.
     pub(crate) members: DeliveryQueue<Vec<MemberInfo>>,
 }
 
@@ -51,17 +51,17 @@ impl ScopeBuilder {
         ScopeBuilder { node, setup, runners: BTreeMap::new(), error: None }
     }
 
-    /// Registers a typed kind: this node can run children of type `C`, also those that were started under one of its
+    /// Registers a typed kind, so that this node can run children of type `C`. This includes children that were started under one of its
     /// [former kinds](Child::FORMER_KINDS).
     pub fn kind<C: Child>(self) -> Self {
         self.register_typed::<C>(kinds::typed::<C>())
     }
 
-    /// Registers a typed kind whose children need something of this process: a database pool, a client, settings.
+    /// Registers a typed kind whose children need local resources, such as a database pool, a client or settings.
     ///
-    /// `equip` puts it into each child when its arguments have been read, before [`init`](Child::init). It is called on the
-    /// child's own task. If it panics, that is a failed start. The field for it is marked `#[serde(skip)]`, so that it does not
-    /// travel with the arguments. A closure for [`kind_fn`](Self::kind_fn) can capture the same things.
+    /// `equip` injects them into each child after its arguments are deserialized and before [`init`](Child::init). It runs on the child's
+    /// task, and a panic counts as a failed start. Mark the injected field `#[serde(skip)]`, so that it is not sent with the arguments. A
+    /// closure passed to [`kind_fn`](Self::kind_fn) can capture such resources directly.
     ///
     /// # Example
     /// ```no_run
@@ -74,14 +74,14 @@ impl ScopeBuilder {
     /// struct Mailer {
     ///     queue: String,
     ///     #[serde(skip)]
-    ///     pool: Option<Pool>, // of the node that runs it
+    ///     pool: Option<Pool>, // injected by the node that runs it
     /// }
     ///
     /// impl Child for Mailer {
     ///     const KIND: &'static str = "mailer";
     ///
     ///     async fn run(self, ctx: ChildContext) -> Result<(), BoxError> {
-    ///         let pool = self.pool.ok_or("register mailers by kind_with")?;
+    ///         let pool = self.pool.ok_or("register mailers with kind_with")?;
     ///         while !ctx.is_stopping() {
     ///             pool.next_mail(&self.queue).await?;
     ///         }
@@ -95,14 +95,16 @@ impl ScopeBuilder {
     /// # Ok(())
     /// # }
     /// ```
+    #[doc(alias = "inject")]
     pub fn kind_with<C: Child>(self, equip: impl Fn(&mut C) + Send + Sync + 'static) -> Self {
         let equip = Arc::new(equip);
         self.register_typed::<C>(kinds::equipped(move |child: &mut C| equip(child)))
     }
 
-    /// Registers a kind by a closure, which gets the child's arguments as bytes: as they were given to
-    /// [`ChildSpec::raw`](crate::ChildSpec::raw), or as [`Spec::args`](crate::Spec::args) has those of a typed child. The child runs
-    /// from its first poll; it has no `init`.
+    /// Registers a kind that is implemented by a closure.
+    ///
+    /// The closure receives the child's arguments as bytes: those given to [`ChildSpec::raw`](crate::ChildSpec::raw), or
+    /// [`Spec::args`](crate::Spec::args) for a typed child. The child has no `init` and counts as running from its first poll.
     ///
     /// # Example
     /// ```no_run
@@ -146,32 +148,43 @@ impl ScopeBuilder {
         self
     }
 
-    /// Keeps the first error for [`join`](Self::join), so that the calls can be chained.
+    /// Keeps the first error for [`join`](Self::join), so that the builder methods can be chained.
     fn fail(&mut self, error: JoinScopeError) {
         self.error.get_or_insert(error);
     }
 
-    /// Adds start-up children: they run for as long as a live node lists them. List the same ones on every node; each runs once.
+    /// Adds start-up children, which run for as long as a live node lists them. List the same children on every node; each runs only once.
     ///
-    /// They follow a deploy. While nodes list different ones, what any of them lists runs, and a child that runs already stays as it
-    /// is. Once all nodes that list any have listed the same ones for 3 s, what is not listed any more ends, and what is listed with
-    /// other arguments or policies is replaced. If no node lists any, the last ones end after that time too. A rollback is a deploy
-    /// like any other.
+    /// Start-up children follow a rolling update. While nodes have different lists, every child on any list runs, and running children keep
+    /// their specs. Once all non-empty lists have been equal for 3 s, unlisted children are terminated, and those listed with different
+    /// arguments or policies are updated. If no node lists any children, the remaining ones are terminated after the same delay. A rollback
+    /// works like any other update.
     ///
-    /// Calls go first. What a user has terminated stays away until its entry in the list changes, and what a user has updated stays
-    /// as it is. A [`Transient`](crate::Restart::Transient) child that is done is not begun again by a restart of nodes.
+    /// Commands take precedence over the list. A child that a user terminated is not started again until its list entry changes, and a
+    /// child that a user updated keeps that spec. Restarting nodes does not rerun a completed [`Transient`](crate::Restart::Transient)
+    /// child.
     ///
-    /// While a node of haulout 0.1.0 is in the scope, a start-up child is started once, and nothing else of this happens.
+    /// While a node of haulout 0.1.0 is in the scope, each start-up child is only started once and does not follow the list.
+    ///
+    /// # Example
+    /// ```no_run
+    /// # async fn example(scope: haulout::ScopeBuilder) -> Result<(), haulout::BoxError> {
+    /// let cleanup = haulout::ChildSpec::raw("cleanup", "janitor", Vec::new())?;
+    /// let supervisor = scope.children([cleanup]).join().await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn children(mut self, children: impl IntoIterator<Item = ChildSpec>) -> Self {
         self.setup.children.extend(children);
         self
     }
 
-    /// Waits for so many members, this node included, before the first child of the scope is placed, so that those that start
-    /// first do not run everything until the others have come. It counts only until then: whoever joins a scope that has begun
-    /// takes part at once, and members that go later stop nothing. While some are missing, calls wait and
-    /// [`Event::MembersMissing`] says how many. Give it alike on every node, and not above what you always start: 0 counts as
-    /// 1. Default: 1.
+    /// Sets how many members, including this node, must join before the scope's first child is placed. 0 counts as 1. Default: 1.
+    ///
+    /// This keeps the first nodes of a new cluster from running every child until the others arrive. It applies only to that initial
+    /// placement: a node that joins an active scope participates immediately, and no child is stopped if members leave later. While members
+    /// are missing, commands wait and [`Event::MembersMissing`] reports how many. Use the same value on every node, and no more than the
+    /// number of nodes that you always start.
     ///
     /// # Example
     /// ```no_run
@@ -185,36 +198,39 @@ impl ScopeBuilder {
         self
     }
 
-    /// Sets this node's share of children relative to the weights of others, 1 to 65,535 (0 counts as
-    /// 1). Default: 100.
+    /// Sets this node's share of the children, relative to the weights of the other nodes: 1 to 65,535. 0 counts as 1. Default: 100.
     pub fn weight(mut self, weight: u16) -> Self {
         self.setup.weight = weight.max(1);
         self
     }
 
-    /// Adds a label for the operator and for children that ask for it
-    /// ([`ChildSpec::node_selector`](crate::ChildSpec::node_selector)), at most 16. Names that begin with `haulout:` are taken.
+    /// Adds a label to this node, for operators and for [node selectors](crate::ChildSpec::node_selector). A node can have at most 16
+    /// labels. Names that begin with `haulout:` are reserved.
     pub fn label(mut self, key: impl Into<String>, value: impl Into<String>) -> Self {
         self.setup.labels.push((key.into(), value.into()));
         self
     }
 
-    /// Sets the version of the service: any text that changes with each deployment, as that of its package or image. Default: none.
+    /// Sets the version of the service: any string that changes with each deployment, such as the package version or image tag. Default:
+    /// none.
     ///
-    /// Listings show it. While nodes of several versions are in the scope, a new one [waits](crate::MemberInfo::waits_for_place), for 30 s
-    /// at most, until an older one leaves, and takes over its children. So each child moves once in a deployment.
+    /// The member list shows it. While the scope has nodes of several versions, a new node [waits](crate::MemberInfo::waits_for_place) up
+    /// to 30 s for an older one to leave, and then takes over that node's children. As a result, each child moves only once in a rolling
+    /// update.
     pub fn version(mut self, version: impl Into<String>) -> Self {
         self.setup.version = version.into();
         self
     }
 
-    /// Joins the scope. It resolves when this node takes part, which is before it has settled; calls wait for that.
+    /// Joins the scope and returns its supervisor.
     ///
-    /// A node joins a scope for the rest of its life. Do not drop the future half-way: the scope may then be joined
-    /// without a supervisor.
+    /// Resolves before the node has settled in the scope. Commands wait until it has; see [`Supervisor::ready`]. A node stays in a scope
+    /// until it leaves the cluster.
+    ///
+    /// This future is not cancel safe: if it is dropped early, the scope may be joined without a supervisor being returned.
     ///
     /// # Errors
-    /// [`JoinScopeError`]; nothing was changed.
+    /// [`JoinScopeError`]. Nothing was changed.
     pub async fn join(self) -> Result<Supervisor, JoinScopeError> {
         let ScopeBuilder { node, setup, runners, error } = self;
         if let Some(error) = error {
@@ -237,7 +253,7 @@ impl ScopeBuilder {
             Reply::Joined(result) => result?,
             other => return Err(unexpected(other).into()),
         };
-        // Whoever looks now is to find this node in it, and its courier may be late.
+        // The member list must contain this node when `join` returns, and the worker thread may not have delivered it yet.
         let infos = node.look(move |node| node.members(scope)).await?;
         first_members.send_if_modified(|known| {
             let is_first = known.is_empty();

@@ -1,4 +1,4 @@
-//! The handle of a scope: start, terminate and list children, watch members and events.
+//! The supervisor handle: starts, updates, terminates and lists the children of a scope, and reports its members and events.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -19,20 +19,20 @@ use crate::runtime::rpc::{Access, CallEach, ChildRef, Request};
 use crate::spec::{ChildId, ChildSpec};
 use crate::status::{ChildInfo, Event, Location, MemberInfo, NotRunning, Which};
 
-/// How many events of a scope are kept for a receiver that is slow to read them.
+/// The number of a scope's events that are buffered for a slow receiver.
 pub(crate) const EVENTS_KEPT: usize = 1_024;
 
-/// How many children a handle looks at before it lets the protocol loop go on.
+/// The number of children that a handle reads before it lets the protocol loop continue.
 pub(crate) const PEEKED_MAX: usize = 512;
 
-/// How many the loop itself looks at before it goes on with its other work. More, because each time is a trip there.
+/// The number of children that the loop itself reads in one step. It is higher because each step costs a round trip to the loop.
 const READ_MAX: usize = 4_096;
 
 /// A handle to one scope of a node. Cheap to clone.
 ///
-/// Every call can be made on any node of the scope, whichever runs the child. Calls made before this node has settled
-/// in the scope wait for that. Dropping the future of a call gives up waiting for the answer; a start, update or
-/// terminate that was sent already still counts.
+/// Every command works on any node of the scope, regardless of where the child runs. Commands wait until this node has settled in the
+/// scope. Dropping a command's future only stops waiting for the reply: a start, update or terminate that was already sent still takes
+/// effect.
 #[derive(Clone)]
 pub struct Supervisor {
     inner: Arc<Inner>,
@@ -43,17 +43,17 @@ struct Inner {
     scope: ScopeId,
     name: String,
     events: broadcast::WeakSender<Event>,
-    /// What happened since the join, for whoever asks first.
+    /// Holds the events since the join, for the first caller of `events`.
     first_events: Mutex<Option<broadcast::Receiver<Event>>>,
     members: watch::Receiver<Vec<MemberInfo>>,
 }
 
-/// Whether [`start_child`](Supervisor::start_child) found the child there already.
+/// The result of [`start_child`](Supervisor::start_child): whether the child is new.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Started {
-    /// It is new.
+    /// The child did not exist and was started.
     New,
-    /// It was live with an equal spec; nothing changed.
+    /// The child already existed with an equal spec. Nothing was changed.
     Existing,
 }
 
@@ -70,33 +70,36 @@ impl Supervisor {
         Supervisor { inner: Arc::new(Inner { node, scope, name, events: source, first_events, members }) }
     }
 
-    /// The name of the scope.
+    /// Returns the name of the scope.
     pub fn scope(&self) -> &str {
         &self.inner.name
     }
 
-    /// The node that this supervisor belongs to.
+    /// Returns the node that this supervisor belongs to.
     pub fn node(&self) -> &Node {
         &self.inner.node
     }
 
-    /// Waits until this node has been let into its cluster and has the state of this scope. Until then it runs no child, and
-    /// other calls wait as well. Good for a readiness probe, with a time limit of your own. Once that is so it stays so.
+    /// Waits until this node has been admitted to its cluster and has settled in this scope.
+    ///
+    /// Until then, the node runs no children and commands wait. Once ready, it stays ready. Use this for a readiness probe, with your own
+    /// timeout.
     ///
     /// # Errors
-    /// [`Unavailable::Refused`], [`Unavailable::Unheard`] or [`Unavailable::OtherIpVersion`] after half a minute of that
-    /// standing; the node goes on trying, so ask
-    /// again. [`Unavailable::NodeGone`] or [`Unavailable::Leaving`] if it has left or leaves.
+    /// - [`Unavailable::Refused`], [`Unavailable::Unheard`] or [`Unavailable::OtherIpVersion`] after 30 s in the corresponding
+    ///   [`Standing`](crate::Standing). The node keeps trying, so you can call this again.
+    /// - [`Unavailable::NodeGone`] or [`Unavailable::Leaving`] if the node has left or is leaving.
     ///
     /// # Example
     /// ```no_run
     /// # async fn example(supervisor: haulout::Supervisor) {
     /// match supervisor.ready().await {
-    ///     Ok(()) => println!("this instance takes part"),
+    ///     Ok(()) => println!("this instance is ready"),
     ///     Err(error) => eprintln!("this instance runs no children: {error}"),
     /// }
     /// # }
     /// ```
+    #[doc(alias = "readiness")]
     pub async fn ready(&self) -> Result<(), Unavailable> {
         match self.inner.node.call(Command::AwaitReady { scope: self.inner.scope }, None).await? {
             Reply::Ready => Ok(()),
@@ -106,15 +109,15 @@ impl Supervisor {
 
     /// Starts a child on the node that placement chooses.
     ///
-    /// Await it: it resolves when the request is accepted *on this node*. Chain [`replicated`](StartChild::replicated)
-    /// or [`running`](StartChild::running) to wait for more. Starting an equal spec again is a no-op
-    /// ([`Started::Existing`]), so every node may start the same children.
+    /// The future resolves when *this node* has accepted the command. Chain [`replicated`](StartChild::replicated) or
+    /// [`running`](StartChild::running) to wait for more. Starting an equal spec again is a no-op ([`Started::Existing`]), so every node
+    /// may start the same children.
+    ///
+    /// An unknown kind is not an error: the child is listed as unplaced until a node that registered the kind joins.
     ///
     /// # Errors
-    /// [`StartError::AlreadyStarted`] if the id is live with another spec, unless [`or_update`](StartChild::or_update) is
-    /// chained; [`StartError::Unavailable`] if the node is
-    /// gone or leaving. A kind that no node knows is no error: the child is listed as unplaced until a node that knows
-    /// it joins.
+    /// [`StartError::AlreadyStarted`] if the id exists with a different spec, unless [`or_update`](StartChild::or_update) is chained.
+    /// [`StartError::Unavailable`] if the node has left or is leaving.
     ///
     /// # Example
     /// ```no_run
@@ -128,32 +131,52 @@ impl Supervisor {
     /// # Ok(())
     /// # }
     /// ```
+    #[doc(alias = "spawn")]
     pub fn start_child(&self, spec: ChildSpec) -> StartChild {
         StartChild { supervisor: self.clone(), spec, replicated: 0, running: None }
     }
 
-    /// Replaces the spec of a live child: it is stopped, then started with the new one.
+    /// Replaces the spec of an existing child. The child is stopped, then started with the new spec. An equal spec changes nothing.
     ///
-    /// Await it: it resolves when every member that takes part has the new spec, so that a later call on any of them finds it. That
-    /// takes a round trip, and up to `confirm_timeout` beside a silent member. Chain [`running`](UpdateChild::running) to
-    /// wait until the child runs. An equal spec changes nothing.
+    /// The future resolves when every participating member has the new spec, so that a later command on any of them sees it. That takes one
+    /// round trip, or up to `confirm_timeout` if a member does not respond. Chain [`running`](UpdateChild::running) to wait until the child
+    /// is running.
     ///
     /// # Errors
-    /// [`UpdateError::NotFound`] if no child with this id is known here.
+    /// [`UpdateError::NotFound`] if neither this node nor the members that it asked know the id.
+    ///
+    /// # Example
+    /// ```no_run
+    /// # async fn example(supervisor: haulout::Supervisor) -> Result<(), haulout::BoxError> {
+    /// let spec = haulout::ChildSpec::raw("mail-42", "mailer", b"to: walrus".to_vec())?;
+    /// supervisor.update_child(spec).running(std::time::Duration::from_secs(10)).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn update_child(&self, spec: ChildSpec) -> UpdateChild {
         UpdateChild { supervisor: self.clone(), spec, replicated: 0, running: None }
     }
 
-    /// Terminates a child, wherever it runs. Its id can be used anew at once.
+    /// Terminates a child, wherever it runs. Its id can be reused immediately.
     ///
-    /// Await it: it resolves when every member that takes part knows of it, so that a later start on any of them starts the child
-    /// anew. That takes a round trip, and up to `confirm_timeout` beside a silent member; the child may not have stopped by then.
-    /// An id that this node does not know is first asked of the other members. Of many children, terminate many at once:
-    /// their messages travel together.
+    /// The future resolves when every participating member knows about the termination, so that a later start on any of them creates a new
+    /// child. That takes one round trip, or up to `confirm_timeout` if a member does not respond. The child may still be stopping at that
+    /// point. If this node does not know the id, it asks the other members first. To terminate many children, await the futures
+    /// concurrently, so that their messages are batched.
     ///
     /// # Errors
-    /// [`TerminateError::NotFound`] if nobody that could be asked knows it; [`TerminateError::Spec`] if the id is empty
-    /// or too long.
+    /// [`TerminateError::NotFound`] if no reachable member knows the id. [`TerminateError::Spec`] if the id is empty or too long.
+    ///
+    /// # Example
+    /// ```no_run
+    /// # async fn example(supervisor: haulout::Supervisor) -> Result<(), haulout::TerminateError> {
+    /// match supervisor.terminate_child("mail-42").await {
+    ///     Ok(()) | Err(haulout::TerminateError::NotFound) => Ok(()),
+    ///     Err(error) => Err(error),
+    /// }
+    /// # }
+    /// ```
+    #[doc(alias = "stop_child", alias = "delete_child")]
     pub fn terminate_child<I>(&self, id: I) -> TerminateChild
     where
         I: TryInto<ChildId>,
@@ -162,14 +185,25 @@ impl Supervisor {
         TerminateChild { supervisor: self.clone(), id: id.try_into().map_err(SpecError::from), replicated: 0 }
     }
 
-    /// Lists children as this node knows them, ordered by id. Answered from local state, a part at a time, so that even
-    /// a long listing holds nothing up.
+    /// Lists the children known to this node, sorted by id.
     ///
-    /// What this handle has done before is in it. What changes while it is made may be in it or not; each child is
-    /// listed at most once, and all that is said of one child was true at one moment.
+    /// The listing is read from local state in pages, so even a long one does not stall the node. It reflects all earlier commands made
+    /// through this handle, but is not a snapshot: concurrent changes may or may not appear. Each child is listed at most once, and each
+    /// entry is consistent in itself.
     ///
     /// # Errors
     /// [`Unavailable::NodeGone`] if the node has left.
+    ///
+    /// # Example
+    /// ```no_run
+    /// # async fn example(supervisor: haulout::Supervisor) -> Result<(), haulout::Unavailable> {
+    /// for child in supervisor.which_children(haulout::Which::Global).await? {
+    ///     println!("{}: {}", child.id, child.state);
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
+    #[doc(alias = "list_children")]
     pub async fn which_children(&self, which: Which) -> Result<Vec<ChildInfo>, Unavailable> {
         let mut children = Vec::new();
         let mut end = None;
@@ -184,21 +218,20 @@ impl Supervisor {
             if end.is_none() {
                 break;
             }
-            // A listing takes its caller's thread for as long as many other tasks need together.
+            // One page occupies the caller's thread for as long as many other tasks together, so let them run.
             tokio::task::yield_now().await;
         }
         Ok(ChildInfo::sorted(children))
     }
 
-    /// The specs of the children that are wanted, arguments included, ordered by id: to look at them
-    /// ([`ChildSpec::child`]), to save them, or to replace them by others. Answered from local state like
-    /// [`which_children`](Self::which_children), which says what the children are doing. Children that were terminated are
-    /// not in it, even if they have not stopped yet.
+    /// Returns the specs of the children, including their arguments, sorted by id.
     ///
-    /// Costs a copy of each spec; the arguments themselves are shared.
+    /// Use this to inspect ([`ChildSpec::child`]), save or replace specs. They are read from local state, like
+    /// [`which_children`](Self::which_children), which reports what the children are doing. Terminated children are omitted, even if they
+    /// are still stopping. Each spec is copied, but its arguments are shared.
     ///
     /// # Errors
-    /// [`Unavailable`] if the node has left, or is not let into its cluster.
+    /// [`Unavailable`] if the node has left, or has not been admitted to its cluster.
     ///
     /// # Example
     /// ```no_run
@@ -225,7 +258,7 @@ impl Supervisor {
     /// ```
     pub async fn specs(&self, which: Which) -> Result<Vec<ChildSpec>, Unavailable> {
         self.ready().await?;
-        // If a child is in two parts, the later one counts.
+        // If a child appears on two pages, the later entry wins.
         let mut specs = BTreeMap::new();
         let mut end = None;
         loop {
@@ -240,7 +273,7 @@ impl Supervisor {
         }
     }
 
-    /// A part of a listing, read for a scope and at most so many children; `None` before the scope has settled.
+    /// Reads one page of a listing. `read` gets the scope and the page size. Returns `None` before the scope has settled.
     async fn page<T, R>(&self, read: R) -> Result<Option<Page<T>>, Unavailable>
     where
         T: Send + 'static,
@@ -255,7 +288,7 @@ impl Supervisor {
         }
     }
 
-    /// The whole listing at once, when the scope has settled.
+    /// Returns the whole listing in one reply, once the scope has settled.
     async fn list_at_once(&self, which: Which) -> Result<Vec<ChildInfo>, Unavailable> {
         match self.inner.node.call(Command::WhichChildren { scope: self.inner.scope, which }, None).await? {
             Reply::Children(children) => Ok(children),
@@ -263,11 +296,23 @@ impl Supervisor {
         }
     }
 
-    /// Where a child runs, as this node knows it; `None` if it is unknown or does not run anywhere at the moment.
-    /// Answered from local state, usually within microseconds.
+    /// Returns where a child is running, as known to this node, or `None` if it is unknown or not running at the moment.
+    ///
+    /// The answer comes from local state, usually within microseconds.
     ///
     /// # Errors
     /// [`WhereisError`] if the id is empty or too long, or the node has left.
+    ///
+    /// # Example
+    /// ```no_run
+    /// # async fn example(supervisor: haulout::Supervisor) -> Result<(), haulout::WhereisError> {
+    /// if let Some(location) = supervisor.whereis("mail-42").await? {
+    ///     println!("mail-42 runs on {}", location.node);
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
+    #[doc(alias = "locate", alias = "lookup")]
     pub async fn whereis<I>(&self, id: I) -> Result<Option<Location>, WhereisError>
     where
         I: TryInto<ChildId>,
@@ -286,11 +331,11 @@ impl Supervisor {
         }
     }
 
-    /// Waits until a child runs somewhere, and says where; at once if it runs already.
+    /// Waits until a child is running on some node, and returns its location. Resolves immediately if it is already running.
     ///
     /// # Errors
-    /// [`WaitError::Timeout`] if it does not run within `timeout`: [`why_not_running`](Self::why_not_running) says why.
-    /// [`WaitError::NotFound`] if it is not known, or is terminated while this waits.
+    /// [`WaitError::Timeout`] if the child is not running within `timeout`; [`why_not_running`](Self::why_not_running) gives the reason.
+    /// [`WaitError::NotFound`] if the child is unknown, or is terminated during the wait.
     pub async fn wait_until_running<I>(&self, id: I, timeout: Duration) -> Result<Location, WaitError>
     where
         I: TryInto<ChildId>,
@@ -302,8 +347,9 @@ impl Supervisor {
         self.until_running(id, timeout).await
     }
 
-    /// A handle to call a child by, wherever it runs, now or later. It costs nothing until it is used. An id that can't be one is told by
-    /// the first call.
+    /// Returns a handle for calling a child, wherever it runs now or later.
+    ///
+    /// The handle costs nothing until it is used. An invalid id is reported by the first call.
     ///
     /// # Example
     /// ```no_run
@@ -323,11 +369,11 @@ impl Supervisor {
         self.access().child(id)
     }
 
-    /// Makes one request of many children: of all that this node lists when it is awaited, or of those [of a
-    /// kind](CallEach::of_kind) or [with a prefix](CallEach::with_prefix). Costs a listing, and a call for each child.
+    /// Sends the same request to many children: all that this node lists when the future is awaited, or only those [of a
+    /// kind](CallEach::of_kind) or [with an id prefix](CallEach::with_prefix). Costs one listing, plus one call per child.
     ///
     /// # Errors
-    /// As for [`which_children`](Self::which_children); no child was asked then. Each call has its own result.
+    /// The same as [`which_children`](Self::which_children), in which case no child was called. Each call has its own result.
     ///
     /// # Example
     /// ```no_run
@@ -341,6 +387,7 @@ impl Supervisor {
     /// # Ok(())
     /// # }
     /// ```
+    #[doc(alias = "broadcast", alias = "multicall")]
     pub fn call_each<R: Request>(&self, request: R) -> CallEach<R> {
         let supervisor = self.clone();
         CallEach::new(self.access(), &request, Box::pin(async move { supervisor.which_children(Which::Global).await }))
@@ -350,14 +397,14 @@ impl Supervisor {
         Access::of_node(self.inner.node.dispatcher(), self.inner.scope)
     }
 
-    /// Says why a child does not run, as this node knows it; `None` if it runs. Answered from local state, usually within
+    /// Returns why a child is not running, as known to this node, or `None` if it is running.
+    ///
+    /// Use this after a [`WaitError::Timeout`], which does not carry the reason. The answer comes from local state, usually within
     /// microseconds.
     ///
-    /// Ask when a call has waited in vain. Such an error ([`WaitError::Timeout`]) has no room for the reason.
-    ///
     /// # Errors
-    /// [`WaitError::NotFound`] if this node knows no child with this id; others are not asked. [`WaitError::Spec`] if the id is
-    /// empty or too long, [`WaitError::Unavailable`] if the node has left. Never [`WaitError::Timeout`].
+    /// [`WaitError::NotFound`] if this node does not know the id; other members are not asked. [`WaitError::Spec`] if the id is empty or
+    /// too long, and [`WaitError::Unavailable`] if the node has left. Never [`WaitError::Timeout`].
     ///
     /// # Example
     /// ```no_run
@@ -368,8 +415,8 @@ impl Supervisor {
     /// if let Err(WaitError::Timeout) = supervisor.wait_until_running("mail-42", Duration::from_secs(10)).await {
     ///     match supervisor.why_not_running("mail-42").await? {
     ///         Some(NotRunning::Unplaced(Unplaced::UnknownKind)) => eprintln!("deploy the mailer first"),
-    ///         Some(reason) => eprintln!("mail-42 does not run: {reason}"),
-    ///         None => eprintln!("mail-42 came up just now"),
+    ///         Some(reason) => eprintln!("mail-42 is not running: {reason}"),
+    ///         None => eprintln!("mail-42 has just started"),
     ///     }
     /// }
     /// # Ok(())
@@ -395,7 +442,7 @@ impl Supervisor {
         })
     }
 
-    /// Has the node carry out a command in this scope.
+    /// Executes a command in this scope.
     pub(crate) async fn command(&self, make: impl FnOnce(ScopeId) -> Command) -> Result<Reply, Unavailable> {
         self.inner.node.call(make(self.inner.scope), None).await
     }
@@ -409,27 +456,47 @@ impl Supervisor {
         }
     }
 
-    /// The live members of the scope, ordered by name, this node among them once it has joined. Closed when the node
-    /// is gone.
+    /// Returns a receiver for the live members of the scope, sorted by name and including this node. The channel closes when the node has
+    /// left.
     pub fn members(&self) -> watch::Receiver<Vec<MemberInfo>> {
         self.inner.members.clone()
     }
 
-    /// How the scope stands on this node. Costs a walk over its members; children are counted as they change.
+    /// Returns this node's metrics for the scope.
+    ///
+    /// The cost is linear in the number of members. It does not depend on the number of children, whose counts are kept up to date.
     ///
     /// # Errors
     /// [`Unavailable::NodeGone`] if the node has left.
+    #[doc(alias = "metrics")]
     pub async fn stats(&self) -> Result<ScopeStats, Unavailable> {
         let scope = self.inner.scope;
         self.inner.node.read(move |node| node.measured_scope(scope)).await?.ok_or(Unavailable::NodeGone)
     }
 
-    /// What happens in the scope on this node, and to its members.
+    /// Subscribes to the events of this scope: those of its children on this node, and those of its members.
     ///
-    /// The first receiver of a supervisor (its clones included) begins with the join, later ones with the call. Each
-    /// keeps the last 1,024 events; one that is read too slowly gets
-    /// [`RecvError::Lagged`](broadcast::error::RecvError::Lagged) with the number that it missed, and
-    /// [`which_children`](Self::which_children) says what came of them. Closed when the node is gone.
+    /// The first receiver obtained from a supervisor or its clones gets all events since the join. Later receivers get the events after
+    /// they were created. Each receiver buffers 1,024 events. One that falls further behind gets
+    /// [`RecvError::Lagged`](broadcast::error::RecvError::Lagged) with the number of missed events; use
+    /// [`which_children`](Self::which_children) to catch up. The channel closes when the node has left.
+    ///
+    /// # Example
+    /// ```no_run
+    /// # async fn example(supervisor: haulout::Supervisor) {
+    /// use tokio::sync::broadcast::error::RecvError;
+    ///
+    /// let mut events = supervisor.events();
+    /// loop {
+    ///     match events.recv().await {
+    ///         Ok(event) => println!("{event:?}"),
+    ///         Err(RecvError::Lagged(missed)) => println!("missed {missed} events"),
+    ///         Err(RecvError::Closed) => break,
+    ///     }
+    /// }
+    /// # }
+    /// ```
+    #[doc(alias = "subscribe")]
     pub fn events(&self) -> broadcast::Receiver<Event> {
         let first = self.inner.first_events.lock().unwrap_or_else(|poisoned| poisoned.into_inner()).take();
         first.unwrap_or_else(|| match self.inner.events.upgrade() {
@@ -447,12 +514,12 @@ impl fmt::Debug for Supervisor {
 
 pub(crate) type BoxCall<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 
-/// What is left of a time that began with the clock.
+/// Returns the remainder of a timeout that began when `clock` was started.
 pub(crate) fn left_of(timeout: Duration, clock: &Clock) -> Duration {
     timeout.saturating_sub(clock.now().since(Time::ZERO))
 }
 
-/// A [`start_child`](Supervisor::start_child) on its way; await it.
+/// A pending [`start_child`](Supervisor::start_child). Await it to send the command.
 #[derive(Debug)]
 #[must_use = "nothing happens until it is awaited"]
 pub struct StartChild {
@@ -463,27 +530,27 @@ pub struct StartChild {
 }
 
 impl StartChild {
-    /// Resolves only when `members` other members have acknowledged the request too (fewer if the scope has fewer).
-    /// Default: 0.
+    /// Also waits until `members` other members have acknowledged the command, or all of them if the scope has fewer. Default: 0.
     pub fn replicated(mut self, members: usize) -> Self {
         self.replicated = members;
         self
     }
 
-    /// Resolves only when the child runs somewhere; an error after `timeout` ([`StartError::NotRunning`]), with the
-    /// child accepted all the same. [`Supervisor::why_not_running`] then says why.
+    /// Also waits until the child is running on some node.
+    ///
+    /// After `timeout`, the future fails with [`StartError::NotRunning`], but the start remains in effect. [`Supervisor::why_not_running`]
+    /// gives the reason.
     pub fn running(mut self, timeout: Duration) -> Self {
         self.running = Some(timeout);
         self
     }
 
-    /// Replaces the spec of the child if it is live with another one, where a plain start fails with
-    /// [`StartError::AlreadyStarted`]. So a service may start its children anew each time that it starts, also after a
-    /// deployment that has changed them.
+    /// Replaces the child's spec if it exists with a different one, instead of failing with [`StartError::AlreadyStarted`]. This lets a
+    /// service start its children every time it starts, even after a deployment that changed them.
     ///
-    /// The last call counts: while processes that want different specs start again and again, they replace each other's.
-    /// An equal spec restarts nothing. If the time of [`running`](Self::running) is over before this node has settled, a
-    /// child that is new is started all the same, and the spec of one that is live stays as it was.
+    /// The last command wins: processes that keep starting different specs overwrite each other's. An equal spec does not restart the
+    /// child. If the timeout of [`running`](Self::running) expires before this node has settled, a new child is still started, but an
+    /// existing child keeps its spec.
     ///
     /// # Errors
     /// [`StartError`], but never [`StartError::AlreadyStarted`].
@@ -499,6 +566,7 @@ impl StartChild {
     /// # Ok(())
     /// # }
     /// ```
+    #[doc(alias = "upsert")]
     pub fn or_update(self) -> StartOrUpdate {
         StartOrUpdate::new(self)
     }
@@ -529,7 +597,7 @@ impl IntoFuture for StartChild {
     }
 }
 
-/// An [`update_child`](Supervisor::update_child) on its way; await it.
+/// A pending [`update_child`](Supervisor::update_child). Await it to send the command.
 #[derive(Debug)]
 #[must_use = "nothing happens until it is awaited"]
 pub struct UpdateChild {
@@ -540,21 +608,22 @@ pub struct UpdateChild {
 }
 
 impl UpdateChild {
-    /// Resolves only when `members` other members have acknowledged the request too (fewer if the scope has fewer).
-    /// Default: 0.
+    /// Also waits until `members` other members have acknowledged the command, or all of them if the scope has fewer. Default: 0.
     pub fn replicated(mut self, members: usize) -> Self {
         self.replicated = members;
         self
     }
 
-    /// Resolves only when the child runs with the new spec; an error after `timeout` ([`UpdateError::NotRunning`]),
-    /// with the update accepted all the same. [`Supervisor::why_not_running`] then says why.
+    /// Also waits until the child is running with the new spec.
+    ///
+    /// After `timeout`, the future fails with [`UpdateError::NotRunning`], but the update remains in effect.
+    /// [`Supervisor::why_not_running`] gives the reason.
     pub fn running(mut self, timeout: Duration) -> Self {
         self.running = Some(timeout);
         self
     }
 
-    /// Says whether the spec was replaced, or equal already.
+    /// Executes the update. Returns `false` if the spec was already equal.
     pub(crate) async fn call(self) -> Result<bool, UpdateError> {
         let UpdateChild { supervisor, spec, replicated, running } = self;
         let id = spec.id().clone();
@@ -581,7 +650,7 @@ impl IntoFuture for UpdateChild {
     }
 }
 
-/// A [`terminate_child`](Supervisor::terminate_child) on its way; await it.
+/// A pending [`terminate_child`](Supervisor::terminate_child). Await it to send the command.
 #[derive(Debug)]
 #[must_use = "nothing happens until it is awaited"]
 pub struct TerminateChild {
@@ -591,8 +660,7 @@ pub struct TerminateChild {
 }
 
 impl TerminateChild {
-    /// Resolves only when `members` other members have acknowledged the request too (fewer if the scope has fewer).
-    /// Default: 0.
+    /// Also waits until `members` other members have acknowledged the command, or all of them if the scope has fewer. Default: 0.
     pub fn replicated(mut self, members: usize) -> Self {
         self.replicated = members;
         self

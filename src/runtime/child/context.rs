@@ -1,4 +1,4 @@
-//! What a user's child is: the [`Child`] trait and what a running child is told.
+//! The [`Child`] trait that users implement, and the context that each run receives.
 
 use std::fmt;
 use std::future::{Future, poll_fn};
@@ -28,18 +28,18 @@ use crate::runtime::rpc::{Access, ChildRef, Dispatcher, Inbox, InboxReader};
 use crate::spec::ChildId;
 use crate::status::reasons::{StartReason, StateStatus, StopReason};
 
-/// Any error that a child may end with; its text is shown in listings and events, shortened to 256 bytes.
+/// The error type of children. Listings and events show its message, truncated to 256 bytes.
 pub type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
 /// A long-running task that haulout keeps running on exactly one node of a scope.
 ///
-/// The value is the child's arguments: it is serialized into a [`ChildSpec`](crate::ChildSpec), sent to the node that is to run it, and
-/// deserialized there. So it holds what identifies the work, not connections or handles. Those are made in
-/// [`init`](Self::init) (in fields marked `#[serde(skip)]`) or in [`run`](Self::run), or handed over by the node that runs it
+/// The value holds the child's arguments: it is serialized into a [`ChildSpec`](crate::ChildSpec), sent to the node that runs the child,
+/// and deserialized there. It should therefore identify the work, and not hold connections or handles. Create those in [`init`](Self::init)
+/// (in fields marked `#[serde(skip)]`) or in [`run`](Self::run), or let the node inject them
 /// ([`ScopeBuilder::kind_with`](crate::ScopeBuilder::kind_with)).
 ///
-/// Arguments that do not deserialize on a node (an older version of the service, say) are declined by it, and the
-/// child is given to the next node. Which changes of a type earlier and later versions can read is [below](#how-arguments-may-change).
+/// A node that cannot deserialize the arguments, for example because it runs an older version of the service, declines the child, which
+/// then goes to the next node. See [below](#how-arguments-may-change) for the changes to a type that are compatible.
 ///
 /// # Example
 /// ```
@@ -64,17 +64,16 @@ pub type BoxError = Box<dyn std::error::Error + Send + Sync>;
 ///
 #[doc = include_str!("../../../docs/arguments.md")]
 pub trait Child: Serialize + DeserializeOwned + Send + 'static {
-    /// The name under which nodes register how to run this child: 1 to 255 bytes, the same on every node and in
-    /// every version of the service. To rename it, list the old name in [`FORMER_KINDS`](Self::FORMER_KINDS).
+    /// The name under which nodes register this type: 1 to 255 bytes, the same on every node and in every version of the service. To rename
+    /// it, list the old name in [`FORMER_KINDS`](Self::FORMER_KINDS).
     const KIND: &'static str;
 
-    /// Names that [`KIND`](Self::KIND) had in earlier versions of the service. Nodes that register this type also run children
-    /// that were started under them, with the same arguments. Default: none.
+    /// The names that [`KIND`](Self::KIND) had in earlier versions of the service. Nodes that register this type also run children that
+    /// were started under these names, with the same arguments. Default: none.
     ///
-    /// Such a child keeps its old kind, in listings too, until its spec is replaced
-    /// ([`or_update`](crate::StartChild::or_update)). Under the new kind it runs only on nodes that know that, so replace it when
-    /// no old node is left, and remove the old name when no child has it any more. Each name counts as a kind of its own: two types
-    /// can't be registered with the same one.
+    /// Such a child keeps its old kind, also in listings, until its spec is replaced ([`or_update`](crate::StartChild::or_update)). After
+    /// that it runs only on nodes that know the new kind. So replace the spec once no old node is left, and remove the old name once no
+    /// child uses it. Each name counts as a registered kind, so two types cannot share one.
     ///
     /// # Example
     /// ```
@@ -90,56 +89,54 @@ pub trait Child: Serialize + DeserializeOwned + Send + 'static {
     /// ```
     const FORMER_KINDS: &'static [&'static str] = &[];
 
-    /// Prepares the child. It is *starting* until this returns, and *running* from then on.
+    /// Prepares the child. The child is *starting* until this returns, and *running* afterwards. The default does nothing.
     ///
-    /// An error, a panic or more time than `start_timeout` is a failed start: visible in listings, retried with
-    /// backoff, without an effect on any other child. After 3 failed starts another node tries it. So check here for what
-    /// the child needs from its host: a node that can't start children of a kind leaves them to nodes that can. Default: nothing
-    /// to prepare.
+    /// The start fails if this returns an error, panics or takes longer than `start_timeout`. A failed start appears in listings, is
+    /// retried with backoff, and does not affect other children. After 3 failed starts, another node tries. So check here for whatever the
+    /// child needs from its host: a node that cannot start children of a kind leaves them to nodes that can.
     fn init(&mut self, ctx: &ChildContext) -> impl Future<Output = Result<(), BoxError>> + Send {
         let _ = ctx;
         async { Ok(()) }
     }
 
-    /// Does the work until it is done or [`ChildContext::stopping`] resolves.
+    /// Does the child's work, until it is finished or [`ChildContext::stopping`] resolves.
     ///
-    /// Whether it is started again after `Ok`, an error or a panic is decided by its [`Restart`](crate::Restart)
-    /// policy. It runs on the tokio runtime on which the node was started. A child that blocks its thread holds up
-    /// that thread, never the supervisor.
+    /// The [`Restart`](crate::Restart) policy decides whether the child is restarted after `Ok`, an error or a panic. The child runs on the
+    /// tokio runtime on which the node was started. Blocking delays other tasks on the same thread, but never the supervisor.
     fn run(self, ctx: ChildContext) -> impl Future<Output = Result<(), BoxError>> + Send;
 }
 
-/// What a running child knows about itself. Cheap to clone.
+/// The context of one run of a child: its identity, stop signal, handed-over state and inbox. Cheap to clone.
 #[derive(Clone)]
 pub struct ChildContext {
     inner: Arc<Inner>,
 }
 
-/// One per run; what many runs have in common is shared.
+/// The data of one run. Data that many runs have in common is shared.
 struct Inner {
     id: ChildId,
     epoch: Epoch,
     run: RunId,
     signal: StopSignal,
-    /// As what the run has first read its state.
+    /// The type as which the run first read its state.
     state_type: OnceLock<&'static StateType>,
     start_info: Arc<StartInfo>,
 }
 
-/// What runs have in common that were started in one scope of a node, for one reason.
+/// The data shared by runs that were started in the same scope of a node for the same reason.
 #[derive(Debug)]
 pub(crate) struct StartInfo {
     pub(crate) scope: Arc<str>,
     pub(crate) reason: StartReason,
-    /// What the run before has left. Such a run shares this with no other.
+    /// The state that the previous run handed over. A run that has one does not share this struct.
     pub(crate) inherited: Option<Bytes>,
     pub(crate) state_status: StateStatus,
-    /// Whether the run waits for a permission after its `init`. Nor does such a run share this.
+    /// Present if the run waits for start permission after its `init`. Such a run does not share this struct either.
     pub(crate) permission: Option<OnceLock<Permission>>,
     pub(crate) services: Arc<NodeServices>,
 }
 
-/// What has become of a run that was prepared before it was permitted.
+/// The final values for a run whose `init` ran before it had start permission.
 #[derive(Debug)]
 pub(crate) struct Permission {
     pub(crate) epoch: Epoch,
@@ -154,7 +151,7 @@ impl StartInfo {
     }
 }
 
-/// Where the runs of a node report.
+/// The services and settings that all runs of a node use.
 #[derive(Debug)]
 pub(crate) struct NodeServices {
     pub(crate) clock: Clock,
@@ -162,9 +159,9 @@ pub(crate) struct NodeServices {
     pub(crate) reports: mpsc::UnboundedSender<(RunId, ChildEvent)>,
     /// How long an `init` may take.
     pub(crate) start_timeout: Duration,
-    /// Who is polled where.
+    /// Tracks which run is being polled on which thread.
     pub(crate) polls: Arc<Polls>,
-    /// Where requests for its children come in.
+    /// Receives the requests for the node's children.
     pub(crate) dispatcher: Arc<Dispatcher>,
     pub(crate) state_bytes_max: usize,
 }
@@ -184,49 +181,49 @@ impl ChildContext {
         }
     }
 
-    /// Makes the span for what the child logs. `None` where nobody listens, which then costs no more than this pointer.
+    /// Creates the span for the child's log output. Returns `None` if the span is disabled, which then costs only a pointer.
     ///
-    /// Not for the protocol loop: the subscriber is told of each span, and may block.
+    /// Do not call this on the protocol loop: the subscriber is notified of each span and may block.
     pub(crate) fn span(&self) -> Option<Box<Span>> {
         let Inner { id, epoch, start_info, .. } = &*self.inner;
         let node = start_info.services.node.get();
-        // Of the severest level, so that whatever a filter lets through of what the child logs has it around.
+        // The highest level, so that the span is enabled for every line of the child that passes the filter.
         let span = error_span!(
             target: "haulout::child", parent: node, "child", scope = &*start_info.scope, child = %id, epoch = %epoch
         );
         (!span.is_disabled()).then(|| Box::new(span))
     }
 
-    /// Polls the child on this thread, which counts that.
+    /// Polls the child and records the poll for the detection of blocked threads.
     pub(crate) fn polled<T>(&self, poll: impl FnOnce() -> T) -> T {
         self.inner.start_info.services.polls.during(self.inner.run, poll)
     }
 
-    /// The child's id.
+    /// Returns the child's id.
     pub fn id(&self) -> &ChildId {
         &self.inner.id
     }
 
-    /// The number of this run, higher than that of every earlier run that this node had heard of. It begins anew
-    /// when the whole cluster starts anew, so it is no fencing token across that.
+    /// Returns the number of this run, which is higher than that of every earlier run known to this node.
     ///
-    /// Where `init` [runs first](crate::ChildSpec::init_first) it is final only when that has returned.
+    /// Epochs start over when the whole cluster restarts, so an epoch is not a fencing token across such a restart. With
+    /// [`init_first`](crate::ChildSpec::init_first), the epoch is final only after `init` has returned.
     pub fn epoch(&self) -> Epoch {
         self.inner.start_info.permitted().map_or(self.inner.epoch, |permission| permission.epoch)
     }
 
-    /// The name of the node that runs it.
+    /// Returns the name of the node on which the child is running.
     pub fn node(&self) -> &str {
         self.inner.start_info.services.node.name()
     }
 
-    /// The name of its scope.
+    /// Returns the name of the child's scope.
     pub fn scope(&self) -> &str {
         &self.inner.start_info.scope
     }
 
-    /// Why this run was started: what became of the run before. Known from the beginning of `init`; see
-    /// [all reasons](crate#why-a-child-starts-and-stops).
+    /// Returns why this run was started, in terms of what happened to the previous run. Available from the beginning of `init`. See the
+    /// [table of reasons](crate#why-a-child-starts-and-stops).
     ///
     /// # Example
     /// ```
@@ -234,9 +231,9 @@ impl ChildContext {
     /// # async fn check_journal() -> Result<(), BoxError> { Ok(()) }
     /// async fn prepare(ctx: &ChildContext) -> Result<(), BoxError> {
     ///     match ctx.start_reason() {
-    ///         // The run before was not told to stop.
+    ///         // The previous run received no stop signal.
     ///         StartReason::TakenOver { .. } | StartReason::Unknown => check_journal().await?,
-    ///         StartReason::Restarted { after } => println!("again, after {after:?}"),
+    ///         StartReason::Restarted { after } => println!("restarted after {after:?}"),
     ///         _ => {}
     ///     }
     ///     Ok(())
@@ -246,22 +243,23 @@ impl ChildContext {
         self.inner.start_info.permitted().map_or(&self.inner.start_info.reason, |permission| &permission.reason)
     }
 
-    /// Resolves when the child is to end; at once if it was told so before.
+    /// Resolves when the child receives the stop signal, or immediately if it already has.
     ///
-    /// From then on it has [as long](Self::time_left) as its [`Shutdown`](crate::Shutdown) policy says before its future is dropped.
-    /// [`stop_reason`](Self::stop_reason) says why. Safe to use in `select!` and from any number of tasks.
+    /// The child then has the [time](Self::time_left) that its [`Shutdown`](crate::Shutdown) policy allows before its future is dropped.
+    /// [`stop_reason`](Self::stop_reason) gives the reason. This future is cancel safe, and any number of tasks may await it.
+    #[doc(alias = "cancelled", alias = "shutdown")]
     pub fn stopping(&self) -> impl Future<Output = ()> + Send {
         self.inner.signal.stopping()
     }
 
-    /// Whether the child is to end.
+    /// Whether the child has received the stop signal.
     pub fn is_stopping(&self) -> bool {
         self.stop_level() != StopLevel::Run
     }
 
-    /// Why the child is to end; `None` until it is told to. Later reasons do not change the first one.
+    /// Returns why the child must stop, or `None` before the stop signal. Later reasons do not replace the first one.
     ///
-    /// Where the tokio runtime of the children is shut down, they end without being told.
+    /// If the children's tokio runtime is shut down, they are dropped without a stop signal.
     ///
     /// # Example
     /// ```
@@ -284,30 +282,31 @@ impl ChildContext {
         Some(self.inner.signal.notice()?.reason)
     }
 
-    /// How long the child still has until it is aborted, zero if that is over. `None` until it is told to stop, and if it then has all the
-    /// time that it needs ([`Shutdown::Infinity`](crate::Shutdown::Infinity)).
+    /// Returns the time until the child is aborted, or zero if the deadline has passed.
     ///
-    /// Before a child is told to stop, only its `init` has a limit, `start_timeout`, which is not shown here.
+    /// Returns `None` before the stop signal, and if the policy is [`Shutdown::Infinity`](crate::Shutdown::Infinity). The `start_timeout`
+    /// that limits `init` is not reported here.
+    #[doc(alias = "deadline", alias = "grace_period")]
     pub fn time_left(&self) -> Option<Duration> {
         let abort_at = self.inner.signal.notice()?.abort_at?;
         Some(abort_at.since(self.inner.start_info.services.clock.now()))
     }
 
-    /// Leaves state to the next run of this child, wherever that starts: [`inherited`](Self::inherited) gives it there.
+    /// Passes state to the next run of this child, on whichever node that starts. The next run reads it with
+    /// [`inherited`](Self::inherited).
     ///
-    /// Call it when the child [is to end](Self::stopping), as the last thing that it does. A later call replaces what an earlier one has
-    /// left. When the child moves, the next run starts as soon as its node has the state; nobody waits where nothing was left. State of
-    /// 10 kB takes about as long as a round trip. A leaving node stays until the next run has it.
+    /// Call this as the child's last action after the [stop signal](Self::stopping). A later call replaces the state of an earlier one.
+    /// When the child moves, the next run starts as soon as its node has the state; 10 kB take about one round trip. Without state there is
+    /// no delay. A leaving node stays until the next run has the state.
     ///
-    /// It is kept in memory only. The next run begins without it if one of the two nodes dies, if the transfer makes no progress for
-    /// [`state_timeout`](crate::NodeBuilder::state_timeout) or outlasts `leave_timeout`, or if no other node can take it. The loss is
-    /// logged and counted, and [`state_status`](Self::state_status) tells the next run. An update drops the state unless the spec says
-    /// [`keep_state`](crate::ChildSpec::keep_state). So write to disk what must survive a crash.
+    /// The state is kept only in memory, so write to disk whatever must survive a crash. The next run starts without it if either node
+    /// dies, if the transfer stalls for [`state_timeout`](crate::NodeBuilder::state_timeout) or outlasts `leave_timeout`, or if no other
+    /// node can take it. The loss is logged, counted, and reported to the next run by [`state_status`](Self::state_status). An update
+    /// discards the state unless the spec has [`keep_state`](crate::ChildSpec::keep_state).
     ///
     /// # Errors
-    /// [`StateError`] if the state does not serialize or takes more than
-    /// [`state_bytes_max`](crate::NodeBuilder::state_bytes_max), 1 MiB by default. If the run then ends without having handed over
-    /// another one, that counts as a lost state.
+    /// [`StateError`] if the state cannot be serialized or exceeds [`state_bytes_max`](crate::NodeBuilder::state_bytes_max), 1 MiB by
+    /// default. If the run then ends without having handed over another state, the state counts as lost.
     ///
     /// # Example
     /// ```
@@ -333,6 +332,7 @@ impl ChildContext {
     ///     }
     /// }
     /// ```
+    #[doc(alias = "handoff", alias = "save_state", alias = "state_transfer")]
     pub fn hand_over<S: Serialize + ?Sized>(&self, state: &S) -> Result<(), StateError> {
         let read_as = self.inner.state_type.get().copied();
         let written = state_codec::write(state, read_as, self.inner.start_info.services.state_bytes_max);
@@ -341,15 +341,17 @@ impl ChildContext {
         Ok(())
     }
 
-    /// What the run right before this one has [left](Self::hand_over); `None` if that was nothing, or it got lost. Known from the
-    /// beginning of `init`, and the same each time. [`state_status`](Self::state_status) says why there is none.
+    /// Returns the state that the previous run [handed over](Self::hand_over), or `None` if there was none or it was lost.
+    /// [`state_status`](Self::state_status) distinguishes these cases.
     ///
-    /// If this run ends before its `init` has returned, the next one gets the same state. But if it fails and no call of this method could
-    /// decode the state, that is dropped with a warning, and the child starts again without it.
+    /// The state is available from the beginning of `init`, and every call returns the same one. If this run ends before its `init` has
+    /// returned, the next run gets the same state. But if this run fails and no call of this method could decode the state, it is discarded
+    /// with a warning and the child restarts without it.
     ///
     /// # Errors
-    /// [`StateError::Deserialize`] if it is something else than `S`. The type may change between versions of the service as
-    /// [arguments may](Child#how-arguments-may-change).
+    /// [`StateError::Deserialize`] if the state cannot be deserialized as `S`. The type may change between versions of the service in the
+    /// same ways as [arguments](Child#how-arguments-may-change).
+    #[doc(alias = "previous_state", alias = "restore_state")]
     pub fn inherited<S: DeserializeOwned>(&self) -> Result<Option<S>, StateError> {
         self.inner.state_type.get_or_init(StateType::of::<S>);
         let start_info = &self.inner.start_info;
@@ -366,8 +368,10 @@ impl ChildContext {
         state
     }
 
-    /// Whether this run has [inherited](Self::inherited) a state, and if not, whether there was none or it was lost. Known from the
-    /// beginning of `init`; with [`init_first`](crate::ChildSpec::init_first) it is [`StateStatus::Unknown`] until `init` has returned.
+    /// Returns whether this run has [inherited](Self::inherited) a state and, if not, whether there was none or it was lost.
+    ///
+    /// Available from the beginning of `init`. With [`init_first`](crate::ChildSpec::init_first), it is [`StateStatus::Unknown`] until
+    /// `init` has returned.
     ///
     /// # Example
     /// ```
@@ -403,10 +407,10 @@ impl ChildContext {
         self.inner.start_info.services.start_timeout
     }
 
-    /// The inbox of this child: what others [ask](crate::ChildRef::call) of it.
+    /// Returns the child's inbox, which receives the requests of [calls](crate::ChildRef::call).
     ///
-    /// Read it in [`run`](Child::run), alone or in a `select!` with other work. Requests wait with those who call until the child reads for
-    /// the first time. A child has one inbox: if this is called again, the earlier one ends.
+    /// Read it in [`run`](Child::run), alone or in a `select!` with other work. Requests are queued at their callers until the child first
+    /// reads the inbox. A child has only one inbox: calling this again closes the earlier one.
     ///
     /// # Example
     /// ```
@@ -444,14 +448,15 @@ impl ChildContext {
     ///     }
     /// }
     /// ```
+    #[doc(alias = "mailbox")]
     pub fn inbox(&self) -> Inbox {
         Inbox::new(self.clone(), self.inner.start_info.services.dispatcher.clone())
     }
 
-    /// A handle to call another child of this scope by, wherever that runs. An id that can't be one is told by the first call.
+    /// Returns a handle for calling another child of this scope, wherever it runs. An invalid id is reported by the first call.
     ///
-    /// A child that waits for a reply takes no requests meanwhile. So two that call each other at the same time wait in vain, until the time
-    /// of a call is up. Where no reply is needed, [detach](crate::SendToChild::detach) a send.
+    /// A child does not handle requests while it waits for a reply. So two children that call each other at the same time deadlock until
+    /// one call times out. If you do not need a reply, [detach](crate::SendToChild::detach) a send instead.
     ///
     /// # Example
     /// ```
@@ -470,7 +475,7 @@ impl ChildContext {
         Access::of_node(&self.inner.start_info.services.dispatcher, self.scope_id()).child(id)
     }
 
-    /// Runs the child's `init`, whose calls count as its dependencies.
+    /// Runs the child's `init` and records its calls as dependencies.
     pub(crate) fn in_init<F: Future>(&self, init: F) -> impl Future<Output = F::Output> + use<F> {
         self.inner.start_info.services.dispatcher.in_init(self.inner.run, init)
     }
@@ -479,7 +484,7 @@ impl ChildContext {
         ScopeId::of(self.scope())
     }
 
-    /// Takes a place at the inbox of this run; `None` if the run has ended.
+    /// Opens the inbox of this run and returns its reader, or `None` if the run has ended.
     pub(crate) fn open_inbox(&self, to: Target, run: RunMark) -> Option<InboxReader> {
         let reader = self.inner.signal.open_inbox(to, run)?;
         let dispatcher = &self.inner.start_info.services.dispatcher;
@@ -487,19 +492,19 @@ impl ChildContext {
         Some(reader)
     }
 
-    /// Whether the inbox is still that of this place.
+    /// Whether the reader of this generation still owns the inbox.
     pub(crate) fn has_inbox(&self, generation: u32) -> bool {
         self.inner.signal.generation() == Some(generation)
     }
 
-    /// Takes no more requests. Those that wait go to the next run.
+    /// Stops accepting requests. Queued requests go to the next run.
     pub(crate) fn close_inbox(&self) {
         if let Some(InboxReader { to, run, .. }) = self.inner.signal.close_inbox() {
             self.inner.start_info.services.dispatcher.with(|calls, now| calls.close_inbox(now, &to, run, false));
         }
     }
 
-    /// The run has ended, which decides what becomes of the requests that it has dropped unread. Only the first call counts.
+    /// Closes the inbox when the run ends, and resolves the requests that it dropped unread. Only the first call has an effect.
     pub(crate) fn end_inbox(&self, has_failed: bool) {
         let (reader, unread) = self.inner.signal.end_inbox(has_failed);
         if let Some(InboxReader { to, run, .. }) = reader {
@@ -508,10 +513,10 @@ impl ChildContext {
         unread.into_iter().for_each(|(back, how)| self.leave_unread(back, how));
     }
 
-    /// The run has dropped a request unread.
+    /// Records that the run dropped a request unread.
     pub(crate) fn leave_unread(&self, back: Back, how: Ended) {
         let to = Target::new(self.scope_id(), self.id().clone());
-        // Decided under the lock of the calls, so that the inbox is not closed in between.
+        // Decided under the dispatcher's lock, so that the inbox cannot be closed in between.
         self.dispatcher().with(|calls, now| match self.inner.signal.leave_unread(back, how) {
             Unread::ToInbox(how) => calls.leave_unread(now, &to, back, how),
             Unread::Failed(how) => calls.reply(now, back, Err(how.after_failure())),
@@ -523,24 +528,24 @@ impl ChildContext {
         &self.inner.start_info.services.dispatcher
     }
 
-    /// Reports what this run, which ends now, leaves to the next one.
+    /// Reports the state that this run leaves to the next one. Called when the run ends.
     pub(crate) fn report_state(&self, has_failed: bool) {
         if let Some(event) = self.inner.signal.take_state_use().and_then(|state| state.into_event(has_failed)) {
             let _ = self.inner.start_info.services.reports.send((self.inner.run, event));
         }
     }
 
-    /// Reports what happened to this run. Fails only if the node has gone, which nobody needs to hear then.
+    /// Reports an event of this run. Sending fails only if the node is gone, and then the event is irrelevant.
     pub(crate) fn report(&self, event: ChildEvent) {
         let reports = &self.inner.start_info.services.reports;
         if !matches!(event, ChildEvent::Started | ChildEvent::Prepared) {
-            // Before anybody hears of the end: the next run may be on this node.
+            // Close the inbox before reporting the end, because the next run may start on this node.
             self.end_inbox(self.stop_level() == StopLevel::StartTimeout);
         }
         let _ = reports.send((self.inner.run, event));
     }
 
-    /// Permits a run that was prepared.
+    /// Gives start permission to a prepared run.
     pub(crate) fn permit(&self, permission: Permission) {
         if let Some(place) = &self.inner.start_info.permission {
             let _ = place.set(permission);
@@ -548,13 +553,13 @@ impl ChildContext {
         }
     }
 
-    /// Reports that `init` is done, and waits for the permission to go on where one is needed; `false` if the child was told to stop
-    /// meanwhile and is not to run.
+    /// Reports that `init` has finished, and waits for start permission if the run needs it. Returns `false` if the child has received the
+    /// stop signal in the meantime and must not run.
     pub(crate) async fn begins(&self) -> bool {
         if self.inner.start_info.permission.is_some() {
             self.report(ChildEvent::Prepared);
             let mut stopping = self.inner.signal.stopping();
-            // In this order: a permission that comes in between finds the waker.
+            // Poll first and check afterwards, so that a permission that arrives in between finds the waker registered.
             poll_fn(|cx| match Pin::new(&mut stopping).poll(cx) {
                 Poll::Pending if self.inner.start_info.permitted().is_none() => Poll::Pending,
                 _ => Poll::Ready(()),
@@ -564,7 +569,7 @@ impl ChildContext {
         self.report_started()
     }
 
-    /// Reports that `init` is done; `false` if the child was told to stop meanwhile and is not to run.
+    /// Reports that `init` has finished. Returns `false` if the child has received the stop signal in the meantime and must not run.
     pub(crate) fn report_started(&self) -> bool {
         let is_wanted = !self.is_stopping();
         if is_wanted {

@@ -162,7 +162,7 @@ mod tests {
             (&[200; 31], "it is no text"),
             (b"", "it holds no key"),
             (b"# to do\n", "it holds no key"),
-            (&hex, "line 1: a key is written as base64, and these are hexadecimal digits"),
+            (&hex, "line 1: a key must be base64, but this is hexadecimal"),
         ] {
             let path = file("instead", "");
             fs::write(&path, bytes).expect("a file can be written");

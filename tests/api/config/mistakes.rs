@@ -31,8 +31,8 @@ fn the_first_line_names_the_cause() {
         ("[limits]\nchildren = 5", "unknown field `children` in [limits]: did you mean `children_max`?"),
         (
             "[security]\nmode = \"plaintext\"\nseeds = [\"a:1\"]",
-            "unknown field `seeds` in [security]: move it up, above [security]: what follows the name of a table belongs to \
-             the table",
+            "unknown field `seeds` in [security]: move it above [security], because all fields after a table header belong to \
+             that table",
         ),
         ("[security]\nmode = \"key\"", "security.mode is \"key\": write \"keyring\" or \"plaintext\""),
         (
@@ -41,20 +41,20 @@ fn the_first_line_names_the_cause() {
         ),
         (
             &format!("[security]\nenv = \"{KEY}\""),
-            "security.env holds a key: write the name of an environment variable with keys, or keys = [\"...\"]; make a new \
-             key if others can have read this one",
+            "security.env contains a key: write the name of an environment variable, or keys = [\"...\"]; replace the key if \
+             others may have read it",
         ),
         (
             &keys(&hex),
-            "security.keys has no key in entry 1: a key is written as base64, and these are hexadecimal digits: pass them \
-             through `xxd -r -p | base64`",
+            "security.keys has an invalid key in entry 1: a key must be base64, but this is hexadecimal: convert it with \
+             `xxd -r -p | base64`",
         ),
         (
             &keys(&url_safe),
-            "security.keys has no key in entry 1: a key is written as plain base64, and this is URL-safe: write + for each \
-             -, / for each _, and = at the end",
+            "security.keys has an invalid key in entry 1: a key must be standard base64, but this is URL-safe base64: replace - \
+             with + and _ with /, and end it with =",
         ),
-        (&keys(&KEY[..43]), "security.keys has no key in entry 1: a key ends with =, and here it is missing: write it"),
+        (&keys(&KEY[..43]), "security.keys has an invalid key in entry 1: a key must end with =: add it"),
     ] {
         assert_eq!(told(text), expected, "{text}");
     }
