@@ -28,7 +28,7 @@ pub use validation::ConfigError;
 #[cfg(feature = "runtime")]
 pub(crate) use value::words;
 
-use security::Shown;
+use security::Redacted;
 
 /// The configuration of a node.
 ///
@@ -124,11 +124,11 @@ impl Default for Config {
 impl fmt::Debug for Config {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Config")
-            .field("cluster", &Shown(self.cluster.clone()))
-            .field("name", &self.name.clone().map(Shown))
+            .field("cluster", &Redacted(self.cluster.clone()))
+            .field("name", &self.name.clone().map(Redacted))
             .field("bind", &self.bind)
             .field("advertise", &self.advertise)
-            .field("seeds", &self.seeds.iter().cloned().map(Shown).collect::<Vec<_>>())
+            .field("seeds", &self.seeds.iter().cloned().map(Redacted).collect::<Vec<_>>())
             .field("profile", &self.profile)
             .field("sync_interval", &self.sync_interval)
             .field("settle_timeout", &self.settle_timeout)

@@ -88,7 +88,7 @@ fn from_variables(all: impl Iterator<Item = (OsString, OsString)>) -> (Result<Co
         }
     }
     let config = if reasons.is_empty() { Ok(config) } else { Err(ConfigError { reasons }) };
-    (config, unknown.iter().take(NAMED_MAX).map(|name| with_nearest(name)).collect())
+    (config, unknown.iter().take(NAMED_MAX).map(|name| with_suggestion(name)).collect())
 }
 
 /// Returns the name of a field's variable, without the prefix.
@@ -97,7 +97,7 @@ fn variable(table: &str, field: &str) -> String {
     format!("{table}{dot}{field}").to_uppercase()
 }
 
-fn with_nearest(name: &str) -> String {
+fn with_suggestion(name: &str) -> String {
     let node = NODE.iter().map(|field| variable("", field.name));
     let limits = LIMITS.iter().map(|field| variable("limits", field.name));
     let all: Vec<String> = node.chain(limits).chain(security::NAMES.map(|field| variable("security", field))).collect();

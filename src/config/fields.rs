@@ -11,7 +11,7 @@ use serde::de::{Deserialize, DeserializeSeed, Deserializer, Error, MapAccess, Se
 
 use super::value::{AnyValue, Name, Value};
 use super::{Config, Limits, Profile, Security, security};
-use crate::config::redact::{is_secret, shown};
+use crate::config::redact::{is_secret, quoted};
 use crate::config::suggest::hint;
 
 /// A field, with the function that parses and stores its value or describes what is wrong with it.
@@ -33,9 +33,9 @@ macro_rules! fields {
 /// The top-level fields. `security` and `limits` are separate tables.
 pub(super) const NODE: &[Field<Config>] = fields! { Config:
     cluster text
-    name text_if_any
+    name optional_text
     bind address
-    advertise address_if_any
+    advertise optional_address
     seeds texts
     profile profile
     sync_interval duration
@@ -45,7 +45,7 @@ pub(super) const NODE: &[Field<Config>] = fields! { Config:
     leave_timeout duration
     backoff_min duration
     backoff_max duration
-    check_source truth
+    check_source boolean
 };
 
 /// The fields of the `limits` table.
@@ -100,13 +100,13 @@ pub(super) fn unknown(table: &str, name: &str, names: impl IntoIterator<Item = &
         Some(other) => format!("move it below [{other}]"),
         None => hint(name, names),
     };
-    let shown = if is_secret(name) { shown(name) } else { format!("`{name}`") };
+    let quoted = if is_secret(name) { quoted(name) } else { format!("`{name}`") };
     let of = if table.is_empty() { String::new() } else { format!(" in [{table}]") };
-    format!("unknown field {shown}{of}: {what}")
+    format!("unknown field {quoted}{of}: {what}")
 }
 
 /// Deserializes the value of one field whose name has already been read.
-struct Setting<'a, T: 'static> {
+struct FieldSeed<'a, T: 'static> {
     /// `security`, `limits`, or empty for the top level.
     table: &'static str,
     fields: &'static [Field<T>],
@@ -116,7 +116,7 @@ struct Setting<'a, T: 'static> {
     hidden: &'a mut Vec<String>,
 }
 
-impl<'de, T> DeserializeSeed<'de> for Setting<'_, T> {
+impl<'de, T> DeserializeSeed<'de> for FieldSeed<'_, T> {
     type Value = ();
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<(), D::Error> {
@@ -125,7 +125,7 @@ impl<'de, T> DeserializeSeed<'de> for Setting<'_, T> {
             "profile" => deserializer.deserialize_identifier(AnyValue)?,
             "bind" | "advertise" if !deserializer.is_human_readable() => {
                 let addr = Option::<SocketAddr>::deserialize(deserializer)?;
-                addr.map_or(Value::Nothing, |addr| Value::Text(addr.to_string()))
+                addr.map_or(Value::Null, |addr| Value::Text(addr.to_string()))
             }
             _ => Value::deserialize(deserializer)?,
         };
@@ -148,7 +148,7 @@ impl<'de, T> DeserializeSeed<'de> for Setting<'_, T> {
 }
 
 /// Rejects a value that should have been a table. If the value contains a key, the error goes to `hidden` instead.
-fn no_table<E: Error>(name: &str, value: &Value, hidden: &mut Vec<String>) -> Result<(), E> {
+fn reject_non_table<E: Error>(name: &str, value: &Value, hidden: &mut Vec<String>) -> Result<(), E> {
     let reason = format!("{name} {value}: write a table of fields");
     if !value.has_secret() {
         return Err(E::custom(reason));
@@ -158,7 +158,7 @@ fn no_table<E: Error>(name: &str, value: &Value, hidden: &mut Vec<String>) -> Re
 }
 
 /// Rejects a duplicate field, which some formats allow.
-fn once<E: Error>(seen: &mut Vec<String>, name: &str) -> Result<(), E> {
+fn reject_duplicate<E: Error>(seen: &mut Vec<String>, name: &str) -> Result<(), E> {
     if seen.iter().any(|before| before == name) {
         return Err(E::custom(format!("duplicate field `{name}`: remove one")));
     }
@@ -183,24 +183,26 @@ impl<'de> Deserialize<'de> for Config {
 
             fn visit_str<E: Error>(self, text: &str) -> Result<Config, E> {
                 let mut hidden = Vec::new();
-                no_table("the configuration", &Value::Text(text.into()), &mut hidden)?;
+                reject_non_table("the configuration", &Value::Text(text.into()), &mut hidden)?;
                 Ok(Config { security: Security::Unusable { reasons: hidden }, ..Config::default() })
             }
 
             fn visit_seq<A: SeqAccess<'de>>(self, list: A) -> Result<Config, A::Error> {
                 let mut hidden = Vec::new();
-                no_table("the configuration", &AnyValue.visit_seq(list)?, &mut hidden)?;
+                reject_non_table("the configuration", &AnyValue.visit_seq(list)?, &mut hidden)?;
                 Ok(Config { security: Security::Unusable { reasons: hidden }, ..Config::default() })
             }
 
             fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Config, A::Error> {
                 let (mut config, mut hidden, mut seen) = (Config::default(), Vec::new(), Vec::new());
                 while let Some(Name(name)) = map.next_key()? {
-                    once(&mut seen, &name)?;
+                    reject_duplicate(&mut seen, &name)?;
                     match name.as_str() {
                         "security" => config.security = map.next_value()?,
-                        "limits" => map.next_value_seed(Below { limits: &mut config.limits, hidden: &mut hidden })?,
-                        name => map.next_value_seed(Setting {
+                        "limits" => {
+                            map.next_value_seed(LimitsTable { limits: &mut config.limits, hidden: &mut hidden })?
+                        }
+                        name => map.next_value_seed(FieldSeed {
                             table: "",
                             fields: NODE,
                             name,
@@ -223,12 +225,12 @@ impl<'de> Deserialize<'de> for Config {
 }
 
 /// Deserializes the `limits` table.
-struct Below<'a> {
+struct LimitsTable<'a> {
     limits: &'a mut Limits,
     hidden: &'a mut Vec<String>,
 }
 
-impl<'de> DeserializeSeed<'de> for Below<'_> {
+impl<'de> DeserializeSeed<'de> for LimitsTable<'_> {
     type Value = ();
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<(), D::Error> {
@@ -236,7 +238,7 @@ impl<'de> DeserializeSeed<'de> for Below<'_> {
     }
 }
 
-impl<'de> Visitor<'de> for Below<'_> {
+impl<'de> Visitor<'de> for LimitsTable<'_> {
     type Value = ();
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -248,19 +250,19 @@ impl<'de> Visitor<'de> for Below<'_> {
     }
 
     fn visit_str<E: Error>(self, text: &str) -> Result<(), E> {
-        no_table("limits", &Value::Text(text.into()), self.hidden)
+        reject_non_table("limits", &Value::Text(text.into()), self.hidden)
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, list: A) -> Result<(), A::Error> {
-        no_table("limits", &AnyValue.visit_seq(list)?, self.hidden)
+        reject_non_table("limits", &AnyValue.visit_seq(list)?, self.hidden)
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<(), A::Error> {
         let mut seen = Vec::new();
         while let Some(Name(name)) = map.next_key()? {
-            once(&mut seen, &name)?;
+            reject_duplicate(&mut seen, &name)?;
             let (target, hidden) = (&mut *self.limits, &mut *self.hidden);
-            map.next_value_seed(Setting { table: "limits", fields: LIMITS, name: &name, target, hidden })?;
+            map.next_value_seed(FieldSeed { table: "limits", fields: LIMITS, name: &name, target, hidden })?;
         }
         Ok(())
     }
@@ -269,7 +271,7 @@ impl<'de> Visitor<'de> for Below<'_> {
 impl<'de> Deserialize<'de> for Limits {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let (mut limits, mut hidden) = (Limits::default(), Vec::new());
-        Below { limits: &mut limits, hidden: &mut hidden }.deserialize(deserializer)?;
+        LimitsTable { limits: &mut limits, hidden: &mut hidden }.deserialize(deserializer)?;
         if hidden.is_empty() { Ok(limits) } else { Err(D::Error::custom(hidden.join("; "))) }
     }
 }

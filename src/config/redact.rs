@@ -1,4 +1,4 @@
-//! Keeps keys out of messages. Users put keys in the wrong fields, so everything that a message quotes goes through [`shown`].
+//! Keeps keys out of messages. Users put keys in the wrong fields, so everything that a message quotes goes through [`quoted`].
 
 /// The minimum length of a string that may be a mistyped key. Half a key has 22 characters.
 const RUN_MIN: usize = 32;
@@ -6,21 +6,21 @@ const RUN_MIN: usize = 32;
 /// Whether `text` contains a key or most of one. Names, paths and addresses do not match. An id of 64 hexadecimal digits does, because a
 /// key may be written that way.
 pub(crate) fn is_secret(text: &str) -> bool {
-    text.split(|c| !is_of_key(c)).any(is_secret_run)
+    text.split(|c| !is_key_char(c)).any(is_secret_run)
 }
 
 /// Returns `text` with every key replaced by `(hidden)`.
 pub(crate) fn hide(text: &str) -> String {
     let mut hidden = String::with_capacity(text.len());
-    for part in text.split_inclusive(|c| !is_of_key(c)) {
-        let (run, end) = part.split_at(part.trim_end_matches(|c| !is_of_key(c)).len());
+    for part in text.split_inclusive(|c| !is_key_char(c)) {
+        let (run, end) = part.split_at(part.trim_end_matches(|c| !is_key_char(c)).len());
         hidden.push_str(if is_secret_run(run) { "(hidden)" } else { run });
         hidden.push_str(end);
     }
     hidden
 }
 
-fn is_of_key(c: char) -> bool {
+fn is_key_char(c: char) -> bool {
     c.is_ascii_alphanumeric() || "+/=_-".contains(c)
 }
 
@@ -29,7 +29,7 @@ fn is_secret_run(run: &str) -> bool {
 }
 
 /// Formats user input for a message: in quotes, or as a note that it is hidden.
-pub(crate) fn shown(text: &str) -> String {
+pub(crate) fn quoted(text: &str) -> String {
     if is_secret(text) {
         format!("(hidden, because it looks like a key: {} characters)", text.chars().count())
     } else {
@@ -41,7 +41,7 @@ pub(crate) fn shown(text: &str) -> String {
 /// starting.
 pub(crate) fn is_key(text: &str) -> bool {
     let is_whole = |run: &str| is_padded(run) || run.len() == 43 && is_random(run);
-    text.split(|c| !is_of_key(c)).any(is_whole)
+    text.split(|c| !is_key_char(c)).any(is_whole)
 }
 
 /// Whether `run` has the length and padding of a key in base64, which other strings are unlikely to have.
@@ -98,7 +98,7 @@ mod tests {
             for written in [&text, &text[1..], &text[..43], &url_safe, &format!("key={text}#1"), &format!("a:{text}:1")]
             {
                 assert!(is_secret(written), "{written}");
-                for message in [shown(written), hide(&format!("line 3: {written}, and more"))] {
+                for message in [quoted(written), hide(&format!("line 3: {written}, and more"))] {
                     assert!(!message.contains(&text[8..16]), "{message}");
                 }
             }
@@ -131,7 +131,7 @@ mod tests {
             "CHECKOUT_PRODUCTION_EU_WEST_1_HAULOUT_KEYRING",
             "RabbitMqConsumerOfTheCheckoutServiceInProduction",
         ] {
-            assert_eq!((shown(text), hide(text)), (format!("{text:?}"), text.to_owned()));
+            assert_eq!((quoted(text), hide(text)), (format!("{text:?}"), text.to_owned()));
             assert!(!is_key(text));
         }
     }

@@ -9,7 +9,7 @@ use serde::de::{Deserialize, Deserializer, Error};
 use super::fields::unknown;
 use super::value::Value;
 use crate::config::key::{self, Key};
-use crate::config::redact::shown;
+use crate::config::redact::quoted;
 
 /// The fields of the `security` table.
 pub(super) const NAMES: [&str; 5] = ["mode", "allow_beyond_loopback", "keys", "file", "env"];
@@ -78,8 +78,8 @@ impl fmt::Debug for Security {
                 f.debug_struct("Plaintext").field("allow_beyond_loopback", allow_beyond_loopback).finish()
             }
             Security::Keyring { keys, file, env } => {
-                let file = file.as_ref().map(|file| Shown(file.to_string_lossy().into_owned()));
-                let env = env.clone().map(Shown);
+                let file = file.as_ref().map(|file| Redacted(file.to_string_lossy().into_owned()));
+                let env = env.clone().map(Redacted);
                 f.debug_struct("Keyring").field("keys", keys).field("file", &file).field("env", &env).finish()
             }
             Security::Unusable { reasons } => f.debug_struct("Unusable").field("reasons", reasons).finish(),
@@ -88,11 +88,11 @@ impl fmt::Debug for Security {
 }
 
 /// A string whose `Debug` output hides keys.
-pub(super) struct Shown(pub(super) String);
+pub(super) struct Redacted(pub(super) String);
 
-impl fmt::Debug for Shown {
+impl fmt::Debug for Redacted {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&shown(&self.0))
+        f.write_str(&quoted(&self.0))
     }
 }
 
@@ -118,32 +118,32 @@ fn may_hold_key(value: &Value) -> bool {
     value.has_secret() || matches!(value, Value::Table(entries) if entries.iter().any(is_near))
 }
 
-/// Parses the `security` table, or returns all of its errors. `called` returns a field's name as the user wrote it.
-pub(super) fn read(value: Value, called: impl Fn(&str) -> String) -> Result<Security, Vec<String>> {
+/// Parses the `security` table, or returns all of its errors. `field_name` returns a field's name as the user wrote it.
+pub(super) fn read(value: Value, field_name: impl Fn(&str) -> String) -> Result<Security, Vec<String>> {
     let entries = match value {
         Value::Table(entries) => entries,
-        Value::Nothing => return Ok(Security::default()),
+        Value::Null => return Ok(Security::default()),
         other => return Err(vec![format!("security {other}: write [security], and mode = \"keyring\" below it")]),
     };
-    let (mut written, mut wrong) = (Written::default(), Vec::new());
+    let (mut written, mut errors) = (RawSecurity::default(), Vec::new());
     for (name, value) in entries {
         let taken = if NAMES.contains(&name.as_str()) || name == "reasons" {
-            written.take(&name, value).map_err(|reason| format!("{} {reason}", called(&name)))
+            written.take(&name, value).map_err(|reason| format!("{} {reason}", field_name(&name)))
         } else {
             Err(unknown("security", &name, NAMES))
         };
-        wrong.extend(taken.err());
+        errors.extend(taken.err());
     }
-    let mode = written.mode(&called).map_err(|reason| wrong.push(reason));
+    let mode = written.mode(&field_name).map_err(|reason| errors.push(reason));
     match mode {
-        Ok(security) if wrong.is_empty() => Ok(security),
-        _ => Err(wrong),
+        Ok(security) if errors.is_empty() => Ok(security),
+        _ => Err(errors),
     }
 }
 
 /// The fields as the user wrote them.
 #[derive(Default)]
-struct Written {
+struct RawSecurity {
     mode: Option<String>,
     allow_beyond_loopback: bool,
     keys: Vec<Key>,
@@ -153,13 +153,13 @@ struct Written {
     reasons: Vec<String>,
 }
 
-impl Written {
+impl RawSecurity {
     fn take(&mut self, name: &str, value: Value) -> Result<(), String> {
         match name {
-            "mode" => self.mode = value.text_if_any()?,
-            "allow_beyond_loopback" => self.allow_beyond_loopback = value.truth()?,
-            "file" => self.file = value.text_if_any()?,
-            "env" => self.env = value.text_if_any()?,
+            "mode" => self.mode = value.optional_text()?,
+            "allow_beyond_loopback" => self.allow_beyond_loopback = value.boolean()?,
+            "file" => self.file = value.optional_text()?,
+            "env" => self.env = value.optional_text()?,
             "reasons" => self.reasons = value.texts()?,
             _ => {
                 for (entry, text) in (1..).zip(value.texts()?) {
@@ -173,11 +173,11 @@ impl Written {
     }
 
     /// Determines the mode. Default values of the other mode's fields are ignored, because layered configurations leave them behind.
-    fn mode(self, called: &impl Fn(&str) -> String) -> Result<Security, String> {
-        let Written { mode, allow_beyond_loopback, keys, file, env, reasons } = self;
+    fn mode(self, field_name: &impl Fn(&str) -> String) -> Result<Security, String> {
+        let RawSecurity { mode, allow_beyond_loopback, keys, file, env, reasons } = self;
         let given = [("keys", !keys.is_empty()), ("file", file.is_some()), ("env", env.is_some())];
-        let given = given.into_iter().find(|(_, is_given)| *is_given).map(|(name, _)| called(name));
-        let name = called("mode");
+        let given = given.into_iter().find(|(_, is_given)| *is_given).map(|(name, _)| field_name(name));
+        let name = field_name("mode");
         match (mode.as_deref().map(|mode| mode.trim().to_lowercase()).as_deref(), given) {
             (Some("keyring"), _) | (None, Some(_)) => {
                 Ok(Security::Keyring { keys, file: file.map(PathBuf::from), env })
@@ -188,7 +188,7 @@ impl Written {
             }
             (Some("unusable"), _) if !reasons.is_empty() => Ok(Security::Unusable { reasons }),
             (Some(_), _) => {
-                let mode = shown(&mode.unwrap_or_default());
+                let mode = quoted(&mode.unwrap_or_default());
                 Err(format!("{name} is {mode}: write \"keyring\" or \"plaintext\""))
             }
             (None, None) => Err(format!("{name} is missing: write \"keyring\" or \"plaintext\"")),

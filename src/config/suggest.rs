@@ -2,13 +2,13 @@
 
 /// Returns the name that is most similar to `written`, if any is similar enough. Case, hyphens and underscores are ignored.
 pub(crate) fn nearest<'a>(written: &str, names: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
-    let written = plain(written);
+    let written = normalized(written);
     let distances = names.into_iter().filter_map(|name| {
-        let plain = plain(name);
-        let (shorter, longer) = (written.len().min(plain.len()), written.len().max(plain.len()));
+        let candidate = normalized(name);
+        let (shorter, longer) = (written.len().min(candidate.len()), written.len().max(candidate.len()));
         // A prefix such as `children` for `children_max` has a large edit distance, but is a clear match.
-        let is_part = shorter >= 4 && (plain.starts_with(&written) || written.starts_with(&plain));
-        let distance = if is_part { 1 } else { distance(&written, &plain) };
+        let is_part = shorter >= 4 && (candidate.starts_with(&written) || written.starts_with(&candidate));
+        let distance = if is_part { 1 } else { distance(&written, &candidate) };
         (distance * 3 <= longer).then_some((distance, name))
     });
     distances.min_by_key(|(distance, _)| *distance).map(|(_, name)| name)
@@ -25,7 +25,7 @@ pub(crate) fn hint<'a>(written: &str, names: impl IntoIterator<Item = &'a str> +
     }
 }
 
-fn plain(name: &str) -> Vec<char> {
+fn normalized(name: &str) -> Vec<char> {
     name.chars().filter(|c| c.is_alphanumeric()).flat_map(char::to_lowercase).collect()
 }
 
@@ -74,7 +74,7 @@ mod tests {
 
     #[test]
     fn a_transposition_is_one_edit() {
-        let count = |a: &str, b: &str| distance(&plain(a), &plain(b));
+        let count = |a: &str, b: &str| distance(&normalized(a), &normalized(b));
         assert_eq!(
             (count("abc", "acb"), count("abc", "abc"), count("", "ab"), count("kitten", "sitting")),
             (1, 0, 2, 3)

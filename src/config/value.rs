@@ -9,16 +9,16 @@ use std::time::Duration;
 use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 
 use crate::config::host_port::read_address;
-use crate::config::redact::{is_secret, shown};
+use crate::config::redact::{is_secret, quoted};
 
 /// A value whose target type is not known yet.
 #[derive(Debug)]
 pub(super) enum Value {
     /// `null`, or no value after the name.
-    Nothing,
-    Truth(bool),
+    Null,
+    Bool(bool),
     Number(i128),
-    Fraction(f64),
+    Float(f64),
     Text(String),
     List(Vec<Value>),
     Table(Vec<(String, Value)>),
@@ -40,29 +40,29 @@ impl Value {
         match self {
             Value::Text(text) => Ok(text),
             Value::Number(number) => Ok(number.to_string()),
-            Value::Truth(truth) => Ok(truth.to_string()),
+            Value::Bool(boolean) => Ok(boolean.to_string()),
             // A float has lost its original spelling: 1.10 and 1.1 are equal.
             other => Err(format!("{other}: write a string in quotes")),
         }
     }
 
-    pub(super) fn text_if_any(self) -> Result<Option<String>, String> {
-        if matches!(self, Value::Nothing) { Ok(None) } else { self.text().map(Some) }
+    pub(super) fn optional_text(self) -> Result<Option<String>, String> {
+        if matches!(self, Value::Null) { Ok(None) } else { self.text().map(Some) }
     }
 
     /// Converts a list, or one string whose entries are separated by commas or whitespace.
     pub(super) fn texts(self) -> Result<Vec<String>, String> {
         match self {
-            Value::Nothing => Ok(Vec::new()),
+            Value::Null => Ok(Vec::new()),
             Value::Text(text) => Ok(words(&text).map(str::to_owned).collect()),
             Value::List(values) => values.into_iter().map(Value::text).collect(),
             other => Err(format!("{other}: write a list of strings, like [\"...\", \"...\"]")),
         }
     }
 
-    pub(super) fn truth(self) -> Result<bool, String> {
+    pub(super) fn boolean(self) -> Result<bool, String> {
         match &self {
-            Value::Truth(truth) => Ok(*truth),
+            Value::Bool(boolean) => Ok(*boolean),
             Value::Text(text) if text.trim().eq_ignore_ascii_case("true") => Ok(true),
             Value::Text(text) if text.trim().eq_ignore_ascii_case("false") => Ok(false),
             other => Err(format!("{other}: write true or false")),
@@ -95,7 +95,7 @@ impl Value {
 
     pub(super) fn duration_or_never(self) -> Result<Option<Duration>, String> {
         match &self {
-            Value::Nothing => Ok(None),
+            Value::Null => Ok(None),
             Value::Text(text) if text.trim().eq_ignore_ascii_case("never") => Ok(None),
             _ => self.duration().map(Some).map_err(|reason| format!("{reason}, or \"never\"")),
         }
@@ -108,8 +108,8 @@ impl Value {
         }
     }
 
-    pub(super) fn address_if_any(self) -> Result<Option<SocketAddr>, String> {
-        if matches!(self, Value::Nothing) { Ok(None) } else { self.address().map(Some) }
+    pub(super) fn optional_address(self) -> Result<Option<SocketAddr>, String> {
+        if matches!(self, Value::Null) { Ok(None) } else { self.address().map(Some) }
     }
 }
 
@@ -122,11 +122,11 @@ pub(crate) fn words(text: &str) -> impl Iterator<Item = &str> {
 impl fmt::Display for Value {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Value::Nothing => f.write_str("is empty"),
-            Value::Truth(truth) => write!(f, "is {truth}"),
+            Value::Null => f.write_str("is empty"),
+            Value::Bool(boolean) => write!(f, "is {boolean}"),
             Value::Number(number) => write!(f, "is {number}"),
-            Value::Fraction(fraction) => write!(f, "is {fraction}"),
-            Value::Text(text) => write!(f, "is {}", shown(text)),
+            Value::Float(float) => write!(f, "is {float}"),
+            Value::Text(text) => write!(f, "is {}", quoted(text)),
             Value::List(_) => f.write_str("is a list"),
             Value::Table(_) => f.write_str("is a table"),
         }
@@ -150,11 +150,11 @@ impl<'de> Visitor<'de> for AnyValue {
     }
 
     fn visit_unit<E: Error>(self) -> Result<Value, E> {
-        Ok(Value::Nothing)
+        Ok(Value::Null)
     }
 
     fn visit_none<E: Error>(self) -> Result<Value, E> {
-        Ok(Value::Nothing)
+        Ok(Value::Null)
     }
 
     fn visit_some<D: Deserializer<'de>>(self, deserializer: D) -> Result<Value, D::Error> {
@@ -165,8 +165,8 @@ impl<'de> Visitor<'de> for AnyValue {
         Value::deserialize(deserializer)
     }
 
-    fn visit_bool<E: Error>(self, truth: bool) -> Result<Value, E> {
-        Ok(Value::Truth(truth))
+    fn visit_bool<E: Error>(self, boolean: bool) -> Result<Value, E> {
+        Ok(Value::Bool(boolean))
     }
 
     fn visit_i64<E: Error>(self, number: i64) -> Result<Value, E> {
@@ -182,11 +182,11 @@ impl<'de> Visitor<'de> for AnyValue {
     }
 
     fn visit_u128<E: Error>(self, number: u128) -> Result<Value, E> {
-        Ok(i128::try_from(number).map_or(Value::Fraction(number as f64), Value::Number))
+        Ok(i128::try_from(number).map_or(Value::Float(number as f64), Value::Number))
     }
 
-    fn visit_f64<E: Error>(self, fraction: f64) -> Result<Value, E> {
-        Ok(Value::Fraction(fraction))
+    fn visit_f64<E: Error>(self, float: f64) -> Result<Value, E> {
+        Ok(Value::Float(float))
     }
 
     fn visit_str<E: Error>(self, text: &str) -> Result<Value, E> {

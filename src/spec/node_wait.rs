@@ -12,7 +12,7 @@ use crate::error::SpecError;
 pub const NODE_WAIT_MAX: Duration = Duration::from_secs(3600);
 
 /// Parses a wait time. Only the canonical form is accepted, so that equal times give equal specs.
-fn read(text: &str) -> Option<Duration> {
+fn parse(text: &str) -> Option<Duration> {
     let millis = text.parse().ok().filter(|millis: &u64| millis.to_string() == text)?;
     Some(Duration::from_millis(millis)).filter(|wait| !wait.is_zero() && *wait <= NODE_WAIT_MAX)
 }
@@ -21,7 +21,7 @@ fn read(text: &str) -> Option<Duration> {
 pub(super) fn node_wait_error(spec: &Spec) -> Option<SpecError> {
     let text = option_in(&spec.node_selector, NODE_WAIT)?;
     match spec.group() {
-        _ if read(text).is_none() => Some(SpecError::NodeWait { text: text.into() }),
+        _ if parse(text).is_none() => Some(SpecError::NodeWait { text: text.into() }),
         Some(group) => Some(SpecError::NodeWaitInGroup { group: group.into() }),
         None => None,
     }
@@ -30,7 +30,7 @@ pub(super) fn node_wait_error(spec: &Spec) -> Option<SpecError> {
 impl Spec {
     /// Returns how long the child waits for its node to return, or `None` if it does not wait. See [`ChildSpec::wait_for_node`].
     pub fn waits_for_node(&self) -> Option<Duration> {
-        option_in(&self.node_selector, NODE_WAIT).and_then(read)
+        option_in(&self.node_selector, NODE_WAIT).and_then(parse)
     }
 
     /// Returns the effective wait time. A Temporary child has no second run and a child in a group has no fixed node, so neither waits.

@@ -74,7 +74,7 @@ impl ChildSet {
     /// Whether `id` has the set's prefix but is not in the list.
     pub fn lacks(&self, id: &ChildId) -> bool {
         is_under(&self.mark, id)
-            && self.order.binary_search_by(|place| self.children[*place as usize].id.cmp(id)).is_err()
+            && self.order.binary_search_by(|index| self.children[*index as usize].id.cmp(id)).is_err()
     }
 }
 

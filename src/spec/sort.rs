@@ -15,33 +15,33 @@ pub(super) fn order_by_id<T>(list: &[T], id: impl Fn(&T) -> &ChildId) -> (Vec<u3
         first[..shared].iter().zip(id(one).as_bytes()).take_while(|(one, other)| one == other).count()
     });
     // The bytes after the common prefix almost always decide the order. As contiguous integers, they sort quickly.
-    let lead = |one: &T| {
-        let bytes = id(one).as_bytes()[shared..].iter().take(LEAD_BYTES).zip((0..16).rev());
-        bytes.fold(0, |lead, (byte, at)| lead | u128::from(*byte) << (8 * at))
+    let key = |one: &T| {
+        let bytes = id(one).as_bytes()[shared..].iter().take(KEY_BYTES).zip((0..16).rev());
+        bytes.fold(0, |key, (byte, at)| key | u128::from(*byte) << (8 * at))
     };
-    let mut order: Vec<u128> = list.iter().zip(0..).map(|(one, place)| lead(one) | place).collect();
+    let mut order: Vec<u128> = list.iter().zip(0..).map(|(one, index)| key(one) | index).collect();
     order.sort_unstable();
     let id_of = |entry: &u128| id(&list[*entry as u32 as usize]);
-    let (mut places, mut repeated) = (Vec::with_capacity(list.len()), Vec::new());
-    for tied in order.chunk_by_mut(|one, other| one >> PLACE_BITS == other >> PLACE_BITS) {
+    let (mut indices, mut repeated) = (Vec::with_capacity(list.len()), Vec::new());
+    for tied in order.chunk_by_mut(|one, other| one >> INDEX_BITS == other >> INDEX_BITS) {
         tied.sort_unstable_by(|one, other| id_of(one).cmp(id_of(other)).then(other.cmp(one)));
         for equal in tied.chunk_by(|one, other| id_of(one) == id_of(other)) {
-            places.push(equal[0] as u32);
+            indices.push(equal[0] as u32);
             repeated.extend(equal[1..].iter().map(|entry| *entry as u32));
         }
     }
-    (places, repeated)
+    (indices, repeated)
 }
 
 /// Sorts by id. Of items with the same id, the last one is kept.
 pub(crate) fn sort_by_id<T>(list: &mut Vec<T>, id: impl Fn(&T) -> &ChildId) {
-    let (mut places, repeated) = order_by_id(list, &id);
-    let len = places.len();
-    places.extend(repeated);
+    let (mut indices, repeated) = order_by_id(list, &id);
+    let len = indices.len();
+    indices.extend(repeated);
     let mut swaps = Vec::new();
     for start in 0..list.len() {
         let mut to = start;
-        while let from = std::mem::replace(&mut places[to], to as u32) as usize
+        while let from = std::mem::replace(&mut indices[to], to as u32) as usize
             && from != start
         {
             swaps.push((std::mem::replace(&mut to, from), from));

@@ -5,20 +5,20 @@ use super::{ChildSpec, Spec};
 use crate::error::SpecError;
 
 /// Parses a stage. Only the canonical form is accepted, so that equal stages give equal specs.
-fn read(text: &str) -> Option<i8> {
+fn parse(text: &str) -> Option<i8> {
     text.parse().ok().filter(|stage: &i8| *stage != 0 && stage.to_string() == text)
 }
 
 /// Returns the error if the option's value is invalid.
 pub(super) fn stage_error(spec: &Spec) -> Option<SpecError> {
-    let text = option_in(&spec.node_selector, LEAVE_STAGE).filter(|text| read(text).is_none())?;
+    let text = option_in(&spec.node_selector, LEAVE_STAGE).filter(|text| parse(text).is_none())?;
     Some(SpecError::LeaveStage { text: text.into() })
 }
 
 impl Spec {
     /// Returns the stage in which a leaving node moves the child, 0 by default. See [`ChildSpec::leave_stage`].
     pub fn leave_stage(&self) -> i8 {
-        option_in(&self.node_selector, LEAVE_STAGE).and_then(read).unwrap_or(0)
+        option_in(&self.node_selector, LEAVE_STAGE).and_then(parse).unwrap_or(0)
     }
 }
 

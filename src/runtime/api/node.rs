@@ -344,14 +344,14 @@ impl Node {
     }
 
     /// Reads the state machine directly if possible, and through the protocol loop otherwise.
-    pub(crate) async fn look<T: Send + 'static>(
+    pub(crate) async fn inspect<T: Send + 'static>(
         &self,
-        look: impl Fn(&proto::Node) -> T + Copy + Send + 'static,
+        read: impl Fn(&proto::Node) -> T + Copy + Send + 'static,
     ) -> Result<T, Unavailable> {
         consume_budget().await;
-        match self.peek(look) {
+        match self.peek(read) {
             Some(seen) => Ok(seen),
-            None => self.read(look).await,
+            None => self.read(read).await,
         }
     }
 
@@ -378,7 +378,7 @@ pub(crate) async fn answer_or_cancel(
     answer: oneshot::Receiver<Reply>,
     cancel: impl FnOnce(),
 ) -> Result<Reply, Unavailable> {
-    let mut waiting = Waiting(Some(cancel));
+    let mut waiting = CancelOnDrop(Some(cancel));
     let reply = answer.await;
     waiting.0.take();
     match reply {
@@ -388,9 +388,9 @@ pub(crate) async fn answer_or_cancel(
     }
 }
 
-struct Waiting<F: FnOnce()>(Option<F>);
+struct CancelOnDrop<F: FnOnce()>(Option<F>);
 
-impl<F: FnOnce()> Drop for Waiting<F> {
+impl<F: FnOnce()> Drop for CancelOnDrop<F> {
     fn drop(&mut self) {
         self.0.take().into_iter().for_each(|cancel| cancel());
     }

@@ -2,7 +2,7 @@
 
 use std::future::IntoFuture;
 
-use super::supervisor::{BoxCall, StartChild, Started, left_of};
+use super::supervisor::{BoxCall, StartChild, Started, remaining};
 use crate::error::{StartError, UpdateError};
 use crate::runtime::clock::Clock;
 
@@ -45,7 +45,7 @@ impl StartOrUpdate {
         // Repeats only if the child was terminated between the start and the update.
         loop {
             let mut start = supervisor.start_child(spec.clone()).replicated(replicated);
-            start.running = running.map(|timeout| left_of(timeout, &clock));
+            start.running = running.map(|timeout| remaining(timeout, &clock));
             match start.await {
                 Ok(Started::New) => return Ok(StartedOrUpdated::New),
                 Ok(Started::Existing) => return Ok(StartedOrUpdated::Existing),
@@ -54,7 +54,7 @@ impl StartOrUpdate {
             }
             let mut update = supervisor.update_child(spec.clone()).replicated(replicated);
             if let Some(timeout) = running {
-                update = update.running(left_of(timeout, &clock));
+                update = update.running(remaining(timeout, &clock));
             }
             match update.call().await {
                 Ok(true) => return Ok(StartedOrUpdated::Updated),

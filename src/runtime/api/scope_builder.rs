@@ -254,7 +254,7 @@ impl ScopeBuilder {
             other => return Err(unexpected(other).into()),
         };
         // The member list must contain this node when `join` returns, and the worker thread may not have delivered it yet.
-        let infos = node.look(move |node| node.members(scope)).await?;
+        let infos = node.inspect(move |node| node.members(scope)).await?;
         first_members.send_if_modified(|known| {
             let is_first = known.is_empty();
             if is_first {

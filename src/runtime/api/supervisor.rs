@@ -515,7 +515,7 @@ impl fmt::Debug for Supervisor {
 pub(crate) type BoxCall<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 
 /// Returns the remainder of a timeout that began when `clock` was started.
-pub(crate) fn left_of(timeout: Duration, clock: &Clock) -> Duration {
+pub(crate) fn remaining(timeout: Duration, clock: &Clock) -> Duration {
     timeout.saturating_sub(clock.now().since(Time::ZERO))
 }
 
@@ -582,7 +582,7 @@ impl StartChild {
             other => return Err(unexpected(other).into()),
         };
         if let Some(timeout) = running {
-            supervisor.until_running(id, left_of(timeout, &clock)).await.map_err(StartError::NotRunning)?;
+            supervisor.until_running(id, remaining(timeout, &clock)).await.map_err(StartError::NotRunning)?;
         }
         Ok(if new { Started::New } else { Started::Existing })
     }
@@ -635,7 +635,7 @@ impl UpdateChild {
             other => return Err(unexpected(other).into()),
         };
         if let Some(timeout) = running {
-            supervisor.until_running(id, left_of(timeout, &clock)).await.map_err(UpdateError::NotRunning)?;
+            supervisor.until_running(id, remaining(timeout, &clock)).await.map_err(UpdateError::NotRunning)?;
         }
         Ok(is_new)
     }
