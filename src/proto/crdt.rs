@@ -10,7 +10,7 @@
 pub mod bucket_map;
 pub mod capabilities;
 pub mod comparison;
-pub mod ended;
+pub mod placeholders;
 pub mod ranges;
 pub mod records;
 pub mod replica;
@@ -21,7 +21,7 @@ pub mod trie;
 pub use bucket_map::{BucketMap, Key};
 pub use capabilities::{Abilities, Ability};
 pub use comparison::Comparison;
-pub use ended::EntryName;
+pub use placeholders::EntryName;
 pub use ranges::Ranges;
 pub use records::{ChildKey, Claim, ClaimState, Desired, MemberRecord, Owned, OwnedKey};
 pub use replica::{Merge, Record, Replica, Shelf};

@@ -25,7 +25,7 @@ use bytes::Bytes;
 use super::crdt::Abilities;
 use super::{ConnId, Epoch, InstanceId, Rules, Time};
 use crate::error::{CallError, Unavailable, Undelivered};
-use connections::{Inside, Line, Lines};
+use connections::{Connection, Connections, LocalMessage};
 pub use draining::LINGER;
 pub use encryption::{Hearing, Seals, Sending};
 pub use framing::{Incoming, MESSAGE_BYTES_MAX, Malformed};
@@ -97,7 +97,7 @@ pub enum CallOutput<C, W> {
 type Outputs<C, W> = VecDeque<CallOutput<C, W>>;
 
 /// The effect of a question on the host's side.
-enum Happened<W> {
+enum Effect<W> {
     Wake(W),
     Outrun { to: Target, epoch: Epoch },
 }
@@ -108,7 +108,7 @@ pub struct Calls<C, W> {
     lanes: Lanes<C>,
     inboxes: Inboxes<W>,
     relays: Relays,
-    lines: Lines<W>,
+    conns: Connections<W>,
     outputs: Outputs<C, W>,
     /// Whether the node is leaving, and so makes no new calls.
     is_draining: bool,
@@ -122,7 +122,7 @@ impl<C, W> Calls<C, W> {
             lanes: Lanes::new(me, rules),
             inboxes: Inboxes::new(rules),
             relays: Relays::new(rules),
-            lines: Lines::new(CHOKED_BYTES),
+            conns: Connections::new(CHOKED_BYTES),
             outputs: VecDeque::new(),
             is_draining: false,
             rules,
@@ -132,7 +132,7 @@ impl<C, W> Calls<C, W> {
     /// Sets a smaller backlog at which connections choke, so that simulations can reach it.
     #[must_use]
     pub fn choking_at(mut self, bytes: usize) -> Self {
-        self.lines.choked_bytes = bytes;
+        self.conns.choked_bytes = bytes;
         self
     }
 
@@ -156,20 +156,20 @@ impl<C, W> Calls<C, W> {
             // No call has this number.
             return 0;
         }
-        let no = self.lanes.call(now, (to, request, until), Some(caller), &mut self.lines, &mut self.outputs);
+        let no = self.lanes.call(now, (to, request, until), Some(caller), &mut self.conns, &mut self.outputs);
         self.settle(now, check_mark);
         no
     }
 
     /// Withdraws a call that is about to time out. If no run has taken the request, none will, and the call ends.
     pub fn withdraw(&mut self, now: Time, call: CallNo) {
-        self.lanes.withdraw(call, &mut self.lines, &mut self.outputs);
+        self.lanes.withdraw(call, &mut self.conns, &mut self.outputs);
         self.settle(now, &unsure);
     }
 
     /// Ends a call now, without waiting for an answer.
     pub fn give_up(&mut self, now: Time, call: CallNo) {
-        self.lanes.give_up(call, &mut self.lines, &mut self.outputs);
+        self.lanes.give_up(call, &mut self.conns, &mut self.outputs);
         self.settle(now, &unsure);
     }
 
@@ -186,13 +186,13 @@ impl<C, W> Calls<C, W> {
     /// Answers [`CallOutput::Seek`] with the node that runs the child, or with the error for the calls that wait for it.
     pub fn found(&mut self, now: Time, to: &Target, found: Result<InstanceId, Undelivered>, check_mark: CheckMark<'_>) {
         self.lanes.drop_unknown_mark(to, check_mark);
-        self.lanes.found(now, to, found, &mut self.lines, &mut self.outputs);
+        self.lanes.found(now, to, found, &mut self.conns, &mut self.outputs);
         self.settle(now, check_mark);
     }
 
     /// Reports that a lookup has timed out. It is repeated if calls are still waiting.
     pub fn sought_in_vain(&mut self, now: Time, to: &Target) {
-        self.lanes.sought_in_vain(now, to, &mut self.lines, &mut self.outputs);
+        self.lanes.sought_in_vain(now, to, &mut self.conns, &mut self.outputs);
     }
 
     /// Notes that a node is being dialled although no call requested it. [`opened`](Self::opened) or [`unreachable`](Self::unreachable)
@@ -204,7 +204,7 @@ impl<C, W> Calls<C, W> {
     /// Registers a connection that this node has dialled.
     pub fn opened(&mut self, now: Time, host: InstanceId, conn: ConnId, abilities: Abilities) {
         self.open(conn, host, abilities);
-        self.lanes.opened(now, host, conn, &mut self.lines, &mut self.outputs);
+        self.lanes.opened(now, host, conn, &mut self.conns, &mut self.outputs);
         self.settle(now, &unsure);
     }
 
@@ -212,7 +212,7 @@ impl<C, W> Calls<C, W> {
     pub fn accepted(&mut self, conn: ConnId, caller: InstanceId, abilities: Abilities) {
         self.open(conn, caller, abilities);
         if self.is_draining {
-            self.lines.answer(conn, Answer::Bye);
+            self.conns.answer(conn, Answer::Bye);
         }
     }
 
@@ -224,26 +224,26 @@ impl<C, W> Calls<C, W> {
 
     /// Sends an answer to a client on behalf of the node.
     pub fn answer(&mut self, now: Time, conn: ConnId, answer: Answer) {
-        self.lines.answer(conn, answer);
+        self.conns.answer(conn, answer);
         self.settle(now, &unsure);
     }
 
     fn open(&mut self, conn: ConnId, peer: InstanceId, abilities: Abilities) {
-        self.lines.open.insert(conn, Line::new(peer, abilities));
+        self.conns.open.insert(conn, Connection::new(peer, abilities));
     }
 
     /// Reports that dialling a node has failed.
     pub fn unreachable(&mut self, now: Time, host: InstanceId) {
-        self.lanes.unreachable(now, host, &mut self.lines, &mut self.outputs);
+        self.lanes.unreachable(now, host, &mut self.conns, &mut self.outputs);
     }
 
     /// Reports that a connection has ended.
     pub fn closed(&mut self, now: Time, conn: ConnId) {
-        if let Some(line) = self.lines.open.remove(&conn) {
-            self.outputs.extend(line.waker.map(CallOutput::Wake));
-            self.inboxes.caller_gone(conn, &mut self.lines);
+        if let Some(connection) = self.conns.open.remove(&conn) {
+            self.outputs.extend(connection.waker.map(CallOutput::Wake));
+            self.inboxes.caller_gone(conn, &mut self.conns);
             self.forget_client(conn);
-            self.lanes.closed(now, conn, &mut self.lines, &mut self.outputs);
+            self.lanes.closed(now, conn, &mut self.conns, &mut self.outputs);
             self.settle(now, &unsure);
         }
     }
@@ -255,40 +255,40 @@ impl<C, W> Calls<C, W> {
     }
 
     fn take_question(&mut self, now: Time, conn: ConnId, question: Question, check_mark: CheckMark<'_>) {
-        let is_parting = match self.lines.open.get_mut(&conn) {
-            Some(line) => {
-                line.unanswered += usize::from(matches!(question, Question::Ask { .. }));
-                line.is_parting
+        let is_draining = match self.conns.open.get_mut(&conn) {
+            Some(connection) => {
+                connection.unanswered += usize::from(matches!(question, Question::Ask { .. }));
+                connection.is_draining
             }
             None if conn == ConnId::LOCAL => false,
             None => return,
         };
         match question {
             // A peer that has only a dropped key must not be able to stay by keeping the connection busy.
-            Question::Ask { call, .. } if is_parting => {
-                return self.lines.answer(conn, Answer::Returned { call, why: Returned::Behindhand });
+            Question::Ask { call, .. } if is_draining => {
+                return self.conns.answer(conn, Answer::Returned { call, why: Returned::Behindhand });
             }
-            Question::Anew => return self.forget_others(conn),
-            Question::Ping => return self.lines.answer(conn, Answer::Pong),
+            Question::Anew => return self.close_abandoned(conn),
+            Question::Ping => return self.conns.answer(conn, Answer::Pong),
             _ if self.relays.has(conn) => return self.relay(now, conn, question, check_mark),
             _ => {}
         }
-        match self.inboxes.handle(now, conn, question, check_mark, &mut self.lines) {
-            Some(Happened::Wake(waker)) => self.outputs.push_back(CallOutput::Wake(waker)),
-            Some(Happened::Outrun { to, epoch }) => self.outputs.push_back(CallOutput::Outrun { to, epoch }),
+        match self.inboxes.handle(now, conn, question, check_mark, &mut self.conns) {
+            Some(Effect::Wake(waker)) => self.outputs.push_back(CallOutput::Wake(waker)),
+            Some(Effect::Outrun { to, epoch }) => self.outputs.push_back(CallOutput::Outrun { to, epoch }),
             None => {}
         }
     }
 
     /// Closes the other connections from the same peer, which has abandoned them. Their waiting requests are not delivered.
-    fn forget_others(&mut self, conn: ConnId) {
-        let Some(peer) = self.lines.open.get(&conn).map(|line| line.peer) else { return };
-        let of_peer = |(other, line): (&ConnId, &Line<W>)| {
-            (*other != conn && other.is_accepted() && line.peer == peer).then_some(*other)
+    fn close_abandoned(&mut self, conn: ConnId) {
+        let Some(peer) = self.conns.open.get(&conn).map(|connection| connection.peer) else { return };
+        let of_peer = |(other, connection): (&ConnId, &Connection<W>)| {
+            (*other != conn && other.is_accepted() && connection.peer == peer).then_some(*other)
         };
-        for other in self.lines.open.iter().filter_map(of_peer).collect::<Vec<_>>() {
-            self.lines.open.remove(&other);
-            self.inboxes.caller_gone(other, &mut self.lines);
+        for other in self.conns.open.iter().filter_map(of_peer).collect::<Vec<_>>() {
+            self.conns.open.remove(&other);
+            self.inboxes.caller_gone(other, &mut self.conns);
             self.forget_client(other);
             self.outputs.push_back(CallOutput::Close(other));
         }
@@ -296,32 +296,32 @@ impl<C, W> Calls<C, W> {
 
     /// Handles a message from a host.
     pub fn handle_answer(&mut self, now: Time, conn: ConnId, answer: Answer) {
-        self.lanes.handle(now, conn, answer, &mut self.lines, &mut self.outputs);
+        self.lanes.handle(now, conn, answer, &mut self.conns, &mut self.outputs);
         self.settle(now, &unsure);
     }
 
     /// Whether a connection has such a large backlog that nothing should be added to it.
     pub fn is_choked(&self, conn: ConnId) -> bool {
-        self.lines.is_choked(conn)
+        self.conns.is_choked(conn)
     }
 
     /// Whether a connection has data to send.
     pub fn has_frame(&self, conn: ConnId) -> bool {
-        self.lines.open.get(&conn).is_some_and(|line| line.outgoing.waiting_bytes() > 0)
+        self.conns.open.get(&conn).is_some_and(|connection| connection.outgoing.waiting_bytes() > 0)
     }
 
     /// Returns the next frame to send on a connection. If there is none, `waker` is woken when there is.
     pub fn next_frame(&mut self, now: Time, conn: ConnId, waker: impl FnOnce() -> W) -> Option<Vec<u8>> {
-        let line = self.lines.open.get_mut(&conn)?;
-        let Some(frame) = line.outgoing.next_frame() else {
-            line.waker = Some(waker());
+        let connection = self.conns.open.get_mut(&conn)?;
+        let Some(frame) = connection.outgoing.next_frame() else {
+            connection.waker = Some(waker());
             return None;
         };
-        if line.is_choked && line.outgoing.waiting_bytes() < self.lines.choked_bytes / 2 {
-            (line.is_choked, line.excess_bytes) = (false, 0);
-            self.inboxes.release(&mut self.lines);
+        if connection.is_choked && connection.outgoing.waiting_bytes() < self.conns.choked_bytes / 2 {
+            (connection.is_choked, connection.excess_bytes) = (false, 0);
+            self.inboxes.release(&mut self.conns);
             self.resume_client(conn);
-            self.lanes.drained(now, conn, &mut self.lines, &mut self.outputs);
+            self.lanes.drained(now, conn, &mut self.conns, &mut self.outputs);
             self.settle(now, &unsure);
         }
         Some(frame)
@@ -329,25 +329,25 @@ impl<C, W> Calls<C, W> {
 
     /// Whether a connection is registered as open.
     pub fn is_open(&self, conn: ConnId) -> bool {
-        self.lines.is_open(conn)
+        self.conns.is_open(conn)
     }
 
     /// Opens the inbox of a run. If it is already open, wakes the task that waits on it.
     pub fn open_inbox(&mut self, now: Time, to: Target, run: RunMark) {
-        let waker = self.inboxes.open(to, run, &mut self.lines);
+        let waker = self.inboxes.open(to, run, &mut self.conns);
         self.outputs.extend(waker.map(CallOutput::Wake));
         self.settle(now, &unsure);
     }
 
     /// Closes the inbox of a run. Waiting requests go to the next run. So do those that the run dropped unread, unless it has failed.
     pub fn close_inbox(&mut self, now: Time, to: &Target, run: RunMark, has_failed: bool) {
-        self.inboxes.close(to, run, has_failed, &mut self.lines);
+        self.inboxes.close(to, run, has_failed, &mut self.conns);
         self.settle(now, &unsure);
     }
 
     /// Returns the next request for a run. If there is none, `waker` is woken when there is.
     pub fn take(&mut self, now: Time, to: &Target, run: RunMark, waker: impl FnOnce() -> W) -> Option<Taken> {
-        let taken = self.inboxes.take(now, to, run, waker, &mut self.lines);
+        let taken = self.inboxes.take(now, to, run, waker, &mut self.conns);
         self.settle(now, &unsure);
         taken
     }
@@ -360,21 +360,21 @@ impl<C, W> Calls<C, W> {
 
     /// Lets runs take requests again.
     pub fn release_requests(&mut self, now: Time) {
-        self.inboxes.release(&mut self.lines);
+        self.inboxes.release(&mut self.conns);
         self.settle(now, &unsure);
     }
 
     /// Reports that a run has dropped a request unread. If the run takes another one, the request ends with `how`. Otherwise see
     /// [`close_inbox`](Self::close_inbox).
     pub fn leave_unread(&mut self, now: Time, to: &Target, back: Back, how: Ended) {
-        self.inboxes.leave_unread(to, back, how, &mut self.lines);
+        self.inboxes.leave_unread(to, back, how, &mut self.conns);
         self.settle(now, &unsure);
     }
 
     /// Sends a run's reply, or ends a request without one.
     pub fn reply(&mut self, now: Time, to: Back, reply: Result<Bytes, Ended>) {
         let Back { conn, call, run } = to;
-        self.lines.answer(
+        self.conns.answer(
             conn,
             match reply {
                 Ok(body) => Answer::Replied { call, run, body },
@@ -392,11 +392,11 @@ impl<C, W> Calls<C, W> {
     /// Delivers the messages between the two sides of this node, and emits the pending wake-ups and closes.
     fn settle(&mut self, now: Time, check_mark: CheckMark<'_>) {
         loop {
-            if let Some(message) = self.lines.inside.pop_front() {
+            if let Some(message) = self.conns.local.pop_front() {
                 match message {
-                    Inside::Question(question) => self.take_question(now, ConnId::LOCAL, question, check_mark),
-                    Inside::Answer(answer) => {
-                        self.lanes.handle(now, ConnId::LOCAL, answer, &mut self.lines, &mut self.outputs);
+                    LocalMessage::Question(question) => self.take_question(now, ConnId::LOCAL, question, check_mark),
+                    LocalMessage::Answer(answer) => {
+                        self.lanes.handle(now, ConnId::LOCAL, answer, &mut self.conns, &mut self.outputs);
                     }
                 }
             } else if let Some((no, result)) = self.lanes.relayed.pop_front() {
@@ -407,8 +407,8 @@ impl<C, W> Calls<C, W> {
                 break;
             }
         }
-        self.outputs.extend(self.lines.woken.drain(..).map(CallOutput::Wake));
-        while let Some(conn) = self.lines.broken.pop() {
+        self.outputs.extend(self.conns.woken.drain(..).map(CallOutput::Wake));
+        while let Some(conn) = self.conns.broken.pop() {
             self.outputs.push_back(CallOutput::Close(conn));
         }
     }

@@ -508,7 +508,7 @@ mod tests {
 
     /// Goal: sums and listings include every kind of metric. Method: add two tables with one metric of each kind.
     #[test]
-    fn figures_are_listed_by_name_and_summed() {
+    fn metrics_are_listed_by_name_and_summed() {
         let mut sum = Stats { rejoins: 1, streams_refused: u64::MAX, probe_rtt_nanos_max: 7, ..Stats::default() };
         sum.add(&Stats { rejoins: 2, streams_refused: 2, probe_rtt_nanos_max: 5, ..Stats::default() });
         let listed: Vec<_> = sum.figures().filter(|figure| figure.value > 0).map(|it| (it.name, it.value)).collect();

@@ -576,9 +576,9 @@ pub fn member_of(record: &Record<Owned>) -> Option<&Arc<MemberRecord>> {
 }
 
 /// A postcard flavor that appends to a vector. Most writes are single bytes, for which postcard's own flavor calls `memcpy`.
-struct Behind<'a>(&'a mut Vec<u8>);
+struct Appender<'a>(&'a mut Vec<u8>);
 
-impl postcard::ser_flavors::Flavor for Behind<'_> {
+impl postcard::ser_flavors::Flavor for Appender<'_> {
     type Output = ();
 
     #[inline]
@@ -614,7 +614,7 @@ pub(crate) fn encode_sequel(bytes: &mut Vec<u8>, sequel: &Sequel) {
 fn append(bytes: &mut Vec<u8>, message: &impl Serialize) {
     let start = bytes.len();
     // Serializing plain data into memory can't fail. If it does, a partial message must not be sent.
-    if let Err(error) = postcard::serialize_with_flavor(message, Behind(bytes)) {
+    if let Err(error) = postcard::serialize_with_flavor(message, Appender(bytes)) {
         debug_assert!(false, "message can't be encoded at {start}: {error}");
         bytes.clear();
     }

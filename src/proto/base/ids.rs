@@ -43,7 +43,7 @@ impl Serialize for InstanceId {
 impl<'de> Deserialize<'de> for InstanceId {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let number = u64::from_be_bytes(<[u8; 8]>::deserialize(deserializer)?);
-        NonZeroU64::new(number).map(InstanceId).ok_or_else(|| D::Error::custom("an instance is never 0"))
+        NonZeroU64::new(number).map(InstanceId).ok_or_else(|| D::Error::custom("an instance id can't be 0"))
     }
 }
 
@@ -123,6 +123,7 @@ impl fmt::Debug for Dot {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Epoch {
     /// The logical clock of the child's version (one accepted start or update).
+    #[doc(alias = "version", alias = "logical_clock")]
     pub birth: u64,
     /// How many times this version has been started, including this run.
     pub run: u32,

@@ -13,17 +13,17 @@ pub(crate) struct Throttle<C> {
     /// The most causes that are tracked. Further causes are not reported.
     causes_max: usize,
     /// For each cause, the time of its last report and the number of occurrences since.
-    told: BTreeMap<C, (Time, u64)>,
+    reported: BTreeMap<C, (Time, u64)>,
 }
 
 impl<C: Ord> Throttle<C> {
     pub(crate) fn new(interval: Duration, causes_max: usize) -> Self {
-        Throttle { interval, causes_max, told: BTreeMap::new() }
+        Throttle { interval, causes_max, reported: BTreeMap::new() }
     }
 
     /// Records an occurrence. If a report is due, returns the number of occurrences since the last report, including this one.
     pub(crate) fn note(&mut self, now: Time, cause: C) -> Option<u64> {
-        if let Some((last, count)) = self.told.get_mut(&cause) {
+        if let Some((last, count)) = self.reported.get_mut(&cause) {
             *count += 1;
             let is_due = now.since(*last) >= self.interval;
             return is_due.then(|| {
@@ -31,12 +31,12 @@ impl<C: Ord> Throttle<C> {
                 std::mem::take(count)
             });
         }
-        if self.told.len() >= self.causes_max {
-            self.told.retain(|_, (last, _)| now.since(*last) < self.interval);
+        if self.reported.len() >= self.causes_max {
+            self.reported.retain(|_, (last, _)| now.since(*last) < self.interval);
         }
-        let has_room = self.told.len() < self.causes_max;
+        let has_room = self.reported.len() < self.causes_max;
         if has_room {
-            self.told.insert(cause, (now, 0));
+            self.reported.insert(cause, (now, 0));
         }
         has_room.then_some(1)
     }
@@ -53,7 +53,7 @@ mod tests {
     /// Goal: each cause is reported at once, and then once per interval with a count. Method: one cause occurs a thousand times within a
     /// minute, another once.
     #[test]
-    fn each_cause_is_told_at_once_and_then_once_an_interval_with_its_count() {
+    fn each_cause_is_reported_at_once_and_then_once_per_interval() {
         let mut throttle = Throttle::new(Duration::from_secs(60), 9);
         assert_eq!(throttle.note(at(0), "forged"), Some(1));
         for _ in 0..1_000 {

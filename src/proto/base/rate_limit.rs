@@ -51,7 +51,7 @@ mod tests {
     /// Goal: both the burst and the sustained rate are limited. Method: take all tokens every millisecond for ten seconds, then wait an
     /// hour.
     #[test]
-    fn as_much_is_allowed_at_once_as_in_a_second_and_then_no_more_than_that() {
+    fn burst_and_sustained_rate_are_limited() {
         const MAX: usize = 1_024;
         let mut allowance = Allowance::per_second(MAX, Time::ZERO);
         allowance.take(MAX);

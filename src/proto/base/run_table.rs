@@ -96,12 +96,12 @@ mod tests {
     fn runs_are_an_ordered_map_without_many_gaps() {
         let (mut runs, mut model) = (Runs::default(), BTreeMap::new());
         for step in 0..20_000u64 {
-            let draw = mix(step);
-            let any = RunId(mix(draw) % (step + 1));
+            let random = mix(step);
+            let any = RunId(mix(random) % (step + 1));
             let is_growing = step < 10_000;
-            if draw.is_multiple_of(4) != is_growing {
+            if random.is_multiple_of(4) != is_growing {
                 // Occasionally insert an earlier run.
-                let run = if draw % 64 < 8 { any } else { RunId(step) };
+                let run = if random % 64 < 8 { any } else { RunId(step) };
                 runs.insert(run, step);
                 model.insert(run, step);
             } else {

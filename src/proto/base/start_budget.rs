@@ -135,7 +135,7 @@ impl Budget {
 
     /// Releases a slot.
     pub(crate) fn give_back(&mut self) {
-        debug_assert!(self.taken > 0, "a slot is given back twice");
+        debug_assert!(self.taken > 0, "a slot is released twice");
         self.taken = self.taken.saturating_sub(1);
     }
 
@@ -200,7 +200,7 @@ impl Budget {
 
     /// Releases a slot of the reserve.
     pub(crate) fn give_reserve_back(&mut self) {
-        debug_assert!(self.reserved > 0, "a slot of the reserve is given back twice");
+        debug_assert!(self.reserved > 0, "a slot of the reserve is released twice");
         self.reserved = self.reserved.saturating_sub(1);
     }
 }

@@ -322,11 +322,11 @@ mod tests {
         let key = |n: u64| Colliding::<POSITIONS>(mix(mix(n) % POSITIONS), n);
         for phase in 0..8u64 {
             for step in 0..4_000u64 {
-                let draw = mix(phase * 10_000 + step);
-                let key = key(draw % 6_000);
+                let random = mix(phase * 10_000 + step);
+                let key = key(random % 6_000);
                 // Growing in the even phases, shrinking in the odd ones.
-                if (draw >> 32) % 8 < 2 + 5 * (1 - phase % 2) {
-                    assert_eq!(map.insert(key, draw), model.insert(key, draw));
+                if (random >> 32) % 8 < 2 + 5 * (1 - phase % 2) {
+                    assert_eq!(map.insert(key, random), model.insert(key, random));
                 } else {
                     assert_eq!(map.remove(&key), model.remove(&key));
                 }

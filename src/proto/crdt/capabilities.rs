@@ -188,8 +188,8 @@ impl MemberRecord {
     }
 
     fn hash_in(&self, name: &str) -> Option<u64> {
-        let told = self.labels.iter().find(|(label, _)| label == name);
-        told.and_then(|(_, value)| u64::from_str_radix(value, 16).ok())
+        let found = self.labels.iter().find(|(label, _)| label == name);
+        found.and_then(|(_, value)| u64::from_str_radix(value, 16).ok())
     }
 
     /// Iterates over the labels that the user has set.
@@ -206,7 +206,7 @@ mod tests {
     /// Goal: capabilities reach other members and are hidden from users. Method: a record with one user label, and one with so many that no
     /// other label fits.
     #[test]
-    fn abilities_are_labels_that_users_do_not_see() {
+    fn capabilities_are_labels_that_users_do_not_see() {
         let mut record = member_record();
         record.labels = vec![("zone".into(), "b".into())];
         record.add_abilities(Abilities::ALL, 7);
@@ -231,7 +231,7 @@ mod tests {
     /// Goal: capabilities after 0.1.1 share one label, and a later version can add more. Method: room for all but that label; then a value
     /// with more bits than this version knows.
     #[test]
-    fn later_abilities_share_one_label() {
+    fn later_capabilities_share_one_label() {
         let mut record = member_record();
         record.labels = (2..LABELS_MAX).map(|n| (n.to_string(), String::new())).collect();
         assert!(!record.add_abilities(Abilities::ALL, 0));

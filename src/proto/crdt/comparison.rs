@@ -14,11 +14,11 @@ use super::trie::{self, ARITY, DEPTH_MAX, Sums};
 use crate::proto::InstanceId;
 
 /// A trie node with at most this many writers is listed, because its sums would take as many bytes.
-const TOLD_MAX: usize = 8;
+const LISTED_MAX: usize = 8;
 /// The most writers in a trie node for which corrections are computed at once, so that a step fits into a frame.
 const CORRECTED_MAX: usize = 64;
 /// The most pending trie nodes. A comparison with a correct peer never has more.
-const DUE_MAX: usize = 1 << 20;
+const PENDING_MAX: usize = 1 << 20;
 /// The most writers that a peer may have seen: one per start-up child at the limit of children, and as many dead instances.
 const WRITERS_MAX: usize = 1 << 21;
 
@@ -26,7 +26,7 @@ const WRITERS_MAX: usize = 1 << 21;
 type TrieNode = (u8, u32);
 
 /// A list of writers, each with its seen ranges.
-pub type Told = Vec<(InstanceId, Ranges)>;
+pub type Listing = Vec<(InstanceId, Ranges)>;
 
 /// One side's step in the comparison.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,16 +34,16 @@ pub struct SeenStep {
     /// Nodes that differ, with the sender's sums below each.
     pub nodes: Vec<(u8, u32, Sums)>,
     /// Nodes that differ, with everything that the sender has seen there.
-    pub told: Vec<(u8, u32, Told)>,
+    pub told: Vec<(u8, u32, Listing)>,
     /// Writers for which the sender's ranges differ from what the receiver listed or assumed. Empty ranges mean that it has seen nothing.
-    pub corrected: Told,
+    pub corrected: Listing,
     /// Whether the sender has more that did not fit into this step.
     pub more: bool,
 }
 
 /// A trie node that still needs a response.
 #[derive(Clone, Copy, Debug)]
-enum Due {
+enum Pending {
     /// The node differs: send the sums below it, or list it.
     Differs(TrieNode),
     /// The peer has listed the node: send corrections.
@@ -57,11 +57,11 @@ pub struct Comparison {
     mine: Seen,
     /// What the peer had seen, as far as it has reported. Anything that it has not mentioned is equal to `mine`.
     theirs: Seen,
-    due: VecDeque<Due>,
+    pending: VecDeque<Pending>,
     /// The differing trie nodes for which this side awaits a response.
     asked: BTreeSet<TrieNode>,
     /// Whether the peer has more to send.
-    is_more_there: bool,
+    peer_has_more: bool,
     /// Writers that count as unknown to the peer, whatever it reports.
     forgotten: BTreeSet<InstanceId>,
 }
@@ -87,9 +87,9 @@ impl Comparison {
         Comparison {
             theirs: mine.clone(),
             mine,
-            due: VecDeque::new(),
+            pending: VecDeque::new(),
             asked: BTreeSet::new(),
-            is_more_there: false,
+            peer_has_more: false,
             forgotten: BTreeSet::new(),
         }
     }
@@ -98,7 +98,7 @@ impl Comparison {
     /// peer's step is invalid.
     pub fn take(&mut self, step: SeenStep, room: usize) -> Option<SeenStep> {
         self.asked.clear();
-        self.is_more_there = step.more;
+        self.peer_has_more = step.more;
         for (level, index, sums) in &step.nodes {
             if usize::from(*level) >= DEPTH_MAX || !trie::is_node(*level, *index) {
                 return None;
@@ -112,10 +112,10 @@ impl Comparison {
             }
             self.clear((level, index));
             told.into_iter().for_each(|(writer, ranges)| self.theirs.set(writer, ranges));
-            self.due.push_back(Due::Corrected((level, index)));
+            self.pending.push_back(Pending::Corrected((level, index)));
         }
         step.corrected.into_iter().for_each(|(writer, ranges)| self.theirs.set(writer, ranges));
-        if self.due.len() > DUE_MAX || self.theirs.len() > WRITERS_MAX {
+        if self.pending.len() > PENDING_MAX || self.theirs.len() > WRITERS_MAX {
             return None;
         }
         let answer = self.next_step(room);
@@ -127,7 +127,7 @@ impl Comparison {
 
     /// Whether the peer's seen dots are fully known.
     pub fn is_complete(&self) -> bool {
-        self.due.is_empty() && self.asked.is_empty() && !self.is_more_there
+        self.pending.is_empty() && self.asked.is_empty() && !self.peer_has_more
     }
 
     /// Returns what the peer had seen. It is exact once the comparison is complete.
@@ -138,8 +138,8 @@ impl Comparison {
     /// Whether it is still unknown what the peer had seen of a writer.
     pub fn is_unclear(&self, writer: InstanceId) -> bool {
         let index = |level: u8| trie::index_at(level.into(), position(writer)) as u32;
-        self.is_more_there
-            || !self.due.is_empty()
+        self.peer_has_more
+            || !self.pending.is_empty()
             || (0..=DEPTH_MAX as u8).any(|level| self.asked.contains(&(level, index(level))))
     }
 
@@ -164,9 +164,9 @@ impl Comparison {
             }
             if *theirs == 0 {
                 self.clear(below);
-                self.due.push_back(Due::Corrected(below));
+                self.pending.push_back(Pending::Corrected(below));
             } else {
-                self.due.push_back(Due::Differs(below));
+                self.pending.push_back(Pending::Differs(below));
             }
         }
     }
@@ -180,52 +180,52 @@ impl Comparison {
     fn next_step(&mut self, mut room: usize) -> SeenStep {
         let mut step = SeenStep::default();
         while room > 0
-            && let Some(due) = self.due.pop_front()
+            && let Some(pending) = self.pending.pop_front()
         {
-            let said = match due {
-                Due::Differs(place) => self.say_differs(place, &mut step),
-                Due::Corrected(place) => self.say_corrected(place, &mut step),
+            let bytes = match pending {
+                Pending::Differs(place) => self.push_differing(place, &mut step),
+                Pending::Corrected(place) => self.push_corrections(place, &mut step),
             };
-            room = room.saturating_sub(said);
+            room = room.saturating_sub(bytes);
         }
-        step.more = !self.due.is_empty();
+        step.more = !self.pending.is_empty();
         step
     }
 
     /// Adds a differing trie node to `step`. Returns the approximate number of bytes added.
-    fn say_differs(&mut self, (level, index): TrieNode, step: &mut SeenStep) -> usize {
+    fn push_differing(&mut self, (level, index): TrieNode, step: &mut SeenStep) -> usize {
         self.asked.insert((level, index));
-        if usize::from(level) < DEPTH_MAX && self.mine.count(level, index) > TOLD_MAX {
+        if usize::from(level) < DEPTH_MAX && self.mine.count(level, index) > LISTED_MAX {
             let sums = self.mine.sums_below(level, index);
             step.nodes.push((level, index, sums));
             return 8 + 8 * sums.present();
         }
-        let told: Told = self.mine.within(level, index).into_iter().map(told).collect();
+        let told: Listing = self.mine.within(level, index).into_iter().map(truncated).collect();
         let bytes = 8 + told.iter().map(weight).sum::<usize>();
         step.told.push((level, index, told));
         bytes
     }
 
-    fn say_corrected(&mut self, (level, index): TrieNode, step: &mut SeenStep) -> usize {
+    fn push_corrections(&mut self, (level, index): TrieNode, step: &mut SeenStep) -> usize {
         let writers = self.mine.count(level, index) + self.theirs.count(level, index);
         if writers > CORRECTED_MAX && usize::from(level) < DEPTH_MAX {
             let below =
-                (0..ARITY as u32).rev().map(|branch| Due::Corrected((level + 1, index * ARITY as u32 + branch)));
-            below.for_each(|due| self.due.push_front(due));
+                (0..ARITY as u32).rev().map(|branch| Pending::Corrected((level + 1, index * ARITY as u32 + branch)));
+            below.for_each(|pending| self.pending.push_front(pending));
             return 0;
         }
         let mine = self.mine.within(level, index);
         let theirs = self.theirs.within(level, index);
-        let other = mine.into_iter().filter(|(writer, ranges)| self.theirs.of(*writer) != Some(ranges)).map(told);
-        let unheard = theirs.into_iter().filter(|(writer, _)| self.mine.of(*writer).is_none());
+        let other = mine.into_iter().filter(|(writer, ranges)| self.theirs.of(*writer) != Some(ranges)).map(truncated);
+        let unknown = theirs.into_iter().filter(|(writer, _)| self.mine.of(*writer).is_none());
         let first = step.corrected.len();
-        step.corrected.extend(other.chain(unheard.map(|(writer, _)| (writer, Ranges::default()))));
+        step.corrected.extend(other.chain(unknown.map(|(writer, _)| (writer, Ranges::default()))));
         step.corrected[first..].iter().map(weight).sum()
     }
 }
 
-fn told((writer, ranges): (InstanceId, &Ranges)) -> (InstanceId, Ranges) {
-    (writer, ranges.told())
+fn truncated((writer, ranges): (InstanceId, &Ranges)) -> (InstanceId, Ranges) {
+    (writer, ranges.truncated())
 }
 
 /// Returns the approximate encoded size of one writer.
@@ -277,7 +277,7 @@ mod tests {
     /// Goal: each side learns exactly what the other has seen, however small the steps are. Method: random sets of up to a few thousand
     /// shared and separate writers, with unlimited steps and with one item per step.
     #[test]
-    fn each_learns_exactly_what_the_other_one_has_seen() {
+    fn each_side_learns_exactly_what_the_other_has_seen() {
         for round in 0..60u64 {
             let random = |salt: u64, below: u64| mix(round * 1_000_003 + salt) % below;
             let common = [0, 3, 40, 700, 3_000][random(1, 5) as usize];
@@ -304,7 +304,7 @@ mod tests {
     /// Goal: the cost depends on the difference and not on the size of the sets. Method: count steps and bytes for sets of 65,536 writers
     /// that differ in none, one and a hundred.
     #[test]
-    fn the_price_follows_what_differs() {
+    fn the_cost_depends_on_the_difference() {
         let many = seen(65_536, 1);
         assert!(compared(&many, &many, ROOM).3 < 140);
         let mut other = many.clone();
@@ -319,7 +319,7 @@ mod tests {
     /// Goal: a writer is unclear only until the peer has listed it, and is clear at once where the sums are equal. Method: one writer of
     /// many differs, and the steps are applied one by one.
     #[test]
-    fn only_what_differs_is_unclear_and_only_until_it_is_told() {
+    fn only_differing_writers_are_unclear_and_only_until_they_are_listed() {
         let mine = seen(3_000, 1);
         let mut theirs = mine.clone();
         theirs.insert(dot(5, 2));
@@ -359,10 +359,10 @@ mod tests {
 
     /// Goal: invalid steps are refused. Method: trie nodes that do not exist, and a writer listed under the wrong node.
     #[test]
-    fn what_no_honest_node_says_is_refused() {
+    fn invalid_steps_are_refused() {
         let elsewhere = (0..).find(|&writer| branch_of(writer) != 3).expect("another branch");
         let told =
-            |level, index, writers: Told| SeenStep { told: vec![(level, index, writers)], ..SeenStep::default() };
+            |level, index, writers: Listing| SeenStep { told: vec![(level, index, writers)], ..SeenStep::default() };
         let sums = |level, index| SeenStep { nodes: vec![(level, index, Sums::default())], ..SeenStep::default() };
         let stranger = (InstanceId::new(elsewhere), Ranges::default());
         for bad in [told(1, 16, vec![]), told(9, 0, vec![]), told(1, 3, vec![stranger]), sums(1, 16), sums(5, 0)] {

@@ -156,19 +156,19 @@ impl Ranges {
     }
 
     /// Returns the lowest ranges, as many as fit into a message.
-    pub(super) fn told(&self) -> Ranges {
-        if self.len() <= RANGES_TOLD_MAX {
+    pub(super) fn truncated(&self) -> Ranges {
+        if self.len() <= RANGES_SENT_MAX {
             return self.clone();
         }
-        let mut told = Ranges::default();
-        self.iter().take(RANGES_TOLD_MAX).for_each(|(first, last)| told.put(first, last));
-        told
+        let mut truncated = Ranges::default();
+        self.iter().take(RANGES_SENT_MAX).for_each(|(first, last)| truncated.put(first, last));
+        truncated
     }
 }
 
 /// The most ranges of one writer in a message, at most 100 kB. There are more only in the middle of a batch. Truncation costs one more
 /// exchange: until then, a node that appears to have seen less than it has is sent too much, or its peer keeps too much.
-const RANGES_TOLD_MAX: usize = 16_384;
+const RANGES_SENT_MAX: usize = 16_384;
 
 /// The smallest distance between two ranges.
 const GAP_MIN: u64 = 2;
@@ -258,10 +258,10 @@ mod tests {
 
     /// Goal: the ranges sent for a writer are bounded. Method: one range too many.
     #[test]
-    fn no_more_ranges_are_told_than_fit_into_a_message() {
+    fn no_more_ranges_are_sent_than_fit_into_a_message() {
         let mut ranges = Ranges::default();
-        (0..=RANGES_TOLD_MAX as u64).for_each(|n| assert!(ranges.insert(3 * n)));
-        assert_eq!(ranges.told().len(), RANGES_TOLD_MAX);
-        assert!(ranges.told().contains(0));
+        (0..=RANGES_SENT_MAX as u64).for_each(|n| assert!(ranges.insert(3 * n)));
+        assert_eq!(ranges.truncated().len(), RANGES_SENT_MAX);
+        assert!(ranges.truncated().contains(0));
     }
 }

@@ -111,7 +111,7 @@ impl<K: Key, V> Shelf<K, V> for BucketMap<K, Record<V>> {
 }
 
 /// The highest logical clock that is accepted. A billion starts per second would take a century to reach it.
-const BIRTH_MAX: u64 = 1 << 62;
+const CLOCK_MAX: u64 = 1 << 62;
 
 /// A live write.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -373,7 +373,7 @@ impl<K: Key, V: Value + Clone> Replica<K, V> {
 
     /// Advances the logical clock, with a cap so that a bogus value can't make it overflow.
     fn note_top(&mut self, birth: u64) {
-        self.top = self.top.max(birth.min(BIRTH_MAX));
+        self.top = self.top.max(birth.min(CLOCK_MAX));
     }
 
     fn insert<'a>(&mut self, shelf: &'a mut impl Shelf<K, V>, key: K, record: Record<V>) -> &'a Record<V> {

@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use super::ended::nobody_runs;
+use super::placeholders::placeholder_spec;
 use super::records::Desired;
 use super::replica::Record;
 use crate::spec::Revision;
@@ -18,7 +18,7 @@ impl Desired {
     pub fn revision(revision: Revision) -> Self {
         let (number, digest) = (revision.number.to_be_bytes(), revision.digest.to_be_bytes());
         let args = [&[REVISION][..], &number, &digest].concat();
-        Desired { spec: Arc::new(nobody_runs(args.into())), run: 0 }
+        Desired { spec: Arc::new(placeholder_spec(args.into())), run: 0 }
     }
 }
 

@@ -87,18 +87,18 @@ impl<'de> Deserialize<'de> for Sums {
             type Value = Sums;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("which of 16 sums are not 0, and these")
+                f.write_str("a mask of 16 bits, and one sum for each bit that is set")
             }
 
             fn visit_bytes<E: Error>(self, bytes: &[u8]) -> Result<Sums, E> {
-                let (present, rest) = bytes.split_first_chunk().ok_or_else(|| E::custom("sums without a head"))?;
+                let (present, rest) = bytes.split_first_chunk().ok_or_else(|| E::custom("sums without a mask"))?;
                 let present = Present::from_le_bytes(*present);
-                let (told, &[]) = rest.as_chunks::<8>() else { return Err(E::custom("half a sum")) };
-                if told.len() != present.count_ones() as usize {
+                let (nonzero, &[]) = rest.as_chunks::<8>() else { return Err(E::custom("a truncated sum")) };
+                if nonzero.len() != present.count_ones() as usize {
                     return Err(E::custom("more or fewer sums than announced"));
                 }
-                let mut told = told.iter().map(|sum| u64::from_le_bytes(*sum));
-                let next = |index| if present >> index & 1 == 0 { 0 } else { told.next().unwrap_or(0) };
+                let mut nonzero = nonzero.iter().map(|sum| u64::from_le_bytes(*sum));
+                let next = |index| if present >> index & 1 == 0 { 0 } else { nonzero.next().unwrap_or(0) };
                 Ok(Sums(std::array::from_fn(next)))
             }
         }

@@ -16,22 +16,22 @@ use crate::proto::{ConnId, InstanceId};
 pub(super) const EXCESS_BYTES_MAX: usize = 256 << 20;
 
 /// A message between the caller and host sides of the same node.
-pub(super) enum Inside {
+pub(super) enum LocalMessage {
     Question(Question),
     Answer(Answer),
 }
 
 /// The open connections and their backlogs.
-pub(super) struct Lines<W> {
-    pub(super) open: BTreeMap<ConnId, Line<W>>,
-    pub(super) inside: VecDeque<Inside>,
+pub(super) struct Connections<W> {
+    pub(super) open: BTreeMap<ConnId, Connection<W>>,
+    pub(super) local: VecDeque<LocalMessage>,
     pub(super) woken: Vec<W>,
     pub(super) broken: Vec<ConnId>,
     /// The backlog at which a connection is choked. It stays choked until the backlog has halved.
     pub(super) choked_bytes: usize,
 }
 
-pub(super) struct Line<W> {
+pub(super) struct Connection<W> {
     /// The node or client at the other end.
     pub(super) peer: InstanceId,
     /// The peer's capabilities.
@@ -45,13 +45,13 @@ pub(super) struct Line<W> {
     /// The number of received requests that have no final answer yet.
     pub(super) unanswered: usize,
     /// Whether this node has sent [`Answer::Bye`], and so returns further requests.
-    pub(super) is_parting: bool,
+    pub(super) is_draining: bool,
     pub(super) keepalive: Keepalive,
 }
 
-impl<W> Line<W> {
+impl<W> Connection<W> {
     pub(super) fn new(peer: InstanceId, abilities: Abilities) -> Self {
-        Line {
+        Connection {
             peer,
             abilities,
             outgoing: Outgoing::default(),
@@ -59,42 +59,48 @@ impl<W> Line<W> {
             is_choked: false,
             excess_bytes: 0,
             unanswered: 0,
-            is_parting: false,
+            is_draining: false,
             keepalive: Keepalive::default(),
         }
     }
 }
 
-impl<W> Lines<W> {
+impl<W> Connections<W> {
     pub(super) fn new(choked_bytes: usize) -> Self {
-        Lines { open: BTreeMap::new(), inside: VecDeque::new(), woken: Vec::new(), broken: Vec::new(), choked_bytes }
+        Connections {
+            open: BTreeMap::new(),
+            local: VecDeque::new(),
+            woken: Vec::new(),
+            broken: Vec::new(),
+            choked_bytes,
+        }
     }
 
     pub(super) fn ask(&mut self, conn: ConnId, mut question: Question) {
         if conn == ConnId::LOCAL {
-            return self.inside.push_back(Inside::Question(question));
+            return self.local.push_back(LocalMessage::Question(question));
         }
         match &mut question {
             Question::Ask { request, .. } => self.adapt(conn, &mut request.body),
             Question::Track { .. } if !self.can(conn, Ability::CallChecks) => return,
             _ => {}
         }
-        self.send(conn, false, |line| line.outgoing.push(&question, question.target()));
+        self.send(conn, false, |connection| connection.outgoing.push(&question, question.target()));
     }
 
     pub(super) fn answer(&mut self, conn: ConnId, mut answer: Answer) {
         if conn == ConnId::LOCAL {
-            return self.inside.push_back(Inside::Answer(answer));
+            return self.local.push_back(LocalMessage::Answer(answer));
         }
         match &mut answer {
             Answer::Replied { body, .. } => self.adapt(conn, body),
             Answer::Taken { .. } if !self.can(conn, Ability::CallChecks) => return,
             _ => {}
         }
-        self.send(conn, matches!(answer, Answer::Replied { .. }), |line| {
-            line.unanswered = line.unanswered.saturating_sub(usize::from(answer.call().is_some()));
-            line.is_parting |= matches!(answer, Answer::Bye);
-            line.outgoing.push(&answer, None);
+        self.send(conn, matches!(answer, Answer::Replied { .. }), |connection| {
+            connection.unanswered = connection.unanswered.saturating_sub(usize::from(answer.call().is_some()));
+            connection.is_draining |= matches!(answer, Answer::Bye);
+            connection.outgoing.push(&answer, None);
         });
     }
 
@@ -107,21 +113,21 @@ impl<W> Lines<W> {
 
     /// Whether the peer of an open connection has a capability.
     fn can(&self, conn: ConnId, ability: Ability) -> bool {
-        conn == ConnId::LOCAL || self.open.get(&conn).is_some_and(|line| line.abilities.has(ability))
+        conn == ConnId::LOCAL || self.open.get(&conn).is_some_and(|connection| connection.abilities.has(ability))
     }
 
-    fn send(&mut self, conn: ConnId, is_reply: bool, push: impl FnOnce(&mut Line<W>)) {
-        let Some(line) = self.open.get_mut(&conn) else { return };
-        let before = line.outgoing.waiting_bytes();
-        push(line);
-        self.woken.extend(line.waker.take());
-        if line.is_choked && !is_reply {
-            line.excess_bytes += line.outgoing.waiting_bytes().saturating_sub(before);
-            if line.excess_bytes >= EXCESS_BYTES_MAX {
+    fn send(&mut self, conn: ConnId, is_reply: bool, push: impl FnOnce(&mut Connection<W>)) {
+        let Some(connection) = self.open.get_mut(&conn) else { return };
+        let before = connection.outgoing.waiting_bytes();
+        push(connection);
+        self.woken.extend(connection.waker.take());
+        if connection.is_choked && !is_reply {
+            connection.excess_bytes += connection.outgoing.waiting_bytes().saturating_sub(before);
+            if connection.excess_bytes >= EXCESS_BYTES_MAX {
                 self.broken.push(conn);
             }
         }
-        line.is_choked |= line.outgoing.waiting_bytes() >= self.choked_bytes;
+        connection.is_choked |= connection.outgoing.waiting_bytes() >= self.choked_bytes;
     }
 
     pub(super) fn is_open(&self, conn: ConnId) -> bool {
@@ -129,11 +135,11 @@ impl<W> Lines<W> {
     }
 
     pub(super) fn is_choked(&self, conn: ConnId) -> bool {
-        self.open.get(&conn).is_some_and(|line| line.is_choked)
+        self.open.get(&conn).is_some_and(|connection| connection.is_choked)
     }
 
     /// Whether the backlog of a connection has reached twice the size at which it choked.
     pub(super) fn is_flooded(&self, conn: ConnId) -> bool {
-        self.open.get(&conn).is_some_and(|line| line.outgoing.waiting_bytes() >= 2 * self.choked_bytes)
+        self.open.get(&conn).is_some_and(|connection| connection.outgoing.waiting_bytes() >= 2 * self.choked_bytes)
     }
 }

@@ -23,20 +23,20 @@ pub struct Seals {
 
 /// Encrypts outgoing frames.
 #[derive(Clone, Debug)]
-pub struct Sending(Way);
+pub struct Sending(Direction);
 
 /// Decrypts incoming frames.
 #[derive(Clone, Debug)]
-pub struct Hearing(Way);
+pub struct Hearing(Direction);
 
 #[derive(Clone)]
-struct Way {
+struct Direction {
     /// `None` in plaintext, where frames have a checksum.
     cipher: Option<ChaCha20Poly1305>,
     frames: u64,
 }
 
-impl Way {
+impl Direction {
     fn next_nonce(&mut self) -> [u8; 12] {
         let mut nonce = [0; 12];
         nonce[4..].copy_from_slice(&self.frames.to_be_bytes());
@@ -45,20 +45,20 @@ impl Way {
     }
 }
 
-impl fmt::Debug for Way {
+impl fmt::Debug for Direction {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Way").field("frames", &self.frames).finish_non_exhaustive()
+        f.debug_struct("Direction").field("frames", &self.frames).finish_non_exhaustive()
     }
 }
 
 impl Seals {
     /// Creates the ciphers for the dialling or the accepting end. The first key is for frames from the dialler.
     pub(crate) fn new(keys: Option<[StreamKey; 2]>, has_dialled: bool) -> Self {
-        let way = |of_dialler| {
+        let direction = |of_dialler| {
             let key = keys.as_ref().map(|[dialler, acceptor]| if of_dialler { dialler } else { acceptor });
-            Way { cipher: key.map(|key| ChaCha20Poly1305::new(&(**key).into())), frames: 0 }
+            Direction { cipher: key.map(|key| ChaCha20Poly1305::new(&(**key).into())), frames: 0 }
         };
-        Seals { sending: Sending(way(has_dialled)), hearing: Hearing(way(!has_dialled)) }
+        Seals { sending: Sending(direction(has_dialled)), hearing: Hearing(direction(!has_dialled)) }
     }
 }
 
@@ -124,7 +124,7 @@ mod tests {
     /// Goal: only the other end accepts a frame, once and in order. Method: two frames and a modified one, with and without keys; then a
     /// replay, a frame of the other direction and one of another connection.
     #[test]
-    fn a_frame_opens_once_in_its_place() {
+    fn a_frame_decrypts_only_once_and_in_order() {
         let plain = || [true, false].map(|has_dialled| Seals::new(None, has_dialled));
         let mut opened = Vec::new();
         for [mut a, mut b] in [ends(([1; 16], [2; 16])), plain()] {

@@ -280,7 +280,7 @@ mod tests {
     /// Goal: invalid frames are refused without allocating, and a later version's messages are ignored. Method: malformed frames, and an
     /// undecodable message between two valid ones.
     #[test]
-    fn nonsense_is_refused_before_it_costs_anything() {
+    fn invalid_frames_are_refused_without_allocating() {
         let read = |frame: &[u8]| {
             let mut came = Vec::new();
             Incoming::default().read(frame, |message: String| came.push(message)).map(|()| came)

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use super::messages::{Answer, CallNo, Ended, MarkState, Question, Request, Returned, RunMark, Target};
-use super::{CheckMark, Happened, Lines, REQUESTS_MAX, WAITING_BYTES_MAX};
+use super::{CheckMark, Connections, Effect, REQUESTS_MAX, WAITING_BYTES_MAX};
 use crate::proto::crdt::BucketMap;
 use crate::proto::{ConnId, Rule, Rules, Time};
 
@@ -89,18 +89,18 @@ impl<W> Inbox<W> {
     }
 
     /// Removes a request. If there is room, invites one blocked caller, or all of them once the inbox is empty.
-    fn remove(&mut self, at: usize, to: &Target, lines: &mut Lines<W>) -> Option<Waiting> {
+    fn remove(&mut self, at: usize, to: &Target, conns: &mut Connections<W>) -> Option<Waiting> {
         let waiting = self.waiting.remove(at)?;
         self.bytes -= waiting.request.body.len();
         if !self.blocked.is_empty() && self.has_room_again() {
-            let told = if self.waiting.is_empty() { self.blocked.len() } else { 1 };
-            self.blocked.drain(..told).for_each(|conn| lines.answer(conn, Answer::Go { to: to.clone() }));
+            let invited = if self.waiting.is_empty() { self.blocked.len() } else { 1 };
+            self.blocked.drain(..invited).for_each(|conn| conns.answer(conn, Answer::Go { to: to.clone() }));
         }
         Some(waiting)
     }
 
-    fn block(&mut self, conn: ConnId, lines: &Lines<W>) {
-        self.blocked.retain(|blocked| *blocked != conn && lines.is_open(*blocked));
+    fn block(&mut self, conn: ConnId, conns: &Connections<W>) {
+        self.blocked.retain(|blocked| *blocked != conn && conns.is_open(*blocked));
         self.blocked.push_back(conn);
     }
 }
@@ -111,7 +111,7 @@ impl<W> Inboxes<W> {
     }
 
     /// Opens the inbox of a run.
-    pub(super) fn open(&mut self, to: Target, run: RunMark, lines: &mut Lines<W>) -> Option<W> {
+    pub(super) fn open(&mut self, to: Target, run: RunMark, conns: &mut Connections<W>) -> Option<W> {
         if let Some(inbox) = self.open.get_mut(&to).filter(|inbox| inbox.run == run) {
             return inbox.waker.take();
         }
@@ -124,49 +124,49 @@ impl<W> Inboxes<W> {
             unread: Vec::new(),
         };
         if let Some(earlier) = self.open.insert(to.clone(), inbox) {
-            self.give_back(&to, earlier, lines);
+            self.return_all(&to, earlier, conns);
         }
         None
     }
 
     /// Closes the inbox of a run.
-    pub(super) fn close(&mut self, to: &Target, run: RunMark, has_failed: bool, lines: &mut Lines<W>) {
+    pub(super) fn close(&mut self, to: &Target, run: RunMark, has_failed: bool, conns: &mut Connections<W>) {
         if self.open.get(to).is_some_and(|inbox| inbox.run == run)
             && let Some(mut inbox) = self.open.remove(to)
         {
             self.held.remove(to);
             if has_failed {
                 for (Back { conn, call, .. }, how) in inbox.unread.drain(..) {
-                    lines.answer(conn, Answer::Ended { call, how: how.after_failure() });
+                    conns.answer(conn, Answer::Ended { call, how: how.after_failure() });
                 }
             }
-            self.give_back(to, inbox, lines);
+            self.return_all(to, inbox, conns);
         }
     }
 
-    fn give_back(&mut self, to: &Target, inbox: Inbox<W>, lines: &mut Lines<W>) {
+    fn return_all(&mut self, to: &Target, inbox: Inbox<W>, conns: &mut Connections<W>) {
         let why = Returned::Closed(inbox.run.epoch);
         for (Back { conn, call, .. }, _) in inbox.unread {
-            self.give_back_one(conn, call, to, why, lines);
+            self.return_request(conn, call, to, why, conns);
         }
         for Waiting { conn, call, .. } in inbox.waiting {
-            self.give_back_one(conn, call, to, why, lines);
+            self.return_request(conn, call, to, why, conns);
         }
         for conn in inbox.blocked {
-            lines.answer(conn, Answer::Go { to: to.clone() });
+            conns.answer(conn, Answer::Go { to: to.clone() });
         }
     }
 
     /// Returns a request to its caller, and marks later ones to be returned too.
-    fn give_back_one(&mut self, conn: ConnId, call: CallNo, to: &Target, why: Returned, lines: &mut Lines<W>) {
+    fn return_request(&mut self, conn: ConnId, call: CallNo, to: &Target, why: Returned, conns: &mut Connections<W>) {
         if !self.rules.lacks(Rule::ReturnsKeepOrder) {
             let returning = self.returning.entry(conn).or_default();
             returning.insert(to.clone());
             if returning.len() > RETURNING_MAX {
-                lines.broken.push(conn);
+                conns.broken.push(conn);
             }
         }
-        lines.answer(conn, Answer::Returned { call, why });
+        conns.answer(conn, Answer::Returned { call, why });
     }
 
     /// Handles a message from a caller.
@@ -176,27 +176,27 @@ impl<W> Inboxes<W> {
         conn: ConnId,
         question: Question,
         check_mark: CheckMark<'_>,
-        lines: &mut Lines<W>,
-    ) -> Option<Happened<W>> {
+        conns: &mut Connections<W>,
+    ) -> Option<Effect<W>> {
         match question {
             Question::Ask { call, to, left_ms, seen, request } => {
                 let until = now + Duration::from_millis(left_ms.into());
                 let waiting = Waiting { conn, call, until, request, is_tracked: false };
-                return self.take_in(to, waiting, seen, check_mark, lines);
+                return self.enqueue(to, waiting, seen, check_mark, conns);
             }
             Question::Withdraw { call, to } => {
                 let inbox = self.open.get_mut(&to)?;
                 let at = inbox.waiting.iter().position(|waiting| (waiting.conn, waiting.call) == (conn, call))?;
                 if !self.rules.lacks(Rule::WithdrawnIsNotTaken) {
-                    inbox.remove(at, &to, lines);
+                    inbox.remove(at, &to, conns);
                 }
-                lines.answer(conn, Answer::Ended { call, how: Ended::TimeUp });
+                conns.answer(conn, Answer::Ended { call, how: Ended::TimeUp });
             }
             Question::Track { call, to } => {
                 let mut waiting = self.open.get_mut(&to).into_iter().flat_map(|inbox| &mut inbox.waiting);
                 match waiting.find(|waiting| (waiting.conn, waiting.call) == (conn, call)) {
                     Some(waiting) => waiting.is_tracked = true,
-                    None => lines.answer(conn, Answer::Taken { call }),
+                    None => conns.answer(conn, Answer::Taken { call }),
                 }
             }
             Question::Anew | Question::GiveUp { .. } | Question::Ping => {}
@@ -206,63 +206,63 @@ impl<W> Inboxes<W> {
                 }
                 match self.open.get_mut(&to) {
                     Some(inbox) if !inbox.has_room_again() => {
-                        inbox.block(conn, lines);
+                        inbox.block(conn, conns);
                         // If the run is waiting while its inbox is full, all requests are held. Wake it, so that they make room.
-                        return inbox.waker.take().map(Happened::Wake);
+                        return inbox.waker.take().map(Effect::Wake);
                     }
-                    _ => lines.answer(conn, Answer::Go { to }),
+                    _ => conns.answer(conn, Answer::Go { to }),
                 }
             }
         }
         None
     }
 
-    fn take_in(
+    fn enqueue(
         &mut self,
         to: Target,
         waiting: Waiting,
         seen: Option<RunMark>,
         check_mark: CheckMark<'_>,
-        lines: &mut Lines<W>,
-    ) -> Option<Happened<W>> {
+        conns: &mut Connections<W>,
+    ) -> Option<Effect<W>> {
         let (conn, call) = (waiting.conn, waiting.call);
         if self.returning.get(&conn).is_some_and(|returning| returning.contains(&to)) {
-            lines.answer(conn, Answer::Returned { call, why: Returned::Behindhand });
+            conns.answer(conn, Answer::Returned { call, why: Returned::Behindhand });
             return None;
         }
         let Some(inbox) = self.open.get_mut(&to) else {
-            self.give_back_one(conn, call, &to, Returned::NoInbox, lines);
+            self.return_request(conn, call, &to, Returned::NoInbox, conns);
             return None;
         };
         if let Some(seen) = seen.filter(|seen| *seen != inbox.run)
             && !self.rules.lacks(Rule::OlderRunsAreSilent)
         {
-            let is_same_life = seen.is_of_life_of(&inbox.run);
-            let is_older = is_same_life && inbox.run.epoch.run < seen.epoch.run;
-            if is_older || !is_same_life && check_mark(&to, &seen) != MarkState::Over {
-                self.give_back_one(conn, call, &to, Returned::Behind, lines);
-                return is_older.then_some(Happened::Outrun { to, epoch: seen.epoch });
+            let is_same_version = seen.is_same_version(&inbox.run);
+            let is_older = is_same_version && inbox.run.epoch.run < seen.epoch.run;
+            if is_older || !is_same_version && check_mark(&to, &seen) != MarkState::Over {
+                self.return_request(conn, call, &to, Returned::Behind, conns);
+                return is_older.then_some(Effect::Outrun { to, epoch: seen.epoch });
             }
         }
         if inbox.is_full() {
-            self.give_back_one(conn, call, &to, Returned::Full, lines);
+            self.return_request(conn, call, &to, Returned::Full, conns);
             return None;
         }
         inbox.bytes += waiting.request.body.len();
         inbox.waiting.push_back(waiting);
-        inbox.waker.take().map(Happened::Wake)
+        inbox.waker.take().map(Effect::Wake)
     }
 
     /// Records that a run has dropped a request unread.
-    pub(super) fn leave_unread(&mut self, to: &Target, back: Back, how: Ended, lines: &mut Lines<W>) {
+    pub(super) fn leave_unread(&mut self, to: &Target, back: Back, how: Ended, conns: &mut Connections<W>) {
         match self.open.get_mut(to).filter(|inbox| inbox.run == back.run) {
             Some(inbox) => {
                 inbox.unread.push((back, how));
                 // Another task may have dropped it while the run already waits for the next one.
-                lines.woken.extend(inbox.waker.take());
+                conns.woken.extend(inbox.waker.take());
             }
             // The run has ended, and the request was not executed.
-            None => self.give_back_one(back.conn, back.call, to, Returned::Closed(back.run.epoch), lines),
+            None => self.return_request(back.conn, back.call, to, Returned::Closed(back.run.epoch), conns),
         }
     }
 
@@ -273,31 +273,31 @@ impl<W> Inboxes<W> {
         to: &Target,
         run: RunMark,
         waker: impl FnOnce() -> W,
-        lines: &mut Lines<W>,
+        conns: &mut Connections<W>,
     ) -> Option<Taken> {
         let inbox = self.open.get_mut(to).filter(|inbox| inbox.run == run)?;
         for (Back { conn, call, .. }, how) in inbox.unread.drain(..) {
-            lines.answer(conn, Answer::Ended { call, how });
+            conns.answer(conn, Answer::Ended { call, how });
         }
         let holds = !self.rules.lacks(Rule::BacklogHoldsRequests);
-        while let Some(at) = inbox.waiting.iter().position(|waiting| !(holds && lines.is_choked(waiting.conn)))
-            && let Some(Waiting { conn, call, until, request, is_tracked }) = inbox.remove(at, to, lines)
+        while let Some(at) = inbox.waiting.iter().position(|waiting| !(holds && conns.is_choked(waiting.conn)))
+            && let Some(Waiting { conn, call, until, request, is_tracked }) = inbox.remove(at, to, conns)
         {
-            if !lines.is_open(conn) {
+            if !conns.is_open(conn) {
                 continue;
             }
             if until <= now && !self.rules.lacks(Rule::WithdrawnIsNotTaken) {
-                lines.answer(conn, Answer::Ended { call, how: Ended::TimeUp });
+                conns.answer(conn, Answer::Ended { call, how: Ended::TimeUp });
                 continue;
             }
             if is_tracked {
-                lines.answer(conn, Answer::Taken { call });
+                conns.answer(conn, Answer::Taken { call });
             }
             return Some(Taken { back: Back { conn, call, run }, request });
         }
         inbox.waker = Some(waker());
-        if inbox.blocked.iter().any(|conn| !lines.is_choked(*conn)) {
-            self.make_room(to, lines);
+        if inbox.blocked.iter().any(|conn| !conns.is_choked(*conn)) {
+            self.make_room(to, conns);
         } else if !inbox.waiting.is_empty() {
             self.held.insert(to.clone());
         }
@@ -305,14 +305,14 @@ impl<W> Inboxes<W> {
     }
 
     /// Returns held requests to their callers, because they fill an inbox that another caller is waiting for.
-    fn make_room(&mut self, to: &Target, lines: &mut Lines<W>) {
+    fn make_room(&mut self, to: &Target, conns: &mut Connections<W>) {
         let Some(inbox) = self.open.get_mut(to) else { return };
         let (held, blocked) = (std::mem::take(&mut inbox.waiting), std::mem::take(&mut inbox.blocked));
         inbox.bytes = 0;
         for Waiting { conn, call, .. } in held {
-            self.give_back_one(conn, call, to, Returned::Full, lines);
+            self.return_request(conn, call, to, Returned::Full, conns);
         }
-        blocked.into_iter().for_each(|conn| lines.answer(conn, Answer::Go { to: to.clone() }));
+        blocked.into_iter().for_each(|conn| conns.answer(conn, Answer::Go { to: to.clone() }));
     }
 
     /// Makes a run wait until [`release`](Self::release).
@@ -324,7 +324,7 @@ impl<W> Inboxes<W> {
     }
 
     /// Wakes the runs whose requests were held, earliest deadline first, because the first few may choke the connection again.
-    pub(super) fn release(&mut self, lines: &mut Lines<W>) {
+    pub(super) fn release(&mut self, conns: &mut Connections<W>) {
         let mut runs = Vec::new();
         for to in std::mem::take(&mut self.held) {
             let Some(inbox) = self.open.get_mut(&to) else { continue };
@@ -332,13 +332,13 @@ impl<W> Inboxes<W> {
             runs.extend(inbox.waker.take().map(|waker| (deadline, waker)));
         }
         runs.sort_by_key(|(deadline, _)| *deadline);
-        lines.woken.extend(runs.into_iter().map(|(_, waker)| waker));
+        conns.woken.extend(runs.into_iter().map(|(_, waker)| waker));
     }
 
     /// Cleans up after a caller whose connection has ended.
-    pub(super) fn caller_gone(&mut self, conn: ConnId, lines: &mut Lines<W>) {
+    pub(super) fn caller_gone(&mut self, conn: ConnId, conns: &mut Connections<W>) {
         self.returning.remove(&conn);
-        self.release(lines);
+        self.release(conns);
     }
 
     /// Returns the number of open inboxes.

@@ -44,15 +44,15 @@ pub(super) struct Keepalive {
 impl<C, W> Calls<C, W> {
     /// Sends a keepalive.
     pub fn ping(&mut self, now: Time, conn: ConnId) {
-        self.lines.ask(conn, Question::Ping);
+        self.conns.ask(conn, Question::Ping);
         self.settle(now, &unsure);
     }
 
     /// Checks a connection that this node has dialled to a member. `has_heard` says whether any byte has arrived since the last tick.
     /// Returns the time until the next tick, or `None` if the connection is dead and is being replaced.
     pub fn tick(&mut self, now: Time, conn: ConnId, has_heard: bool) -> Option<Duration> {
-        let Some(line) = self.lines.open.get_mut(&conn) else { return Some(TICK) };
-        let (host, keepalive, made) = (line.peer, &mut line.keepalive, self.lanes.made);
+        let Some(connection) = self.conns.open.get_mut(&conn) else { return Some(TICK) };
+        let (host, keepalive, made) = (connection.peer, &mut connection.keepalive, self.lanes.made);
         if has_heard {
             let is_idle = keepalive.calls_made == made && self.lanes.len() == 0;
             *keepalive = Keepalive { calls_made: made, ..Keepalive::default() };
@@ -66,7 +66,7 @@ impl<C, W> Calls<C, W> {
             self.lanes.conn_to(host, &mut self.outputs);
             return None;
         }
-        if !line.abilities.has(Ability::CallChecks) {
+        if !connection.abilities.has(Ability::CallChecks) {
             keepalive.is_confirmed = keepalive.silent_ticks >= ASSUME_AFTER;
         } else if keepalive.silent_ticks >= CHECK_AFTER {
             self.outputs.push_back(CallOutput::Check { host, conn });
@@ -78,7 +78,7 @@ impl<C, W> Calls<C, W> {
     /// Answers [`CallOutput::Check`]: the peer's task for this connection is running, or no longer exists.
     pub fn peer_is_running(&mut self, conn: ConnId) {
         if let Some(Keepalive { silent_ticks, is_confirmed, .. }) =
-            self.lines.open.get_mut(&conn).map(|line| &mut line.keepalive)
+            self.conns.open.get_mut(&conn).map(|connection| &mut connection.keepalive)
         {
             *is_confirmed = *silent_ticks >= CHECK_AFTER;
         }
@@ -86,7 +86,9 @@ impl<C, W> Calls<C, W> {
 
     /// Counts bytes read from an accepted connection, whether or not they complete a message.
     pub fn note_progress(&mut self, now: Time, conn: ConnId, read: usize) {
-        let Some((bytes, reported)) = self.lines.open.get_mut(&conn).map(|line| &mut line.keepalive.progress) else {
+        let Some((bytes, reported)) =
+            self.conns.open.get_mut(&conn).map(|connection| &mut connection.keepalive.progress)
+        else {
             return;
         };
         *bytes += read;

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use smallvec::SmallVec;
 
 use super::messages::{Answer, CallNo, MarkState, Question, Request, Returned, RunMark, Target};
-use super::{CallOutput, CheckMark, Lines, Outputs};
+use super::{CallOutput, CheckMark, Connections, Outputs};
 use crate::error::{CallError, InDoubt, Unavailable, Undelivered};
 use crate::proto::crdt::BucketMap;
 use crate::proto::{ConnId, Dot, Epoch, InstanceId, Rule, Rules, Time};
@@ -21,7 +21,7 @@ const PAUSE_MIN: Duration = Duration::from_millis(1);
 /// The longest such delay.
 const PAUSE_MAX: Duration = Duration::from_millis(64);
 /// The most ended versions that are remembered per child.
-const LIVES_MAX: usize = 4;
+const VERSIONS_MAX: usize = 4;
 /// After this many consecutive tries, about 2 s, the lane forgets a run that this node does not otherwise know.
 const UNKNOWN_MARK_TRIES: u32 = 32;
 
@@ -31,7 +31,7 @@ enum Route {
     /// Not looked up yet.
     Unknown,
     /// A lookup is in progress.
-    Sought,
+    LookingUp,
     /// To this node.
     To(InstanceId),
     /// The host has returned requests on this connection. Nothing is sent until it confirms that it has seen all that were in flight.
@@ -94,9 +94,9 @@ impl Lane {
 
     /// Records that `run` has replied to `call`, where `made` is the number of calls so far. Returns `false` if a later run has already
     /// replied, in which case the reply must be rejected.
-    fn hears(&mut self, run: &RunMark, call: CallNo, made: CallNo) -> bool {
+    fn accept_reply(&mut self, run: &RunMark, call: CallNo, made: CallNo) -> bool {
         let Some(seen) = self.seen.replace(*run).filter(|seen| seen != run) else { return true };
-        if seen.is_of_life_of(run) {
+        if seen.is_same_version(run) {
             if seen.epoch.run > run.epoch.run {
                 self.seen = Some(seen);
                 return false;
@@ -107,7 +107,7 @@ impl Lane {
         } else {
             // A version of a start-up child can return. The host has compared it with this call's mark, and knows better.
             self.over.retain(|life| *life != run.life);
-            if self.over.len() == LIVES_MAX {
+            if self.over.len() == VERSIONS_MAX {
                 self.over.remove(0);
             }
             self.over.push(seen.life);
@@ -118,7 +118,7 @@ impl Lane {
 
     /// Requests a lookup of the child, excluding the run `not`.
     fn seek<C, W>(&mut self, to: &Target, not: Option<Epoch>, out: &mut Outputs<C, W>) {
-        self.route = Route::Sought;
+        self.route = Route::LookingUp;
         let pause = match self.tries.checked_sub(1) {
             Some(doubled) => (PAUSE_MIN * (1 << doubled.min(16))).min(PAUSE_MAX),
             None => Duration::ZERO,
@@ -171,7 +171,7 @@ impl Host {
 
 /// A draining connection, on which no new requests are sent.
 #[derive(Debug)]
-struct Parting {
+struct Draining {
     host: InstanceId,
     /// The number of unanswered calls on it.
     open: usize,
@@ -189,7 +189,7 @@ pub(super) struct Lanes<C> {
     lanes: BucketMap<Target, Lane>,
     calls: BTreeMap<CallNo, Call<C>>,
     hosts: BTreeMap<InstanceId, Host>,
-    parting: BTreeMap<ConnId, Parting>,
+    draining: BTreeMap<ConnId, Draining>,
     pub(super) made: CallNo,
     /// Relayed calls that have ended.
     pub(super) relayed: VecDeque<(CallNo, Relayed)>,
@@ -206,7 +206,7 @@ impl<C> Lanes<C> {
             lanes,
             calls,
             hosts: BTreeMap::new(),
-            parting: BTreeMap::new(),
+            draining: BTreeMap::new(),
             made: 0,
             relayed: VecDeque::new(),
             taken: VecDeque::new(),
@@ -238,7 +238,7 @@ impl<C> Lanes<C> {
         now: Time,
         (to, request, until): (&Target, Request, Time),
         caller: Option<C>,
-        lines: &mut Lines<W>,
+        conns: &mut Connections<W>,
         out: &mut Outputs<C, W>,
     ) -> CallNo {
         self.made += 1;
@@ -252,10 +252,10 @@ impl<C> Lanes<C> {
         // Fast path: most calls are sent at once, without being queued.
         if is_first
             && let Route::To(host) = route
-            && let Some(conn) = self.open_conn_to(host, lines)
+            && let Some(conn) = self.open_conn_to(host, conns)
         {
             call.sent = Some(conn);
-            lines.ask(conn, call.ask(no, seen, now));
+            conns.ask(conn, call.ask(no, seen, now));
             self.calls.insert(no, call);
             return no;
         }
@@ -263,15 +263,15 @@ impl<C> Lanes<C> {
         if let Some(lane) = self.lanes.get_mut(to) {
             lane.waiting.insert(no);
         }
-        self.advance(now, to, lines, out);
+        self.advance(now, to, conns, out);
         no
     }
 
     /// Records that a client has had a reply from this run, possibly through another node.
     pub(super) fn note_seen(&mut self, to: &Target, run: RunMark) {
         let lane = self.lanes.get_or_insert_with(to, Lane::default);
-        if lane.seen.is_none_or(|seen| seen.is_of_life_of(&run)) {
-            lane.hears(&run, self.made, self.made);
+        if lane.seen.is_none_or(|seen| seen.is_same_version(&run)) {
+            lane.accept_reply(&run, self.made, self.made);
         }
     }
 
@@ -288,30 +288,30 @@ impl<C> Lanes<C> {
     }
 
     /// Requests a notification when a client's request is taken, wherever it is sent.
-    pub(super) fn track<W>(&mut self, no: CallNo, lines: &mut Lines<W>) {
+    pub(super) fn track<W>(&mut self, no: CallNo, conns: &mut Connections<W>) {
         let Some(call) = self.calls.get_mut(&no) else { return };
         call.is_tracked = true;
         if let Some(conn) = call.sent {
-            lines.ask(conn, Question::Track { call: no, to: call.to.clone() });
+            conns.ask(conn, Question::Track { call: no, to: call.to.clone() });
         }
     }
 
     /// Returns the connection to a node, if it is open and not choked.
-    fn open_conn_to<W>(&self, host: InstanceId, lines: &Lines<W>) -> Option<ConnId> {
+    fn open_conn_to<W>(&self, host: InstanceId, conns: &Connections<W>) -> Option<ConnId> {
         if host == self.me {
             return Some(ConnId::LOCAL);
         }
-        self.hosts.get(&host)?.conn.filter(|conn| !lines.is_choked(*conn))
+        self.hosts.get(&host)?.conn.filter(|conn| !conns.is_choked(*conn))
     }
 
     /// Sends the waiting requests for a child, or starts the lookup or connection that they need.
-    fn advance<W>(&mut self, now: Time, to: &Target, lines: &mut Lines<W>, out: &mut Outputs<C, W>) {
+    fn advance<W>(&mut self, now: Time, to: &Target, conns: &mut Connections<W>, out: &mut Outputs<C, W>) {
         let can_go = |lane: &&mut Lane| !lane.waiting.is_empty() && lane.behind.is_none();
         let Some(lane) = self.lanes.get_mut(to).filter(can_go) else { return };
         match lane.route {
-            Route::Sought | Route::Halted(..) => {}
+            Route::LookingUp | Route::Halted(..) => {}
             Route::Unknown => lane.seek(to, None, out),
-            Route::To(host) => self.send_waiting(now, to, host, lines, out),
+            Route::To(host) => self.send_waiting(now, to, host, conns, out),
         }
     }
 
@@ -320,22 +320,22 @@ impl<C> Lanes<C> {
         now: Time,
         to: &Target,
         host: InstanceId,
-        lines: &mut Lines<W>,
+        conns: &mut Connections<W>,
         out: &mut Outputs<C, W>,
     ) {
         let conn = if host == self.me { Some(ConnId::LOCAL) } else { self.conn_to(host, out) };
-        let conn = conn.filter(|conn| !lines.is_choked(*conn));
+        let conn = conn.filter(|conn| !conns.is_choked(*conn));
         let Some(lane) = self.lanes.get_mut(to) else { return };
         while let Some(conn) = conn
             && let Some(no) = lane.waiting.pop_first()
         {
             let Some(call) = self.calls.get_mut(&no) else { continue };
             call.sent = Some(conn);
-            lines.ask(conn, call.ask(no, lane.seen, now));
+            conns.ask(conn, call.ask(no, lane.seen, now));
             if call.is_tracked {
-                lines.ask(conn, Question::Track { call: no, to: to.clone() });
+                conns.ask(conn, Question::Track { call: no, to: to.clone() });
             }
-            if lines.is_choked(conn) {
+            if conns.is_choked(conn) {
                 break;
             }
         }
@@ -364,14 +364,14 @@ impl<C> Lanes<C> {
         now: Time,
         to: &Target,
         found: Result<InstanceId, Undelivered>,
-        lines: &mut Lines<W>,
+        conns: &mut Connections<W>,
         out: &mut Outputs<C, W>,
     ) {
-        let Some(lane) = self.lanes.get_mut(to).filter(|lane| lane.route == Route::Sought) else { return };
+        let Some(lane) = self.lanes.get_mut(to).filter(|lane| lane.route == Route::LookingUp) else { return };
         match found {
             Ok(host) => {
                 lane.route = Route::To(host);
-                self.advance(now, to, lines, out);
+                self.advance(now, to, conns, out);
             }
             Err(why) => {
                 lane.route = Route::Unknown;
@@ -383,10 +383,16 @@ impl<C> Lanes<C> {
         }
     }
 
-    pub(super) fn sought_in_vain<W>(&mut self, now: Time, to: &Target, lines: &mut Lines<W>, out: &mut Outputs<C, W>) {
-        if let Some(lane) = self.lanes.get_mut(to).filter(|lane| lane.route == Route::Sought) {
+    pub(super) fn sought_in_vain<W>(
+        &mut self,
+        now: Time,
+        to: &Target,
+        conns: &mut Connections<W>,
+        out: &mut Outputs<C, W>,
+    ) {
+        if let Some(lane) = self.lanes.get_mut(to).filter(|lane| lane.route == Route::LookingUp) {
             lane.route = Route::Unknown;
-            self.advance(now, to, lines, out);
+            self.advance(now, to, conns, out);
         }
     }
 
@@ -396,27 +402,27 @@ impl<C> Lanes<C> {
         now: Time,
         host: InstanceId,
         conn: ConnId,
-        lines: &mut Lines<W>,
+        conns: &mut Connections<W>,
         out: &mut Outputs<C, W>,
     ) {
         self.hosts.entry(host).or_default().conn = Some(conn);
-        self.begin_anew(host, lines);
-        self.go_on(now, host, lines, out);
+        self.abandon_earlier_connections(host, conns);
+        self.resume_sending(now, host, conns, out);
     }
 
     /// Tells a node that all earlier connections are abandoned, unless one is draining. Requests on a lost connection may still be in
     /// transit, and would otherwise arrive after newer ones.
-    fn begin_anew<W>(&self, host: InstanceId, lines: &mut Lines<W>) {
-        let parts = self.parting.values().any(|parting| parting.host == host);
+    fn abandon_earlier_connections<W>(&self, host: InstanceId, conns: &mut Connections<W>) {
+        let parts = self.draining.values().any(|draining| draining.host == host);
         if let Some(conn) = self.hosts.get(&host).and_then(|host| host.conn).filter(|_| !parts) {
-            lines.ask(conn, Question::Anew);
+            conns.ask(conn, Question::Anew);
         }
     }
 
     /// Resumes sending on a connection that is no longer choked.
-    pub(super) fn drained<W>(&mut self, now: Time, conn: ConnId, lines: &mut Lines<W>, out: &mut Outputs<C, W>) {
+    pub(super) fn drained<W>(&mut self, now: Time, conn: ConnId, conns: &mut Connections<W>, out: &mut Outputs<C, W>) {
         if let Some(host) = self.host_on(conn) {
-            self.go_on(now, host, lines, out);
+            self.resume_sending(now, host, conns, out);
         }
     }
 
@@ -432,12 +438,12 @@ impl<C> Lanes<C> {
     }
 
     /// Sends the requests that wait for a node, until its connection chokes.
-    fn go_on<W>(&mut self, now: Time, host: InstanceId, lines: &mut Lines<W>, out: &mut Outputs<C, W>) {
+    fn resume_sending<W>(&mut self, now: Time, host: InstanceId, conns: &mut Connections<W>, out: &mut Outputs<C, W>) {
         while let Some(known) = self.hosts.get_mut(&host)
-            && known.conn.is_some_and(|conn| !lines.is_choked(conn))
+            && known.conn.is_some_and(|conn| !conns.is_choked(conn))
             && let Some(to) = known.next_lane()
         {
-            self.advance(now, &to, lines, out);
+            self.advance(now, &to, conns, out);
         }
     }
 
@@ -446,11 +452,11 @@ impl<C> Lanes<C> {
         &mut self,
         now: Time,
         host: InstanceId,
-        lines: &mut Lines<W>,
+        conns: &mut Connections<W>,
         out: &mut Outputs<C, W>,
     ) {
         if self.hosts.contains_key(&host) {
-            self.forget_host(now, host, lines, out);
+            self.forget_host(now, host, conns, out);
         }
     }
 
@@ -459,38 +465,38 @@ impl<C> Lanes<C> {
         &mut self,
         now: Time,
         host: InstanceId,
-        lines: &mut Lines<W>,
+        conns: &mut Connections<W>,
         out: &mut Outputs<C, W>,
     ) {
         self.hosts.remove(&host);
-        self.reroute(now, |route| route == Route::To(host), lines, out);
+        self.reroute(now, |route| route == Route::To(host), conns, out);
     }
 
     /// Drains a connection. It takes no new requests, and is closed when all sent ones are answered.
-    pub(super) fn part<W>(&mut self, now: Time, conn: ConnId, lines: &mut Lines<W>, out: &mut Outputs<C, W>) {
+    pub(super) fn part<W>(&mut self, now: Time, conn: ConnId, conns: &mut Connections<W>, out: &mut Outputs<C, W>) {
         let Some(host) = self.forget_host_on(conn) else { return };
         let mut untaken = BTreeMap::new();
         for (&no, call) in self.calls.iter().filter(|(_, call)| call.sent == Some(conn)) {
             untaken.insert(no, call.to.clone());
-            lines.ask(conn, Question::Track { call: no, to: call.to.clone() });
+            conns.ask(conn, Question::Track { call: no, to: call.to.clone() });
             if let Some(lane) = self.lanes.get_mut(&call.to) {
                 lane.behind.get_or_insert((conn, 0)).1 += 1;
             }
         }
         match untaken.len() {
             0 => out.push_back(CallOutput::Close(conn)),
-            open => drop(self.parting.insert(conn, Parting { host, open, untaken })),
+            open => drop(self.draining.insert(conn, Draining { host, open, untaken })),
         }
-        self.reroute(now, |route| route == Route::To(host), lines, out);
+        self.reroute(now, |route| route == Route::To(host), conns, out);
     }
 
     /// Counts an answered call, and closes its connection if that has finished draining.
     fn note_answered<W>(&mut self, conn: Option<ConnId>, out: &mut Outputs<C, W>) {
         let Some(conn) = conn else { return };
-        let Some(Parting { open, .. }) = self.parting.get_mut(&conn) else { return };
+        let Some(Draining { open, .. }) = self.draining.get_mut(&conn) else { return };
         *open -= 1;
         if *open == 0 {
-            self.parting.remove(&conn);
+            self.draining.remove(&conn);
             out.push_back(CallOutput::Close(conn));
         }
     }
@@ -504,11 +510,11 @@ impl<C> Lanes<C> {
     }
 
     /// Handles the end of a connection. Calls that were sent on it end as in doubt.
-    pub(super) fn closed<W>(&mut self, now: Time, conn: ConnId, lines: &mut Lines<W>, out: &mut Outputs<C, W>) {
-        let parted = self.parting.remove(&conn);
+    pub(super) fn closed<W>(&mut self, now: Time, conn: ConnId, conns: &mut Connections<W>, out: &mut Outputs<C, W>) {
+        let drained = self.draining.remove(&conn);
         let host = self.forget_host_on(conn);
-        if let Some(parted) = parted {
-            self.begin_anew(parted.host, lines);
+        if let Some(drained) = drained {
+            self.abandon_earlier_connections(drained.host, conns);
         }
         let sent = self.calls.iter().filter(|(_, call)| call.sent == Some(conn)).map(|(&no, _)| no);
         for no in sent.collect::<Vec<_>>() {
@@ -527,11 +533,11 @@ impl<C> Lanes<C> {
         let leads_there = |route| match route {
             Route::To(to) => Some(to) == host,
             Route::Halted(halted, _) => halted == conn,
-            Route::Unknown | Route::Sought => false,
+            Route::Unknown | Route::LookingUp => false,
         };
-        self.reroute(now, leads_there, lines, out);
+        self.reroute(now, leads_there, conns, out);
         for to in behind {
-            self.advance(now, &to, lines, out);
+            self.advance(now, &to, conns, out);
         }
     }
 
@@ -539,7 +545,7 @@ impl<C> Lanes<C> {
         &mut self,
         now: Time,
         is_over: impl Fn(Route) -> bool,
-        lines: &mut Lines<W>,
+        conns: &mut Connections<W>,
         out: &mut Outputs<C, W>,
     ) {
         let mut waiting = Vec::new();
@@ -552,7 +558,7 @@ impl<C> Lanes<C> {
             }
         }
         for to in waiting {
-            self.advance(now, &to, lines, out);
+            self.advance(now, &to, conns, out);
         }
     }
 
@@ -562,7 +568,7 @@ impl<C> Lanes<C> {
         now: Time,
         conn: ConnId,
         answer: Answer,
-        lines: &mut Lines<W>,
+        conns: &mut Connections<W>,
         out: &mut Outputs<C, W>,
     ) {
         let left_inbox = if let Answer::Taken { call } = answer { Some(call) } else { answer.call() };
@@ -573,11 +579,11 @@ impl<C> Lanes<C> {
                 let is_tracked = self.calls.get(&call).is_some_and(|call| call.is_tracked && call.sent == Some(conn));
                 self.taken.extend(is_tracked.then_some(call));
             }
-            Answer::Returned { call, why } => self.came_back(conn, call, why, lines, out),
+            Answer::Returned { call, why } => self.handle_returned(conn, call, why, conns, out),
             Answer::Ended { call, how } => self.failed(conn, call, how.into(), out),
             Answer::Failed { call, error } => self.failed(conn, call, error, out),
             Answer::Pong => {}
-            Answer::Bye => self.part(now, conn, lines, out),
+            Answer::Bye => self.part(now, conn, conns, out),
             Answer::Go { to } => {
                 let Some(lane) = self.lanes.get_mut(&to) else { return };
                 let Route::Halted(halted, next) = lane.route else { return };
@@ -586,12 +592,12 @@ impl<C> Lanes<C> {
                         Next::Same(host) => lane.route = Route::To(host),
                         Next::Seek(not) => lane.seek(&to, not, out),
                     }
-                    self.advance(now, &to, lines, out);
+                    self.advance(now, &to, conns, out);
                 }
             }
         }
         if let Some(to) = caught_up {
-            self.advance(now, &to, lines, out);
+            self.advance(now, &to, conns, out);
         }
     }
 
@@ -599,7 +605,7 @@ impl<C> Lanes<C> {
         let made = self.made;
         let Some(lane) = self.lane_of(conn, call) else { return };
         lane.tries = 0;
-        let is_in_order = lane.hears(run, call, made) || self.rules.lacks(Rule::OlderRunsAreSilent);
+        let is_in_order = lane.accept_reply(run, call, made) || self.rules.lacks(Rule::OlderRunsAreSilent);
         self.end(call, if is_in_order { Ok(body) } else { Err(InDoubt::Superseded.into()) }, out);
     }
 
@@ -612,9 +618,9 @@ impl<C> Lanes<C> {
     /// Notes that a request was taken or answered. If it was its child's last one on a draining connection, returns that child, whose
     /// waiting requests can now be sent without overtaking any.
     fn catch_up(&mut self, conn: ConnId, call: CallNo) -> Option<Target> {
-        let to = self.parting.get_mut(&conn)?.untaken.remove(&call)?;
+        let to = self.draining.get_mut(&conn)?.untaken.remove(&call)?;
         let behind = &mut self.lanes.get_mut(&to)?.behind;
-        behind.as_mut().filter(|(parting, _)| *parting == conn)?.1 -= 1;
+        behind.as_mut().filter(|(draining, _)| *draining == conn)?.1 -= 1;
         behind.take_if(|(_, untaken)| *untaken == 0).map(|_| to)
     }
 
@@ -624,7 +630,14 @@ impl<C> Lanes<C> {
         self.lanes.get_mut(&call.to)
     }
 
-    fn came_back<W>(&mut self, conn: ConnId, no: CallNo, why: Returned, lines: &mut Lines<W>, out: &mut Outputs<C, W>) {
+    fn handle_returned<W>(
+        &mut self,
+        conn: ConnId,
+        no: CallNo,
+        why: Returned,
+        conns: &mut Connections<W>,
+        out: &mut Outputs<C, W>,
+    ) {
         let Some(lane) = self.lane_of(conn, no) else { return };
         let (next, reason) = match (why, lane.route) {
             (Returned::Full, Route::To(host)) => (Next::Same(host), Undelivered::InboxFull),
@@ -639,7 +652,7 @@ impl<C> Lanes<C> {
             lane.tries += u32::from(matches!(why, Returned::NoInbox | Returned::Behind));
             lane.why = reason;
             let to = self.calls.get(&no).map(|call| call.to.clone());
-            to.into_iter().for_each(|to| lines.ask(conn, Question::Again { to }));
+            to.into_iter().for_each(|to| conns.ask(conn, Question::Again { to }));
         }
         if self.calls.get(&no).is_some_and(|call| call.is_withdrawn) {
             self.end(no, Err(Undelivered::NotTaken.into()), out);
@@ -658,12 +671,12 @@ impl<C> Lanes<C> {
     }
 
     /// Withdraws a call that is about to time out. An unsent call ends, and for a sent one the host is asked to drop the request.
-    pub(super) fn withdraw<W>(&mut self, no: CallNo, lines: &mut Lines<W>, out: &mut Outputs<C, W>) {
+    pub(super) fn withdraw<W>(&mut self, no: CallNo, conns: &mut Connections<W>, out: &mut Outputs<C, W>) {
         let Some(call) = self.calls.get_mut(&no) else { return };
         match call.sent {
             Some(conn) if !call.is_withdrawn => {
                 call.is_withdrawn = true;
-                lines.ask(conn, Question::Withdraw { call: no, to: call.to.clone() });
+                conns.ask(conn, Question::Withdraw { call: no, to: call.to.clone() });
             }
             Some(_) => {}
             None => {
@@ -674,10 +687,10 @@ impl<C> Lanes<C> {
     }
 
     /// Ends a call whose caller has stopped waiting.
-    pub(super) fn give_up<W>(&mut self, no: CallNo, lines: &mut Lines<W>, out: &mut Outputs<C, W>) {
-        self.withdraw(no, lines, out);
+    pub(super) fn give_up<W>(&mut self, no: CallNo, conns: &mut Connections<W>, out: &mut Outputs<C, W>) {
+        self.withdraw(no, conns, out);
         if let Some(Call { to, sent: Some(conn), .. }) = self.calls.get(&no) {
-            lines.ask(*conn, Question::GiveUp { call: no, to: to.clone() });
+            conns.ask(*conn, Question::GiveUp { call: no, to: to.clone() });
         }
         self.end(no, Err(InDoubt::TimeUp.into()), out);
     }

@@ -59,7 +59,7 @@ impl RunMark {
         RunMark { life: Dot { writer: InstanceId::LOWEST, n: 0 }, epoch: Epoch { birth: 0, run: 0 } };
 
     /// Whether both runs are of the same version. The dots may differ, because re-encoding a child's record gives it a new dot.
-    pub fn is_of_life_of(&self, other: &RunMark) -> bool {
+    pub fn is_same_version(&self, other: &RunMark) -> bool {
         self.life == other.life || self.epoch.birth == other.epoch.birth && self.epoch.birth != 0
     }
 }

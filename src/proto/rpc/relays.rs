@@ -12,7 +12,7 @@ use std::time::Duration;
 use super::inboxes::RETURNING_MAX;
 use super::lanes::Relayed;
 use super::messages::{Answer, CallNo, MarkState, Question, Returned, RunMark, Target};
-use super::{CallOutput, Calls, CheckMark, Lines, REQUESTS_MAX, WAITING_BYTES_MAX};
+use super::{CallOutput, Calls, CheckMark, Connections, REQUESTS_MAX, WAITING_BYTES_MAX};
 use crate::error::{CallError, Undelivered};
 use crate::proto::{ConnId, Rule, Rules, Time};
 
@@ -87,13 +87,13 @@ impl Client {
     }
 
     /// Invites the client to send requests for a child again, now or when there is room.
-    fn invite<W>(&mut self, conn: ConnId, to: Target, lines: &mut Lines<W>) {
+    fn invite<W>(&mut self, conn: ConnId, to: Target, conns: &mut Connections<W>) {
         if self.load_of(&to) > CHILD_LOAD_MAX / 2 || self.recalled.contains_key(&to) {
             self.blocked.insert(to);
-        } else if self.load > CLIENT_LOAD_MAX - CHILD_LOAD_MAX || lines.is_choked(conn) {
+        } else if self.load > CLIENT_LOAD_MAX - CHILD_LOAD_MAX || conns.is_choked(conn) {
             self.crowded_out.insert(to);
         } else {
-            lines.answer(conn, Answer::Go { to });
+            conns.answer(conn, Answer::Go { to });
         }
     }
 
@@ -103,19 +103,19 @@ impl Client {
         *self.loads.entry(relay.to.clone()).or_default() += relay.load;
     }
 
-    fn remove<W>(&mut self, relay: &mut Relay, lines: &mut Lines<W>) {
+    fn remove<W>(&mut self, relay: &mut Relay, conns: &mut Connections<W>) {
         self.numbers.remove(&relay.call);
         self.load -= relay.load;
         match self.loads.get_mut(&relay.to) {
             Some(load) if *load > relay.load => *load -= relay.load,
             _ => drop(self.loads.remove(&relay.to)),
         }
-        self.unblock(relay, lines);
-        self.invite_crowded_out(relay.conn, lines);
+        self.unblock(relay, conns);
+        self.invite_crowded_out(relay.conn, conns);
     }
 
     /// Notes that a request was taken or has ended, so that later ones need not wait for it.
-    fn unblock<W>(&mut self, relay: &mut Relay, lines: &mut Lines<W>) {
+    fn unblock<W>(&mut self, relay: &mut Relay, conns: &mut Connections<W>) {
         if std::mem::take(&mut relay.is_recalled) {
             match self.recalled.get_mut(&relay.to) {
                 Some(count) if *count > 1 => *count -= 1,
@@ -123,18 +123,18 @@ impl Client {
             }
         }
         if let Some(to) = self.blocked.take(&relay.to) {
-            self.invite(relay.conn, to, lines);
+            self.invite(relay.conn, to, conns);
         }
     }
 
-    fn invite_crowded_out<W>(&mut self, conn: ConnId, lines: &mut Lines<W>) {
-        if self.crowded_out.is_empty() || lines.is_choked(conn) {
+    fn invite_crowded_out<W>(&mut self, conn: ConnId, conns: &mut Connections<W>) {
+        if self.crowded_out.is_empty() || conns.is_choked(conn) {
             return;
         }
         // Invite one child per ended request, or most requests would be returned again. Invite all once the load has halved.
         let invited = if self.load > CLIENT_LOAD_MAX / 2 { 1 } else { usize::MAX };
         for to in std::iter::from_fn(|| self.crowded_out.pop_first()).take(invited) {
-            lines.answer(conn, Answer::Go { to });
+            conns.answer(conn, Answer::Go { to });
         }
     }
 }
@@ -157,16 +157,16 @@ impl Relays {
 impl<C, W> Calls<C, W> {
     /// Handles a message from a client.
     pub(super) fn relay(&mut self, now: Time, conn: ConnId, question: Question, check_mark: CheckMark<'_>) {
-        let Calls { lanes, relays, lines, outputs, .. } = self;
+        let Calls { lanes, relays, conns, outputs, .. } = self;
         let Some(client) = relays.clients.get_mut(&conn) else { return };
         if client.returning.len() + client.crowded_out.len() > RETURNING_MAX {
-            return lines.broken.push(conn);
+            return conns.broken.push(conn);
         }
         match question {
-            Question::Ask { call, .. } if client.numbers.contains_key(&call) => lines.broken.push(conn),
+            Question::Ask { call, .. } if client.numbers.contains_key(&call) => conns.broken.push(conn),
             Question::Ask { call, to, left_ms, seen, request } => {
-                if let Some(why) = client.refusal(&to, lines.is_choked(conn), relays.rules) {
-                    return lines.answer(conn, Answer::Returned { call, why });
+                if let Some(why) = client.refusal(&to, conns.is_choked(conn), relays.rules) {
+                    return conns.answer(conn, Answer::Returned { call, why });
                 }
                 // The lane is shared with other callers, so it takes only marks that this node can confirm.
                 let state = seen.filter(|seen| !lanes.has_seen(&to, seen)).map(|seen| check_mark(&to, &seen));
@@ -183,28 +183,28 @@ impl<C, W> Calls<C, W> {
                     Some(MarkState::Unsure) if !is_new && !client.has_foreign_marks => None,
                     Some(MarkState::Unknown | MarkState::Unsure) => {
                         client.returning.insert(to);
-                        return lines.answer(conn, Answer::Returned { call, why: Returned::Behind });
+                        return conns.answer(conn, Answer::Returned { call, why: Returned::Behind });
                     }
                 };
                 let load = request.body.len().max(LOAD_MIN);
                 let relay = Relay { conn, call, to, load, waived, is_recalled: false };
                 let until = now + Duration::from_millis(left_ms.into());
-                let no = lanes.call(now, (&relay.to, request, until), None, lines, outputs);
+                let no = lanes.call(now, (&relay.to, request, until), None, conns, outputs);
                 client.add(no, &relay);
                 relays.under_way.insert(no, relay);
             }
             Question::Withdraw { call, .. } => {
-                client.numbers.get(&call).into_iter().for_each(|no| lanes.withdraw(*no, lines, outputs));
+                client.numbers.get(&call).into_iter().for_each(|no| lanes.withdraw(*no, conns, outputs));
             }
             Question::GiveUp { call, .. } => {
-                client.numbers.get(&call).into_iter().for_each(|no| lanes.give_up(*no, lines, outputs));
+                client.numbers.get(&call).into_iter().for_each(|no| lanes.give_up(*no, conns, outputs));
             }
             Question::Track { call, .. } => {
-                client.numbers.get(&call).into_iter().for_each(|no| lanes.track(*no, lines))
+                client.numbers.get(&call).into_iter().for_each(|no| lanes.track(*no, conns))
             }
             Question::Again { to } => {
                 client.returning.remove(&to);
-                client.invite(conn, to, lines);
+                client.invite(conn, to, conns);
             }
             Question::Anew | Question::Ping => {}
         }
@@ -220,23 +220,23 @@ impl<C, W> Calls<C, W> {
         match result {
             Ok((run, body)) => {
                 // A new cluster numbers runs from 1 again, and the client would refuse a lower number than it has seen.
-                let higher = relay.waived.filter(|seen| seen.is_of_life_of(&run) && seen.epoch.run > run.epoch.run);
-                self.lines.answer(conn, Answer::Replied { call, run: higher.unwrap_or(run), body });
+                let higher = relay.waived.filter(|seen| seen.is_same_version(&run) && seen.epoch.run > run.epoch.run);
+                self.conns.answer(conn, Answer::Replied { call, run: higher.unwrap_or(run), body });
             }
             Err(CallError::Undelivered(Undelivered::Unavailable(_))) => {
                 client.returning.insert(relay.to.clone());
-                Answer::ask_elsewhere(call).into_iter().for_each(|answer| self.lines.answer(conn, answer));
+                Answer::ask_elsewhere(call).into_iter().for_each(|answer| self.conns.answer(conn, answer));
             }
             Err(CallError::Undelivered(NotTaken | NotReached | NoInbox | InboxFull)) if relay.is_recalled => {
                 client.returning.insert(relay.to.clone());
-                self.lines.answer(conn, Answer::Returned { call, why: Returned::Full });
+                self.conns.answer(conn, Answer::Returned { call, why: Returned::Full });
             }
             Err(error) => {
                 self.outputs.push_back(CallOutput::Failed { from: (conn, call), to: relay.to.clone(), error })
             }
         }
-        client.remove(&mut relay, &mut self.lines);
-        if !client.has_recalled && self.lines.is_flooded(conn) {
+        client.remove(&mut relay, &mut self.conns);
+        if !client.has_recalled && self.conns.is_flooded(conn) {
             self.recall(conn);
         }
     }
@@ -252,8 +252,8 @@ impl<C, W> Calls<C, W> {
             let Some(relay) = self.relays.under_way.get_mut(&no).filter(|relay| !relay.is_recalled) else { continue };
             relay.is_recalled = true;
             *client.recalled.entry(relay.to.clone()).or_default() += 1;
-            self.lanes.withdraw(no, &mut self.lines, &mut self.outputs);
-            self.lanes.track(no, &mut self.lines);
+            self.lanes.withdraw(no, &mut self.conns, &mut self.outputs);
+            self.lanes.track(no, &mut self.conns);
         }
     }
 
@@ -261,15 +261,15 @@ impl<C, W> Calls<C, W> {
     pub(super) fn relay_taken(&mut self, no: CallNo) {
         let Some(relay) = self.relays.under_way.get_mut(&no) else { return };
         let Some(client) = self.relays.clients.get_mut(&relay.conn) else { return };
-        self.lines.answer(relay.conn, Answer::Taken { call: relay.call });
-        client.unblock(relay, &mut self.lines);
+        self.conns.answer(relay.conn, Answer::Taken { call: relay.call });
+        client.unblock(relay, &mut self.conns);
     }
 
     /// Invites a client's requests again after its connection has unchoked. Does nothing for other connections.
     pub(super) fn resume_client(&mut self, conn: ConnId) {
         if let Some(client) = self.relays.clients.get_mut(&conn) {
             client.has_recalled = false;
-            client.invite_crowded_out(conn, &mut self.lines);
+            client.invite_crowded_out(conn, &mut self.conns);
         }
     }
 
@@ -277,7 +277,7 @@ impl<C, W> Calls<C, W> {
     pub(super) fn forget_client(&mut self, conn: ConnId) {
         let Some(client) = self.relays.clients.remove(&conn) else { return };
         for no in client.numbers.into_values() {
-            self.lanes.give_up(no, &mut self.lines, &mut self.outputs);
+            self.lanes.give_up(no, &mut self.conns, &mut self.outputs);
         }
     }
 }

@@ -212,7 +212,7 @@ fn a_large_request_is_sent_once() {
 /// Goal: no child starves while a connection is busy. Method: three children have several requests each, and two requests choke the
 /// connection.
 #[test]
-fn children_take_turns_on_a_busy_stream() {
+fn children_take_turns_on_a_busy_connection() {
     let mut pair = Pair::new();
     let large = "x".repeat(CHOKED_BYTES / 2);
     for id in ["a", "b", "c"] {
@@ -255,7 +255,7 @@ fn a_request_that_is_withdrawn_is_not_handed_out() {
 
 /// Goal: when a connection ends, sent requests are in doubt, and unsent ones are routed again. Method: one of each.
 #[test]
-fn a_lost_stream_leaves_in_doubt_only_what_had_left() {
+fn a_lost_connection_leaves_only_sent_requests_in_doubt() {
     let mut pair = Pair::new();
     pair.call(1, "1");
     pair.found(1);
@@ -297,7 +297,7 @@ fn an_older_run_gets_nothing() {
 
 /// Goal: a local child is called without a connection. Method: one node alone.
 #[test]
-fn a_child_of_the_same_node_needs_no_stream() {
+fn a_local_child_needs_no_connection() {
     let mut pair = Pair::new();
     pair.nodes[0].open_inbox(at(0), child("c"), run(1, 1));
     assert!(pair.nodes[0].take(at(0), &child("c"), run(1, 1), || "run").is_none());
@@ -328,7 +328,7 @@ fn an_inbox_that_callers_have_emptied_has_room_again() {
 
 /// Goal: while a connection drains, a slow child does not block calls to another. Method: each has a request on it, and one replies.
 #[test]
-fn calls_wait_only_for_their_own_child_when_a_stream_parts() {
+fn calls_wait_only_for_their_own_child_while_a_connection_drains() {
     let mut pair = Pair::new();
     for id in ["c", "slow"] {
         pair.nodes[1].open_inbox(at(0), child(id), run(1, 1));
@@ -348,7 +348,7 @@ fn calls_wait_only_for_their_own_child_when_a_stream_parts() {
 
 /// Goal: callers stop using a connection whose key the host has dropped, before it is closed. Method: the accepting end drains it.
 #[test]
-fn whoever_closes_an_accepted_stream_says_so() {
+fn draining_an_accepted_connection_sends_bye() {
     let (mut part, conn, mut said) = (Part::new(me(0), Rules::default()), ConnId::accepted(1), Vec::new());
     part.accepted(conn, me(1), Abilities::ALL);
     part.part(at(0), conn);

@@ -159,8 +159,8 @@ impl Sites {
     /// Whether the next output must wait for the next input. Outputs that include user events are never withheld, because an event must not
     /// appear later than its effects on other nodes.
     #[inline]
-    pub(crate) fn withholds_output(&mut self, holds_news: impl FnOnce() -> bool) -> bool {
-        if self.portion == Portion::Any && self.fires(Site::SplitOutputs) && !holds_news() {
+    pub(crate) fn withholds_output(&mut self, has_events: impl FnOnce() -> bool) -> bool {
+        if self.portion == Portion::Any && self.fires(Site::SplitOutputs) && !has_events() {
             self.portion = Portion::Withheld;
         }
         self.is_withholding()

@@ -63,7 +63,7 @@ mod tests {
     }
 
     #[test]
-    fn the_one_that_has_waited_longest_makes_room() {
+    fn the_oldest_connection_is_evicted() {
         let mut half_open = HalfOpen::default();
         for n in 0..HALF_OPEN_MAX {
             assert_eq!(half_open.insert(ConnId::accepted(n as u64), addr(n)), None);
@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn one_host_pushes_only_itself_out() {
+    fn one_host_evicts_only_its_own_connections() {
         let mut half_open = HalfOpen::default();
         half_open.insert(ConnId::accepted(0), addr(7));
         for n in 1..10 * HALF_OPEN_MAX {

@@ -28,7 +28,7 @@ pub(crate) const WATCHES_MAX: usize = 64;
 /// unnoticed. More suggest an attempt to use up all slots.
 pub(crate) const STREAMS_PER_PEER_MAX: usize = 8;
 /// The most accepted connections for calls. They are counted separately, so that callers can't lock a member out.
-const CALL_STREAMS_MAX: usize = 4_096;
+const CALL_CONNECTIONS_MAX: usize = 4_096;
 
 /// The handshake state of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -379,7 +379,7 @@ impl Links {
     pub(crate) fn has_room_for_caller(&self, purpose: Purpose) -> bool {
         match purpose {
             Purpose::Client(_) => self.clients < self.accepted_max / 2,
-            _ => self.callers < CALL_STREAMS_MAX,
+            _ => self.callers < CALL_CONNECTIONS_MAX,
         }
     }
 

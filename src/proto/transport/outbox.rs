@@ -79,7 +79,7 @@ impl Outbox {
 
     /// Queues records for one member. They arrive together or not at all.
     pub(crate) fn push_parcel(&mut self, to: Identity, scope: ScopeId, records: impl Iterator<Item = ScopeMessage>) {
-        self.batch(to).add_parcel(scope, records);
+        self.batch(to).add_atomic(scope, records);
     }
 
     /// Queues messages about a scope for several members, encoded once. They arrive together or not at all.
@@ -189,7 +189,7 @@ impl Gossip {
         let is_of_member = matches!(&message, ScopeMessage::PutOwned(key, _) if key.child().is_none());
         let mut bytes = Vec::new();
         encode(&mut bytes, &Message::Scoped(message));
-        self.note_heard(scope, &bytes);
+        self.note_seen(scope, &bytes);
         let rumours = if is_of_member { &self.of_members } else { &self.of_children };
         if rumours.len() >= RUMOURS_OF_A_KIND_MAX || bytes.len() > RUMOUR_BYTES_MAX {
             return false;
@@ -214,7 +214,7 @@ impl Gossip {
         }
     }
 
-    fn note_heard(&mut self, scope: ScopeId, bytes: &[u8]) {
+    fn note_seen(&mut self, scope: ScopeId, bytes: &[u8]) {
         if self.heard.is_empty() {
             self.heard = vec![0; HEARD_MAX];
         }
@@ -328,33 +328,33 @@ mod tests {
     }
 
     /// Fills one packet, and returns its messages with their bytes.
-    fn told(gossip: &mut Gossip) -> Vec<(ScopeMessage, Vec<u8>)> {
+    fn sent(gossip: &mut Gossip) -> Vec<(ScopeMessage, Vec<u8>)> {
         let mut packet = Vec::new();
         let mut turn = gossip.turn();
         gossip.fill(&mut packet, OPEN_BYTES_MAX, &mut turn);
-        let (mut rest, mut told) = (&packet[..], Vec::new());
+        let (mut rest, mut sent) = (&packet[..], Vec::new());
         while let Ok((message, after)) = postcard::take_from_bytes::<Message>(rest) {
             if let Message::Scoped(message) = message {
-                told.push((message, rest[..rest.len() - after.len()].to_vec()));
+                sent.push((message, rest[..rest.len() - after.len()].to_vec()));
             }
             rest = after;
         }
-        told
+        sent
     }
 
     /// Goal: a first write that was replaced before it was sent is skipped, but no other link in a chain of writes is. Method: four writes
     /// in a row, each replacing the previous one, and one more after they were sent.
     #[test]
-    fn a_first_write_that_was_replaced_at_once_is_not_told() {
+    fn a_first_write_that_was_replaced_at_once_is_not_sent() {
         let mut gossip = Gossip::default();
         for n in 1..=4 {
             assert!(gossip.add(scope(), put(n), 100, ME));
         }
         assert_eq!(gossip.len(), 3);
-        let messages: Vec<_> = told(&mut gossip).into_iter().map(|(message, _)| message).collect();
+        let messages: Vec<_> = sent(&mut gossip).into_iter().map(|(message, _)| message).collect();
         assert_eq!(messages, [put(2), put(3), put(4)]);
-        assert!(gossip.add(scope(), put(5), 100, ME), "what was told once is told on");
-        let messages: Vec<_> = told(&mut gossip).into_iter().map(|(message, _)| message).collect();
+        assert!(gossip.add(scope(), put(5), 100, ME), "a rumour that was sent once is not skipped");
+        let messages: Vec<_> = sent(&mut gossip).into_iter().map(|(message, _)| message).collect();
         assert_eq!(messages, [put(2), put(3), put(4), put(5)]);
     }
 
@@ -366,14 +366,14 @@ mod tests {
         for (scope, n) in [("a", 1), ("b", 1), ("b", 2)] {
             assert!(gossip.add(ScopeId::of(scope), put(n), 100, ME));
         }
-        let messages: Vec<_> = told(&mut gossip).into_iter().map(|(message, _)| message).collect();
+        let messages: Vec<_> = sent(&mut gossip).into_iter().map(|(message, _)| message).collect();
         assert_eq!(messages, [put(1), put(2)]);
     }
 
     /// Goal: a member record is queued and sent first, however many claims are waiting. Method: overfill the queue with claims, add a
     /// member record, and read the next packet.
     #[test]
-    fn what_members_say_of_themselves_goes_first() {
+    fn member_records_go_first() {
         let mut gossip = Gossip::default();
         let other = InstanceId::new(2);
         let child = ChildKey::new(ChildId::new("a child").expect("an id"));
@@ -381,14 +381,14 @@ mod tests {
         let kept = (1..=2_000).filter(|&n| gossip.add(scope(), claim(n), 100, ME)).count();
         assert_eq!(kept, RUMOURS_OF_A_KIND_MAX);
         assert!(gossip.add(scope(), put(1), 100, ME));
-        let messages: Vec<_> = told(&mut gossip).into_iter().map(|(message, _)| message).collect();
+        let messages: Vec<_> = sent(&mut gossip).into_iter().map(|(message, _)| message).collect();
         assert_eq!(messages[..3], [put(1), claim(1), claim(2)]);
     }
 
     /// Goal: a turn sends every rumour exactly once, so each transmission reaches another member, and member records take at most half of a
     /// packet while claims wait. Method: one turn, with more of both kinds than fit into a packet.
     #[test]
-    fn nobody_is_told_a_rumour_twice_in_one_turn() {
+    fn no_rumour_is_sent_twice_in_one_turn() {
         let mut gossip = Gossip::default();
         let child = ChildKey::new(ChildId::new("a child").expect("an id"));
         let of = |n| InstanceId::new(n + 1);
@@ -406,15 +406,15 @@ mod tests {
         }
         assert!(packets > 2 && all == 120, "{packets} packets, {all} rumours");
         let left = |rumours: &VecDeque<Rumour>| rumours.iter().all(|rumour| rumour.left == rumours[0].left);
-        assert!(left(&gossip.of_members) && left(&gossip.of_children), "each was told as often");
+        assert!(left(&gossip.of_members) && left(&gossip.of_children), "each was sent equally often");
     }
 
     /// Goal: a rumour is recognised until the cache is cleared, and only in its own scope.
     #[test]
-    fn a_rumour_is_heard_again_until_members_are_forgotten() {
+    fn a_rumour_is_recognised_until_the_cache_is_cleared() {
         let mut gossip = Gossip::default();
         assert!(gossip.add(scope(), put(1), 100, ME));
-        let (_, bytes) = told(&mut gossip).remove(0);
+        let (_, bytes) = sent(&mut gossip).remove(0);
         assert!(gossip.has_heard(scope(), &bytes));
         assert!(!gossip.has_heard(ScopeId::of("other"), &bytes) && !gossip.has_heard(scope(), &bytes[1..]));
         gossip.forget_heard();

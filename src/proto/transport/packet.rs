@@ -335,8 +335,8 @@ impl Codec {
         if datagram.len() > DATAGRAM_BYTES_MAX {
             return Err(Refused::Malformed);
         }
-        match self.is_sealed(datagram)? {
-            true => Ok(Some(self.take_apart(self.cluster, datagram)?.stamp())),
+        match self.is_encrypted(datagram)? {
+            true => Ok(Some(self.check_header(self.cluster, datagram)?.stamp())),
             false => Ok(None),
         }
     }
@@ -375,14 +375,14 @@ impl Codec {
         binding: Binding,
         scratch: &'a mut Vec<u8>,
     ) -> Result<Packet<'a>, Refused> {
-        match self.is_sealed(packet)? {
-            true => self.open_sealed(&self.take_apart(cluster, packet)?, binding, scratch),
+        match self.is_encrypted(packet)? {
+            true => self.decrypt(&self.check_header(cluster, packet)?, binding, scratch),
             false => open_plaintext(cluster, packet),
         }
     }
 
     /// Whether a packet is encrypted. Checks the version first, because other versions may have another layout.
-    fn is_sealed(&self, packet: &[u8]) -> Result<bool, Refused> {
+    fn is_encrypted(&self, packet: &[u8]) -> Result<bool, Refused> {
         match packet {
             [MAGIC, WIRE_VERSION, PLAINTEXT, ..] if self.is_keyed() => Err(Refused::Plaintext),
             [MAGIC, WIRE_VERSION, PLAINTEXT, ..] => Ok(false),
@@ -393,7 +393,7 @@ impl Codec {
         }
     }
 
-    fn take_apart<'a>(&self, cluster: [u8; 8], packet: &'a [u8]) -> Result<Sealed<'a>, Refused> {
+    fn check_header<'a>(&self, cluster: [u8; 8], packet: &'a [u8]) -> Result<Sealed<'a>, Refused> {
         let sealed = Sealed::split(packet).ok_or(Refused::Malformed)?;
         if sealed.head[3..CLEAR_BYTES] != cluster {
             return Err(Refused::OtherCluster);
@@ -402,7 +402,7 @@ impl Codec {
         if is_known { Ok(sealed) } else { Err(Refused::UnknownKey) }
     }
 
-    fn open_sealed<'a>(
+    fn decrypt<'a>(
         &self,
         packet: &Sealed<'_>,
         binding: Binding,

@@ -146,7 +146,7 @@ mod tests {
     /// Goal: each turn asks a limited number of members, starting after the asker, until all are asked. Method: one of a thousand nodes
     /// asks the others, with turns taken on time, early and late.
     #[test]
-    fn so_many_are_asked_per_turn_and_all_in_the_end() {
+    fn each_turn_asks_a_limited_number_until_all_are_asked() {
         let (mut questions, mut now) = (questions(700, 16), Time::from_nanos(7_000_000));
         ask(&mut questions, (1..=1_000).filter(|number| *number != 700));
         let mut all = asked(&mut questions, now);
@@ -169,7 +169,7 @@ mod tests {
     /// Goal: waiting requests for one member are batched, and count by the datagrams that they fill. Method: four per turn; the fifth
     /// member waits and gets another request, and a later one gets enough for three datagrams.
     #[test]
-    fn what_waits_travels_together_and_counts_by_its_datagrams() {
+    fn waiting_requests_are_batched_and_count_by_their_datagrams() {
         let (mut questions, now) = (questions(0, 1), Time::from_nanos(7_000_000));
         ask(&mut questions, 1..=5);
         assert_eq!(asked(&mut questions, now), [1, 2, 3, 4]);
@@ -184,7 +184,7 @@ mod tests {
     /// Goal: each relayed request counts, because each is answered by another member. Method: four per turn; one member relays three
     /// requests and another two.
     #[test]
-    fn what_is_to_be_passed_on_counts_each() {
+    fn each_relayed_request_counts() {
         let (mut questions, now) = (questions(0, 1), Time::from_nanos(7_000_000));
         let relayed = |to| Message::Relay(member(to), vec![0; 8]);
         (10..13).for_each(|to| questions.push_relayed(member(1), &relayed(to)));
@@ -196,7 +196,7 @@ mod tests {
 
     /// Goal: only one timer is requested at a time, and only while requests are waiting.
     #[test]
-    fn one_turn_is_waited_for_at_a_time() {
+    fn only_one_timer_is_requested_at_a_time() {
         let (mut questions, now) = (questions(0, 1), Time::from_nanos(7_000_000));
         assert!(!questions.needs_turn());
         ask(&mut questions, 1..=9);

@@ -100,7 +100,7 @@ mod tests {
 
     /// Goal: every hint survives a round trip, whatever follows it, and is never mistaken for a packet.
     #[test]
-    fn hints_are_read_by_every_version_and_are_no_packets() {
+    fn every_version_reads_hints_and_none_takes_them_for_packets() {
         let refusals =
             [Refused::WireVersion(9), Refused::Sealed, Refused::Plaintext, Refused::UnknownKey, Refused::OtherCluster];
         for refused in refusals {

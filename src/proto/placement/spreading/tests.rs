@@ -85,7 +85,7 @@ fn few_children_move_when_a_member_joins() {
 /// Goal: a barred member owns nothing, and the others share its children. Method: bar one member from all children, then all members from
 /// one child.
 #[test]
-fn whoever_is_barred_owns_nothing() {
+fn a_barred_member_owns_nothing() {
     let (children, members) = (children(0, 12), members(0, &[1; 4]));
     let members: Vec<&Candidate> = members.iter().collect();
     let owners = spread(&children, &members, |_, member| member == 1);

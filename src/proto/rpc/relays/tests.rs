@@ -123,14 +123,14 @@ impl Chain {
     fn settle(&mut self, working: std::ops::Range<usize>) {
         for _ in 0..10_000 {
             working.clone().for_each(|number| self.work(number, usize::MAX));
-            if (0..4).filter(|way| self.deliver(way / 2, way % 2 == 1)).count() == 0 {
+            if (0..4).filter(|direction| self.deliver(direction / 2, direction % 2 == 1)).count() == 0 {
                 return;
             }
         }
         panic!("it does not end");
     }
 
-    fn judge(&self) -> Result<(), &'static str> {
+    fn check(&self) -> Result<(), &'static str> {
         let taken: BTreeSet<_> = self.children.iter().flat_map(|(_, took)| took).collect();
         if taken.len() < self.children.iter().map(|(_, took)| took.len()).sum() {
             return Err("twice");
@@ -149,13 +149,13 @@ impl Chain {
 fn random_run(seed: u64, rules: Rules) -> Result<(), &'static str> {
     let mut chain = Chain::new(2, rules);
     if seed % 2 == 1 {
-        chain.parts.iter_mut().for_each(|part| part.lines.choked_bytes = 2_000);
+        chain.parts.iter_mut().for_each(|part| part.conns.choked_bytes = 2_000);
     }
     chain.call(0, 1);
     for step in 0..300 {
-        let draw = |which: u64, below: usize| fmix64(seed << 32 | step << 8 | which) as usize % below;
-        let (either, recent) = (draw(1, 2), chain.calls[chain.calls.len().saturating_sub(1 + draw(2, 40))].0);
-        match draw(3, 100) {
+        let random = |which: u64, below: usize| fmix64(seed << 32 | step << 8 | which) as usize % below;
+        let (either, recent) = (random(1, 2), chain.calls[chain.calls.len().saturating_sub(1 + random(2, 40))].0);
+        match random(3, 100) {
             0 => chain.call(either, REQUESTS_MAX + 10),
             // Only the dialler of a connection notices its end.
             1 => chain.parts[either].closed(NOW, ConnId(chain.streams[either])),
@@ -163,19 +163,19 @@ fn random_run(seed: u64, rules: Rules) -> Result<(), &'static str> {
             5..8 => chain.parts[CLIENT].give_up(NOW, recent),
             8..16 => chain.parts[CLIENT].withdraw(NOW, recent),
             16..30 => chain.call(either, 3),
-            30..40 => chain.work(either, draw(4, 600)),
-            _ => drop(chain.deliver(either, draw(4, 2) == 1)),
+            30..40 => chain.work(either, random(4, 600)),
+            _ => drop(chain.deliver(either, random(4, 2) == 1)),
         }
     }
     chain.settle(0..2);
-    chain.judge()?;
+    chain.check()?;
     if chain.parts[RELAY].relays.under_way.is_empty() { Ok(()) } else { Err("left over") }
 }
 
 /// Goal: a client gets the same guarantees as a node. Method: overflowing bursts, withdrawals, restarts and broken connections in random
 /// order. In every second run, the connections choke early.
 #[test]
-fn what_is_passed_on_is_done_once_and_in_order() {
+fn relayed_requests_are_executed_once_and_in_order() {
     (0..30).for_each(|seed| assert_eq!(random_run(seed, Rules::default()), Ok(()), "seed {seed}"));
 }
 
@@ -206,7 +206,7 @@ fn a_client_waits_for_room() {
     chain.settle(0..0);
     assert_eq!(chain.parts[RELAY].sizes().0, CLIENT_LOAD_MAX / LOAD_MIN);
     chain.settle(0..10);
-    assert_eq!(chain.judge(), Ok(()));
+    assert_eq!(chain.check(), Ok(()));
     assert!(chain.calls.iter().all(|(_, ended)| matches!(ended, Some(Ok(_)))));
 }
 
@@ -250,7 +250,7 @@ fn a_mark_from_an_earlier_cluster_is_waived() {
 #[test]
 fn requests_of_a_client_that_does_not_read_are_recalled() {
     let mut chain = Chain::new(1, Rules::default());
-    chain.parts[RELAY].lines.choked_bytes = 500;
+    chain.parts[RELAY].conns.choked_bytes = 500;
     chain.call(0, 1_000);
     for _ in 0..100 {
         while chain.deliver(CLIENT, false) || chain.deliver(RELAY, false) || chain.deliver(RELAY, true) {}
@@ -258,6 +258,6 @@ fn requests_of_a_client_that_does_not_read_are_recalled() {
     }
     assert!((10..100).contains(&chain.children[0].1.len()), "{} were taken", chain.children[0].1.len());
     chain.settle(0..1);
-    assert_eq!(chain.judge(), Ok(()));
+    assert_eq!(chain.check(), Ok(()));
     assert!(chain.calls.iter().all(|(_, ended)| matches!(ended, Some(Ok(_)))));
 }

@@ -14,10 +14,10 @@ impl Pair {
     /// Sends a question from a third node, and returns the answers.
     fn other_asks(&mut self, question: Question) -> Vec<Answer> {
         self.nodes[1].handle_question(self.now, OTHER, question, &unsure);
-        self.other_hears()
+        self.answers_to_other()
     }
 
-    fn other_hears(&mut self) -> Vec<Answer> {
+    fn answers_to_other(&mut self) -> Vec<Answer> {
         let mut answers = Vec::new();
         while let Some(frame) = self.nodes[1].next_frame(self.now, OTHER, || "sender") {
             Incoming::default().read(&frame, |answer| answers.push(answer)).unwrap();
@@ -29,7 +29,7 @@ impl Pair {
 /// Returns a pair with this many requests sent, where the reply to the first has choked the connection.
 fn choked(requests: u32) -> Pair {
     let mut pair = Pair::new();
-    pair.nodes[1].lines.choked_bytes = 1_000;
+    pair.nodes[1].conns.choked_bytes = 1_000;
     pair.nodes[1].accepted(OTHER, me(2), Abilities::ALL);
     pair.nodes[1].open_inbox(at(0), child("c"), run(1, 1));
     (0..requests).for_each(|n| _ = pair.call(n, &n.to_string()));
@@ -64,7 +64,7 @@ fn held_requests_make_room_for_other_callers() {
     let mut pair = choked(count);
     assert_eq!(pair.other_asks(Question::Again { to: child("c") }), []);
     assert!(pair.take(run(1, 1)).is_none());
-    assert_eq!(pair.other_hears(), [Answer::Go { to: child("c") }]);
+    assert_eq!(pair.answers_to_other(), [Answer::Go { to: child("c") }]);
     pair.deliver();
     assert_eq!(pair.take_all(run(1, 1)), (1..count).map(|n| n.to_string()).collect::<Vec<_>>());
 }
@@ -77,7 +77,7 @@ fn only_a_peer_that_sends_without_reading_is_disconnected() {
     let (large, back) = (Bytes::from(vec![0; BODY_BYTES_MAX]), Back { conn: CONN, call: 9, run: run(1, 1) });
     (0..17).for_each(|_| pair.nodes[1].reply(at(0), back, Ok(large.clone())));
     pair.follow(1);
-    pair.nodes[1].lines.open.get_mut(&CONN).unwrap().excess_bytes = connections::EXCESS_BYTES_MAX - 1;
+    pair.nodes[1].conns.open.get_mut(&CONN).unwrap().excess_bytes = connections::EXCESS_BYTES_MAX - 1;
     pair.nodes[1].handle_question(at(0), CONN, Question::Ping, &unsure);
     assert!(matches!(pair.nodes[1].poll_output(), Some(CallOutput::Close(CONN))));
 }

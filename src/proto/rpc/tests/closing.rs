@@ -75,7 +75,7 @@ fn a_busy_peer_is_not_a_dead_connection() {
 
 /// Goal: a dead connection to a 0.1.1 node is replaced too, without sending it unknown messages. Method: silent ticks.
 #[test]
-fn silence_alone_ends_a_connection_to_a_released_node() {
+fn silence_alone_ends_a_connection_to_version_0_1_1() {
     let mut part = Part::new(me(0), Rules::default());
     part.opened(at(0), me(1), CONN, Abilities::V0_1_1);
     assert_eq!((0..60).position(|_| part.tick(at(0), CONN, false).is_none()), Some(11));

@@ -56,7 +56,7 @@ impl Side {
 }
 
 /// Queues `queued` frames for another node and completes the handshake. Returns both sides, and the frames sent after the Hello.
-fn shaken_hands(queued: usize, dialler: StreamNonce, acceptor: StreamNonce) -> ([Side; 2], Vec<Vec<u8>>) {
+fn after_handshake(queued: usize, dialler: StreamNonce, acceptor: StreamNonce) -> ([Side; 2], Vec<Vec<u8>>) {
     let [mut a, mut b] = [Side::new(1), Side::new(2)];
     for _ in 0..queued {
         let frame = a.frame();
@@ -85,8 +85,8 @@ fn shaken_hands(queued: usize, dialler: StreamNonce, acceptor: StreamNonce) -> (
 /// Goal: frames are accepted only in order and only once, and none can be omitted. Method: a proof and three frames, each tried too early,
 /// in order, and again.
 #[test]
-fn sealed_frames_are_taken_in_turn_and_none_is_left_out() {
-    let ([_, mut b], frames) = shaken_hands(3, [1; 16], [2; 16]);
+fn encrypted_frames_are_accepted_only_in_order_and_without_gaps() {
+    let ([_, mut b], frames) = after_handshake(3, [1; 16], [2; 16]);
     assert_eq!(frames.len(), 4);
     for turn in 0..frames.len() {
         for (number, frame) in frames.iter().enumerate().filter(|(number, _)| *number != turn) {
@@ -99,21 +99,21 @@ fn sealed_frames_are_taken_in_turn_and_none_is_left_out() {
 /// Goal: a frame is invalid on another connection between the same nodes, and in the other direction. Method: replay it on a second
 /// connection that shares one of the two nonces.
 #[test]
-fn sealed_frames_fit_no_other_stream_and_no_other_direction() {
-    let ([mut a, _], frames) = shaken_hands(1, [1; 16], [2; 16]);
-    let ([_, mut other], _) = shaken_hands(1, [1; 16], [3; 16]);
+fn encrypted_frames_are_bound_to_their_connection_and_direction() {
+    let ([mut a, _], frames) = after_handshake(1, [1; 16], [2; 16]);
+    let ([_, mut other], _) = after_handshake(1, [1; 16], [3; 16]);
     assert_eq!(other.take(ACCEPTED, &frames[0]), Err(Refused::Forged));
     assert_eq!(a.take(CONN, &frames[0]), Err(Refused::Forged), "sent back to where it came from");
 }
 
 /// Goal: an accepted connection is not used before the dialler's proof. Method: the acceptor sends a frame before and after the proof.
 #[test]
-fn an_accepted_stream_is_used_only_when_its_dialler_has_proven_itself() {
-    let ([_, mut b], frames) = shaken_hands(1, [1; 16], [2; 16]);
+fn an_accepted_connection_is_used_only_after_the_proof() {
+    let ([_, mut b], frames) = after_handshake(1, [1; 16], [2; 16]);
     let frame = b.frame();
     b.links.send(Time::ZERO, identity(1), frame.clone(), &mut b.codec, &mut b.out, &mut b.stats);
     assert!(matches!(b.out.pop_front(), Some(Output::Connect { .. })) && b.sent().is_empty());
-    let mut b = shaken_hands(1, [1; 16], [2; 16]).0.into_iter().nth(1).expect("the acceptor");
+    let mut b = after_handshake(1, [1; 16], [2; 16]).0.into_iter().nth(1).expect("the acceptor");
     assert_eq!(b.take(ACCEPTED, &frames[0]), Ok(true));
     b.links.greeted(ACCEPTED, InstanceId::new(1), &mut b.stats);
     b.links.send(Time::ZERO, identity(1), frame, &mut b.codec, &mut b.out, &mut b.stats);

@@ -71,7 +71,7 @@ impl Batch {
 
     /// Adds a [`Message::Scoped`], as a delta if possible, and otherwise by calling `write`.
     pub(super) fn add_scoped(&mut self, scope: ScopeId, message: &Message, write: impl FnOnce(&mut Vec<u8>)) {
-        let Message::Scoped(message) = message else { return debug_assert!(false, "it is about no scope") };
+        let Message::Scoped(message) = message else { return debug_assert!(false, "the message is not scoped") };
         if self.add_sequel(scope, message) {
             return;
         }
@@ -97,7 +97,7 @@ impl Batch {
     }
 
     /// Adds records as one item.
-    pub(super) fn add_parcel(&mut self, scope: ScopeId, records: impl Iterator<Item = ScopeMessage>) {
+    pub(super) fn add_atomic(&mut self, scope: ScopeId, records: impl Iterator<Item = ScopeMessage>) {
         let first = self.items.len();
         self.last = None;
         for message in records.map(Message::Scoped) {

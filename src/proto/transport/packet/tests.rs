@@ -36,7 +36,7 @@ fn open(codec: &Codec, packet: &[u8], binding: Binding) -> Result<Option<Stamp>,
 
 /// Goal: packets survive a round trip with and without encryption, encryption hides the content, and each packet has its own counter.
 #[test]
-fn a_packet_is_opened_as_it_was_sealed() {
+fn packets_survive_a_round_trip() {
     let mut plain = Codec::plaintext("reef");
     let packet = sealed(&mut plain, Binding::Datagram);
     assert_eq!(open(&plain, &packet, Binding::Datagram), Ok(None));
@@ -86,7 +86,7 @@ fn any_flipped_bit_and_any_cut_is_refused() {
 
 /// Goal: a packet decrypts only with its own binding. Method: try all pairs of bindings.
 #[test]
-fn a_packet_fits_no_other_place() {
+fn a_packet_decrypts_only_with_its_own_binding() {
     let (one, two) = ([1; 16], [2; 16]);
     let turn = |dialler, acceptor, number| Turn { dialler, acceptor, number };
     let places = [
@@ -113,7 +113,7 @@ fn a_packet_fits_no_other_place() {
 /// Goal: the first key encrypts and any key decrypts, throughout a key rotation, and two keys with the same id both work. Method: among 300
 /// keys, two must share an id.
 #[test]
-fn every_key_of_the_ring_opens_and_the_first_one_seals() {
+fn the_first_key_encrypts_and_any_key_decrypts() {
     let ring = [key(2), key(1)];
     let [mut before, mut during, after] = [codec_with(&ring[1..]), codec_with(&ring), codec_with(&ring[..1])];
     let (by_old, by_new) = (sealed(&mut before, Binding::Datagram), sealed(&mut during, Binding::Datagram));
@@ -134,7 +134,7 @@ fn every_key_of_the_ring_opens_and_the_first_one_seals() {
 /// Goal: each kind of foreign packet is refused with its own reason, and a node with the key can read a packet of another cluster. Method:
 /// plaintext to an encrypting node and the reverse, another cluster, another version, and noise.
 #[test]
-fn strangers_are_told_apart() {
+fn each_kind_of_foreign_packet_has_its_own_refusal() {
     let (mut plain, mut codec) = (Codec::plaintext("reef"), codec_with(&[key(1)]));
     let (in_plaintext, packet) = (sealed(&mut plain, Binding::Datagram), sealed(&mut codec, Binding::Datagram));
     assert_eq!(open(&codec, &in_plaintext, Binding::Datagram), Err(Refused::Plaintext));
@@ -150,7 +150,7 @@ fn strangers_are_told_apart() {
 
 /// Goal: a packet is refused unless its sender and its nonce name the same instance.
 #[test]
-fn the_sender_is_the_one_who_sealed() {
+fn the_sender_must_match_the_nonce() {
     let mut codec = Codec::keyed("reef", &[key(1)], Sender { instance: InstanceId::new(5), salt: [0; 8] });
     let packet = sealed(&mut codec, Binding::Datagram);
     assert_eq!(open(&codec, &packet, Binding::Datagram), Err(Refused::Malformed));

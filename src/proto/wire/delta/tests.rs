@@ -64,7 +64,7 @@ fn read(batch: &Batch) -> Vec<(ScopeId, ScopeMessage)> {
 /// Goal: the decoded messages equal the queued ones, in scope and order. In particular, a Busy is never read as the Free before it. Method:
 /// batches with wrapping numbers and occasional small or large perturbations of any field, queued in every way.
 #[test]
-fn sequels_lose_nothing() {
+fn deltas_lose_nothing() {
     let mut draws = (1..).map(fmix64);
     let mut off = || draws.next().filter(|draw| draw % 41 == 0).map_or(0, |draw| draw >> (draw % 64));
     let mut queued = Vec::new();
@@ -87,7 +87,7 @@ fn sequels_lose_nothing() {
 /// Goal: deltas halve the size of a batch, and it still goes over TCP. Method: for each kind, as many messages as now fit into two
 /// datagrams.
 #[test]
-fn a_bulk_is_shorter_and_still_takes_a_stream() {
+fn deltas_shorten_a_batch_that_still_goes_over_tcp() {
     for kind in 0..4 {
         let bulk = || (0..90).map(|n| message(kind, n, || 0));
         let push = |outbox: &mut Outbox, to| bulk().for_each(|one| outbox.push_scoped(to, ScopeId::LOWEST, one));
@@ -99,7 +99,7 @@ fn a_bulk_is_shorter_and_still_takes_a_stream() {
 
 /// Goal: an atomic batch stays one item, and children with different arguments are encoded as deltas too.
 #[test]
-fn a_parcel_is_one_item() {
+fn an_atomic_batch_is_one_item() {
     let mut puts: Vec<_> = (0..500).map(|n| message(0, n, || 0)).collect();
     for (n, put) in puts.iter_mut().enumerate() {
         let ScopeMessage::Put(_, record) = put else { unreachable!() };
@@ -113,7 +113,7 @@ fn a_parcel_is_one_item() {
 
 /// Goal: a small delta never expands to a large message.
 #[test]
-fn nothing_large_has_a_sequel() {
+fn no_delta_follows_a_large_message() {
     let key = ChildKey::new(ChildId::new("id").unwrap());
     let sequel = Sequel { key, steps: None, args: Some(vec![0; INLINE_SPEC_BYTES_MAX + 1].into()) };
     let mut put = message(0, 1, || 0);

@@ -62,7 +62,7 @@ impl EntryName {
 }
 
 /// Returns the spec of a placeholder record.
-pub(super) fn nobody_runs(args: Bytes) -> Spec {
+pub(super) fn placeholder_spec(args: Bytes) -> Spec {
     Spec {
         kind: Kind::new(ENDED).expect("a short kind"),
         args,
@@ -77,7 +77,7 @@ pub(super) fn nobody_runs(args: Bytes) -> Spec {
 impl Desired {
     /// Creates a placeholder that suppresses a start-up child until its list entry changes.
     pub fn ended(entry: EntryName) -> Self {
-        Desired { spec: Arc::new(nobody_runs(entry.to_bytes())), run: 0 }
+        Desired { spec: Arc::new(placeholder_spec(entry.to_bytes())), run: 0 }
     }
 }
 
@@ -105,7 +105,7 @@ mod tests {
 
     /// Goal: a placeholder is never mistaken for a child, and matches only its own entry, in either encoding.
     #[test]
-    fn a_place_is_held_for_one_entry() {
+    fn a_placeholder_matches_only_its_entry() {
         let entry = |plain, named| EntryName { plain, named };
         let ended = record(0, entry(7, Some(8)));
         assert!(ended.is_ended() && !record(1, entry(7, Some(8))).is_ended());
