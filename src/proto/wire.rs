@@ -4,6 +4,7 @@
 
 pub(crate) mod delta;
 pub(crate) mod refusal_hint;
+pub(crate) mod state_chunks;
 pub mod values;
 
 use std::fmt;
@@ -17,16 +18,20 @@ use smallvec::SmallVec;
 
 use self::delta::SEQUEL_TAG;
 pub use self::delta::Sequel;
+use self::state_chunks::{Chunk, Receipt};
 use super::crdt::comparison::SeenStep;
 use super::crdt::replica::{Record, Span};
 use super::crdt::trie::{ARITY, Sums};
 use super::crdt::{Abilities, ChildKey, Desired, MemberRecord, Owned, OwnedKey};
-use super::transport::packet::StreamNonce;
-pub use super::transport::packet::{WIRE_VERSION, WIRE_VERSION_MIN};
-use super::transport::state_transfer::{Chunk, Receipt};
 use super::{Dot, Epoch, Identity, InstanceId, ScopeId};
 use crate::spec::Spec;
 use crate::status::Outcome;
+
+/// The version of the packet format and of all messages. Nodes refuse and count packets of other versions.
+pub const WIRE_VERSION: u8 = 2;
+
+/// The oldest version that this one understands.
+pub const WIRE_VERSION_MIN: u8 = 2;
 
 /// The target size of a frame in a batch: large enough that the kernel is the bottleneck, and small enough not to delay other scopes.
 pub const FRAME_BYTES_TARGET: usize = 64 * 1024;
@@ -205,6 +210,9 @@ pub enum TableState {
     /// Down.
     Down,
 }
+
+/// A random value that a node contributes to a connection, so that its frames are invalid on any other.
+pub type StreamNonce = [u8; 16];
 
 /// Identifies the dialling node, and carries the settings that both ends must share.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

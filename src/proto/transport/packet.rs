@@ -38,13 +38,9 @@ use twox_hash::XxHash3_64;
 use zeroize::Zeroizing;
 
 use crate::config::key::Key;
+pub use crate::proto::wire::StreamNonce;
+use crate::proto::wire::WIRE_VERSION;
 use crate::proto::{Identity, InstanceId};
-
-/// The version of the packet format and of all messages. Nodes refuse and count packets of other versions.
-pub const WIRE_VERSION: u8 = 2;
-
-/// The oldest version that this one understands.
-pub const WIRE_VERSION_MIN: u8 = 2;
 
 /// The largest datagram. It fits into Ethernet's 1,500 bytes with room for IPv6, UDP and tunnel headers.
 pub const DATAGRAM_BYTES_MAX: usize = 1_400;
@@ -105,9 +101,6 @@ impl Stamp {
         Stamp { sender: Sender { instance, salt: part(8) }, counter: u64::from_be_bytes(part(16)) }
     }
 }
-
-/// A random value that a node contributes to a connection, so that its frames are invalid on any other.
-pub type StreamNonce = [u8; 16];
 
 /// The position of a frame after the handshake.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -8,11 +8,11 @@ mod tests;
 mod window;
 
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
 
 pub(crate) use self::outgoing::{Outgoing, Stage};
 pub(crate) use self::window::Window;
 use crate::proto::STATE_BYTES_MAX;
+pub use crate::proto::wire::state_chunks::{Chunk, Missing, Receipt};
 
 /// The size of a chunk. Progress is measured in chunks, so the default timeout works down to about 100 kbit/s.
 const CHUNK_BYTES: usize = 16 << 10;
@@ -26,17 +26,6 @@ pub(crate) enum Content {
     Missing(Missing),
 }
 
-/// Why the next run of a child that uses state gets none.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Missing {
-    /// It is lost, and no node has counted that yet.
-    Lost,
-    /// It is lost, and a node has counted that.
-    Counted,
-    /// The run failed or was aborted before it handed one over.
-    Unsaved,
-}
-
 impl Content {
     /// The size of the state, or 0 if it is missing.
     pub(crate) fn len(&self) -> usize {
@@ -45,22 +34,6 @@ impl Content {
             Content::Missing(_) => 0,
         }
     }
-}
-
-/// A part of a transfer.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Chunk {
-    /// Bytes of a state. A chunk without bytes announces the state.
-    Bytes {
-        /// The size of the whole state.
-        len: u32,
-        /// The position of these bytes in the state.
-        offset: u32,
-        /// The bytes.
-        bytes: Bytes,
-    },
-    /// There is no state.
-    Missing(Missing),
 }
 
 impl Chunk {
@@ -78,15 +51,6 @@ impl Chunk {
     pub(crate) fn needs_order(&self) -> bool {
         matches!(self, Chunk::Bytes { len, bytes, .. } if (1..*len as usize).contains(&bytes.len()))
     }
-}
-
-/// The reply to a [`Chunk`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Receipt {
-    /// The receiver has this many bytes from the beginning of the state.
-    Partial(u32),
-    /// The receiver needs nothing more.
-    Complete,
 }
 
 /// A state that is being received. It grows with the bytes that arrive, not with the size that the sender announces.

@@ -27,7 +27,7 @@ pub(crate) enum Reason {
 /// The reason for a refusal, in a form that every version can read without a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Hint {
-    pub(crate) reason: Reason,
+    reason: Reason,
     /// The lowest and highest wire version that the refusing node supports.
     versions: [u8; 2],
     /// Whether the refusing node has settled in a scope. 0.1.0 does not send this.
