@@ -116,16 +116,6 @@ pub enum Message {
     CallsServed(u64),
 }
 
-impl Message {
-    /// Returns the capabilities of the peer of a connection for calls, given the message that would announce them. 0.1.1 sends none.
-    pub(crate) fn abilities(message: Option<Message>) -> Abilities {
-        match message {
-            Some(Message::Abilities(abilities)) => abilities,
-            _ => Abilities::V0_1_1,
-        }
-    }
-}
-
 /// A summary of the members that a node knows, including itself.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Members {

@@ -83,21 +83,6 @@ impl Abilities {
         !spec.has_options() || self.knows_options() && spec.shared_options().all(knows)
     }
 
-    /// Whether the member accepts handed-over state. Implied by `FollowedLists`.
-    pub const fn can_inherit(self) -> bool {
-        self.has(Ability::FollowedLists)
-    }
-
-    /// Whether the member accepts calls to its children and reports their outcomes. Implied by `FollowedLists`.
-    pub const fn takes_calls(self) -> bool {
-        self.has(Ability::FollowedLists)
-    }
-
-    /// Whether the member reads deltas. Implied by `FollowedLists`.
-    pub const fn reads_sequels(self) -> bool {
-        self.has(Ability::FollowedLists)
-    }
-
     /// Returns the set without this capability.
     #[must_use]
     pub const fn without(self, ability: Ability) -> Abilities {

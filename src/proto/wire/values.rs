@@ -1,15 +1,14 @@
-//! The bytes of requests, replies, state and named arguments: MessagePack, extended for values that it can't express.
+//! The encoding of requests, replies, state and named arguments: MessagePack, extended for values that it can't express.
 //!
-//! Most values are plain MessagePack, as in the released revisions. An extended value begins with `EXTENDED` and contains marks. A
-//! mark is the one byte that MessagePack never uses, followed by the `Mark`. Released nodes get the value without them: see
-//! [`for_released`].
+//! Most values are plain MessagePack, as in 0.1.1. An extended value begins with `EXTENDED` and contains marks. A mark is the one byte
+//! that MessagePack never uses, followed by the `Mark`. [`for_released`] removes the marks, for 0.1.1 and for users who read raw bytes.
 //!
-//! May not: know types. The runtime writes and reads them (`src/runtime/codec/values.rs`).
+//! This module does not know Rust types. The runtime serializes and deserializes them (`src/runtime/codec/values.rs`).
 
 use bytes::Bytes;
 
-/// Begins an extended value. It is not MessagePack, so a released node can't misread it, and it is long enough that raw bytes of
-/// users don't begin with it by chance.
+/// The prefix of an extended value. It is not valid MessagePack, so 0.1.1 can't misread it, and it is long enough that a user's raw
+/// bytes don't begin with it by chance.
 pub(crate) const EXTENDED: [u8; 8] = [MARK, 0xff, 0x68, 0x6c, 0x9d, 0xe4, 0x17, 0x01];
 
 /// The first byte of a mark.
@@ -17,11 +16,11 @@ pub(crate) const MARK: u8 = 0xc1;
 /// `None` and `()` in MessagePack.
 pub(crate) const NIL: u8 = 0xc0;
 
-/// Arrays and maps are nested less deeply than this, which is the limit of rmp-serde.
+/// The nesting depth that arrays and maps must stay below, as in rmp-serde.
 #[cfg(feature = "runtime")]
 pub(crate) const DEPTH_MAX: usize = 1_024;
 
-/// What MessagePack doesn't say about the value that follows.
+/// Information about the following value that MessagePack can't express.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Mark {
     /// It is inside a `Some`, although it is nil.
@@ -39,14 +38,14 @@ pub(crate) enum Mark {
 pub(crate) enum Token {
     /// A complete value that contains no other.
     Scalar,
-    /// So many values follow.
+    /// An array of this many values.
     Array(usize),
-    /// So many keys follow, each with its value.
+    /// A map of this many entries.
     Map(usize),
     Mark(Mark),
 }
 
-/// Takes the next token and its bytes from the front. `None` if the bytes end early or the mark is unknown.
+/// Takes the next token and its bytes from the front. Returns `None` if the bytes end early or the mark is unknown.
 pub(crate) fn take_token<'a>(from: &mut &'a [u8]) -> Option<(Token, &'a [u8])> {
     let length = |bytes: usize| Some(from.get(1..=bytes)?.iter().fold(0, |sum, byte| sum << 8 | usize::from(*byte)));
     let scalar = |head: usize, bytes: usize| Some((Token::Scalar, length(bytes)?.checked_add(head)?));
@@ -79,7 +78,7 @@ pub(crate) fn take_token<'a>(from: &mut &'a [u8]) -> Option<(Token, &'a [u8])> {
     Some((token, from.split_off(..len)?))
 }
 
-/// Takes one whole value from the front, without recursion. `None` if it is malformed.
+/// Takes one whole value from the front, without recursion. Returns `None` if it is malformed.
 pub(crate) fn take_value<'a>(from: &mut &'a [u8]) -> Option<&'a [u8]> {
     let (all, mut missing) = (*from, 1_usize);
     while missing > 0 {
@@ -95,8 +94,8 @@ pub(crate) fn take_value<'a>(from: &mut &'a [u8]) -> Option<&'a [u8]> {
     Some(&all[..all.len() - from.len()])
 }
 
-/// Returns the bytes that haulout 0.1.1 writes for the same value, for a peer without
-/// [`Ability::ExactValues`](crate::proto::crdt::Ability::ExactValues).
+/// Converts a value to plain MessagePack, exactly as 0.1.1 writes it. It is used for peers without
+/// [`Ability::ExactValues`](crate::proto::crdt::Ability::ExactValues), and for raw requests and replies.
 ///
 /// Anything but a well-formed extended value is returned as it is, at the cost of one comparison. An extended value costs one pass
 /// and a copy, and the result is shorter.
@@ -124,14 +123,14 @@ mod tests {
         [&EXTENDED[..], value].concat().into()
     }
 
-    /// Goal: a released node gets plain MessagePack. Method: both marks, nested, beside a string that contains the mark byte.
+    /// Goal: a 0.1.1 node gets plain MessagePack. Method: both marks, nested, beside a string that contains the mark byte.
     #[test]
-    fn marks_are_removed_for_released_nodes() {
+    fn marks_are_removed_for_version_0_1_1() {
         let value = extended(b"\x93\xc1\x01\xc1\x01\xc0\xc1\x02\x92\xa1a\xa1b\x91\xc1\x02\xa1c\x07\xa2\xc1\x01");
         assert_eq!(for_released(value), b"\x93\xc0\x91\x07\xa2\xc1\x01"[..]);
     }
 
-    /// Goal: raw bytes of users are never changed. Method: marks without the prefix, and malformed values with it.
+    /// Goal: users' raw bytes are never changed. Method: marks without the prefix, and malformed values with it.
     #[test]
     fn other_bytes_are_left_alone() {
         let malformed =
