@@ -8,7 +8,7 @@ use haulout::proto::{ChildEvent, StartChild, Time};
 use haulout::{Outcome, Shutdown, Spec};
 
 use crate::NodeIdx;
-use crate::random::{Random, Range};
+use crate::base::random::{Random, Range};
 
 /// How a run of a child goes.
 #[derive(Clone, Debug, PartialEq, Eq)]

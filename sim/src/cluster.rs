@@ -1,27 +1,17 @@
 //! A cluster of real nodes under virtual time: one queue of happenings, one thread, no clock.
 
-mod asks;
-mod calls;
+mod admission;
 mod clock;
 mod contacts;
 mod datagrams;
-mod dependencies;
-mod entering;
 mod faults;
-mod firewall;
 mod keys;
-mod links;
-mod names;
 mod options;
 mod process;
-mod processor;
 mod pulls;
 mod scopes;
-mod sieves;
-mod slow;
 mod traffic;
-mod twins;
-mod watches;
+mod workload;
 
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -32,34 +22,34 @@ use haulout::proto::transport::packet::Codec;
 use haulout::proto::{ChildEvent, ConnId, InstanceId, Node, Output, Reply, RunId, ScopeId, Stats, StreamEvent, Time};
 use haulout::{Event, Key, MemberInfo, Security, Standing};
 
-pub use asks::Ask;
-use calls::LOOK;
-pub use calls::Request;
+pub use admission::FIRST_RELEASE;
 use clock::Clock;
 use contacts::Contacts;
-pub(crate) use dependencies::InitCall;
-pub use entering::FIRST_RELEASE;
+pub use faults::firewall::Firewall;
+pub use faults::name_service::NameService;
+pub use faults::packet_filters::{Sieve, Sifting, Topic};
 pub use faults::{Packet, Treatment};
-pub use firewall::Firewall;
-pub use names::NameService;
 pub(crate) use options::Surroundings;
 #[cfg(feature = "cli")]
 pub(crate) use options::address;
 pub use options::{NodeOptions, Options, Resume};
 use process::{Input, Process};
-pub use sieves::{Sieve, Sifting, Topic};
 pub use traffic::Traffic;
-pub use watches::Watch;
+use workload::commands::LOOK;
+pub use workload::commands::Request;
+pub(crate) use workload::init_calls::InitCall;
+pub use workload::rpc::Ask;
+pub use workload::watches::Watch;
 
 use crate::NodeIdx;
+use crate::base::event_queue::Queue;
+use crate::base::random::{Random, Range};
+use crate::base::trace::{At, Digest, Trace};
+use crate::checker::history::History;
+use crate::checker::journal::Journal;
 use crate::children::Children;
-use crate::history::History;
-use crate::journal::Journal;
 use crate::network::Network;
-use crate::queue::Queue;
-use crate::random::{Random, Range};
 use crate::streams::{End, Heard, Host, Later, Step, Streams, World};
-use crate::trace::{At, Digest, Trace};
 
 /// Copies that are older than this are counted apart.
 const HOUR: Duration = Duration::from_secs(3_600);
@@ -87,7 +77,7 @@ pub struct Cluster {
     now: Time,
     queue: Queue<Happening>,
     network: Network,
-    processor: processor::Processor,
+    processor: faults::cpu_contention::Processor,
     streams: Streams,
     slots: Vec<Slot>,
     by_addr: BTreeMap<SocketAddr, NodeIdx>,
@@ -107,10 +97,10 @@ pub struct Cluster {
     /// What the nodes counted that have no process any more.
     finished: Stats,
     contacts: Contacts,
-    clogs: links::Clogs,
+    clogs: faults::links::Clogs,
     timing: Random,
     hook: Option<faults::Hook>,
-    sieves: sieves::Sieves,
+    sieves: faults::packet_filters::Sieves,
     /// Reads what nodes tell each other.
     observer: Codec,
     /// Every key that a node ever had.
@@ -145,7 +135,7 @@ struct Slot {
     /// By how much it hears everything late.
     slow: Option<Range>,
     slowness: Random,
-    twins: Option<Box<twins::Twins>>,
+    twins: Option<Box<faults::duplicate_processes::Twins>>,
     events: Vec<(Time, ScopeId, Event)>,
     /// Copied from the node when somebody looks.
     members: BTreeMap<ScopeId, OnceCell<Vec<MemberInfo>>>,
@@ -209,7 +199,7 @@ enum Happening {
     Report(NodeIdx, u32, RunId, ChildEvent),
     Seeds(NodeIdx, u32),
     Late(NodeIdx, u32, Box<Input>),
-    Call(NodeIdx, u32, asks::Due),
+    Call(NodeIdx, u32, workload::rpc::Due),
     /// The call of an `init` begins, or (`true`) its time is up.
     InitCall(NodeIdx, u32, usize, bool),
     /// A shared processor is free.
@@ -224,7 +214,7 @@ impl Cluster {
             queue: Queue::default(),
             network: Network::new(options.seed, options.link),
             streams: Streams::new(options.streams),
-            processor: processor::Processor::default(),
+            processor: faults::cpu_contention::Processor::default(),
             slots: Vec::new(),
             by_addr: BTreeMap::new(),
             is_mixed: false,
@@ -238,10 +228,10 @@ impl Cluster {
             traffic: Traffic::default(),
             finished: Stats::default(),
             contacts: Contacts::default(),
-            clogs: links::Clogs::default(),
+            clogs: faults::links::Clogs::default(),
             timing: Random::stream(options.seed, "timing"),
             hook: None,
-            sieves: sieves::Sieves::new(options.seed),
+            sieves: faults::packet_filters::Sieves::new(options.seed),
             observer: Codec::plaintext(&options.config.cluster),
             keys: Vec::new(),
             asked: pulls::Asked::default(),

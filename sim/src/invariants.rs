@@ -5,53 +5,36 @@
 //! that every node joins. One file per family. No invariant looks into a node's books, but for what is there to be looked
 //! at from outside: the hash of its state, whether it waits for something, its counters and the sizes of its tables.
 
-mod asks;
 mod awareness;
-mod calls;
 mod cases;
-mod dependencies;
-mod desired_state;
-mod entering;
+mod children;
+mod command_index;
+mod commands;
 mod facts;
-mod failing;
-mod groups;
-mod handover;
-mod healing;
-mod lists;
-mod membership;
-mod order;
-mod pauses;
-mod placement;
-mod reasons;
-mod resources;
-mod sets;
-mod stages;
-mod states;
-mod supervision;
+mod nodes;
 mod table;
 #[cfg(test)]
 pub(crate) mod testing;
-mod waiting;
-mod watches;
 
 use haulout::{ChildId, ChildInfo};
 
 pub use cases::{CaseCounts, Cases};
+pub use children::overlap::{Excuses, excuses};
+pub(crate) use children::placement::PLACED_WITHIN;
+pub use children::placement::{Snapshot, minimum_moves};
+pub(crate) use commands::startup_lists::FOLLOWED_WITHIN;
 use facts::END;
-pub use handover::{Excuses, excuses};
-pub use healing::unanswered;
-pub(crate) use lists::FOLLOWED_WITHIN;
-pub(crate) use placement::PLACED_WITHIN;
-pub use placement::{Snapshot, minimum_moves};
+pub use nodes::healing::unanswered;
 pub use table::ALL;
 
-use crate::bounds::Bounds;
+use crate::checker::convergence::Listings;
+use crate::checker::scope_view::View;
+use crate::checker::time_bounds::Bounds;
+use crate::checker::verdict::Class::{self, Liveness, Safety};
+use crate::checker::verdict::Violation;
 use crate::cluster::Cluster;
-use crate::converge::Listings;
-use crate::verdict::Class::{self, Liveness, Safety};
-use crate::verdict::Violation;
-use crate::view::View;
-use crate::{NodeIdx, NodeState, words};
+use crate::results::describe;
+use crate::{NodeIdx, NodeState};
 
 /// What an invariant may look at.
 pub struct Evidence<'a> {
@@ -150,7 +133,7 @@ pub(crate) fn check_all(
         for row in table::ROWS.iter().filter(|row| view.scope == cluster.scope() || !row.invariant.of_nodes) {
             match (row.check)(&evidence) {
                 Ok(cases) => counts.note(row.invariant.name, cases),
-                Err(violation) => broken.push(violation.within(view.scope, &words::in_scope(cluster, view.scope))),
+                Err(violation) => broken.push(violation.within(view.scope, &describe::in_scope(cluster, view.scope))),
             }
         }
     }

@@ -44,57 +44,46 @@
 //!
 //! `cli` (default): the binary, reports as JSON and HTML, and the bench. Tests that embed the simulator do without it.
 
-#[cfg(feature = "cli")]
-pub mod bench;
-pub mod bounds;
+mod base;
+mod checker;
 pub mod children;
 pub mod cluster;
-pub mod converge;
-pub mod crew;
-pub mod deploys;
-pub mod detection;
-pub mod explain;
-pub mod figures;
-pub mod groups;
-pub mod history;
+mod experiments;
 pub mod invariants;
-pub mod journal;
-pub mod knowledge;
-pub mod measures;
-pub mod minimise;
 pub mod network;
-pub mod queue;
-pub mod random;
-pub mod recording;
-pub mod reference;
 pub mod report;
+mod results;
 pub mod run;
 pub mod scenario;
 pub mod streams;
-pub mod sweep;
-pub mod tally;
-pub mod trace;
-pub mod verdict;
-pub mod view;
-pub mod wall;
-mod words;
 
 use std::fmt;
 
-pub use bounds::Bounds;
+// These modules are public at the top of the crate, some under an older name.
+pub use base::{event_queue as queue, parallel as crew, percentiles as figures, random, trace, wall_clock as wall};
+pub use checker::{
+    availability as measures, convergence as converge, history, journal, knowledge, minimise,
+    reference_model as reference, scope_view as view, time_bounds as bounds, verdict,
+};
+#[cfg(feature = "cli")]
+pub use experiments::bench;
+pub use experiments::{deploys, detection, groups, sweep};
+pub use results::{explain, metrics as tally, recording};
+
+pub use base::parallel::for_each_seed;
+pub use base::random::Range;
+pub use checker::time_bounds::Bounds;
+pub use checker::verdict::{Class, Verdict, Violation};
 pub use children::{Plan, Start};
 pub use cluster::{
     Ask, Cluster, Datagram, FIRST_RELEASE, Firewall, NameService, NodeOptions, NodeState, Options, Packet, Request,
     Resume, Traffic, Treatment, Watch,
 };
-pub use crew::for_each_seed;
 pub use invariants::{CaseCounts, Cases, Evidence, Invariant};
 pub use network::{Class as PacketClass, Link};
-pub use random::Range;
-pub use recording::Recording;
+pub use results::recording::Recording;
 pub use run::{Ran, Settings, run, run_with_cases};
 pub use scenario::{Scenario, ScenarioError};
-pub use verdict::{Class, Verdict, Violation};
 
 /// A node of a simulated cluster, by the order in which they were added.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

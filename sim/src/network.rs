@@ -3,7 +3,7 @@
 //! Knows nothing of nodes but their numbers.
 
 mod link;
-mod trouble;
+mod rare_faults;
 
 use std::time::Duration;
 
@@ -11,9 +11,9 @@ use haulout::proto::Time;
 use serde::{Deserialize, Serialize};
 
 use crate::NodeIdx;
-use crate::random::Random;
+use crate::base::random::Random;
 pub use link::{Link, Severity};
-use trouble::Trouble;
+use rare_faults::Trouble;
 
 /// What of the traffic between two nodes a cut concerns.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

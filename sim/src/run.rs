@@ -1,7 +1,7 @@
 //! Runs a scenario: unrest, healing, convergence, rest, a planned change, and the judgement.
 
 mod asserts;
-mod errands;
+mod client_sessions;
 mod steps;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,21 +11,23 @@ use std::time::Duration;
 use haulout::proto::{Command, InstanceId, ScopeId, Time};
 use haulout::{ChildId, ChildSpec, Restart};
 
-use crate::bounds::Bounds;
+use crate::base::trace::{At, TraceText};
+use crate::base::wall_clock::Stopwatch;
+use crate::checker::availability;
+use crate::checker::convergence::Listings;
+use crate::checker::history::{Fault, FaultKind};
+use crate::checker::journal::Run;
+use crate::checker::scope_view::View;
+use crate::checker::time_bounds::Bounds;
+use crate::checker::verdict::{Verdict, Violation};
 use crate::cluster::{Cluster, NameService, NodeState};
-use crate::converge::Listings;
-use crate::history::{Fault, FaultKind};
 use crate::invariants::{self, CaseCounts, Cases, Snapshot, minimum_moves};
-use crate::journal::Run;
 use crate::network::Link;
-use crate::recording::{Recording, Summary};
+use crate::results::describe;
+use crate::results::metrics::Tally;
+use crate::results::recording::{Recording, Summary};
 use crate::scenario::{Act, NodePlan, Scenario};
-use crate::tally::Tally;
-use crate::trace::{At, TraceText};
-use crate::verdict::{Verdict, Violation};
-use crate::view::View;
-use crate::wall::Stopwatch;
-use crate::{NodeIdx, children, measures, words};
+use crate::{NodeIdx, children};
 use steps::Steps;
 
 /// How a scenario is run: what costs something and changes nothing.
@@ -334,7 +336,7 @@ impl<'a> Runner<'a> {
         }
         let children = self.converge()?;
         for ((scope, before), after) in before.iter().zip(self.snapshots(&children).values()) {
-            let within = words::in_scope(&self.cluster, *scope);
+            let within = describe::in_scope(&self.cluster, *scope);
             minimum_moves(before, after).map_err(|violation| violation.within(*scope, &within))?;
         }
         Ok(children)
@@ -402,12 +404,12 @@ impl<'a> Runner<'a> {
 
 /// For how long children ran twice, all together.
 fn duplicate_time(cluster: &Cluster) -> Duration {
-    measures::duplicates(cluster.journal(), cluster.history(), cluster.now()).iter().sum()
+    availability::duplicates(cluster.journal(), cluster.history(), cluster.now()).iter().sum()
 }
 
 /// For how long children ran nowhere, all together.
 fn orphan_time(cluster: &Cluster) -> Duration {
-    measures::orphans(cluster.journal(), cluster.history()).iter().sum()
+    availability::orphans(cluster.journal(), cluster.history()).iter().sum()
 }
 
 fn ids_of(scenario: &Scenario, version: usize) -> Vec<ChildId> {

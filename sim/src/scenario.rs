@@ -6,9 +6,9 @@
 
 mod act;
 mod build;
-mod draw;
 pub mod faults;
 mod file;
+mod generator;
 pub mod span;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,13 +20,13 @@ use haulout::{Config, Outcome, Security};
 use serde::{Deserialize, Serialize};
 
 pub use act::{Act, Direction, How, LinkName, SpecPlan, Timed, Wrong};
-pub use draw::{Draw, Profile};
 pub use faults::FaultKind;
+pub use generator::{Draw, Profile};
 
+use crate::base::random::Range;
 use crate::children::{Plan, Start};
 use crate::cluster::{FIRST_RELEASE, Options, Resume};
 use crate::network::Link;
-use crate::random::Range;
 
 /// A scenario with more nodes is a mistake in writing: it would take the memory of the machine before anything runs.
 const NODES_MAX: usize = 10_000;

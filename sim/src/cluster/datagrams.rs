@@ -8,7 +8,7 @@ use haulout::proto::Time;
 
 use super::{Cluster, DATAGRAM_BYTES_MAX, Datagram, HOUR, Happening, Input, Origin, Treatment, faults};
 use crate::NodeIdx;
-use crate::history::FaultKind;
+use crate::checker::history::FaultKind;
 use crate::network::{Arrival, Class, Damage, Fate, LostTo};
 
 impl Cluster {

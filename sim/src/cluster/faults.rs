@@ -1,5 +1,13 @@
 //! What can be done to nodes and packets: nodes come, crash, pause and leave; packets are held, lost and replayed.
 
+pub(super) mod cpu_contention;
+pub(super) mod duplicate_processes;
+pub(super) mod firewall;
+pub(super) mod links;
+pub(super) mod name_service;
+pub(super) mod packet_filters;
+pub(super) mod slow_nodes;
+
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -10,8 +18,8 @@ use haulout::{ChildSpec, Config, Standing};
 use super::options::address;
 use super::{Clock, Cluster, NodeOptions, NodeState, Origin, Process, Resume, Slot, Surroundings};
 use crate::NodeIdx;
-use crate::history::{FaultKind, Life, LifeEnd};
-use crate::random::{Random, Range};
+use crate::base::random::{Random, Range};
+use crate::checker::history::{FaultKind, Life, LifeEnd};
 use crate::streams::End;
 
 /// The wall clock at the beginning of every simulation: 2025-01-01.

@@ -11,10 +11,10 @@ use serde::{Deserialize, Serialize};
 
 use super::{Firewall, NameService};
 use crate::NodeIdx;
+use crate::base::random::Range;
+use crate::base::trace::TraceText;
 use crate::network::Link;
-use crate::random::Range;
 use crate::streams::StreamOptions;
-use crate::trace::TraceText;
 
 /// What a simulated cluster is like. Every field has a default.
 #[derive(Clone, Debug)]

@@ -9,12 +9,12 @@ use haulout::proto::{
 use haulout::{Kind, Outcome, Shutdown, StopReason};
 
 use super::Clock;
-use super::asks::{Desk, Due};
+use super::workload::rpc::{Desk, Due};
 use crate::NodeIdx;
+use crate::base::trace::At;
+use crate::checker::journal::{Ending, Journal, Run};
 use crate::children::{self, Children, Life};
-use crate::journal::{Ending, Journal, Run};
 use crate::streams::Heard;
-use crate::trace::At;
 
 /// An input of a node.
 pub(super) enum Input {

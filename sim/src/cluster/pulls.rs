@@ -9,7 +9,7 @@ use haulout::proto::{InstanceId, ScopeId, Time};
 
 use super::Cluster;
 use crate::NodeIdx;
-use crate::history::Pull;
+use crate::checker::history::Pull;
 use crate::streams::End;
 
 /// When each node was last asked for its state of a scope by each other one, and in which life. Its snapshot was taken then

@@ -8,12 +8,12 @@ use std::time::Duration;
 use haulout::proto::{Epoch, InstanceId, Time};
 use haulout::{ChildId, Event};
 
-use super::calls::{Entry, What, by_child};
-use super::desired_state::Knowledge;
+use super::children::overlap::chains;
+use super::command_index::{Entry, What, by_child};
+use super::commands::desired_state::Knowledge;
 use super::facts::Facts;
-use super::handover::chains;
-use crate::history::Life;
-use crate::journal::Run;
+use crate::checker::history::Life;
+use crate::checker::journal::Run;
 
 /// See the module.
 pub(super) struct Awareness<'a> {

@@ -8,13 +8,13 @@ use haulout::proto::{Epoch, InstanceId, Time};
 use haulout::{ChildId, Event, SilentMember};
 
 use crate::NodeIdx;
-use crate::bounds::Bounds;
+use crate::checker::history::{CONFLICT_PAUSE, FaultKind, History, Life, LifeEnd};
+use crate::checker::journal::Journal;
+use crate::checker::knowledge::Meetings;
+use crate::checker::scope_view::View;
+use crate::checker::time_bounds::Bounds;
 use crate::cluster::Cluster;
-use crate::history::{CONFLICT_PAUSE, FaultKind, History, Life, LifeEnd};
-use crate::journal::Journal;
-use crate::knowledge::Meetings;
 use crate::network::Class;
-use crate::view::View;
 
 /// Loss from which on a member may fail to answer within `confirm_timeout`, retries and detours included.
 const LOSS_THAT_EXCUSES: f64 = 0.1;

@@ -1,11 +1,13 @@
 //! Every invariant that is checked from the evidence of a run: its name, its statement and its check.
 
-use super::{
-    Checked, Evidence, Invariant, asks, dependencies, desired_state, entering, failing, groups, handover, healing,
-    lists, membership, order, pauses, placement, reasons, resources, sets, stages, states, supervision, waiting,
-    watches,
+use super::children::{
+    failed_starts, groups, init_calls, leave_stages, node_wait, overlap, placement, rpc, start_reasons, state_transfer,
+    supervision, watches,
 };
-use crate::verdict::Class::{Liveness, Safety};
+use super::commands::{desired_state, ordering, sets, startup_lists};
+use super::nodes::{admission, healing, membership, pauses, resources};
+use super::{Checked, Evidence, Invariant};
+use crate::checker::verdict::Class::{Liveness, Safety};
 
 /// An invariant, and the form of its check that also counts cases. [`Invariant`] is released and can't get another field.
 pub(super) struct Row {
@@ -53,7 +55,7 @@ pub(super) const ROWS: &[Row] = &[
         Safety,
         "hand-over",
         "no-overlap",
-        handover::no_overlap,
+        overlap::no_overlap,
         "a child never runs on two nodes that can talk: where two run it, one had seen the other declared down, or had \
          asked it in vain for confirm_timeout, or neither had ever heard of the other; and a fault touched one of them",
     ),
@@ -83,14 +85,14 @@ pub(super) const ROWS: &[Row] = &[
         Safety,
         "supervision",
         "reasons-are-true",
-        reasons::reasons_are_true,
+        start_reasons::reasons_are_true,
         "what a child is told of the run before it is so",
     ),
     row!(
         Safety,
         "supervision",
         "states-go-along",
-        states::states_go_along,
+        state_transfer::states_go_along,
         "a child that moves begins with the state that its last run has left, and never with an older one, and is not \
          told that there was none, unless a fault touched one of the two nodes",
     ),
@@ -106,7 +108,7 @@ pub(super) const ROWS: &[Row] = &[
         Safety,
         "supervision",
         "failing-moves-on",
-        failing::failing_starts_move_on,
+        failed_starts::failing_starts_move_on,
         "a child whose starts fail on one node is tried on another one if that runs children of its kind",
     ),
     row!(
@@ -127,7 +129,7 @@ pub(super) const ROWS: &[Row] = &[
         Safety,
         "supervision",
         "leaves-in-stages",
-        stages::leaves_keep_the_order,
+        leave_stages::leaves_keep_the_order,
         "a node that leaves gives a child away only when all of lower stages have ended there, or have had their share of the time",
     )
     .of_nodes(),
@@ -143,7 +145,7 @@ pub(super) const ROWS: &[Row] = &[
         Safety,
         "supervision",
         "nodes-are-awaited",
-        waiting::nodes_are_awaited,
+        node_wait::nodes_are_awaited,
         "a child that is to wait for its node starts on another one only when that time is up",
     ),
     row!(
@@ -171,7 +173,7 @@ pub(super) const ROWS: &[Row] = &[
         Safety,
         "desired state",
         "calls-keep-order",
-        order::calls_keep_order,
+        ordering::calls_keep_order,
         "a call that begins after a terminate, an update or an awaited start was answered, or the end of a child told, sees \
          what that one did, on whichever nodes the two are made, while no member is lost, cut off or new",
     ),
@@ -271,7 +273,7 @@ pub(super) const ROWS: &[Row] = &[
         Liveness,
         "desired state",
         "lists-are-followed",
-        lists::lists_are_followed,
+        startup_lists::lists_are_followed,
         "what a member lists as a start-up child runs; once all list the same, it runs as listed, and what they lack is gone; what \
          users have called for is theirs",
     ),
@@ -309,7 +311,7 @@ pub(super) const ROWS: &[Row] = &[
         Safety,
         "placement",
         "runs-where-joined",
-        entering::runs_are_on_those_who_joined,
+        admission::runs_are_on_those_who_joined,
         "nothing of a scope runs on a node that takes no part in it or that the cluster has not let in; nobody begins a cluster \
          of its own beside a seed that it can ask, or takes one for a member that can't be let in",
     ),
@@ -317,7 +319,7 @@ pub(super) const ROWS: &[Row] = &[
         Liveness,
         "hand-over",
         "overlaps-end",
-        handover::overlaps_end,
+        overlap::overlaps_end,
         "once two nodes that run one child can talk, one of them is told to stop it within a computed bound",
     ),
     row!(
@@ -369,42 +371,42 @@ pub(super) const ROWS: &[Row] = &[
         Safety,
         "calls to children",
         "asked-once",
-        asks::asked_once,
+        rpc::asked_once,
         "what is asked of a child is taken by one run at most, once",
     ),
     row!(
         Safety,
         "calls to children",
         "calls-tell-the-truth",
-        asks::calls_tell_the_truth,
+        rpc::calls_tell_the_truth,
         "what is said not to have been delivered was taken by no run, and a reply is that of the run that took the request",
     ),
     row!(
         Safety,
         "calls to children",
         "calls-end",
-        asks::calls_end,
+        rpc::calls_end,
         "a call ends within its time, unless a fault touches the node that makes it",
     ),
     row!(
         Safety,
         "calls to children",
         "asks-keep-order",
-        asks::asks_keep_order,
+        rpc::asks_keep_order,
         "what is asked of a child through one node is taken in order, as long as the child stays where it is",
     ),
     row!(
         Safety,
         "calls to children",
         "replies-never-go-back",
-        asks::replies_never_go_back,
+        rpc::replies_never_go_back,
         "no reply of a child comes from an older run than one before it",
     ),
     row!(
         Safety,
         "calls to children",
         "no-reply-from-the-down",
-        asks::no_reply_from_the_down,
+        rpc::no_reply_from_the_down,
         "no node accepts a reply from a member that it has declared down, until that has rejoined",
     ),
     row!(
@@ -418,7 +420,7 @@ pub(super) const ROWS: &[Row] = &[
         Safety,
         "calls to children",
         "called-children-start",
-        dependencies::called_children_start,
+        init_calls::called_children_start,
         "a child that an init waits for begins to start within 3 s, however many others wait for a start slot, unless a fault, \
          a backoff or its absent node holds it up",
     ),

@@ -7,12 +7,11 @@ use haulout::proto::{Command, Epoch, InstanceId, Reply, RequestId, ScopeId, Time
 use haulout::{ChildSpec, Config, Event, MemberInfo, Outcome, Profile, StartReason};
 
 use super::facts::{Facts, Touched};
-use crate::PacketClass;
-use crate::bounds::Bounds;
-use crate::history::{Call, FaultKind, History, Life, LifeEnd};
-use crate::journal::{Ending, Journal, Run};
+use crate::checker::history::{Call, FaultKind, History, Life, LifeEnd};
+use crate::checker::journal::{Ending, Journal, Run};
+use crate::checker::time_bounds::Bounds;
 use crate::network::Link;
-use crate::{Cluster, NodeIdx, Options};
+use crate::{Cluster, NodeIdx, Options, PacketClass};
 
 pub(crate) fn at(seconds: u64) -> Time {
     Time::ZERO + Duration::from_secs(seconds)

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Deserializer, Serialize, de};
 
-use crate::random::Range;
+use crate::base::random::Range;
 
 /// How a link treats what is sent over it. Reordering needs no switch: it follows from the range of the delay.
 ///

@@ -1,7 +1,7 @@
 //! What becomes of thousands of datagrams on one link, fault by fault.
 
 use super::*;
-use crate::random::Range;
+use crate::base::random::Range;
 
 const A: NodeIdx = NodeIdx(0);
 const B: NodeIdx = NodeIdx(1);

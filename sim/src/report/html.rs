@@ -1,7 +1,7 @@
 //! A run as a page: one file with everything in it, that asks the network for nothing.
 
-use crate::recording::Recording;
-use crate::trace::Digest;
+use crate::base::trace::Digest;
+use crate::results::recording::Recording;
 
 const PAGE: &str = include_str!("report.html");
 const STYLE: &str = include_str!("report.css");
@@ -49,7 +49,7 @@ fn fill(template: &str, values: &[(&str, &str)]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::recording::tests::recording;
+    use crate::results::recording::tests::recording;
 
     #[test]
     fn text_of_users_can_neither_end_the_data_nor_become_a_tag() {

@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use crate::recording::{Lane, Recording};
+use crate::results::recording::{Lane, Recording};
 
 /// The columns that a timeline takes where nothing is said.
 pub const WIDTH: usize = 100;
@@ -180,7 +180,7 @@ impl Scale {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::recording::tests::recording;
+    use crate::results::recording::tests::recording;
 
     #[test]
     fn a_timeline_shows_counts_and_what_is_wrong_instead_of_them() {

@@ -3,9 +3,9 @@
 use std::fmt::Write;
 
 use super::Ran;
-use crate::explain;
-use crate::trace::At;
-use crate::verdict::{Verdict, Violation};
+use crate::base::trace::At;
+use crate::checker::verdict::{Verdict, Violation};
+use crate::results::explain;
 
 impl Ran {
     /// Asserts that every promise was kept, and everything that the scenario expects.

@@ -7,14 +7,14 @@ use std::time::Duration;
 use haulout::proto::{ChildSet, Command, Fanout, FaultSites, Reply, ScopeId, Time};
 use haulout::{ChildId, ChildSpec, Key, Security};
 
-use super::errands::Errands;
+use super::client_sessions::Errands;
 use super::startup;
+use crate::base::event_queue::Queue;
+use crate::base::random::Random;
+use crate::base::trace::TraceText;
 use crate::cluster::{Cluster, Firewall, NameService, NodeState, Options, Sieve, Surroundings};
 use crate::network::{Class, Link};
-use crate::queue::Queue;
-use crate::random::Random;
 use crate::scenario::{Act, Direction, How, LinkName, NodePlan, Scenario, SpecPlan, Timed, Wrong};
-use crate::trace::TraceText;
 use crate::{NodeIdx, Request};
 
 /// What is left to do, and what goes on.

@@ -177,7 +177,7 @@ pub enum Act {
         #[serde(default)]
         how: Sifting,
         #[serde(default)]
-        by: crate::random::Range,
+        by: crate::base::random::Range,
         #[serde(default, with = "span::option", rename = "for", skip_serializing_if = "Option::is_none")]
         lasting: Option<Duration>,
     },
@@ -229,7 +229,7 @@ pub enum Act {
     /// A process is overloaded: everything reaches it that much later.
     Slow {
         node: String,
-        by: crate::random::Range,
+        by: crate::base::random::Range,
         #[serde(default, with = "span::option", rename = "for", skip_serializing_if = "Option::is_none")]
         lasting: Option<Duration>,
     },

@@ -1,9 +1,9 @@
 //! Two machines, one network, a queue: what do the ends of a stream hear, and when?
 
 use super::*;
+use crate::base::event_queue::Queue;
+use crate::base::random::Range;
 use crate::network::{Class, Link};
-use crate::queue::Queue;
-use crate::random::Range;
 
 const A: NodeIdx = NodeIdx(0);
 const B: NodeIdx = NodeIdx(1);

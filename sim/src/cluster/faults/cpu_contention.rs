@@ -1,0 +1,207 @@
+//! Scarce processor time: some nodes share one processor, each input costs some of it, and the rest waits.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
+
+use haulout::proto::Time;
+use haulout::proto::transport::packet::Codec;
+use haulout::proto::wire::Message;
+
+use crate::NodeIdx;
+use crate::checker::history::FaultKind;
+use crate::cluster::{Cluster, Happening, Input, NodeState};
+use crate::streams::Heard;
+
+/// What nodes need is measured over so many seconds.
+const MEASURED: u64 = 10;
+/// What an input costs when there is enough of it again: what waits is worked off.
+const ENOUGH: Duration = Duration::from_micros(20);
+/// So many bytes cost as much again as the packet that they are in.
+const BYTES_PER_COST: usize = 400;
+
+/// The processor that some nodes share.
+#[derive(Default)]
+pub(in crate::cluster) struct Processor {
+    sharers: BTreeSet<NodeIdx>,
+    /// What an input costs; `None` while there is enough and nothing waits.
+    cost: Option<Duration>,
+    waiting: VecDeque<(NodeIdx, u32, Input)>,
+    /// How many of them each node has.
+    owed: BTreeMap<NodeIdx, usize>,
+    /// In which of the last seconds each node took how many inputs.
+    taken: VecDeque<(u64, NodeIdx)>,
+}
+
+impl Processor {
+    /// A node takes an input.
+    pub(in crate::cluster) fn count(&mut self, now: Time, node: NodeIdx) {
+        let second = second(now);
+        self.taken.push_back((second, node));
+        while self.taken.front().is_some_and(|(taken, _)| taken + MEASURED < second) {
+            self.taken.pop_front();
+        }
+    }
+
+    /// Whether a node gets less than it needs.
+    pub(in crate::cluster) fn slows(&self, node: NodeIdx) -> bool {
+        self.is_shared_by(node) && self.cost != Some(ENOUGH)
+    }
+
+    /// Whether inputs of a node wait for the processor.
+    pub(in crate::cluster) fn owes(&self, node: NodeIdx) -> bool {
+        self.owed.contains_key(&node)
+    }
+
+    fn push(&mut self, node: NodeIdx, boot: u32, input: Input) {
+        *self.owed.entry(node).or_default() += 1;
+        self.waiting.push_back((node, boot, input));
+    }
+
+    fn pop(&mut self) -> Option<(NodeIdx, u32, Input)> {
+        let next = self.waiting.pop_front()?;
+        if let Some(owed) = self.owed.get_mut(&next.0) {
+            *owed -= 1;
+            if *owed == 0 {
+                self.owed.remove(&next.0);
+            }
+        }
+        Some(next)
+    }
+
+    pub(in crate::cluster) fn is_shared_by(&self, node: NodeIdx) -> bool {
+        self.cost.is_some() && self.sharers.contains(&node)
+    }
+}
+
+/// How much of the processor an input takes, as a multiple of what a small one does.
+fn weight(codec: &Codec, input: &Input) -> u32 {
+    let bytes = match input {
+        Input::Datagram { bytes, .. } | Input::Stream(_, Heard::Frame(bytes)) => bytes.len() + saved(codec, bytes),
+        _ => 0,
+    };
+    1 + u32::try_from(bytes / BYTES_PER_COST).unwrap_or(u32::MAX)
+}
+
+/// How many bytes the sequels in a packet have saved. They save little of the work.
+fn saved(codec: &Codec, packet: &[u8]) -> usize {
+    let (mut opened, mut whole, mut saved) = (Vec::new(), 0usize, 0);
+    let mut rest = codec.peek(packet, &mut opened).map_or(&[][..], |packet| packet.messages);
+    while let Ok((message, after)) = postcard::take_from_bytes(rest) {
+        let bytes = std::mem::replace(&mut rest, after).len() - after.len();
+        match message {
+            Message::Sequel(_) => saved += whole.saturating_sub(bytes),
+            _ => whole = bytes,
+        }
+    }
+    saved
+}
+
+fn second(at: Time) -> u64 {
+    at.since(Time::ZERO).as_secs()
+}
+
+impl Cluster {
+    /// Lets these nodes share a processor that gives them so much of what they needed in the last ten seconds. A second call
+    /// replaces the first; none of it, or no node, gives all of them enough again.
+    pub fn share_processor(&mut self, sharers: &[NodeIdx], part: f64) {
+        let shared = std::mem::take(&mut self.processor.sharers);
+        let is_over = |node: NodeIdx| shared.contains(&node) && self.slots[node.0].slow.is_none();
+        self.history.end_faults(self.now, |kind| matches!(kind, FaultKind::Slow(node) if is_over(node)));
+        let this = second(self.now);
+        let taken = &self.processor.taken;
+        let needed = taken.iter().filter(|(second, node)| *second < this && sharers.contains(node)).count();
+        let is_idle = self.processor.cost.is_none();
+        self.trace.show(self.now, NodeIdx(0), "processor", &(sharers, part, needed));
+        if needed == 0 || part <= 0.0 {
+            self.processor.cost = self.processor.cost.map(|_| ENOUGH);
+            self.processor.sharers = shared;
+            return;
+        }
+        for &node in sharers {
+            self.history.begin_fault(FaultKind::Slow(node), self.now);
+        }
+        self.processor.sharers = sharers.iter().copied().collect();
+        let cost = Duration::from_secs(MEASURED).div_f64(needed as f64 * part);
+        self.processor.cost = Some(cost);
+        if is_idle {
+            self.queue.push(self.now + cost, Happening::Turn);
+        }
+    }
+
+    /// An input waits for the processor.
+    pub(in crate::cluster) fn feed_in_turn(&mut self, at: NodeIdx, boot: u32, input: Input) {
+        let Some(input) = self.as_heard(at, boot, input) else { return };
+        if let Some(process) = self.slots[at.0].process.as_mut() {
+            process.timer_is_late |= matches!(input, Input::Timer);
+        }
+        self.processor.push(at, boot, input);
+    }
+
+    /// The processor takes the next input.
+    pub(in crate::cluster) fn processor_turns(&mut self) {
+        let next = self.processor.pop();
+        self.processor.cost = self.processor.cost.filter(|cost| next.is_some() || *cost != ENOUGH);
+        if let Some(cost) = self.processor.cost {
+            let weight = next.as_ref().map_or(1, |(.., input)| weight(&self.observer, input));
+            self.queue.push(self.now + cost * weight, Happening::Turn);
+        }
+        let Some((at, boot, input)) = next else { return };
+        let slot = &mut self.slots[at.0];
+        let Some(process) = slot.process.as_mut().filter(|process| process.boot == boot) else { return };
+        process.timer_is_late &= !matches!(input, Input::Timer);
+        if slot.state == NodeState::Paused {
+            process.keep(input, self.options.socket_buffer_bytes);
+        } else {
+            self.take(at, boot, input);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use haulout::ChildSpec;
+
+    use super::*;
+    use crate::Options;
+    use crate::base::random::Range;
+
+    /// Goal: nothing overtakes what waits for the processor. Method: while calls wait, their node gets slow in another way, and the processor
+    /// is given to others.
+    #[test]
+    fn inputs_keep_their_order() {
+        let mut cluster = Cluster::new(Options::seeded(1));
+        let (node, other) = (cluster.add_node("a"), cluster.add_node("b"));
+        cluster.run_for(Duration::from_secs(5));
+        cluster.share_processor(&[node], 0.01);
+        let spec = ChildSpec::raw("x", "kind", "").expect("a spec");
+        let started = cluster.start(node, spec.clone());
+        cluster.share_processor(&[other], 0.01);
+        cluster.slow(node, Some(Range::millis(0, 0)));
+        let again = cluster.start(node, spec);
+        cluster.run_for(Duration::from_secs(60));
+        let answers = [started, again].map(|call| format!("{:?}", cluster.wait(call)));
+        assert_eq!(answers, ["Started(Ok(true))", "Started(Ok(false))"]);
+    }
+
+    /// Goal: a node counts as slow as long as anything makes it slow. Method: it is, for a while, for two reasons at once.
+    #[test]
+    fn a_node_is_slow_until_the_last_reason_is_gone() {
+        let mut cluster = Cluster::new(Options::seeded(1));
+        let node = cluster.add_node("a");
+        cluster.run_for(Duration::from_secs(5));
+        let is_slow = |cluster: &Cluster| {
+            let mut faults = cluster.history().faults.iter();
+            faults.any(|fault| fault.kind == FaultKind::Slow(node) && fault.to.is_none())
+        };
+        let late = Some(Range::millis(1, 2));
+        cluster.share_processor(&[node], 0.5);
+        cluster.slow(node, late);
+        cluster.slow(node, None);
+        assert!(is_slow(&cluster));
+        cluster.slow(node, late);
+        cluster.share_processor(&[node], 0.0);
+        assert!(is_slow(&cluster));
+        cluster.slow(node, None);
+        assert!(!is_slow(&cluster));
+    }
+}

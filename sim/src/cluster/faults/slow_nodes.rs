@@ -1,0 +1,61 @@
+//! Overloaded processes: everything reaches them late.
+
+use std::time::Duration;
+
+use crate::NodeIdx;
+use crate::base::random::Range;
+use crate::checker::history::FaultKind;
+use crate::cluster::{Cluster, Happening, Input, NodeState};
+
+impl Cluster {
+    /// Makes a node slow, or not: everything that it hears, from the network, its users, its timers and its children,
+    /// reaches it that much later, in the order in which it came. Holds over restarts.
+    pub fn slow(&mut self, node: NodeIdx, range: Option<Range>) {
+        self.slots[node.0].slow = range;
+        self.trace.show(self.now, node, "slow", &range);
+        self.history.end_faults(self.now, |kind| kind == FaultKind::Slow(node));
+        if range.is_some() || self.processor.slows(node) {
+            self.history.begin_fault(FaultKind::Slow(node), self.now);
+        }
+    }
+
+    /// Whether what a node hears now has to wait: as long as it is slow, and then behind what waits already.
+    pub(in crate::cluster) fn is_behind(&self, node: NodeIdx) -> bool {
+        let slot = &self.slots[node.0];
+        slot.slow.is_some() || slot.process.as_ref().is_some_and(|process| process.late > 0)
+    }
+
+    /// An input of a living process waits for its time.
+    pub(in crate::cluster) fn feed_late(&mut self, at: NodeIdx, boot: u32, input: Input) {
+        let Some(input) = self.as_heard(at, boot, input) else { return };
+        let (now, slot) = (self.now, &mut self.slots[at.0]);
+        let Some(process) = slot.process.as_mut() else { return };
+        let delay = slot.slow.map_or(Duration::ZERO, |range| slot.slowness.duration(range));
+        let due = process.late_until.max(now + delay);
+        process.late_until = due;
+        process.late += 1;
+        process.timer_is_late |= matches!(input, Input::Timer);
+        self.queue.push(due, Happening::Late(at, boot, Box::new(input)));
+    }
+
+    /// A child does not wait; only what its node hears of it does.
+    pub(in crate::cluster) fn as_heard(&mut self, at: NodeIdx, boot: u32, input: Input) -> Option<Input> {
+        match input {
+            Input::Child(run) => self.child_steps(at, boot, run).map(|event| Input::Report(run, event)),
+            other => Some(other),
+        }
+    }
+
+    /// The time of an input has come.
+    pub(in crate::cluster) fn late_input(&mut self, at: NodeIdx, boot: u32, input: Input) {
+        let slot = &mut self.slots[at.0];
+        let Some(process) = slot.process.as_mut().filter(|process| process.boot == boot) else { return };
+        process.late -= 1;
+        process.timer_is_late &= !matches!(input, Input::Timer);
+        if slot.state == NodeState::Paused {
+            process.keep(input, self.options.socket_buffer_bytes);
+        } else {
+            self.take(at, boot, input);
+        }
+    }
+}

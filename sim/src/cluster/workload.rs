@@ -1,0 +1,6 @@
+//! Simulated users: the commands that they give to nodes, their calls to children, and their watches.
+
+pub(super) mod commands;
+pub(super) mod init_calls;
+pub(super) mod rpc;
+pub(super) mod watches;

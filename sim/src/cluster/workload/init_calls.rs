@@ -1,0 +1,93 @@
+//! Children whose `init` calls another child.
+//!
+//! A child with the word `needs:ID` in its arguments asks its node where `ID` runs, as a call does. Its `init` goes on when that child
+//! runs or is known not to, and fails when the call's time is up.
+
+use std::time::Duration;
+
+use haulout::proto::{Command, InstanceId, Reply, RequestId, RunId, ScopeId, StartChild, Time};
+use haulout::{ChildId, Spec};
+
+use crate::NodeIdx;
+use crate::children::Life;
+use crate::cluster::{Cluster, Happening};
+
+/// The first request number of these calls.
+const INIT_CALLS: u64 = 1 << 59;
+/// The default timeout of a call.
+const WITHIN: Duration = Duration::from_secs(5);
+
+/// A call that an `init` has made.
+#[derive(Clone, Debug)]
+pub(crate) struct InitCall {
+    pub(crate) node: NodeIdx,
+    pub(crate) instance: InstanceId,
+    pub(crate) scope: ScopeId,
+    pub(crate) to: ChildId,
+    pub(crate) from: Time,
+    pub(crate) ended: Option<Time>,
+    boot: u32,
+    run: RunId,
+}
+
+/// The child that the `init` of a child calls.
+fn needed_by(spec: &Spec) -> Option<ChildId> {
+    let mut words = spec.args.split(|byte| !byte.is_ascii_graphic());
+    let id = words.find_map(|word| word.strip_prefix(b"needs:"))?;
+    ChildId::new(std::str::from_utf8(id).ok()?).ok()
+}
+
+impl Cluster {
+    /// Every call that an `init` has made.
+    pub(crate) fn init_calls(&self) -> &[InitCall] {
+        &self.init_calls
+    }
+
+    /// Plans a run that begins now.
+    pub(in crate::cluster) fn begin_life(&mut self, node: NodeIdx, boot: u32, start: &StartChild) -> Life {
+        let mut life = self.children.begin(node, start, self.now, self.slots[node.0].options.config.start_timeout);
+        self.call_in_init(node, boot, start, &mut life);
+        self.queue.push(life.due().unwrap_or(self.now), Happening::Child(node, boot, start.run));
+        life
+    }
+
+    /// If the `init` of a run calls a child, the run waits for that.
+    fn call_in_init(&mut self, node: NodeIdx, boot: u32, start: &StartChild, life: &mut Life) {
+        let (Some(to), Some(instance)) = (needed_by(&start.spec), self.instance(node)) else { return };
+        if !life.block(self.now, WITHIN) {
+            return;
+        }
+        let (scope, run, number) = (start.scope, start.run, self.init_calls.len());
+        self.init_calls.push(InitCall { node, instance, scope, to, from: self.now, ended: None, boot, run });
+        self.queue.push(self.now, Happening::InitCall(node, boot, number, false));
+        self.queue.push(self.now + WITHIN, Happening::InitCall(node, boot, number, true));
+    }
+
+    /// A call begins, or its time is up.
+    pub(in crate::cluster) fn init_call_step(&mut self, number: usize, is_late: bool) {
+        let (call, request) = (self.init_calls[number].clone(), RequestId(INIT_CALLS + number as u64));
+        if is_late {
+            self.init_calls[number].ended.get_or_insert(self.now);
+        }
+        self.tell_node(call.node, |node, local| match is_late {
+            true => node.cancel(request),
+            false => {
+                node.note_dependency(local, call.run, call.scope, &call.to);
+                node.command(local, request, Command::Seek { scope: call.scope, id: call.to, not: None });
+            }
+        });
+    }
+
+    /// Takes the reply to such a call; `false` if the request is not one.
+    pub(in crate::cluster) fn answered_init(&mut self, request: RequestId, reply: &Reply) -> bool {
+        let number = request.0.checked_sub(INIT_CALLS).and_then(|number| usize::try_from(number).ok());
+        let Some(call) = number.and_then(|number| self.init_calls.get_mut(number)) else { return false };
+        self.trace.show(self.now, call.node, "init called", &(&call.to, reply));
+        call.ended.get_or_insert(self.now);
+        let life = self.slots[call.node.0].process.as_mut().and_then(|process| process.life_mut(call.run));
+        if let Some(due) = life.and_then(|life| life.unblock(self.now)) {
+            self.queue.push(due, Happening::Child(call.node, call.boot, call.run));
+        }
+        true
+    }
+}

@@ -1,0 +1,72 @@
+//! Users who watch children, and what they are told.
+
+use haulout::proto::{Command, InstanceId, Reply, RequestId, ScopeId, Time};
+use haulout::{ChildId, ChildStatus};
+
+use super::rpc::Due;
+use crate::NodeIdx;
+use crate::cluster::{Cluster, Happening};
+
+/// The requests of watches, each with its own number; those of users count from 0.
+const WATCHES: u64 = 1 << 60;
+
+/// A user who watches a child.
+#[derive(Clone, Debug)]
+pub struct Watch {
+    /// Through which node.
+    pub node: NodeIdx,
+    /// In which life of it.
+    pub instance: InstanceId,
+    /// Whom.
+    pub of: (ScopeId, ChildId),
+    /// What the user was told, and when.
+    pub told: Vec<(Time, ChildStatus)>,
+    /// Whether the node has refused to go on.
+    pub is_refused: bool,
+    boot: u32,
+}
+
+impl Watch {
+    /// What the user was told last.
+    pub fn last(&self) -> Option<&ChildStatus> {
+        self.told.last().map(|(_, status)| status)
+    }
+}
+
+impl Cluster {
+    /// A user watches a child through a node, for as long as that lives.
+    pub fn watch_child(&mut self, node: NodeIdx, scope: ScopeId, id: &ChildId) {
+        let Some(process) = &self.slots[node.0].process else { return };
+        let (instance, boot, of) = (process.instance, process.boot, (scope, id.clone()));
+        self.queue.push(self.now, Happening::Call(node, boot, Due::Watch(self.watches.len())));
+        self.watches.push(Watch { node, instance, of, told: Vec::new(), is_refused: false, boot });
+    }
+
+    /// What users who watch children were told.
+    pub fn watches(&self) -> &[Watch] {
+        &self.watches
+    }
+
+    /// A user waits for the next change.
+    pub(in crate::cluster) fn watch_on(&mut self, number: usize) {
+        let watch = &self.watches[number];
+        let command = Command::Watch { scope: watch.of.0, id: watch.of.1.clone(), known: watch.last().cloned() };
+        self.tell_node(watch.node, |node, local| node.command(local, RequestId(WATCHES + number as u64), command));
+    }
+
+    /// The answer to a request of this; `false` if it is none.
+    pub(in crate::cluster) fn told_watcher(&mut self, request: RequestId, reply: &Reply) -> bool {
+        let Some(number) = request.0.checked_sub(WATCHES).and_then(|number| usize::try_from(number).ok()) else {
+            return false;
+        };
+        let Some(watch) = self.watches.get_mut(number) else { return false };
+        self.trace.show(self.now, watch.node, "watched", &(&watch.of.1, reply));
+        if let Reply::Status(status) = reply {
+            watch.told.push((self.now, ChildStatus::clone(status)));
+            self.queue.push(self.now, Happening::Call(watch.node, watch.boot, Due::Watch(number)));
+        } else {
+            watch.is_refused = true;
+        }
+        true
+    }
+}

@@ -1,0 +1,118 @@
+//! How often children move while a service is deployed, in figures.
+//!
+//! Each measurement is one cluster at rest of which every node is replaced, in an order that the seed draws. The same seeds give the same
+//! figures.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use haulout::ChildSpec;
+
+use crate::NodeIdx;
+use crate::base::parallel;
+use crate::base::random::Random;
+use crate::cluster::{Cluster, Options};
+
+/// Longer than anything takes that is planned, and far shorter than a newcomer waits for an older node to leave.
+const REST: Duration = Duration::from_secs(60);
+/// How long an orchestrator takes to stop an old process after the new one is ready.
+const STOPS_AFTER: Duration = Duration::from_secs(2);
+
+/// How a service is deployed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Deploy {
+    /// How many nodes there are.
+    pub nodes: usize,
+    /// How many of them are replaced at once.
+    pub at_once: usize,
+    /// Whether an old node is stopped first, and its successor has its name. Otherwise a new node with a name of its own comes first.
+    pub keeps_names: bool,
+    /// Whether nodes say of which version they are.
+    pub has_version: bool,
+}
+
+/// How often children moved, over all clusters.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Moves {
+    /// Of each child, on average.
+    pub mean: f64,
+    /// Of the one that moved most.
+    pub max: usize,
+    /// How many of a hundred children moved more than once.
+    pub again_percent: f64,
+}
+
+/// Measures so many deploys of so many children.
+pub fn measure(deploy: Deploy, children: usize, clusters: u64, jobs: usize) -> Moves {
+    measure_of(deploy, None, children, clusters, jobs)
+}
+
+/// The same with children that wait for their node for so long. One that starts there again has moved once, as it was interrupted.
+///
+/// # Panics
+/// If a child can't wait for so long.
+pub fn measure_waiting(deploy: Deploy, wait: Duration, children: usize, clusters: u64, jobs: usize) -> Moves {
+    measure_of(deploy, Some(wait), children, clusters, jobs)
+}
+
+fn measure_of(deploy: Deploy, wait: Option<Duration>, children: usize, clusters: u64, jobs: usize) -> Moves {
+    let mut moves = Vec::new();
+    parallel::each(
+        jobs,
+        0..clusters,
+        |seed| sample(seed, deploy, wait, children),
+        |_, sample| {
+            moves.extend(sample);
+            true
+        },
+    );
+    let count = moves.len().max(1) as f64;
+    Moves {
+        mean: moves.iter().sum::<usize>() as f64 / count,
+        max: moves.iter().copied().max().unwrap_or(0),
+        again_percent: moves.iter().filter(|moves| **moves > 1).count() as f64 * 100.0 / count,
+    }
+}
+
+/// How often each child moved.
+fn sample(seed: u64, deploy: Deploy, wait: Option<Duration>, children: usize) -> Vec<usize> {
+    // As an orchestrator's name service: whoever is there is found.
+    let mut cluster = Cluster::new(Options { seed_nodes: deploy.nodes, ..Options::seeded(seed) });
+    for node in 0..deploy.nodes {
+        cluster.add_node(&format!("old-{node}"));
+    }
+    cluster.converge(REST);
+    for number in 0..children {
+        let spec = ChildSpec::raw(format!("child-{number}"), "kind", Vec::new());
+        let spec = spec.and_then(|spec| wait.map_or(Ok(spec.clone()), |wait| spec.wait_for_node(wait)));
+        let _ = cluster.start(NodeIdx(0), spec.expect("a spec"));
+    }
+    cluster.converge(REST);
+    if deploy.has_version {
+        cluster.set_version("2");
+    }
+    let mut order: Vec<usize> = (0..deploy.nodes).collect();
+    let mut random = Random::stream(seed, "order of the deploy");
+    order.sort_by_cached_key(|_| random.bits());
+    for (turn, old) in order.chunks(deploy.at_once.max(1)).enumerate() {
+        if !deploy.keeps_names {
+            for number in 0..old.len() {
+                cluster.add_node(&format!("new-{turn}-{number}"));
+            }
+            cluster.converge(REST);
+            cluster.run_for(STOPS_AFTER);
+        }
+        let leaves: Vec<_> = old.iter().map(|&old| cluster.leave(NodeIdx(old))).collect();
+        leaves.into_iter().for_each(|leave| drop(cluster.wait(leave)));
+        if deploy.keeps_names {
+            old.iter().for_each(|&old| cluster.restart(NodeIdx(old)));
+            cluster.converge(REST);
+            cluster.run_for(STOPS_AFTER);
+        }
+    }
+    // Beyond the time for which a newcomer waits.
+    cluster.run_for(REST);
+    let mut runs: BTreeMap<_, usize> = BTreeMap::new();
+    cluster.journal().runs().iter().for_each(|run| *runs.entry(run.id.clone()).or_default() += 1);
+    runs.into_values().map(|runs| runs - 1).collect()
+}

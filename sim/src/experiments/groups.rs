@@ -1,0 +1,93 @@
+//! How many children of a group move when something changes, in figures.
+//!
+//! Each measurement is one cluster at rest that runs most of a group. A user starts the last children one after the other, then a node
+//! joins, and then another one leaves. Runs that begin meanwhile are counted. The same seeds give the same figures.
+
+use std::time::Duration;
+
+use haulout::ChildSpec;
+
+use crate::NodeIdx;
+use crate::base::parallel;
+use crate::cluster::{Cluster, Options};
+
+/// Longer than anything takes that is planned.
+const REST: Duration = Duration::from_secs(60);
+/// So many children at most are started one by one.
+const SINGLE_MAX: usize = 10;
+
+/// How many children moved, over all clusters.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub struct Moves {
+    /// For one more child to start, beside itself: on average.
+    pub started: f64,
+    /// The most for one of them.
+    pub started_max: usize,
+    /// For one node that joins: on average.
+    pub joined: f64,
+    /// For one node that leaves, with its own: on average.
+    pub left: f64,
+}
+
+/// What came of one cluster.
+#[derive(Default)]
+struct Sample {
+    started: Vec<usize>,
+    joined: usize,
+    left: usize,
+}
+
+/// Measures a group of so many children on so many nodes, in so many clusters.
+pub fn measure(children: usize, nodes: usize, clusters: u64, jobs: usize) -> Moves {
+    let mut samples = Vec::new();
+    parallel::each(
+        jobs,
+        0..clusters,
+        |seed| sample(seed, children, nodes),
+        |_, sample| {
+            samples.push(sample);
+            true
+        },
+    );
+    let mean = |values: &[usize]| values.iter().sum::<usize>() as f64 / values.len().max(1) as f64;
+    let of = |value: fn(&Sample) -> usize| mean(&samples.iter().map(value).collect::<Vec<_>>());
+    let started: Vec<usize> = samples.iter().flat_map(|sample| sample.started.iter().copied()).collect();
+    Moves {
+        started: mean(&started),
+        started_max: started.iter().copied().max().unwrap_or(0),
+        joined: of(|sample| sample.joined),
+        left: of(|sample| sample.left),
+    }
+}
+
+fn sample(seed: u64, children: usize, nodes: usize) -> Sample {
+    let mut cluster = Cluster::new(Options::seeded(seed));
+    for node in 0..nodes {
+        cluster.add_node(&format!("10.0.{seed}.{node}:7946"));
+    }
+    cluster.converge(REST);
+    let single = SINGLE_MAX.min(children.div_ceil(3));
+    let start = |cluster: &mut Cluster, number: usize| {
+        let spec = ChildSpec::raw(format!("consumer-{number}"), "kind", Vec::new());
+        let start = spec.and_then(|spec| spec.in_group("consumers")).map(|spec| cluster.start(NodeIdx(0), spec));
+        start.into_iter().for_each(|start| drop(cluster.wait(start)));
+    };
+    runs_begun(&mut cluster, |cluster| (single..children).for_each(|number| start(cluster, number)));
+    let started = (0..single).map(|number| runs_begun(&mut cluster, |cluster| start(cluster, number)) - 1).collect();
+    let joined = runs_begun(&mut cluster, |cluster| {
+        cluster.add_node(&format!("10.0.{seed}.{nodes}:7946"));
+    });
+    let left = runs_begun(&mut cluster, |cluster| {
+        let leave = cluster.leave(NodeIdx(1));
+        cluster.wait(leave);
+    });
+    Sample { started, joined, left }
+}
+
+/// How many runs begin by what is done, until the cluster rests.
+fn runs_begun(cluster: &mut Cluster, act: impl FnOnce(&mut Cluster)) -> usize {
+    let before = cluster.journal().runs().len();
+    act(cluster);
+    cluster.converge(REST);
+    cluster.journal().runs().len() - before
+}

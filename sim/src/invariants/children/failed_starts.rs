@@ -1,0 +1,76 @@
+//! Starts that fail: what one host can't start runs where it can.
+
+use std::collections::BTreeMap;
+
+use haulout::proto::InstanceId;
+use haulout::{ChildId, Restart};
+
+use crate::base::trace::At;
+use crate::checker::journal::{Ending, Run};
+use crate::checker::verdict::Violation;
+use crate::invariants::facts::Facts;
+use crate::invariants::{Cases, Checked, Evidence};
+
+/// So many starts in a row fail on one node only if it has no reason to look for another one: they take longer than anything
+/// that it may have to hear of the others first.
+const FAILURES_MAX: usize = 8;
+
+pub(in crate::invariants) fn failing_starts_move_on(evidence: &Evidence<'_>) -> Checked {
+    what_fails_moves_on(&Facts::of(evidence.view, evidence.bounds))
+}
+
+/// A child that was never up on a node, and in its life nowhere else failed or was declined, is not tried there again and again while
+/// a member that both know runs another child of its kind, and no fault touches the two.
+fn what_fails_moves_on(facts: &Facts<'_>) -> Checked {
+    let mut cases = Cases::default();
+    let mut failing: BTreeMap<(&ChildId, u64), (InstanceId, Vec<&Run>)> = BTreeMap::new();
+    for run in facts.journal.runs().iter().filter(|run| run.spec.restart != Restart::Temporary) {
+        let (instance, failed) = failing.entry((&run.id, run.epoch.birth)).or_insert((run.instance, Vec::new()));
+        let is_elsewhere = *instance != run.instance;
+        if is_elsewhere || run.started.is_some() || run.ending == Some(Ending::Declined) {
+            // Whatever comes later in this life has a history.
+            *instance = InstanceId::LOWEST;
+            continue;
+        }
+        failed.extend(run.failed_to_start().then_some(run));
+        // A case is a child whose first start failed. Whether it has to move on is known after the last failure that is allowed.
+        if run.failed_to_start() && failed.len() == 1 {
+            cases.judges(runs_its_kind(facts, failed).is_none());
+        }
+        if failed.len() >= FAILURES_MAX
+            && let Some(able) = runs_its_kind(facts, failed)
+        {
+            let detail = format!(
+                "{} has failed {} times on {} since {}, and never elsewhere; {} on {} runs all the time",
+                run.id,
+                failed.len(),
+                facts.name(run.node),
+                At(failed[0].began),
+                able.id,
+                facts.name(able.node)
+            );
+            return Err(Violation::safety("failing-moves-on", run.began, detail).on(run.node).of(&run.id));
+        }
+    }
+    Ok(cases)
+}
+
+/// A run of another child with the same needs on a member that could have taken this one.
+fn runs_its_kind<'a>(facts: &Facts<'a>, failed: &[&Run]) -> Option<&'a Run> {
+    let (first, last) = (failed.first()?, failed.last()?);
+    let (from, to) = (first.began, last.began);
+    facts.journal.runs().iter().find(|run| {
+        let is_alike = run.spec.kind == first.spec.kind && run.spec.node_selector == first.spec.node_selector;
+        let ran = run.started.is_some_and(|started| started <= from)
+            && run.signalled.is_none_or(|signalled| signalled > to)
+            && run.ended.is_none_or(|ended| ended > to);
+        let stays =
+            || facts.life(run.instance).is_some_and(|life| life.to.is_none_or(|end| end > to + facts.bounds.aftermath));
+        let is_known = || {
+            let sees = |observer, member| [from, to].iter().all(|at| facts.view(observer, member, *at) == Some(true));
+            sees(first.instance, run.instance) && sees(run.instance, first.instance)
+        };
+        let touched = || [run.node, first.node].iter().any(|node| facts.touched(*node, from, to));
+        is_alike && ran && run.instance != first.instance && stays() && is_known() && !touched()
+    })
+}

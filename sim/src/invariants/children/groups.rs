@@ -1,0 +1,95 @@
+//! Groups of children: they are spread evenly, and as the pure function says.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use haulout::proto::placement::spreading::spread;
+use haulout::proto::placement::{Candidate, hash_key};
+use haulout::{ChildId, ChildState, GROUP_CHILDREN_MAX, MemberInfo, Spec};
+
+use super::placement::{is_able, is_never_moved};
+use crate::checker::journal::{Ending, Run};
+use crate::checker::verdict::Violation;
+use crate::invariants::command_index::{Entry, by_child};
+use crate::invariants::{Cases, Checked, Evidence};
+
+/// Whether two children may be spread together.
+fn fit(one: &Spec, other: &Spec) -> bool {
+    one.kind == other.kind && one.node_selector == other.node_selector
+}
+
+/// Where the children of each group run, but for groups of which not everything is told from outside: where a child does not run, can't be
+/// moved or failed somewhere, where the children do not fit together, or are too many.
+fn groups<'a>(evidence: &Evidence<'a>, members: &[MemberInfo]) -> BTreeMap<&'a str, BTreeMap<&'a ChildId, &'a Run>> {
+    let Some(converged) = evidence.converged else { return BTreeMap::new() };
+    let runs = evidence.view.journal.runs();
+    let is_ours = |run: &&Run| run.is_alive() && members.iter().any(|member| member.instance == run.instance);
+    let alive: BTreeMap<&ChildId, &Run> = runs.iter().filter(is_ours).map(|run| (&run.id, run)).collect();
+    let mut unclear: BTreeSet<&str> = BTreeSet::new();
+    let down: BTreeSet<&ChildId> =
+        converged.iter().filter(|child| child.state != ChildState::Running).map(|child| &child.id).collect();
+    for (id, entries) in by_child(&evidence.view.history) {
+        if down.contains(id) {
+            unclear.extend(entries.iter().filter_map(Entry::may_have_made).filter_map(Spec::group));
+        }
+    }
+    let failing: BTreeSet<_> = evidence.view.journal.failing().into_iter().map(|(_, kind)| kind).collect();
+    let is_odd = |run: &&Run| run.ending == Some(Ending::Declined) || failing.contains(&run.spec.kind);
+    unclear.extend(runs.iter().filter(is_odd).filter_map(|run| run.spec.group()));
+    let mut groups: BTreeMap<&str, BTreeMap<&ChildId, &Run>> = BTreeMap::new();
+    for (id, run) in alive {
+        if let Some(group) = run.spec.group() {
+            groups.entry(group).or_default().insert(id, run);
+        }
+    }
+    groups.retain(|name, children| {
+        let are_alike = children.values().zip(children.values().skip(1)).all(|(one, next)| fit(&one.spec, &next.spec));
+        let may_move = children.values().all(|run| !is_never_moved(&run.spec));
+        !unclear.contains(name) && are_alike && may_move && children.len() <= GROUP_CHILDREN_MAX
+    });
+    groups
+}
+
+pub(in crate::invariants) fn groups_are_even(evidence: &Evidence<'_>) -> Checked {
+    let (view, Some(&node)) = (evidence.view, evidence.core.first()) else { return Ok(Cases::default()) };
+    let members = view.members(node);
+    let names: BTreeSet<&str> = members.iter().map(|member| &*member.name).collect();
+    // Of two members with one name only one owns children; and nodes of the first release run none of a group.
+    let is_excused = names.len() < members.len() || view.cluster.has_first_release();
+    let groups = if is_excused { BTreeMap::new() } else { groups(evidence, members) };
+    let running: BTreeSet<&str> = view.journal.alive().filter_map(|run| run.spec.group()).collect();
+    let mut cases = Cases::excused(running.len() - groups.len());
+    for (name, children) in groups {
+        cases.judged += 1;
+        let Some(spec) = children.values().next().map(|run| &run.spec) else { continue };
+        let able = members.iter().filter(|member| member.settled && !member.draining && is_able(spec, member));
+        let mut able: Vec<&MemberInfo> = able.collect();
+        if able.iter().any(|member| !member.waits_for_place) {
+            able.retain(|member| !member.waits_for_place);
+        }
+        let weight: usize = able.iter().map(|member| usize::from(member.weight)).sum();
+        let broken = |id: &ChildId, wrong: String| {
+            Err(Violation::safety("groups-are-even", view.cluster.now(), format!("group {name}: {wrong}")).of(id))
+        };
+        for member in &able {
+            let has = children.values().filter(|run| run.instance == member.instance).count();
+            let (share, had) = (children.len() * usize::from(member.weight), has * weight);
+            if share.abs_diff(had) >= weight
+                && let Some(id) = children.keys().next()
+            {
+                return broken(id, format!("{} has {has} of {} children", member.name, children.len()));
+            }
+        }
+        let hashes: Vec<_> = children.keys().map(|id| hash_key(id.as_bytes())).collect();
+        let candidates: Vec<_> =
+            able.iter().map(|member| Candidate::new(member.place.clone(), member.weight)).collect();
+        let owners = spread(&hashes, &candidates.iter().collect::<Vec<_>>(), |_, _| false);
+        for ((id, run), owner) in children.iter().zip(owners) {
+            let owner = owner.map(|owner| able[owner]);
+            if owner.is_some_and(|owner| owner.instance != run.instance) {
+                let owner = owner.map(|owner| &owner.name);
+                return broken(id, format!("{id} runs on {:?}, and belongs to {owner:?}", run.node));
+            }
+        }
+    }
+    Ok(cases)
+}

@@ -1,0 +1,52 @@
+//! Children that the `init` of another child waits for.
+
+use std::time::Duration;
+
+use haulout::proto::Time;
+
+use crate::checker::history::Life;
+use crate::checker::journal::{Ending, Run};
+use crate::checker::verdict::Violation;
+use crate::cluster::InitCall;
+use crate::invariants::facts::Facts;
+use crate::invariants::{Cases, Checked, Evidence};
+
+/// A child that is called has begun to start by then: some round trips and repetitions.
+const BEGUN_WITHIN: Duration = Duration::from_secs(3);
+
+pub(in crate::invariants) fn called_children_start(evidence: &Evidence<'_>) -> Checked {
+    let facts = Facts::of(evidence.view, evidence.bounds);
+    let mut cases = Cases::default();
+    // Calls to a child that ran already say nothing.
+    let has_waited =
+        |call: &&InitCall| call.scope == evidence.view.scope && call.ended.is_some_and(|at| at > call.from);
+    for call in evidence.view.cluster.init_calls().iter().filter(has_waited) {
+        let due = call.from + BEGUN_WITHIN;
+        let is_alive = |run: &Run| run.began <= due && run.ended.is_none_or(|ended| ended >= call.from);
+        let is_late = || call.ended > Some(due) && !facts.journal.of(&call.to).any(is_alive);
+        if cases.judges(is_excused(&facts, call, due)) && is_late() {
+            let detail =
+                format!("an init on {} waits for {}, which has not begun to start", facts.name(call.node), call.to);
+            return Err(Violation::safety("called-children-start", due, detail).on(call.node).of(&call.to));
+        }
+    }
+    Ok(cases)
+}
+
+/// Whether something other than the budget may hold the child up.
+fn is_excused(facts: &Facts<'_>, call: &InitCall, due: Time) -> bool {
+    let runs = || facts.journal.of(&call.to);
+    let last = runs().filter(|run| run.began <= call.from).last();
+    let backs_off = last.is_some_and(|run| run.signalled.is_none() && matches!(run.ending, Some(Ending::Exited(_))));
+    let awaits_node = runs().any(|run| run.spec.waits_for_node().is_some());
+    // Nothing starts while a dead member is still asked.
+    let is_missed = |life: &Life| {
+        life.to.is_some_and(|to| to <= due)
+            && facts.view(call.instance, life.instance, due - BEGUN_WITHIN / 2) == Some(true)
+    };
+    let is_released = |life: &Life| facts.is_first_release(life.instance) && life.to.is_none_or(|to| to > call.from);
+    backs_off
+        || awaits_node
+        || facts.harmed(call.from - facts.bounds.reach, due)
+        || facts.history.lives.iter().any(|life| is_missed(life) || is_released(life))
+}

@@ -1,0 +1,126 @@
+//! The order in which a leaving node gives its children away.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use haulout::proto::{Command, Time};
+
+use crate::checker::history::FaultKind;
+use crate::checker::journal::{Ending, Journal, Run};
+use crate::checker::verdict::Violation;
+use crate::invariants::facts::Facts;
+use crate::invariants::{Cases, Checked, Evidence};
+
+pub(in crate::invariants) fn leaves_keep_the_order(evidence: &Evidence<'_>) -> Checked {
+    // A leave is that of a node, so the children of all scopes are in one order.
+    lower_stages_go_first(&Facts::of(evidence.view, evidence.bounds), evidence.view.cluster.journal())
+}
+
+fn lower_stages_go_first(facts: &Facts<'_>, journal: &Journal) -> Checked {
+    let mut cases = Cases::default();
+    let runs = journal.runs();
+    for (run, told) in journal.given_away() {
+        let stage = run.spec.leave_stage();
+        let is_lower = |other: &&Run| other.instance == run.instance && other.spec.leave_stage() < stage;
+        if !runs.iter().any(|other| is_lower(&other)) {
+            continue;
+        }
+        // What another node runs too waits for no stage, and whoever stops it may not have heard yet that the other one has ended.
+        let is_other = |other: &&Run| other.id == run.id && other.scope == run.scope && other.instance != run.instance;
+        let lately = |other: &Run| other.ended.is_none_or(|ended| ended + facts.bounds.reach >= told);
+        let is_duplicate = runs.iter().filter(is_other).any(|other| other.began < told && lately(other));
+        let since = leaving_since(facts, journal, run, told);
+        if cases.judges(is_duplicate || since.is_none())
+            && let Some(lower) = runs.iter().filter(is_lower).find(|other| other.ended.is_none_or(|ended| ended > told))
+            && since.is_some_and(|since| lower.began < since)
+        {
+            let detail = format!("{} of stage {stage} was stopped while {} still ran", run.id, lower.id);
+            return Err(Violation::safety("leaves-in-stages", told, detail).on(run.node).of(&run.id));
+        }
+    }
+    Ok(cases)
+}
+
+/// When the node of a run was told to leave, if each of its stages still had time at that moment.
+fn leaving_since(facts: &Facts<'_>, journal: &Journal, run: &Run, at: Time) -> Option<Time> {
+    let mut since = None;
+    for call in facts.history.calls.iter().filter(|call| call.instance == Some(run.instance) && call.called <= at) {
+        let Command::Leave { timeout } = call.command else { continue };
+        // A slow node starts children between the call and the turn in which it takes that. Their stages get a share too.
+        let was_there = |other: &&Run| {
+            let is_here = other.instance == run.instance && other.began <= at;
+            // A child that backs off is still there, though nothing of it runs.
+            let has_failed =
+                other.signalled.is_none() && matches!(other.ending, Some(Ending::Exited(_))) && !other.is_done();
+            let backoff = if has_failed { facts.bounds.backoff_max.mul_f64(1.25) } else { Duration::ZERO };
+            is_here && other.ended.is_none_or(|ended| ended + backoff >= call.called)
+        };
+        let stages: BTreeSet<i8> = journal.runs().iter().filter(was_there).map(|run| run.spec.leave_stage()).collect();
+        // Clocks may run a little fast, or jump.
+        let mut faults = facts.history.faults_between(call.called, at);
+        if faults.any(|fault| fault.kind == FaultKind::ClockJump(run.node)) {
+            return None;
+        }
+        if at.since(call.called) >= timeout.mul_f64(0.99) / (stages.len() as u32).max(1) {
+            return None;
+        }
+        since.get_or_insert(call.called);
+    }
+    since
+}
+
+#[cfg(test)]
+mod tests {
+    use haulout::Outcome;
+
+    use super::*;
+    use crate::invariants::testing::{Hand, at, spec};
+
+    /// Goal: a child that goes before its turn is noticed, unless those before it have had their time. Method: two children of one node,
+    /// which leaves at second 100 and has 40 s.
+    #[test]
+    fn who_goes_before_its_turn_is_noticed() {
+        let judge = |first_ended: u64, second_told: u64| {
+            let mut hand = Hand::new(2);
+            let first = spec("first").leave_stage(-1).expect("room for a stage");
+            hand.run_of(&first, 0, (1, 0), (10, first_ended), Outcome::Stopped).run("second", 0, 10, second_told);
+            hand.call(0, 100, Command::Leave { timeout: Duration::from_secs(40) }, None);
+            hand.journal.give_away(1, at(second_told));
+            lower_stages_go_first(&hand.facts(), &hand.journal).is_ok()
+        };
+        assert!(judge(110, 110) && judge(110, 115), "in order");
+        assert!(!judge(110, 109) && !judge(0, 101), "too early");
+        assert!(judge(0, 120) && judge(130, 125), "the first one had its time");
+    }
+
+    /// Goal: a stage counts that came after the call. Method: a third one, which leaves the first 13 s instead of 20.
+    #[test]
+    fn a_late_stage_has_its_share_of_the_time() {
+        let judge = |second_told: u64| {
+            let mut hand = Hand::new(2);
+            let staged = |id, stage| spec(id).leave_stage(stage).expect("room for a stage");
+            hand.run_of(&staged("first", -1), 0, (1, 0), (10, 0), Outcome::Stopped).run("second", 0, 10, second_told);
+            hand.run_of(&staged("third", 1), 0, (1, 0), (101, 0), Outcome::Stopped);
+            hand.call(0, 100, Command::Leave { timeout: Duration::from_secs(40) }, None);
+            hand.journal.give_away(1, at(second_told));
+            lower_stages_go_first(&hand.facts(), &hand.journal).is_ok()
+        };
+        assert!(judge(114) && !judge(112));
+    }
+
+    /// Goal: so does the stage of a child that backs off when the leave begins, but not one that failed long before.
+    #[test]
+    fn a_child_that_backs_off_has_a_stage() {
+        let judge = |failed: u64| {
+            let mut hand = Hand::new(2);
+            hand.bounds.backoff_max = Duration::from_secs(8);
+            let staged = |id, stage| spec(id).leave_stage(stage).expect("room for a stage");
+            hand.run_of(&staged("first", -1), 0, (1, 0), (10, 0), Outcome::Stopped).run("second", 0, 10, 114);
+            hand.run_of(&staged("third", 1), 0, (1, 0), (11, failed), Outcome::Error("tired".into()));
+            hand.call(0, 100, Command::Leave { timeout: Duration::from_secs(40) }, None);
+            hand.journal.give_away(1, at(114));
+            lower_stages_go_first(&hand.facts(), &hand.journal).is_ok()
+        };
+        assert!(judge(95) && !judge(80));
+    }
+}

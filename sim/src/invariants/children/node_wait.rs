@@ -1,0 +1,121 @@
+//! Children that wait for their node while that is gone.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use haulout::proto::placement::{Candidate, beats, hash_key};
+use haulout::proto::{InstanceId, Time};
+use haulout::{ChildId, Event, MemberInfo};
+
+use super::placement::{has_home, is_able};
+use crate::base::trace::At;
+use crate::checker::journal::Run;
+use crate::checker::verdict::Violation;
+use crate::invariants::facts::Facts;
+use crate::invariants::{Cases, Checked, Evidence};
+
+/// Every member has heard by then who runs a child.
+const KNOWN_AFTER: Duration = Duration::from_secs(3);
+
+pub(in crate::invariants) fn nodes_are_awaited(evidence: &Evidence<'_>) -> Checked {
+    nobody_starts_what_waits(&Facts::of(evidence.view, evidence.bounds))
+}
+
+/// A child whose node is gone starts on another one only when it has waited for as long as its spec says.
+fn nobody_starts_what_waits(facts: &Facts<'_>) -> Checked {
+    let mut cases = Cases::default();
+    let mut members: BTreeMap<InstanceId, &MemberInfo> = BTreeMap::new();
+    for told in &facts.told {
+        if let Event::MemberUp(member) | Event::MemberDown(member) = told.event {
+            members.insert(member.instance, member);
+        }
+    }
+    let mut last: BTreeMap<&ChildId, &Run> = BTreeMap::new();
+    for run in facts.journal.runs() {
+        let Some(before) = last.insert(&run.id, run) else { continue };
+        let Some(until) = waits_until(facts, before, run) else { continue };
+        let ends = [before, run].map(|run| members.get(&run.instance));
+        let [Some(gone), Some(next)] = ends else { continue };
+        let home = |member: &MemberInfo| Candidate::new(member.name.clone(), member.weight);
+        let may_return = is_able(&run.spec, gone) && beats(hash_key(run.id.as_bytes()), &home(gone), &home(next));
+        if may_return && cases.judges(is_excused(facts, before, run)) && run.began < until {
+            let detail = format!(
+                "{} started on {} although it was to wait for {} until {}",
+                run.id,
+                facts.name(run.node),
+                facts.name(before.node),
+                At(until)
+            );
+            return Err(Violation::safety("nodes-are-awaited", run.began, detail).on(run.node).of(&run.id));
+        }
+    }
+    Ok(cases)
+}
+
+/// Until when a child waits for the node of its last run; `None` if it does not wait for that. Clocks may run a little fast.
+fn waits_until(facts: &Facts<'_>, before: &Run, run: &Run) -> Option<Time> {
+    let wait = run.spec.waits_for_node().filter(|_| has_home(&run.spec))?.mul_f64(0.98);
+    let is_same = before.instance != run.instance && before.spec == run.spec && before.epoch.birth == run.epoch.birth;
+    let ended = before.ended.filter(|ended| is_same && *ended <= run.began)?;
+    let gone = facts.life(before.instance)?.to?;
+    // A node that takes longer to leave than its child waits, as the next node sees it, is not waited for.
+    let by = run.began.min(ended + wait);
+    let is_gone = gone <= by && facts.view(run.instance, before.instance, by) != Some(true);
+    Some(if is_gone { gone } else { ended } + wait)
+}
+
+/// Whether a fault may have kept the next node from knowing for whom the child waits, or that one has been back.
+fn is_excused(facts: &Facts<'_>, before: &Run, run: &Run) -> bool {
+    let Some(ended) = before.ended else { return true };
+    let since = ended - facts.bounds.reach;
+    // The end of the node is no excuse.
+    let moment = Duration::from_nanos(1);
+    let until = facts.life(before.instance).and_then(|life| life.to).map_or(ended, |to| to.min(run.began)) - moment;
+    let is_back = facts.history.lives.iter().any(|life| {
+        life.node == before.node && life.instance != before.instance && life.from >= ended && life.from <= run.began
+    });
+    // Whoever joins while the other one leaves may take it for one that stays.
+    let is_newcomer = facts.life(run.instance).is_none_or(|life| life.from + KNOWN_AFTER > ended);
+    is_newcomer
+        || before.started.is_none_or(|started| started + KNOWN_AFTER > ended)
+        || is_back
+        || facts.touched(before.node, since, until)
+        || facts.touched(run.node, since, run.began)
+        || facts.declined(before.instance, &run.id, Time::ZERO, run.began)
+}
+
+#[cfg(test)]
+mod tests {
+    use haulout::Outcome;
+
+    use super::*;
+    use crate::NodeIdx;
+    use crate::checker::history::{FaultKind, LifeEnd};
+    use crate::invariants::testing::{Hand, at, instance, spec};
+
+    /// Goal: a child that does not wait is noticed, unless a fault explains it. Method: its node leaves at second 100, and it starts on another
+    /// one, of which one comes later in order.
+    #[test]
+    fn whoever_does_not_wait_is_noticed() {
+        let judge = |began: u64, wait: u64, fault: Option<FaultKind>| {
+            // The first of two nodes in the order of this child.
+            let is_first =
+                |id: &&String| beats(hash_key(id.as_bytes()), &Candidate::new("n0", 100), &Candidate::new("n1", 100));
+            let ids: Vec<String> = (0..9).map(|number| format!("x{number}")).collect();
+            let id = ids.iter().find(is_first).expect("an id");
+            let child = spec(id).wait_for_node(Duration::from_secs(wait)).expect("room for it");
+            let mut hand = Hand::new(2);
+            hand.up(0, 1, 1).up(1, 0, 1);
+            hand.history.end_life(instance(0), at(100), LifeEnd::Left);
+            hand.run_of(&child, 0, (1, 1), (10, 100), Outcome::Stopped);
+            hand.run_of(&child, 1, (1, 2), (began, 0), Outcome::Stopped);
+            if let Some(fault) = fault {
+                hand.fault(fault, 99, 99);
+            }
+            nobody_starts_what_waits(&hand.facts()).is_ok()
+        };
+        assert!(!judge(101, 30, None) && !judge(128, 30, None));
+        assert!(judge(130, 30, None) && judge(101, 1, None));
+        assert!(judge(101, 30, Some(FaultKind::Paused(NodeIdx(1)))));
+    }
+}

@@ -1,0 +1,215 @@
+//! What users ask children: each request is carried out once at most, every call ends and says the truth, and nothing goes backwards.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use haulout::proto::InstanceId;
+use haulout::proto::{ScopeId, Time};
+use haulout::{CallError, ChildId};
+
+use crate::checker::journal::Run;
+use crate::checker::verdict::Violation;
+use crate::cluster::Ask;
+use crate::invariants::facts::Facts;
+use crate::invariants::{Cases, Checked, Evidence};
+
+/// The asks of one scope, with the runs of the whole journal, to which they refer.
+struct Asked<'a> {
+    asks: Vec<&'a Ask>,
+    runs: &'a [Run],
+}
+
+impl<'a> Asked<'a> {
+    fn of(evidence: &Evidence<'a>) -> Self {
+        let (cluster, scope) = (evidence.view.cluster, evidence.view.scope);
+        let asks = cluster.asks().iter().filter(|ask| ask.to.0 == scope).collect();
+        Asked { asks, runs: cluster.journal().runs() }
+    }
+
+    /// Those of one life of a node to one child, in order.
+    fn by_caller(&self) -> BTreeMap<(InstanceId, &'a (ScopeId, ChildId)), Vec<&'a Ask>> {
+        let mut by_caller: BTreeMap<_, Vec<&Ask>> = BTreeMap::new();
+        for ask in &self.asks {
+            by_caller.entry((ask.instance, &ask.to)).or_default().push(ask);
+        }
+        by_caller.values_mut().for_each(|asks| asks.sort_by_key(|ask| ask.heard));
+        by_caller
+    }
+}
+
+fn violation(name: &'static str, at: Time, ask: &Ask, detail: String) -> Violation {
+    let detail = format!("what was asked of {} at {:?} {detail}", ask.to.1, ask.asked);
+    Violation::safety(name, at, detail).on(ask.node).of(&ask.to.1)
+}
+
+pub(in crate::invariants) fn asked_once(evidence: &Evidence<'_>) -> Checked {
+    are_taken_once(&Asked::of(evidence))
+}
+
+fn are_taken_once(asked: &Asked<'_>) -> Checked {
+    for ask in &asked.asks {
+        if let [_, (again, _), ..] = ask.taken[..] {
+            return Err(violation("asked-once", again, ask, "was taken twice".into()));
+        }
+    }
+    Ok(Cases::judged(asked.asks.iter().filter(|ask| !ask.taken.is_empty()).count()))
+}
+
+pub(in crate::invariants) fn calls_tell_the_truth(evidence: &Evidence<'_>) -> Checked {
+    are_true(&Asked::of(evidence))
+}
+
+fn are_true(asked: &Asked<'_>) -> Checked {
+    let mut cases = Cases::default();
+    for ask in &asked.asks {
+        let Some((ended, result)) = &ask.ended else { continue };
+        // A call that ended in doubt makes no claim.
+        cases.judges(!matches!(result, Ok(_) | Err(CallError::Undelivered(_))));
+        let wrong = match (result, ask.taken.first()) {
+            (Err(CallError::Undelivered(why)), Some((at, _))) => {
+                format!("was taken at {at:?}, and is said not to be: {why}")
+            }
+            (Ok(run), taken) if taken.is_none_or(|(_, by)| by != run) => "has a reply of another run".into(),
+            _ => continue,
+        };
+        return Err(violation("calls-tell-the-truth", *ended, ask, wrong));
+    }
+    Ok(cases)
+}
+
+/// A node whose process stands still or is behind keeps no time.
+const ON_TIME: Duration = Duration::from_millis(1);
+
+pub(in crate::invariants) fn calls_end(evidence: &Evidence<'_>) -> Checked {
+    let mut cases = Cases::default();
+    let facts = Facts::of(evidence.view, evidence.bounds);
+    let now = evidence.view.cluster.now();
+    for ask in Asked::of(evidence).asks {
+        let due = ask.until + ON_TIME;
+        let has_ended = ask.ended.as_ref().is_some_and(|(at, _)| *at <= due);
+        let lives = facts.life(ask.instance).is_some_and(|life| life.to.is_none_or(|to| to > due));
+        let is_touched = || facts.touched(ask.node, ask.asked - evidence.bounds.reach, due);
+        if lives && now > due && cases.judges(is_touched()) && !has_ended {
+            return Err(violation("calls-end", due, ask, format!("has not ended by then: {:?}", ask.ended)));
+        }
+    }
+    Ok(cases)
+}
+
+pub(in crate::invariants) fn asks_keep_order(evidence: &Evidence<'_>) -> Checked {
+    are_in_order(&Asked::of(evidence))
+}
+
+fn are_in_order(asked: &Asked<'_>) -> Checked {
+    let mut cases = Cases::default();
+    for asks in asked.by_caller().into_values() {
+        // The last one that was taken of those before, and when.
+        let mut last: Option<(Time, usize, &Ask)> = None;
+        for ask in asks {
+            let Some(&(taken, by)) = ask.taken.first() else { continue };
+            if let Some((before, other, earlier)) = last
+                && cases.judges(!has_stayed(asked.runs, &asked.runs[by], &asked.runs[other], earlier.asked, before))
+                && taken < before
+            {
+                return Err(violation("asks-keep-order", taken, ask, "overtook what was asked before it".into()));
+            }
+            if last.is_none_or(|(before, ..)| taken > before) {
+                last = Some((taken, by, ask));
+            }
+        }
+    }
+    Ok(cases)
+}
+
+/// Whether a child ran on one node all the time.
+fn has_stayed(runs: &[Run], one: &Run, other: &Run, from: Time, to: Time) -> bool {
+    let between = runs.iter().filter(|run| {
+        run.id == one.id && run.scope == one.scope && run.began <= to && run.ended.is_none_or(|ended| ended >= from)
+    });
+    one.instance == other.instance && between.into_iter().all(|run| run.instance == one.instance)
+}
+
+pub(in crate::invariants) fn replies_never_go_back(evidence: &Evidence<'_>) -> Checked {
+    never_go_back(&Asked::of(evidence))
+}
+
+fn never_go_back(asked: &Asked<'_>) -> Checked {
+    let mut cases = Cases::default();
+    for asks in asked.by_caller().into_values() {
+        let replied = |ask: &&Ask| Some((ask.ended.as_ref()?.0, *ask.ended.as_ref()?.1.as_ref().ok()?));
+        let mut replies: Vec<_> = asks.iter().filter_map(|ask| replied(ask).map(|(at, run)| (at, run, *ask))).collect();
+        // Of those that came together, in the order in which they were asked.
+        replies.sort_by_key(|(at, ..)| *at);
+        for pair in replies.windows(2) {
+            let [(_, before, _), (at, now, ask)] = pair else { continue };
+            cases.judged += 1;
+            let (before, now) = (&asked.runs[*before], &asked.runs[*now]);
+            let is_same_life = before.epoch.birth == now.epoch.birth && before.epoch.birth != 0;
+            let is_older = is_same_life && now.epoch.run < before.epoch.run;
+            // Whatever their numbers are: it was over before the other one began.
+            let was_over = now.ended.is_some_and(|ended| ended < before.began);
+            if is_older || was_over {
+                let detail = format!("has a reply of run {}, after one of run {}", now.epoch, before.epoch);
+                return Err(violation("replies-never-go-back", *at, ask, detail));
+            }
+        }
+    }
+    Ok(cases)
+}
+
+pub(in crate::invariants) fn no_reply_from_the_down(evidence: &Evidence<'_>) -> Checked {
+    let (cluster, asked) = (evidence.view.cluster, Asked::of(evidence));
+    let stale = cluster.replies_of_the_down.iter().map(|number| &cluster.asks()[*number]);
+    for ask in stale.filter(|ask| ask.to.0 == evidence.view.scope) {
+        if let Some((at, Ok(run))) = ask.ended {
+            let detail = format!("has a reply of run {}, whose node was declared down", asked.runs[run].epoch);
+            return Err(violation("no-reply-from-the-down", at, ask, detail));
+        }
+    }
+    Ok(Cases::judged(asked.asks.iter().filter(|ask| matches!(ask.ended, Some((_, Ok(_))))).count()))
+}
+
+#[cfg(test)]
+mod tests {
+    use haulout::Undelivered;
+
+    use super::*;
+    use crate::NodeIdx;
+    use crate::invariants::testing::{Hand, at, instance, scope, spec};
+
+    type End = Option<(u64, Result<usize, CallError>)>;
+
+    /// Goal: each promise is noticed when it is broken, and nothing else is. Method: a child runs on node 1, then on node 2, then again on
+    /// node 2 beside the first one; two requests, with the runs that took them and how they ended.
+    #[test]
+    fn what_is_promised_of_calls_is_judged() {
+        let mut hand = Hand::new(3);
+        hand.run("x", 1, 10, 20).run("x", 2, 21, 0);
+        let ask = |heard: usize, taken: &[(u64, usize)], ended: End| Ask {
+            node: NodeIdx(0),
+            instance: instance(0),
+            to: (scope(), spec("x").id().clone()),
+            asked: at(heard as u64),
+            until: at(500),
+            heard,
+            taken: taken.iter().map(|&(second, run)| (at(second), run)).collect(),
+            ended: ended.map(|(second, result)| (at(second), result)),
+        };
+        let judge = |first: Ask, second: Ask| {
+            let asked = Asked { asks: vec![&first, &second], runs: hand.journal.runs() };
+            [are_taken_once(&asked), are_true(&asked), are_in_order(&asked), never_go_back(&asked)]
+                .map(|held| held.is_ok())
+        };
+        let good = || ask(30, &[(31, 1)], Some((32, Ok(1))));
+        assert_eq!(judge(good(), ask(40, &[(41, 1)], Some((42, Ok(1))))), [true; 4]);
+        assert_eq!(judge(good(), ask(40, &[(41, 1), (43, 1)], None)), [false, true, true, true]);
+        let undone = Some((42, Err(Undelivered::NotTaken.into())));
+        assert_eq!(judge(good(), ask(40, &[(41, 1)], undone.clone())), [true, false, true, true]);
+        assert_eq!(judge(good(), ask(40, &[], undone)), [true; 4]);
+        assert_eq!(judge(ask(30, &[(50, 1)], None), ask(40, &[(41, 1)], None)), [true, true, false, true]);
+        assert_eq!(
+            judge(ask(11, &[(22, 1)], Some((23, Ok(1)))), ask(12, &[(13, 0)], Some((24, Ok(0))))),
+            [true, true, true, false]
+        );
+    }
+}

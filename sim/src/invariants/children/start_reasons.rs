@@ -1,0 +1,118 @@
+//! What children are told of the run before theirs.
+
+use std::collections::BTreeMap;
+
+use haulout::{ChildId, Outcome, StartReason};
+
+use crate::checker::journal::{Ending, Run};
+use crate::checker::verdict::Violation;
+use crate::invariants::awareness::Awareness;
+use crate::invariants::facts::Facts;
+use crate::invariants::{Cases, Checked, Evidence};
+
+pub(in crate::invariants) fn reasons_are_true(evidence: &Evidence<'_>) -> Checked {
+    starts_are_explained(&Facts::of(evidence.view, evidence.bounds))
+}
+
+/// Each run that is said to have been before is there, and ended as it is told. Whoever is told of none is the first in its life, unless
+/// its node may not have heard of the earlier ones.
+fn starts_are_explained(facts: &Facts<'_>) -> Checked {
+    let mut cases = Cases::default();
+    let awareness = Awareness::new(facts);
+    let mut runs: BTreeMap<&ChildId, Vec<&Run>> = BTreeMap::new();
+    for run in facts.journal.runs() {
+        let earlier = runs.entry(&run.id).or_default();
+        // Children that fail all the time have many.
+        let latest = || earlier.iter().rev().take(100).copied();
+        if let Some(before) = latest().next() {
+            // Would it have been excused if this run was told of none before it?
+            cases.judges(is_same_life(before, run) && may_be_unknown(facts, &awareness, before, run));
+        }
+        if !is_explained(facts, &awareness, run, latest) {
+            let before = latest().next().map_or("there was none".into(), |before| {
+                format!("{} on {} ended as {:?}", before.epoch, facts.name(before.node), before.ending)
+            });
+            let detail = format!("{} was told of the run before: {}. In truth {before}", run.id, run.reason);
+            return Err(Violation::safety("reasons-are-true", run.began, detail).on(run.node).of(&run.id));
+        }
+        earlier.push(run);
+    }
+    Ok(cases)
+}
+
+/// Start-up children that are listed again are new lives, of the same birth; their runs are numbered from further above.
+fn is_same_life(one: &Run, other: &Run) -> bool {
+    let life = |run: &Run| (run.epoch.birth, if run.epoch.birth == 0 { run.epoch.run >> 16 } else { 0 });
+    life(one) == life(other) && one.spec == other.spec
+}
+
+fn may_be_unknown(facts: &Facts<'_>, awareness: &Awareness<'_>, before: &Run, run: &Run) -> bool {
+    let has_met = || facts.view(run.instance, before.instance, run.began).is_some();
+    before.instance != run.instance && !has_met() || awareness.may_have_missed(before, before.began, run)
+}
+
+fn is_explained<'a, I: Iterator<Item = &'a Run>>(
+    facts: &Facts<'_>,
+    awareness: &Awareness<'_>,
+    run: &Run,
+    earlier: impl Fn() -> I,
+) -> bool {
+    let has_ended = |before: &&Run| before.ended.is_some_and(|ended| ended <= run.began);
+    let is_here = |before: &&Run| before.instance == run.instance;
+    let is_named = |before: &Run, name: &str| facts.name(before.node) == name || before.instance.to_string() == name;
+    let mut ended = earlier().filter(has_ended);
+    match &run.reason {
+        StartReason::Restarted { after: Outcome::Stopped } => {
+            // A node that is behind hears late that a run had ended before it was told to stop.
+            let may_be_late = |before: &Run| facts.touched(before.node, before.began, run.began);
+            ended.filter(is_here).any(|before| before.signalled.is_some() || may_be_late(before))
+        }
+        StartReason::Restarted { after } => {
+            ended.find(is_here).is_some_and(|before| before.ending == Some(Ending::Exited(after.clone())))
+        }
+        StartReason::Moved { from } => ended.any(|before| is_named(before, from)),
+        StartReason::TakenOver { from, crashed } => earlier().any(|before| {
+            let has_gone = || facts.life(before.instance).is_some_and(|life| life.to.is_some_and(|to| to <= run.began));
+            let may_err = || facts.touched(before.node, before.began, run.began);
+            is_named(before, from) && (!crashed || has_gone() || may_err())
+        }),
+        StartReason::FirstKnown => earlier()
+            .filter(|before| is_same_life(before, run))
+            .all(|before| may_be_unknown(facts, awareness, before, run)),
+        StartReason::Updated | StartReason::Unknown => earlier().next().is_some(),
+        _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::NodeIdx;
+    use crate::invariants::testing::Hand;
+
+    /// Goal: a child that is told of a run that never was, or of none where there was one, is noticed. Method: a child runs on node 0 and
+    /// then on node 1, with each reason.
+    #[test]
+    fn a_wrong_reason_is_noticed() {
+        let from = |node| NodeIdx(node).to_string().into();
+        let moved = |node| StartReason::Moved { from: from(node) };
+        let taken = |node, crashed| StartReason::TakenOver { from: from(node), crashed };
+        let after = |after| StartReason::Restarted { after };
+        for (reason, is_true) in [
+            (moved(0), true),
+            (moved(1), false),
+            (taken(0, false), true),
+            (taken(0, true), false),
+            (taken(2, false), false),
+            (after(Outcome::Stopped), false),
+            (StartReason::FirstKnown, false),
+            (StartReason::Unknown, true),
+        ] {
+            let mut hand = Hand::new(3);
+            hand.up(1, 0, 1);
+            hand.run("x", 0, 500, 600).run("x", 1, 601, 0);
+            hand.journal.explain(1, reason.clone());
+            assert_eq!(starts_are_explained(&hand.facts()).is_ok(), is_true, "{reason}");
+        }
+    }
+}

@@ -1,0 +1,112 @@
+//! What children leave to their next run: it gets there when a child moves, and nothing older does.
+
+use std::collections::BTreeMap;
+
+use haulout::proto::{Command, Time};
+use haulout::{ChildId, StartReason, StateStatus};
+
+use crate::checker::history::LifeEnd;
+use crate::checker::journal::{Journal, Run};
+use crate::checker::verdict::Violation;
+use crate::invariants::facts::Facts;
+use crate::invariants::{Cases, Checked, Evidence};
+
+pub(in crate::invariants) fn states_go_along(evidence: &Evidence<'_>) -> Checked {
+    let view = evidence.view;
+    // The places of runs are those in the journal of the whole cluster.
+    states_are_of_the_run_before(&Facts::of(view, evidence.bounds), view.cluster.journal(), |run| {
+        run.scope == view.scope
+    })
+}
+
+/// A run that is given a state is given that of the last run that was up before it, as far as its node can know; and one that begins
+/// because its child has moved is given one, unless a fault touched the two nodes. If the earlier node could not wait, the run is told
+/// that the state is lost.
+fn states_are_of_the_run_before(facts: &Facts<'_>, journal: &Journal, is_here: impl Fn(&Run) -> bool) -> Checked {
+    let mut cases = Cases::default();
+    if !journal.hands_over() {
+        return Ok(Cases::default());
+    }
+    let mut runs: BTreeMap<&ChildId, Vec<(usize, &Run)>> = BTreeMap::new();
+    for (place, run) in journal.runs().iter().enumerate().filter(|(_, run)| is_here(run)) {
+        let before = runs.entry(&run.id).or_default();
+        let was_up = |(_, other): &&(usize, &Run)| other.started.is_some() && other.epoch.birth == run.epoch.birth;
+        let last = before.iter().rev().find(was_up);
+        if let Some((last_place, last)) = last
+            && let Some(wrong) = what_is_wrong(facts, journal, (place, run), (*last_place, last), &mut cases)
+        {
+            let detail = format!("{} {wrong}, which ran on {} before", run.id, facts.name(last.node));
+            return Err(Violation::safety("states-go-along", run.began, detail).on(run.node).of(&run.id));
+        }
+        before.push((place, run));
+    }
+    Ok(cases)
+}
+
+fn what_is_wrong(
+    facts: &Facts<'_>,
+    journal: &Journal,
+    (place, run): (usize, &Run),
+    (last_place, last): (usize, &Run),
+    cases: &mut Cases,
+) -> Option<String> {
+    let is_touched = |from: Time| {
+        [last.node, run.node].iter().any(|&node| facts.touched(node, from - facts.bounds.reach, run.began))
+    };
+    if let Some(inherited) = journal.inherited(place) {
+        // Of runs at once, as after a split, either may have left what counts.
+        let is_last = inherited == last_place || journal.runs()[inherited].ended.is_none_or(|ended| ended > last.began);
+        let is_wrong =
+            cases.judges(is_touched(last.ended.map_or(last.began, |ended| ended.min(run.began)))) && !is_last;
+        return is_wrong.then(|| format!("began {} with a state older than that of {}", run.epoch, last.epoch));
+    }
+    let ended = last.ended.filter(|ended| journal.has_left(last_place) && *ended <= run.began)?;
+    // Nodes of the first release neither take nor give any.
+    let is_first_release = [last, run].iter().any(|run| facts.is_first_release(run.instance));
+    let has_moved = matches!(run.reason, StartReason::Moved { .. }) && last.instance != run.instance;
+    if is_first_release || !has_moved || !cases.judges(is_touched(ended)) {
+        return None;
+    }
+    if has_waited_for(facts, last, run) {
+        return Some(format!("began {} without the state of {}", run.epoch, last.epoch));
+    }
+    let is_silent = journal.state_status(place) == StateStatus::NoState && !facts.disturbed(ended, run.began);
+    is_silent.then(|| format!("began {} and was told that {} had left no state", run.epoch, last.epoch))
+}
+
+/// Whether the node of the last run had to keep the state for this one. One that leaves has to if this run's node was a member then, until
+/// its timeout. If it was gone before this run began, a third node may have had the state, so any fault excuses a loss.
+fn has_waited_for(facts: &Facts<'_>, last: &Run, run: &Run) -> bool {
+    let Some(life) = facts.life(last.instance) else { return false };
+    let gone = life.to.filter(|to| *to <= run.began);
+    let mut calls =
+        facts.history.calls.iter().filter(|call| call.instance == Some(last.instance) && call.called <= run.began);
+    let leave = calls.find_map(|call| match call.command {
+        Command::Leave { timeout } => Some((call.called, call.called + timeout)),
+        _ => None,
+    });
+    let Some((began, deadline)) = leave else { return gone.is_none() };
+    gone.unwrap_or(run.began) < deadline
+        && facts.counts_throughout(last.instance, run.instance, began, began)
+        && (gone.is_none() || life.end == Some(LifeEnd::Left) && !facts.disturbed(began, run.began))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::invariants::testing::Hand;
+
+    /// Goal: a state that is lost in a move, or is too old, is noticed. Method: a child runs on three nodes, one after the other.
+    #[test]
+    fn a_state_is_that_of_the_run_before() {
+        let judge = |inherited: Option<usize>| {
+            let mut hand = Hand::new(3);
+            hand.run("x", 0, 100, 200).run("x", 1, 201, 300).run("x", 2, 301, 0);
+            hand.journal.explain(2, StartReason::Moved { from: "n1".into() });
+            [0, 1].into_iter().for_each(|place| hand.journal.leave(place));
+            inherited.into_iter().for_each(|from| hand.journal.inherit(2, from));
+            states_are_of_the_run_before(&hand.facts(), &hand.journal, |_| true).is_ok()
+        };
+        assert_eq!([Some(1), Some(0), None].map(judge), [true, false, false]);
+    }
+}

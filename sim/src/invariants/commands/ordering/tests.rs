@@ -1,0 +1,115 @@
+//! Hand-made calls, each answered a second after it was made: is there an order that agrees with the answers?
+
+use haulout::proto::{Command, Reply};
+use haulout::{Event, Outcome, TerminateError};
+
+use super::*;
+use crate::invariants::testing::{Hand, scope, spec};
+use crate::{Cluster, Options};
+
+fn is_broken(hand: &Hand, listed: Option<&[&str]>) -> bool {
+    let ids: Vec<_> = listed.unwrap_or_default().iter().map(|id| spec(id)).collect();
+    let ids: BTreeSet<&ChildId> = ids.iter().map(|spec| spec.id()).collect();
+    orders_exist(&hand.facts(), listed.map(|_| &ids)).is_err()
+}
+
+/// Only a node can say where a child runs.
+fn seen_running() -> Reply {
+    let mut cluster = Cluster::new(Options::seeded(1));
+    let node = cluster.add_node("a");
+    let started = cluster.start(node, spec("x"));
+    cluster.wait(started);
+    let request = cluster.wait_until_running(node, "x");
+    cluster.wait(request)
+}
+
+/// A start that found the child there.
+fn find(hand: &mut Hand, node: usize, called: u64) {
+    hand.ask_start(node, "x", called, Some(Reply::Started(Ok(false))));
+}
+
+/// Goal: whoever calls after a terminate was answered finds nothing, wherever; who calls before may find either. Method: a start on
+/// another node after the answer and before it, and the same after a fault.
+#[test]
+fn after_a_terminate_nobody_finds_the_child() {
+    let play = |called: u64, is_cut: bool| {
+        let mut hand = Hand::new(3);
+        hand.start(0, "x", 500).terminate(1, "x", 510);
+        find(&mut hand, 2, called);
+        if is_cut {
+            hand.cut(0, 1, 509, 510);
+        }
+        is_broken(&hand, None)
+    };
+    assert_eq!((play(512, false), play(510, false), play(512, true)), (true, false, false));
+}
+
+/// Goal: plain starts may cross each other, but not a terminate. Method: two nodes start one child; then a third ends it, and it is
+/// listed in the end, or not.
+#[test]
+fn starts_may_cross_and_a_terminate_ends_all() {
+    let mut hand = Hand::new(3);
+    hand.start(0, "x", 500).start(1, "x", 500).start(2, "x", 501);
+    assert!(!is_broken(&hand, Some(&["x"])) && is_broken(&hand, Some(&[])));
+    hand.terminate(2, "x", 510);
+    assert!(is_broken(&hand, Some(&["x"])) && !is_broken(&hand, Some(&[])));
+}
+
+/// Goal: an awaited start is seen by everybody, a plain one need not be. Method: a terminate elsewhere finds nothing after a start
+/// that crossed it, after one, and after an awaited one; a second start elsewhere is new.
+#[test]
+fn an_awaited_start_is_seen_everywhere() {
+    let play = |is_awaited: bool| {
+        let mut hand = Hand::new(3);
+        hand.start(0, "x", 500);
+        if is_awaited {
+            let id = spec("x").id().clone();
+            hand.call(0, 502, Command::WaitUntilRunning { scope: scope(), id }, Some(seen_running()));
+        }
+        hand.start(1, "x", 510);
+        is_broken(&hand, None)
+    };
+    assert_eq!((play(false), play(true)), (false, true));
+}
+
+/// Goal: a child that is told to have ended is gone for everybody. Method: a start finds it after the event, and before.
+#[test]
+fn after_its_end_was_told_nobody_finds_a_child() {
+    let play = |called: u64| {
+        let mut hand = Hand::new(3);
+        let child = spec("x");
+        hand.start(0, "x", 500).run_of(&child, 0, (1, 0), (501, 520), Outcome::Success);
+        hand.tell(0, 525, Event::ChildCompleted { id: child.id().clone(), outcome: Outcome::Success });
+        find(&mut hand, 1, called);
+        is_broken(&hand, None)
+    };
+    assert_eq!((play(524), play(526)), (false, true));
+}
+
+/// Goal: who finds nothing to terminate says what was true. Method: after an awaited end, and while the child is there for all.
+#[test]
+fn not_found_is_an_answer_like_any_other() {
+    let play = |is_ended: bool| {
+        let mut hand = Hand::new(3);
+        hand.start(0, "x", 500);
+        if is_ended {
+            hand.terminate(1, "x", 510);
+        }
+        hand.ask_terminate(2, "x", 520, Some(Reply::Terminated(Err(TerminateError::NotFound))));
+        is_broken(&hand, None)
+    };
+    assert_eq!((play(false), play(true)), (true, false));
+}
+
+/// Goal: a search that gives up says so. Method: more calls than it orders; and twenty starts that cross, of which no order explains
+/// that the child is gone.
+#[test]
+fn a_search_that_gives_up_counts_the_case_as_undecided() {
+    let cases = |starts: usize| {
+        let mut hand = Hand::new(starts);
+        (0..starts).for_each(|node| _ = hand.start(node, "x", 500));
+        orders_exist(&hand.facts(), Some(&BTreeSet::new())).map(|cases| (cases.judged, cases.undecided))
+    };
+    assert!(cases(3).is_err());
+    assert_eq!([cases(20), cases(CALLS_MAX + 1)], [Ok((0, 1)), Ok((0, 1))]);
+}

@@ -1,0 +1,59 @@
+//! Start-up children follow the lists of the members.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use haulout::proto::Command;
+use haulout::{ChildId, Restart, Spec};
+
+use crate::checker::verdict::Violation;
+use crate::invariants::command_index::{by_child, startup_specs};
+use crate::invariants::{Cases, Checked, Evidence};
+
+/// Longer than all members have to tell one list before it is followed, with every turn to look at it.
+pub(crate) const FOLLOWED_WITHIN: Duration = Duration::from_secs(10);
+
+type List<'a> = BTreeMap<&'a ChildId, &'a Spec>;
+
+/// What each of the nodes that must have converged lists.
+fn lists<'a>(evidence: &Evidence<'a>) -> Vec<List<'a>> {
+    let view = evidence.view;
+    let present: BTreeSet<_> = evidence.core.iter().filter_map(|node| view.cluster.instance(*node)).collect();
+    let joined = view.history.calls.iter().filter(|call| call.instance.is_some_and(|one| present.contains(&one)));
+    let setups = joined.filter_map(|call| match &call.command {
+        Command::JoinScope(setup) if haulout::proto::ScopeId::of(&setup.name) == view.scope => Some(setup),
+        _ => None,
+    });
+    setups.map(|setup| setup.children.iter().map(|child| (child.id(), child.spec())).collect()).collect()
+}
+
+pub(in crate::invariants) fn lists_are_followed(evidence: &Evidence<'_>) -> Checked {
+    let Some(converged) = evidence.converged else { return Ok(Cases::default()) };
+    let (view, now) = (evidence.view, evidence.view.cluster.now());
+    let lives = &view.history.lives;
+    let last_change = lives.iter().map(|life| life.to.unwrap_or(life.from)).max();
+    let (lists, calls, ever) = (lists(evidence), by_child(&view.history), startup_specs(&view.history));
+    if view.cluster.has_first_release() || last_change.is_some_and(|at| now.since(at) < FOLLOWED_WITHIN) {
+        return Ok(Cases::excused(ever.len()));
+    }
+    let listing: BTreeSet<&ChildId> = converged.iter().map(|child| &child.id).collect();
+    let is_users = |id: &ChildId| calls.contains_key(id);
+    let mut cases = Cases::default();
+    ever.keys().for_each(|id| _ = cases.judges(is_users(id)));
+    let broken =
+        |id: &ChildId, what: &str| Err(Violation::safety("lists-are-followed", now, format!("{id} {what}")).of(id));
+    for (id, spec) in lists.iter().flatten() {
+        if !listing.contains(id) && !is_users(id) && spec.restart == Restart::Permanent {
+            return broken(id, "is listed by a member and does not run");
+        }
+    }
+    let Some(first) = lists.first().filter(|first| lists.iter().all(|list| list == *first)) else { return Ok(cases) };
+    for id in ever.keys().filter(|id| listing.contains(**id) && !is_users(id)) {
+        let Some(listed) = first.get(*id) else { return broken(id, "runs, and no member lists it any more") };
+        let mut runs = view.journal.alive().filter(|run| evidence.core.contains(&run.node) && run.id == **id);
+        if runs.any(|run| *run.spec != **listed) {
+            return broken(id, "runs with another spec than every member lists");
+        }
+    }
+    Ok(cases)
+}

@@ -1,0 +1,222 @@
+//! Entering the cluster: whoever is not let in runs nothing, and begins no cluster beside the one that there is.
+
+use std::cell::LazyCell;
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use haulout::proto::{Command, Time};
+use haulout::{Event, Standing};
+
+use crate::NodeIdx;
+use crate::checker::history::Life;
+use crate::checker::scope_view::View;
+use crate::checker::verdict::Violation;
+use crate::invariants::facts::Facts;
+use crate::invariants::{Cases, Checked, Evidence};
+
+/// How long an answer of a seed may take. A lonely node asks every second; a question to a machine without power is given up after
+/// five, and a late name service costs some more.
+const ANSWERED_WITHIN: Duration = Duration::from_secs(10);
+
+pub(in crate::invariants) fn runs_are_on_those_who_joined(evidence: &Evidence<'_>) -> Checked {
+    let view = evidence.view;
+    let facts = LazyCell::new(|| Facts::of(view, evidence.bounds));
+    let mut judged = BTreeSet::new();
+    // The first run of each life shows whether it may have any.
+    let runs =
+        view.cluster.journal().runs().iter().filter(|run| run.scope == view.scope && judged.insert(run.instance));
+    for run in runs {
+        let Some(life) = view.cluster.history().lives.iter().find(|life| life.instance == run.instance) else {
+            continue;
+        };
+        if let Some(why) = may_run_nothing(view, &facts, life, run.began) {
+            let detail = format!("{} ran on {}, {why}", run.id, view.cluster.name(run.node));
+            return Err(Violation::safety("runs-where-joined", run.began, detail).on(run.node).of(&run.id));
+        }
+    }
+    strangers_are_no_members(view)?;
+    Ok(Cases::judged(judged.len()))
+}
+
+/// Why nothing may run on a node then, in words.
+fn may_run_nothing<'a>(
+    view: &View<'a>,
+    facts: &LazyCell<Facts<'a>, impl FnOnce() -> Facts<'a>>,
+    life: &Life,
+    at: Time,
+) -> Option<String> {
+    let (cluster, node) = (view.cluster, life.node);
+    let is_stranger = cluster.is_stranger(node);
+    if !is_stranger && !cluster.takes_part(node, view.scope) {
+        return Some("which takes no part".into());
+    }
+    let Some(entered) = life.entered.filter(|entered| *entered <= at) else {
+        return Some("which had not been let in".into());
+    };
+    // Whoever gave up too early, and then joined before anything ran on it, has done no harm.
+    let is_alone = || {
+        let told = cluster.events(node).iter().filter(|(when, ..)| (entered..=at).contains(when));
+        let mut standing = told.filter_map(|(when, _, event)| match event {
+            Event::Standing(standing) => Some((*when, standing)),
+            _ => None,
+        });
+        let began_alone = standing.clone().any(|told| told == (entered, &Standing::Alone));
+        began_alone && !standing.any(|(_, standing)| *standing == Standing::Member)
+    };
+    if is_stranger || is_alone() {
+        let seed = passed_over(view, facts, life, entered)?;
+        return Some(format!("which began a cluster of its own though it could ask {}", cluster.name(seed)));
+    }
+    let holder = namesake(view, facts, life, entered)?;
+    Some(format!("which was let in under the name of a member that was there ({})", cluster.addr(holder)))
+}
+
+/// A seed that a node could have asked, all the time before it began a cluster of its own, and that belonged to one.
+fn passed_over<'a>(
+    view: &View<'a>,
+    facts: &LazyCell<Facts<'a>, impl FnOnce() -> Facts<'a>>,
+    life: &Life,
+    entered: Time,
+) -> Option<NodeIdx> {
+    let from = life.from.max(entered - ANSWERED_WITHIN);
+    let is_seed = |other: &&Life| other.node.0 < view.cluster.options().seed_nodes && other.node != life.node;
+    let mut seeds =
+        view.cluster.history().lives.iter().filter(is_seed).filter(|seed| belongs(view, seed, from, entered));
+    let seed = seeds.find(|seed| !facts.are_apart([life.node, seed.node], from, entered))?;
+    Some(seed.node)
+}
+
+/// A member of the same name that all others had known for long when this node was let in, while nothing went wrong anywhere.
+fn namesake<'a>(
+    view: &View<'a>,
+    facts: &LazyCell<Facts<'a>, impl FnOnce() -> Facts<'a>>,
+    life: &Life,
+    entered: Time,
+) -> Option<NodeIdx> {
+    let cluster = view.cluster;
+    let is_other = |other: &&Life| {
+        let shares_name = other.node != life.node && cluster.name(other.node) == cluster.name(life.node);
+        shares_name && cluster.addr(other.node) != cluster.addr(life.node)
+    };
+    let mut others = cluster.history().lives.iter().filter(is_other);
+    let holder = others.find(|other| {
+        let since = life.from - facts.bounds.reach;
+        belongs(view, other, since, entered) && !facts.disturbed(since, entered)
+    })?;
+    Some(holder.node)
+}
+
+/// Whether a life belonged to a cluster all this time, and was not about to leave it.
+fn belongs(view: &View<'_>, life: &Life, from: Time, to: Time) -> bool {
+    let is_told_to_leave = || {
+        let mut calls = view.cluster.history().calls.iter().filter(|call| call.instance == Some(life.instance));
+        calls.any(|call| matches!(call.command, Command::Leave { .. }) && call.called <= to)
+    };
+    life.entered.is_some_and(|entered| entered <= from) && life.to.is_none_or(|end| end > to) && !is_told_to_leave()
+}
+
+/// Nobody takes a node for a member that can never be let in.
+fn strangers_are_no_members(view: &View<'_>) -> Result<(), Violation> {
+    let cluster = view.cluster;
+    let (strangers, nodes): (Vec<NodeIdx>, Vec<NodeIdx>) = cluster.nodes().partition(|&node| cluster.is_stranger(node));
+    let lives = cluster.history().lives.iter().filter(|life| strangers.contains(&life.node));
+    let lives: Vec<&Life> = lives.collect();
+    if lives.is_empty() {
+        return Ok(());
+    }
+    for (node, (_, at, event)) in nodes.into_iter().flat_map(|node| view.events(node).map(move |told| (node, told))) {
+        let Event::MemberUp(member) = event else { continue };
+        if lives.iter().any(|life| life.instance == member.instance) {
+            let detail = format!("{} was taken for a member, and can't be let in", member.name);
+            return Err(Violation::safety("runs-where-joined", at, detail).on(node));
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use haulout::proto::{Rule, Rules};
+    use haulout::{ChildSpec, Config, Key, Security};
+
+    use crate::cluster::{Cluster, Firewall, NameService, NodeOptions, Options, Surroundings};
+    use crate::invariants::check_safety;
+
+    use super::*;
+
+    const SEAL: &str = "seal";
+
+    fn ring(byte: u8) -> Security {
+        Security::Keyring { keys: vec![Key::new([byte; 32])], file: None, env: None }
+    }
+
+    /// Two members and a newcomer that starts a child with them. What is wrong with it, and which rules are missing, the caller
+    /// says; then half a minute passes, and more.
+    fn judged(
+        sabotage: Rules,
+        spoil: impl FnOnce(&mut NodeOptions, &mut Surroundings),
+    ) -> (Cluster, Result<(), Violation>) {
+        let config = Config { security: ring(7), ..Config::default() };
+        let mut cluster = Cluster::new(Options { config, sabotage, ..Options::seeded(1) });
+        for name in ["a", "b"] {
+            cluster.add_node(name);
+        }
+        cluster.converge(Duration::from_secs(30));
+        let children = vec![ChildSpec::raw(SEAL, "kind", Vec::new()).expect("a spec")];
+        let mut options = NodeOptions { children, ..cluster.node_options() };
+        let mut around = Surroundings::default();
+        spoil(&mut options, &mut around);
+        cluster.add_node_within(around, "c", options);
+        cluster.run_for(Duration::from_secs(45));
+        let verdict = check_safety(&cluster);
+        (cluster, verdict)
+    }
+
+    fn broken(sabotage: Rules, spoil: impl FnOnce(&mut NodeOptions, &mut Surroundings)) -> String {
+        let violation = judged(sabotage, spoil).1.expect_err("it was not kept out");
+        assert_eq!(violation.invariant, "runs-where-joined");
+        violation.detail
+    }
+
+    /// Goal: whoever does not fit in and runs a child all the same is noticed. Method: the rule that keeps it from that is taken
+    /// out, for each thing that can be wrong with a node.
+    #[test]
+    fn a_node_that_is_kept_out_may_run_nothing() {
+        let wrongs: [fn(&mut NodeOptions, &mut Surroundings); 3] = [
+            |options, _| options.config.cluster = "another".into(),
+            |options, _| options.config.security = ring(9),
+            |_, around| around.firewall.outgoing = true,
+        ];
+        for wrong in wrongs {
+            judged(Rules::default(), wrong).1.expect("it runs nothing");
+            let detail = broken(Rules::without(Rule::ShutOutWaits), wrong);
+            assert!(
+                detail.starts_with("seal ran on c, which began a cluster of its own though it could ask a"),
+                "{detail}"
+            );
+        }
+    }
+
+    /// Goal: whoever can't be let in is no member for anybody. Method: as above.
+    #[test]
+    fn a_node_that_nobody_hears_is_no_member() {
+        let rules = Rules::without(Rule::DatagramsBeforeJoin).and(Rule::DiallersAreHeard);
+        let detail = broken(rules, |options, around| {
+            options.children.clear();
+            around.firewall = Firewall { outgoing: true, incoming: true, ..Firewall::default() };
+        });
+        assert!(detail.contains("was taken for a member"), "{detail}");
+    }
+
+    /// Goal: a node that has looked for its seeds for half a minute in vain rightly begins a cluster of its own. Method: the name
+    /// service knows none of them for longer.
+    #[test]
+    fn whoever_is_not_told_of_a_seed_may_begin_alone() {
+        let missing_until = Time::ZERO + Duration::from_secs(600);
+        let names = NameService { missing_until, ..NameService::default() };
+        let (cluster, verdict) = judged(Rules::default(), |_, around| around.names = names);
+        verdict.expect("it could ask nobody");
+        let mut runs = cluster.journal().runs().iter();
+        assert!(runs.any(|run| run.id.to_string() == SEAL), "it runs its child");
+    }
+}

@@ -1,0 +1,125 @@
+//! Healing: once faults are over, all that should agree does, every child runs exactly once, and nothing is pending.
+
+use std::collections::BTreeSet;
+
+use haulout::MemberInfo;
+use haulout::proto::{Command, InstanceId, Time};
+
+use crate::NodeIdx;
+use crate::checker::convergence::Pending;
+use crate::checker::history::{Call, History};
+use crate::checker::journal::Journal;
+use crate::checker::time_bounds::Bounds;
+use crate::checker::verdict::Violation;
+use crate::invariants::{Cases, Checked, Evidence};
+
+pub(in crate::invariants) fn members_agree(evidence: &Evidence<'_>) -> Checked {
+    if_converged("members-agree", evidence, |evidence| {
+        evidence.view.cluster.members_agree(evidence.core, evidence.view.scope)
+    })
+}
+
+pub(in crate::invariants) fn states_agree(evidence: &Evidence<'_>) -> Checked {
+    if_converged("states-agree", evidence, |evidence| {
+        evidence.view.cluster.roots_agree(evidence.core, evidence.view.scope)
+    })
+}
+
+pub(in crate::invariants) fn runs_once(evidence: &Evidence<'_>) -> Checked {
+    let listed = evidence.converged.unwrap_or_default();
+    let scope = evidence.view.scope;
+    if_converged("runs-once", evidence, |evidence| evidence.view.cluster.runs_agree(evidence.core, scope, listed))
+}
+
+fn if_converged(
+    name: &'static str,
+    evidence: &Evidence<'_>,
+    check: impl Fn(&Evidence<'_>) -> Result<(), Pending>,
+) -> Checked {
+    if evidence.converged.is_none() {
+        return Ok(Cases::default());
+    }
+    check(evidence).map_err(|pending| Violation::liveness(name, evidence.view.cluster.now(), pending.to_string()))?;
+    Ok(Cases::judged(evidence.core.len()))
+}
+
+pub(in crate::invariants) fn nothing_pending(evidence: &Evidence<'_>) -> Checked {
+    let cluster = evidence.view.cluster;
+    let busy = |node: &crate::NodeIdx| cluster.node(*node).is_some_and(|node| !node.is_quiet());
+    match evidence.core.iter().find(|node| evidence.converged.is_some() && busy(node)) {
+        Some(&node) => {
+            let detail = format!("{} waits for something", cluster.name(node));
+            Err(Violation::liveness("nothing-pending", cluster.now(), detail).on(node))
+        }
+        None => Ok(Cases::judged(evidence.converged.map_or(0, |_| evidence.core.len()))),
+    }
+}
+
+pub(in crate::invariants) fn audit_finds_nothing(evidence: &Evidence<'_>) -> Checked {
+    let cluster = evidence.view.cluster;
+    match cluster.nodes().find(|&node| cluster.stats(node).audit_repairs > 0) {
+        Some(node) => {
+            let detail = format!("the audit put {} children right", cluster.stats(node).audit_repairs);
+            Err(Violation::safety("audit-finds-nothing", cluster.now(), detail).on(node))
+        }
+        None => Ok(Cases::judged(cluster.total_stats().audited as usize)),
+    }
+}
+
+pub(in crate::invariants) fn calls_are_answered(evidence: &Evidence<'_>) -> Checked {
+    if evidence.converged.is_none() {
+        return Ok(Cases::default());
+    }
+    match unanswered(&evidence.view.history).find(|call| !is_stranded(evidence, call.node)) {
+        Some(call) => {
+            let detail = format!("{:?} was never answered", call.command);
+            Err(Violation::liveness("calls-are-answered", call.called, detail).on(call.node))
+        }
+        None => {
+            let history = &evidence.view.history;
+            let mut cases = Cases::judged(history.calls.iter().filter(|call| call.answer.is_some()).count());
+            cases += Cases::excused(unanswered(history).count());
+            Ok(cases)
+        }
+    }
+}
+
+/// Whether a node was cut off for good before it had settled: it waits for those that it knows, and its callers with it.
+fn is_stranded(evidence: &Evidence<'_>, node: NodeIdx) -> bool {
+    let (cluster, scope) = (evidence.view.cluster, evidence.view.scope);
+    let has_settled = |member: &MemberInfo| *member.name == *cluster.name(node) && member.settled;
+    !evidence.core.contains(&node) && !cluster.members_in(node, scope).iter().any(has_settled)
+}
+
+/// Calls whose node still lives, but which nobody has answered.
+pub fn unanswered(history: &History) -> impl Iterator<Item = &Call> {
+    let alive: BTreeSet<InstanceId> =
+        history.lives.iter().filter(|life| life.to.is_none()).map(|life| life.instance).collect();
+    history.calls.iter().filter(move |call| {
+        let waits = call.answer.is_none() && !call.cancelled && call.instance.is_some_and(|at| alive.contains(&at));
+        waits && !matches!(call.command, Command::WaitUntilRunning { .. })
+    })
+}
+
+pub(in crate::invariants) fn rests(evidence: &Evidence<'_>) -> Checked {
+    match evidence.converged {
+        Some(_) => nothing_stirs(&evidence.view.journal, evidence.core, evidence.bounds, evidence.view.cluster.now()),
+        None => Ok(Cases::default()),
+    }
+}
+
+/// Whoever stays cut off goes on finding out who is gone.
+fn nothing_stirs(journal: &Journal, core: &[NodeIdx], bounds: &Bounds, now: Time) -> Checked {
+    let since = now - bounds.rest;
+    for run in journal.runs().iter().filter(|run| core.contains(&run.node)) {
+        let stirs = [("began", Some(run.began)), ("ended", run.ended)];
+        if let Some((what, at)) = stirs.into_iter().find_map(|(what, at)| Some((what, at.filter(|at| *at > since)?))) {
+            let detail = format!("{} {what} in a converged cluster", run.id);
+            return Err(Violation::liveness("rests", at, detail).on(run.node).of(&run.id));
+        }
+    }
+    Ok(Cases::judged(journal.alive().filter(|run| core.contains(&run.node)).count()))
+}
+
+#[cfg(test)]
+mod tests;

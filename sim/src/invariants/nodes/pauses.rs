@@ -1,0 +1,118 @@
+//! After a pause: whoever was given up meanwhile does not go on with what others run.
+
+use std::time::Duration;
+
+use haulout::proto::Time;
+use haulout::{Event, Restart};
+
+use crate::base::trace::At;
+use crate::checker::history::{Fault, FaultKind};
+use crate::checker::journal::Run;
+use crate::checker::verdict::Violation;
+use crate::invariants::facts::{Facts, Told};
+use crate::invariants::{Cases, Checked, Evidence};
+
+/// What is heard later may be due to something else than the pause.
+const HEARD_WITHIN: Duration = Duration::from_secs(1);
+
+pub(in crate::invariants) fn stale_runs_stop(evidence: &Evidence<'_>) -> Checked {
+    are_stopped(&Facts::of(evidence.view, evidence.bounds))
+}
+
+fn are_stopped(facts: &Facts<'_>) -> Checked {
+    let mut cases = Cases::default();
+    let runs = facts.journal.runs();
+    let heard: Vec<_> =
+        facts.history.faults.iter().filter_map(|fault| Some((fault, heard_after(facts, fault)?))).collect();
+    if heard.is_empty() {
+        return Ok(Cases::default());
+    }
+    for overlap in facts.journal.overlaps() {
+        let pair = [&runs[overlap.runs.0], &runs[overlap.runs.1]];
+        for [stale, other] in [pair, [pair[1], pair[0]]] {
+            let mut overlapped = heard.iter().filter(|(_, told)| told.by == stale.instance && overlap.from < told.at);
+            let goes_on = overlapped.find(|(pause, told)| {
+                overlap.to.is_none_or(|to| to >= told.at)
+                    && cases.judges(!is_taken_over(facts, stale, other, pause, told.at))
+                    && stale.ended.is_none_or(|ended| ended > told.at)
+                    && !is_told_by(stale, told.at)
+            });
+            if let Some((_, told)) = goes_on {
+                let detail = format!(
+                    "{} ran on {} too when {} heard that it had been given up, at {}, and went on there",
+                    stale.id,
+                    facts.name(other.node),
+                    facts.name(stale.node),
+                    At(told.at)
+                );
+                return Err(Violation::safety("stale-runs-stop", told.at, detail).on(stale.node).of(&stale.id));
+            }
+        }
+    }
+    Ok(cases)
+}
+
+/// When a node heard first, after a pause that it must have noticed, that it had been given up.
+fn heard_after<'a>(facts: &Facts<'a>, pause: &Fault) -> Option<Told<'a>> {
+    let (FaultKind::Paused(node), Some(end)) = (pause.kind, pause.to) else { return None };
+    let is_noticed = end.since(pause.from) >= facts.bounds.permission * 2;
+    let mut told = facts.told.iter().filter(|told| told.node == node && told.at >= end);
+    let first = told.find(|told| *told.event == Event::Rejoined)?;
+    (is_noticed && first.at.since(end) <= HEARD_WITHIN).then_some(*first)
+}
+
+/// Whether a run from before the pause had a rival at this time, on a member of which its node knew that it may own children.
+fn is_taken_over(facts: &Facts<'_>, stale: &Run, other: &Run, pause: &Fault, at: Time) -> bool {
+    let is_known = facts.view(stale.instance, other.instance, at) == Some(true)
+        && facts
+            .life(other.instance)
+            .is_some_and(|life| life.from + facts.bounds.settling + HEARD_WITHIN <= pause.from);
+    // A member that settled while it was cut off may not own anything yet, as far as this node knows.
+    let before = pause.from - Duration::from_nanos(1);
+    let has_met = || !facts.are_apart([stale.node, other.node], pause.from - HEARD_WITHIN, before);
+    stale.began < pause.from
+        && other.ended.is_none_or(|ended| ended > at)
+        && is_known
+        && stale.spec == other.spec
+        && stale.spec.restart != Restart::Temporary
+        && has_met()
+}
+
+fn is_told_by(run: &Run, at: Time) -> bool {
+    run.signalled.is_some_and(|signalled| signalled <= at)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::NodeIdx;
+    use crate::invariants::testing::{Hand, at, spec};
+    use haulout::Outcome;
+
+    /// Goal: a run that goes on is found, and nothing else is. Method: node 0 stands still, node 1 takes over; the stale run is told to
+    /// stop in time, too late, or need not be.
+    #[test]
+    fn a_run_that_goes_on_after_its_node_was_given_up_is_found() {
+        let judge = |restart, stale_until: u64, change: &dyn Fn(&mut Hand)| {
+            let mut hand = Hand::new(2);
+            let child = spec("x").restart(restart);
+            hand.up(0, 1, 1);
+            hand.run_of(&child, 0, (1, 0), (50, stale_until), Outcome::Stopped);
+            hand.run_of(&child, 1, (1, 0), (110, 0), Outcome::Stopped);
+            hand.fault(FaultKind::Paused(NodeIdx(0)), 100, 120);
+            change(&mut hand);
+            are_stopped(&hand.facts())
+        };
+        let told = |second| {
+            move |hand: &mut Hand| {
+                hand.tell(0, second, Event::Rejoined);
+            }
+        };
+        let goes_on = judge(Restart::Permanent, 130, &told(121)).expect_err("it goes on for nine seconds");
+        assert_eq!(goes_on.at, at(121));
+        assert!(judge(Restart::Permanent, 121, &told(121)).is_ok(), "it is told to stop in that moment");
+        assert!(judge(Restart::Temporary, 130, &told(121)).is_ok(), "it would be gone");
+        assert!(judge(Restart::Permanent, 130, &|_| {}).is_ok(), "nobody has told the node");
+        assert!(judge(Restart::Permanent, 130, &told(125)).is_ok(), "that is another matter");
+    }
+}

@@ -1,0 +1,81 @@
+//! Users who go from node to node with one child, each call made after the answer to the one before: what a load balancer makes
+//! of a client that starts, changes and terminates something.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use haulout::ChildId;
+use haulout::proto::{Command, Reply, ScopeId};
+
+use crate::Request;
+use crate::base::random::Random;
+use crate::cluster::Cluster;
+use crate::scenario::{Act, SpecPlan};
+
+/// Who waits longer for a child to run goes on without.
+const PATIENCE: Duration = Duration::from_secs(10);
+/// How soon a user sees an answer: sooner than a message takes.
+const SEEN_WITHIN: Duration = Duration::from_micros(20);
+
+/// The users of all events.
+#[derive(Default)]
+pub(super) struct Errands {
+    users: BTreeMap<(usize, usize), User>,
+}
+
+/// One user.
+#[derive(Default)]
+struct User {
+    made: usize,
+    /// The call whose answer it waits for, and whether it is to see the child run next.
+    waits: Option<(Request, bool)>,
+}
+
+impl Errands {
+    /// Lets a user go on if its call was answered. Says when to look again; `None` when it is done.
+    pub(super) fn go_on(
+        &mut self,
+        cluster: &mut Cluster,
+        scope: ScopeId,
+        act: &Act,
+        (number, user): (usize, usize),
+    ) -> Option<Duration> {
+        let Act::Errands { id, on, count, spec, .. } = act else { return None };
+        let state = self.users.entry((number, user)).or_default();
+        if let Some((request, awaits_run)) = state.waits {
+            let waited = cluster.now().since(cluster.call_of(request).called);
+            let node = cluster.call_of(request).node;
+            match cluster.reply(request) {
+                // Looks come the later the longer it takes, or they would cost more than all else.
+                None if waited < PATIENCE => return Some(SEEN_WITHIN.max(waited / 8)),
+                None => cluster.cancel(request),
+                Some(Reply::Started(Ok(_))) if awaits_run => {
+                    let id = ChildId::new(id).ok()?;
+                    state.waits = Some((cluster.send(node, Command::WaitUntilRunning { scope, id }), false));
+                    return Some(SEEN_WITHIN);
+                }
+                Some(_) => {}
+            }
+        }
+        if state.made >= *count {
+            return None;
+        }
+        let mut random = Random::numbered(cluster.options().seed, id, (user * count + state.made) as u64);
+        let node = random.pick(on).and_then(|name| cluster.named(name))?;
+        let (command, awaits_run) = command(scope, id, spec, &mut random)?;
+        state.made += 1;
+        state.waits = Some((cluster.send(node, command), awaits_run));
+        Some(SEEN_WITHIN)
+    }
+}
+
+/// What a user asks for next, and whether it then waits until the child runs.
+fn command(scope: ScopeId, id: &str, plan: &SpecPlan, random: &mut Random) -> Option<(Command, bool)> {
+    let variant = SpecPlan { args: random.below(2).to_string(), ..plan.clone() };
+    let spec = variant.spec(id).ok()?;
+    Some(match random.below(10) {
+        0..4 => (Command::Terminate { scope, id: ChildId::new(id).ok()?, replicated: 0 }, false),
+        4..6 => (Command::Update { scope, spec, replicated: 0 }, false),
+        nth => (Command::Start { scope, spec, replicated: 0 }, nth < 8),
+    })
+}
