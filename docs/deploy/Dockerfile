@@ -6,5 +6,5 @@ RUN cargo build --release --example jobs
 
 FROM debian:trixie-slim
 COPY --from=build /haulout/target/release/examples/jobs /usr/local/bin/jobs
-# Without a shell in between, which would keep the signal to terminate for itself.
+# Exec form, because a shell would not forward SIGTERM.
 ENTRYPOINT ["/usr/local/bin/jobs"]

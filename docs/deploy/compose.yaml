@@ -8,7 +8,7 @@ services:
     deploy:
       replicas: 3
     restart: unless-stopped
-    # Longer than leave_timeout (10 s by default), and what the last jobs then take to stop.
+    # Must exceed leave_timeout (10 s by default) plus the time that the remaining jobs take to stop.
     stop_grace_period: 30s
     environment:
       HAULOUT_BIND: 0.0.0.0:7946

@@ -1,4 +1,4 @@
-# Pods that are all alike. Needs service.yaml.
+# Interchangeable pods. Needs service.yaml.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -8,7 +8,7 @@ spec:
   strategy:
     rollingUpdate:
       maxSurge: 1
-      maxUnavailable: 0 # no pod goes before the cluster has let its successor in
+      maxUnavailable: 0 # no pod stops before its replacement has joined the cluster
   selector:
     matchLabels:
       app: jobs
@@ -17,7 +17,7 @@ spec:
       labels:
         app: jobs
     spec:
-      # Longer than HAULOUT_LEAVE_TIMEOUT, and what the last jobs then take to stop.
+      # Must exceed HAULOUT_LEAVE_TIMEOUT plus the time that the remaining jobs take to stop.
       terminationGracePeriodSeconds: 30
       securityContext:
         runAsNonRoot: true
@@ -36,11 +36,11 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.name
-            - name: JOBS_VERSION # another one with every deployment, so that each job moves once
+            - name: JOBS_VERSION # changes with every rollout, so that each job moves once
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.labels['pod-template-hash']
-            - name: HAULOUT_BIND # also 127.0.0.1, which kubectl port-forward dials
+            - name: HAULOUT_BIND # includes 127.0.0.1, which kubectl port-forward connects to
               value: 0.0.0.0:7946
             - name: HAULOUT_ADVERTISE
               value: $(POD_IP):7946
@@ -59,12 +59,12 @@ spec:
               protocol: UDP
             - name: probes
               containerPort: 8080
-          readinessProbe: # the cluster has let the node in
+          readinessProbe: # the cluster has admitted the node
             httpGet:
               path: /ready
               port: probes
             periodSeconds: 2
-          livenessProbe: # its protocol loop turns; nothing else
+          livenessProbe: # checks only that the protocol loop is running
             httpGet:
               path: /live
               port: probes

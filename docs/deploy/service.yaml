@@ -1,11 +1,11 @@
-# How pods find each other, and how many may be evicted at once. For both deployment.yaml and statefulset.yaml.
+# Pod discovery and the disruption budget, for both deployment.yaml and statefulset.yaml.
 apiVersion: v1
 kind: Service
 metadata:
   name: jobs
 spec:
-  clusterIP: None # headless: the name stands for the addresses of all pods
-  publishNotReadyAddresses: true # pods become ready by finding each other, so they must be found before
+  clusterIP: None # headless: the name resolves to the addresses of all pods
+  publishNotReadyAddresses: true # pods become ready by finding each other, so DNS must list them before that
   selector:
     app: jobs
   ports:
@@ -21,7 +21,7 @@ kind: PodDisruptionBudget
 metadata:
   name: jobs
 spec:
-  maxUnavailable: 1 # what was started at run time is lost if all pods are gone at once
+  maxUnavailable: 1 # children started at run time are lost if all pods stop at once
   unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels:

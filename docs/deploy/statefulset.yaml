@@ -1,4 +1,4 @@
-# Pods that keep their names, and so their jobs. Needs service.yaml.
+# Pods with stable names, which get their jobs back after a restart. Needs service.yaml.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -6,7 +6,7 @@ metadata:
 spec:
   replicas: 3
   serviceName: jobs
-  podManagementPolicy: Parallel # all start at once, since the first job waits for the second pod
+  podManagementPolicy: Parallel # no job starts before the second pod has joined
   selector:
     matchLabels:
       app: jobs
@@ -15,7 +15,7 @@ spec:
       labels:
         app: jobs
     spec:
-      # Longer than HAULOUT_LEAVE_TIMEOUT, and what the last jobs then take to stop.
+      # Must exceed HAULOUT_LEAVE_TIMEOUT plus the time that the remaining jobs take to stop.
       terminationGracePeriodSeconds: 30
       securityContext:
         runAsNonRoot: true
@@ -34,11 +34,11 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.name
-            - name: JOBS_VERSION # another one with every deployment, so that each job moves once
+            - name: JOBS_VERSION # changes with every rollout, so that each job moves once
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.labels['controller-revision-hash']
-            - name: HAULOUT_BIND # also 127.0.0.1, which kubectl port-forward dials
+            - name: HAULOUT_BIND # includes 127.0.0.1, which kubectl port-forward connects to
               value: 0.0.0.0:7946
             - name: HAULOUT_ADVERTISE
               value: $(POD_IP):7946
@@ -57,12 +57,12 @@ spec:
               protocol: UDP
             - name: probes
               containerPort: 8080
-          readinessProbe: # the cluster has let the node in
+          readinessProbe: # the cluster has admitted the node
             httpGet:
               path: /ready
               port: probes
             periodSeconds: 2
-          livenessProbe: # its protocol loop turns; nothing else
+          livenessProbe: # checks only that the protocol loop is running
             httpGet:
               path: /live
               port: probes
