@@ -40,6 +40,7 @@ step_not_linux() {
 step_package() {
   local unpacked
   unpacked=$(mktemp -d)
+  rm -f target/package/haulout-[0-9]*.crate # one of an earlier version would match below
   cargo package -p haulout -p haulout-sim --allow-dirty --no-verify
   # The files in it are as old as any, and cargo would take what it built of an earlier package for theirs.
   tar -xmf target/package/haulout-[0-9]*.crate -C "$unpacked" --strip-components 1
