@@ -36,7 +36,7 @@ step_docs() {
 }
 
 step_test() {
-  # Built first, so that the time limit is that of the run.
+  # Build first, so that the timeout covers only the run.
   cargo test --workspace --no-run
   from_readme cargo test --workspace
 }
@@ -67,28 +67,28 @@ step_example() {
   from_readme cargo run --example service_monitor
 }
 
-# Builds the simulator's program along with the tests.
+# Builds the simulator binary along with the tests.
 build_simulator() {
   RUSTC_WRAPPER=$PWD/.ci/plain-tests cargo test --profile simulation -p haulout-sim --test virtual_time --no-run
 }
 
 simulate() {
-  # Prints the verdict, or everything if the command fails.
+  # Prints the verdict, or the whole output if the command fails.
   local output status=0
   output=$(timeout 600 target/simulation/haulout-sim "$@" 2>&1) || status=$?
   if ((status)); then fail "haulout-sim $* with exit code $status"$'\n'"$output"; fi
   printf '+ haulout-sim %s\n%s\n' "$*" "$(tail -n 1 <<<"$output")"
 }
 
-# Runs a command that the README promises, as the README spells it.
+# Runs a command, after checking that the README contains it verbatim.
 from_readme() {
-  grep -qF -- "$*" README.md || fail "README.md does not name the command: $*"
+  grep -qF -- "$*" README.md || fail "README.md does not contain the command: $*"
   echo "+ $*"
   timeout 1200 "$@"
 }
 
-# The comparison with peers and the fuzz targets are workspaces of their own, whose lock files go out of date with this
-# one's dependencies.
+# The peer comparison and the fuzz targets are separate workspaces. Their lock files go stale when this workspace's dependencies
+# change.
 lock_files() {
   cargo fetch --locked
   cargo fetch --locked --manifest-path benches/peers/Cargo.toml
@@ -101,15 +101,15 @@ no_tokio() {
   if grep '^tokio' <<<"$tree"; then fail "tokio is in the tree without the feature 'runtime'"; fi
 }
 
-# Dependencies, by what they declare. For our own code clippy's incompatible_msrv reads rust-version and refuses newer parts of the
-# standard library, but not newer syntax: that takes the step `toolchain`.
+# Checks the minimum Rust version that each dependency declares. For our own code, clippy's incompatible_msrv rejects newer parts of
+# the standard library but not newer syntax. The `toolchain` step covers that.
 minimum_rust() {
   local ours newest
   ours=$(rust_version)
   [[ $ours ]] || fail "Cargo.toml states no rust-version"
   newest=$(cargo metadata --locked --format-version 1 | grep -o '"rust_version":"[^"]*"' | cut -d '"' -f 4 |
     sed -E 's/^([0-9]+\.[0-9]+)\.0$/\1/' | sort -V | tail -n 1)
-  echo "stated: $ours, newest that a dependency asks for: $newest"
+  echo "stated: $ours, newest required by a dependency: $newest"
   [[ $(printf '%s\n' "$ours" "$newest" | sort -V | tail -n 1) == "$ours" ]] || fail "a dependency needs Rust $newest"
 }
 
@@ -117,10 +117,10 @@ rust_version() {
   sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml | head -n 1
 }
 
-# The part of cargo-deny's work that needs no cargo-deny, by the list in deny.toml.
+# Checks sources, and licences against the list in deny.toml, without needing cargo-deny.
 licences_and_sources() {
   if grep '^source = ' Cargo.lock | grep -vF '"registry+https://github.com/rust-lang/crates.io-index"'; then
-    fail "a dependency comes from elsewhere than crates.io"
+    fail "a dependency does not come from crates.io"
   fi
   local tree crate licence
   tree=$(cargo tree --workspace --all-features --target all --prefix none --no-dedupe --format '{p}|{l}' |
@@ -128,10 +128,10 @@ licences_and_sources() {
   while IFS='|' read -r crate licence; do
     licence_is_allowed "${crate%% *}" "$licence" || fail "${crate%% *} is under '$licence', which deny.toml does not allow"
   done <<<"$tree"
-  wc -l <<<"$tree" | sed 's/$/ packages looked at/'
+  wc -l <<<"$tree" | sed 's/$/ packages checked/'
 }
 
-# Every part joined by AND must offer something allowed. Reads '(A OR B) AND C'; other nestings are refused too readily.
+# Every part joined by AND must offer an allowed licence. Parses '(A OR B) AND C'; other nestings may be rejected wrongly.
 licence_is_allowed() {
   local crate=$1 parts=${2//[()]/} part one found
   parts=${parts//\// OR }
@@ -146,19 +146,19 @@ licence_is_allowed() {
   done <<<"${parts// AND /$'\n'}"
 }
 
-# Only exit code 1 says that it judged, and that something was broken. Its library is that of the tests: among the whole
-# workspace, rules can be taken out of it.
+# Only exit code 1 means that the checker ran and found a violation. Building with --workspace gives the example the same library as
+# the tests, in which rules can be disabled.
 broken_example() {
   local status=0
   cargo build --workspace --example service_monitor
-  echo "the example with a rule taken out of its library, which it must report as failed:"
+  echo "running the example with a protocol rule disabled; it must report a failure:"
   timeout 600 target/debug/examples/service_monitor --break || status=$?
   echo "exit code $status"
   case $status in
-    0) fail "two copies of a child went unnoticed" ;;
+    0) fail "the example did not detect two copies of a child" ;;
     1) ;;
-    2) fail "it could not take the rule out" ;;
-    101) fail "it panicked instead of judging" ;;
-    *) fail "it hung or was killed" ;;
+    2) fail "the example could not disable the rule" ;;
+    101) fail "the example panicked" ;;
+    *) fail "the example hung or was killed" ;;
   esac
 }

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# The steps that only `.ci/run full` runs: they are slow, need more than Rust, or may give another result tomorrow.
+# The steps that only `.ci/run full` runs. They are slow, need tools other than Rust, or may give different results over time.
 
 step_optimised() {
   timeout 1200 cargo run --release --example service_monitor
@@ -18,37 +18,37 @@ step_toolchain() {
 
 step_advisories() {
   if ! command -v cargo-deny >/dev/null; then
-    echo "skipped: cargo-deny is not installed, so advisories were not looked at (cargo install --locked cargo-deny)"
+    echo "skipped: cargo-deny is not installed, so advisories were not checked (cargo install --locked cargo-deny)"
     return
   fi
   cargo deny check bans licenses sources
   if cargo deny fetch db; then
     cargo deny check --disable-fetch advisories
   else
-    echo "skipped: the database of advisories can't be fetched, so they were not looked at"
+    echo "skipped: the advisory database can't be fetched, so advisories were not checked"
   fi
 }
 
-# Many will try haulout on a Mac first.
+# Many users will first try haulout on a Mac.
 step_not_linux() {
   local -x RUSTC_WORKSPACE_WRAPPER=$PWD/.ci/not-linux
   cargo test -p haulout --lib
   timeout 1200 cargo run --example service_monitor
 }
 
-# Everything in the published package builds.
+# Checks that everything in the published package builds.
 step_package() {
   local unpacked
   unpacked=$(mktemp -d)
   rm -f target/package/haulout-[0-9]*.crate # one of an earlier version would match below
   cargo package -p haulout -p haulout-sim --allow-dirty --no-verify
-  # The files in it are as old as any, and cargo would take what it built of an earlier package for theirs.
+  # The packaged files have old timestamps. Without -m, cargo would reuse its build of an earlier package.
   tar -xmf target/package/haulout-[0-9]*.crate -C "$unpacked" --strip-components 1
   cargo check --all-targets --manifest-path "$unpacked/Cargo.toml"
   rm -r "$unpacked"
 }
 
-# It only has to work here: it is built unoptimised, so its times mean nothing.
+# Checks only that the benchmark runs. It is built unoptimised, so its timings are meaningless.
 step_peers() {
   CARGO_PROFILE_DEV_DEBUG=line-tables-only cargo run --locked --manifest-path benches/peers/Cargo.toml -- --quick
 }
@@ -62,16 +62,17 @@ step_mixed_versions() {
   tests/released/run.sh cluster
 }
 
-# Kills a pod, deploys, scales to zero and back, and finds every job once. Where namespaces can't be made, the tests say so.
+# Kills a pod, deploys, scales to zero and back, and checks that every job runs once. The tests report it if they can't create
+# namespaces.
 step_containers() {
-  need ip iproute2 || echo "ip is not installed and could not be"
+  need ip iproute2 || echo "ip is missing and could not be installed"
   cargo test --workspace --test deployment --no-run
   timeout 600 cargo test --quiet --workspace --test deployment -- --nocapture --test-threads=1 story::
 }
 
-# Each process has a network namespace of its own. Where they can't be made, the suite says so.
+# Each process runs in its own network namespace. The suite reports it if it can't create them.
 step_faults() {
-  { need ip iproute2 && need iptables iptables; } || echo "ip and iptables are not installed and could not be"
+  { need ip iproute2 && need iptables iptables; } || echo "ip and iptables are missing and could not be installed"
   cargo test --workspace --test faults --no-run
   timeout 900 cargo test --workspace --test faults -- --run --if-possible
 }
@@ -80,7 +81,7 @@ step_instructions() {
   if need valgrind valgrind; then
     benches/instructions.sh
   else
-    echo "skipped: valgrind is not installed and could not be (as root: apt-get install valgrind)"
+    echo "skipped: valgrind is missing and could not be installed (as root: apt-get install valgrind)"
   fi
 }
 
@@ -101,23 +102,23 @@ step_mutants() {
   simulate mutants --first --only-rare --seeds 1
 }
 
-# Both batches run whatever the first finds. The scenarios of seeds that fail are kept in target/failed-seeds.
+# Both batches run even if the first one fails. The scenarios of failing seeds are kept in target/failed-seeds.
 step_seeds() {
-  local commit unjudged first=1000000 status=0
+  local commit unused first=1000000 status=0
   build_simulator
   if [[ ${FIRST_SEED-} ]]; then
     first=$FIRST_SEED
   elif commit=$(git rev-parse HEAD 2>/dev/null); then
     first=$((16#${commit:0:7}))
   else
-    echo "no commit to derive new seeds from: the same ones as always"
+    echo "no commit to derive new seeds from; using the default seeds"
   fi
   rm -rf target/failed-seeds
   mkdir -p target/failed-seeds
   batch swarm "$first" 600 || status=$?
   batch gentle "$first" 400 || status=$?
-  unjudged=$(comm -12 <(never_judged swarm) <(never_judged gentle))
-  [[ -z $unjudged ]] || fail "no case was judged by: $unjudged"
+  unused=$(comm -12 <(unused_invariants swarm) <(unused_invariants gentle))
+  [[ -z $unused ]] || fail "these invariants checked no case: $unused"
   simulate run --seed "$first" --check-determinism
   return "$status"
 }
@@ -128,12 +129,12 @@ batch() {
     tee "target/failed-seeds/$1.log"
 }
 
-# The invariants that judged nothing in the batch of a profile, one per line.
-never_judged() {
+# Prints the invariants that checked no case in a profile's batch, one per line.
+unused_invariants() {
   sed -n 's/^NOT JUDGED: no case of: //p' "target/failed-seeds/$1.log" | tr -d ' ' | tr , '\n' | sort
 }
 
-# With the flags of `cargo fuzz build --sanitizer none`, which need neither cargo-fuzz nor a nightly toolchain.
+# Uses the flags of `cargo fuzz build --sanitizer none`, so neither cargo-fuzz nor a nightly toolchain is needed.
 build_fuzz_targets() {
   local option
   need c++ g++ || fail "libFuzzer needs a C++ compiler (as root: apt-get install g++)"
@@ -141,14 +142,14 @@ build_fuzz_targets() {
   for option in level=4 inline-8bit-counters pc-table trace-compares stack-depth; do
     RUSTFLAGS+=" -Cllvm-args=-sanitizer-coverage-$option"
   done
-  # Naming a target keeps the flags from build scripts. Little of the simulator runs here, so it is not worth optimising.
+  # --target keeps the flags away from build scripts. Little simulator code runs here, so it is not worth optimising.
   cargo build --release --locked --target "$host" --manifest-path fuzz/Cargo.toml --bins \
     --config profile.release.package.haulout-sim.opt-level=0
 }
 
 fuzz() {
   local target=$1 grown=$2/$1 found=fuzz/artifacts/$1/ limit=-max_total_time=20 output
-  # A cluster takes too long for 20 s to find anything: only what fuzzers found worth keeping.
+  # The cluster target is too slow to find anything in 20 s, so it only replays its corpus.
   if [[ $target == cluster ]]; then limit=-runs=0; fi
   mkdir -p "$grown" "$found"
   if ! output=$(timeout 200 "target/$host/release/$target" "$grown" "fuzz/corpus/$target" -artifact_prefix="$found" \

@@ -1,5 +1,5 @@
-//! What the state machine costs when many children start at once: three nodes in one thread, batched as the runtime
-//! does it, everything included but the kernel and the children's tasks.
+//! The cost of the state machine when many children start at once. Three nodes run in one thread, with inputs batched as in the
+//! runtime. Only the kernel and the children's tasks are left out.
 
 mod timing;
 
@@ -13,10 +13,10 @@ use haulout::proto::{
 };
 use haulout::{ChildSpec, Config, Kind, Profile};
 
-/// How many children start, in turn.
+/// The numbers of children to measure.
 const CHILDREN: [usize; 3] = [1_000, 10_000, 100_000];
 
-/// A number as an argument is taken instead of [`CHILDREN`], which are too many for a profiler that counts instructions.
+/// A numeric argument replaces [`CHILDREN`], whose values are too large for a profiler that counts instructions.
 fn main() {
     timing::print_head();
     let given = std::env::args().find_map(|argument| argument.parse().ok());
@@ -31,11 +31,11 @@ enum Packet {
     Stream(ConnId, Option<SocketAddr>, Vec<u8>),
 }
 
-/// Three nodes and what is on its way between them.
+/// Three nodes and the packets in flight between them.
 struct Trio {
     nodes: Vec<Node>,
     inboxes: Vec<VecDeque<Packet>>,
-    /// The other end of each stream.
+    /// The other end of each connection.
     ends: BTreeMap<(usize, ConnId), (usize, ConnId)>,
     accepted: u64,
     now: Time,
@@ -90,12 +90,12 @@ impl Trio {
         while !trio.nodes.iter().all(|node| node.is_quiet() && node.active().len() == 2) {
             trio.round(Duration::from_millis(1));
         }
-        // Beyond the time in which newcomers are compared with at once.
+        // Wait out the period in which new members are synchronised immediately.
         (0..3_000).for_each(|_| trio.round(Duration::from_millis(1)));
         trio
     }
 
-    /// Each node takes what has arrived as one batch, then says what it has to say.
+    /// Advances time, gives each node its incoming packets as one batch, and drains its outputs.
     fn round(&mut self, passed: Duration) {
         self.now = self.now + passed;
         for index in 0..3 {
@@ -120,7 +120,7 @@ impl Trio {
         while self.drain_once(index) {}
     }
 
-    /// Takes everything that a node has to say, then tells it of the children that it started; whether there were any.
+    /// Drains a node's outputs, then reports the children that it started as running. Returns whether there were any.
     fn drain_once(&mut self, index: usize) -> bool {
         let now = self.now;
         let node_of = |addr: SocketAddr| (0..3).find(|&node| Trio::addr(node) == addr);
@@ -161,7 +161,7 @@ impl Trio {
     }
 }
 
-/// From the first call on one node until all children run and the states of all three are equal.
+/// Starts the children from one node, and runs until all are up and the three states are equal.
 #[inline(never)]
 fn start_many(mut trio: Trio, children: usize) -> Trio {
     let scope = ScopeId::of("bench");
@@ -175,11 +175,11 @@ fn start_many(mut trio: Trio, children: usize) -> Trio {
     until_all_run(trio, children)
 }
 
-/// The same with one call.
+/// Like [`start_many`], with one `apply`.
 #[inline(never)]
 fn apply(mut trio: Trio, children: usize) -> Trio {
     let specs = (0..children).map(|n| ChildSpec::raw(format!("child/{n}"), "kind", Vec::new()).expect("a short id"));
-    let set = ChildSet::new("child", 1, specs).expect("each id is there once");
+    let set = ChildSet::new("child", 1, specs).expect("the ids are unique");
     trio.nodes[0].command(trio.now, RequestId(0), Command::Apply { scope: ScopeId::of("bench"), set });
     until_all_run(trio, children)
 }

@@ -1,5 +1,5 @@
-//! What it costs two nodes to find out in which few of a million records they differ: messages, bytes, and time on a core
-//! for both sides together, with few and with many writers that were ever heard of. Prints each figure beside its bar.
+//! The cost for two nodes to find the few records in which a million differ: messages, bytes and the CPU time of both sides, with few
+//! and with many known writers. The floor is the time to receive the same records directly.
 #![allow(clippy::disallowed_methods, reason = "a benchmark reads the clock")]
 
 mod pair;
@@ -17,27 +17,27 @@ use pair::{Pair, addr};
 
 /// How many records both nodes hold.
 const RECORDS: u64 = 1_000_000;
-/// How many writers both have heard of, in turn.
+/// The numbers of known writers to measure.
 const WRITERS: [u64; 4] = [1, 256, 4_096, 65_536];
-/// Records in which they differ, and of how many writers these are.
+/// Pairs of the number of differing records and the number of their writers.
 const DIFFERENCES: [(u64, u64); 4] = [(0, 0), (1, 1), (100, 1), (100, 100)];
-/// Each figure is a median of so many.
+/// The number of samples behind each median.
 const SAMPLES: usize = 9;
-/// So many records fit into a datagram.
+/// The number of records that fit into a datagram.
 const PER_DATAGRAM: usize = 10;
-/// Longer than a node waits until it looks at a difference, and between two pulls.
+/// Longer than both the delay before a node acts on a differing root and the minimum interval between pulls.
 const PATIENCE: Duration = Duration::from_secs(2);
-/// The numbers of writers that are no members begin here.
+/// The first instance id for writers that are not members.
 const WRITER_FIRST: u64 = 1_000;
 
-/// What one exchange took.
+/// The cost of one exchange.
 #[derive(Clone, Copy)]
 struct Cost {
     messages: usize,
     bytes: usize,
     time: Duration,
-    /// What one node takes to hear the same records unasked, to merge and to place them: what the other one, too, has to do
-    /// with them once they are found.
+    /// The time that a node takes to receive, merge and place the same records without an exchange. The pulling node has to do the
+    /// same work once it has found them.
     told: Duration,
 }
 
@@ -50,7 +50,7 @@ struct Exchange {
 }
 
 fn main() {
-    println!("{RECORDS} records; an exchange is one pull, in which the one side learns what the other one has");
+    println!("{RECORDS} records; an exchange is one pull, in which one node fetches the records that it lacks");
     println!(
         "| writers | records that differ | of writers | messages (6) | bytes (bar) | time on both sides (bar) | hearing and \
          placing them |"
@@ -81,7 +81,7 @@ impl Exchange {
     fn new() -> Self {
         let mut pair = Pair::with_security(Security::default());
         pair.run_until(|pair| pair.nodes.iter().all(|node| node.is_quiet() && node.active().len() == 1));
-        // No node runs this kind, so that the children are nothing but records.
+        // No node runs this kind, so the children exist only as records.
         let spec = Arc::new(ChildSpec::raw("x", "nowhere", Vec::new()).expect("a spec").spec().clone());
         let mut exchange = Exchange { pair, spec, written: vec![0], records: 0 };
         for _ in 0..RECORDS {
@@ -92,7 +92,7 @@ impl Exchange {
         exchange
     }
 
-    /// The next record of a writer.
+    /// Returns the next record of a writer.
     fn record(&mut self, writer: usize) -> ScopeMessage {
         self.records += 1;
         self.written[writer] += 1;
@@ -102,7 +102,7 @@ impl Exchange {
         ScopeMessage::Put(key, Record { dot, birth: self.records, over: None, value })
     }
 
-    /// Both have heard of so many writers, of which the others have written something that is removed again.
+    /// Adds writers until both nodes know `writers`. Each new writer has written one record that was removed again.
     fn hear_of(&mut self, writers: u64) {
         while (self.written.len() as u64) < writers {
             self.written.push(0);
@@ -114,7 +114,7 @@ impl Exchange {
         self.pair.carry_all();
     }
 
-    /// Each of these nodes is told something by the other one.
+    /// Delivers a message to each of these nodes, as if the other node had sent it.
     fn tell(&mut self, nodes: &[usize], message: &ScopeMessage) {
         for &node in nodes {
             self.deliver(node, &[Message::Scope(ScopeId::of("bench")), Message::Scoped(message.clone())]);
@@ -136,7 +136,7 @@ impl Exchange {
         began.elapsed()
     }
 
-    /// The first node hears of so many records of so many writers, and the second one pulls from it.
+    /// Gives the first node `records` new records from `of` writers, and measures the second node's pull.
     fn sample(&mut self, records: u64, of: u64) -> Cost {
         let puts: Vec<Message> =
             (0..records).map(|number| Message::Scoped(self.record((number % of.max(1)) as usize))).collect();
@@ -144,7 +144,7 @@ impl Exchange {
         let heard = puts.chunks(PER_DATAGRAM).map(|puts| self.deliver(0, &[&scope, puts].concat())).sum();
         self.pair.carry_all();
         let root = self.pair.nodes[0].root(ScopeId::of("bench")).expect("the scope");
-        // Where nothing differs, a false root makes it look.
+        // If nothing differs, a false root forces the pull.
         let told = if of == 0 { !root } else { root };
         let roots = [Message::Roots([(ScopeId::of("bench"), told)].into_iter().collect())];
         self.deliver(1, &roots);
@@ -154,7 +154,7 @@ impl Exchange {
         let began = Instant::now();
         self.pair.carry_all();
         let time = began.elapsed();
-        assert_eq!(self.pair.nodes[1].root(ScopeId::of("bench")), Some(root), "the pull brings all");
+        assert_eq!(self.pair.nodes[1].root(ScopeId::of("bench")), Some(root), "the pull delivers all records");
         Cost { messages: self.pair.frames - frames, bytes: self.pair.frame_bytes - bytes, time, told: heard }
     }
 }

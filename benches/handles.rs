@@ -1,4 +1,4 @@
-//! What a user waits for who makes a spec, or only asks: one node with many children that run, and handles to it.
+//! The latency of creating a spec, and of queries through the handle of a node with many running children.
 
 mod timing;
 
@@ -11,14 +11,14 @@ use tokio::runtime::Runtime;
 const CHILDREN: usize = 100_000;
 
 fn main() {
-    // `specs 1000` makes so many specs and does nothing else: for a profiler.
+    // For profiling, `specs 1000` creates that many specs and does nothing else.
     let args: Vec<String> = std::env::args().skip(1).filter(|arg| !arg.starts_with("--")).collect();
     if let [name, count] = &args[..]
         && name == "specs"
     {
         let monitor = monitor();
         let count: usize = count.parse().expect("a number of specs");
-        (0..count).for_each(|_| drop(ChildSpec::new("db", &monitor).expect("it comes back")));
+        (0..count).for_each(|_| drop(ChildSpec::new("db", &monitor).expect("the arguments round-trip")));
         return;
     }
     timing::print_head();
@@ -42,7 +42,7 @@ impl Child for Idle {
     }
 }
 
-/// A child with arguments as they often are.
+/// A child with typical arguments.
 #[derive(Clone, Serialize, Deserialize)]
 struct Monitor {
     target: String,
@@ -69,20 +69,20 @@ fn monitor() -> Monitor {
     }
 }
 
-/// A spec of a typed child, beside what writing it alone takes.
+/// Times the creation of a typed spec, and its floor: only encoding the arguments.
 fn new_specs() {
     let monitor = monitor();
-    timing::time("child_spec_new", 200, || (), |()| ChildSpec::new("db", &monitor).expect("it comes back"));
+    timing::time("child_spec_new", 200, || (), |()| ChildSpec::new("db", &monitor).expect("the arguments round-trip"));
     let write = || postcard::to_stdvec(&monitor).expect("it serializes");
     timing::time("child_spec_written_only", 200, || (), |()| ChildSpec::raw("db", Monitor::KIND, write()));
 }
 
-/// The children of the node.
+/// Returns the ids of the node's children.
 fn ids() -> impl Iterator<Item = ChildId> + Clone {
     (0..CHILDREN).map(|number| ChildId::new(format!("child-{number}")).expect("a short id"))
 }
 
-/// A node with its children.
+/// Starts a node and waits until all its children run.
 fn settled() -> (Runtime, Supervisor) {
     let runtime = Runtime::new().expect("threads");
     let supervisor = runtime.block_on(async {
@@ -100,12 +100,12 @@ fn settled() -> (Runtime, Supervisor) {
     (runtime, supervisor)
 }
 
-/// One child after another, in an order that is not that of their keys.
+/// Looks up one child after another, in an order unrelated to their keys.
 fn whereis(runtime: &Runtime, supervisor: &Supervisor) {
     let mut ids = ids().cycle();
     let next = || ids.next().expect("endless");
     timing::time("whereis", 200, next, |id| {
-        runtime.block_on(supervisor.whereis(id)).expect("the node is there").expect("it runs")
+        runtime.block_on(supervisor.whereis(id)).expect("the node is running").expect("it runs")
     });
 }
 
@@ -115,16 +115,16 @@ fn which_children_global(runtime: &Runtime, supervisor: &Supervisor) {
         20,
         || (),
         |()| {
-            let children = runtime.block_on(supervisor.which_children(Which::Global)).expect("the node is there");
+            let children = runtime.block_on(supervisor.which_children(Which::Global)).expect("the node is running");
             assert_eq!(children.len(), CHILDREN);
             children
         },
     );
 }
 
-/// The limit of a listing: its ids copied and put in order.
+/// Times the floor of a listing: copying and sorting its ids.
 fn sorted_copy_of_the_ids(runtime: &Runtime, supervisor: &Supervisor) {
-    let mut shuffled: Vec<_> = runtime.block_on(supervisor.which_children(Which::Global)).expect("the node is there");
+    let mut shuffled: Vec<_> = runtime.block_on(supervisor.which_children(Which::Global)).expect("the node is running");
     shuffled.sort_by_key(|child| child.id.to_string().bytes().rev().collect::<Vec<_>>());
     timing::time(
         "sorted_copy_of_the_ids",

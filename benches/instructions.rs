@@ -1,5 +1,5 @@
-//! What single steps of the state machine cost, so many times over, to be counted in instructions by valgrind:
-//! `benches/instructions.sh` does that and compares with limits. Usage: `instructions CASE TIMES`.
+//! Repeats one step of the state machine so that valgrind can count its instructions. `benches/instructions.sh` runs it and compares
+//! the counts with limits. Usage: `instructions CASE TIMES`.
 
 mod pair;
 
@@ -19,7 +19,7 @@ use pair::{Pair, addr};
 fn main() {
     let mut args = std::env::args().skip(1).filter(|arg| arg != "--bench");
     let (Some(case), Some(times)) = (args.next(), args.next().and_then(|times| times.parse().ok())) else {
-        // `cargo bench` runs every benchmark, and this one has nothing to say by itself.
+        // `cargo bench` runs every benchmark, but this one measures nothing without valgrind.
         println!("instructions are counted by benches/instructions.sh");
         return;
     };
@@ -52,7 +52,7 @@ fn members(count: usize) -> Vec<Candidate> {
     (0..count).map(|number| Candidate::new(format!("10.0.0.{number}:7946"), 1)).collect()
 }
 
-/// A child asks ten members.
+/// Places a child among ten members.
 fn place(times: usize) {
     let members = members(10);
     for key in 0..times as u64 {
@@ -60,7 +60,7 @@ fn place(times: usize) {
     }
 }
 
-/// A member joins: a child compares it with its owner.
+/// Compares a joining member with the owner of a child.
 fn join(times: usize) {
     let members = members(2);
     for key in 0..times as u64 {
@@ -79,7 +79,7 @@ fn record(number: usize, spec: &Arc<Spec>) -> (ChildKey, Record<Desired>) {
     (key, Record { dot, birth: number as u64 + 1, over: None, value: Desired { spec: spec.clone(), run: 0 } })
 }
 
-/// A record that is new.
+/// Merges a new record.
 fn merge(times: usize) {
     let spec = spec();
     let mut replica = Replica::new(InstanceId::new(1), Rules::default());
@@ -90,7 +90,7 @@ fn merge(times: usize) {
     }
 }
 
-/// A record that is known, as most that gossip brings are.
+/// Merges a known record, which is the usual case in gossip.
 fn merge_known(times: usize) {
     let spec = spec();
     let mut replica = Replica::new(InstanceId::new(1), Rules::default());
@@ -107,7 +107,7 @@ fn message() -> Message {
     Message::Scoped(ScopeMessage::Put(key, record))
 }
 
-/// The start of a child into a buffer that is reused.
+/// Encodes the start of a child into a reused buffer.
 fn encode(times: usize) {
     let (message, mut buffer) = (message(), Vec::with_capacity(1_400));
     for _ in 0..times {
@@ -117,7 +117,7 @@ fn encode(times: usize) {
     }
 }
 
-/// The same, read.
+/// Decodes the start of a child.
 fn decode(times: usize) {
     let bytes = postcard::to_allocvec(&message()).expect("it can be encoded");
     for _ in 0..times {
@@ -125,7 +125,7 @@ fn decode(times: usize) {
     }
 }
 
-/// Two nodes at rest, so many datagrams between them: probes and their answers, with what rides on them.
+/// Exchanges datagrams between two idle nodes: probes and their answers, with piggybacked messages.
 fn datagram(times: usize, security: Security) {
     let mut pair = Pair::with_security(security);
     pair.run_until(|pair| pair.nodes.iter().all(|node| node.is_quiet() && node.active().len() == 1));
@@ -139,13 +139,13 @@ fn codec() -> Codec {
     Codec::keyed("bench", &[KEY], Sender { instance: InstanceId::new(1), salt: [1; 8] })
 }
 
-/// Puts a packet of so many bytes together, up to where it is sealed.
+/// Builds a packet of `bytes` bytes, ready to be encrypted.
 fn begin(codec: &Codec, packet: &mut Vec<u8>, bytes: usize) {
     codec.begin(packet, &[]);
     packet.resize(bytes - TAG_BYTES, 7);
 }
 
-/// A packet of so many bytes is sealed.
+/// Encrypts a packet of `bytes` bytes.
 fn seal(times: usize, bytes: usize) {
     let (mut codec, mut packet) = (codec(), Vec::with_capacity(bytes));
     for _ in 0..times {
@@ -154,19 +154,19 @@ fn seal(times: usize, bytes: usize) {
     }
 }
 
-/// The same, opened. It holds nothing that can be read, so that only the opening counts.
+/// Decrypts a packet of `bytes` bytes. Its payload is malformed, so that only decryption is counted.
 fn open(times: usize, bytes: usize) {
     let (mut codec, mut packet, mut opened) = (codec(), Vec::new(), Vec::new());
     begin(&codec, &mut packet, bytes);
     codec.seal(&mut packet, 0, Binding::Datagram);
     for _ in 0..times {
         let read = codec.open(black_box(&packet), Binding::Datagram, &mut opened);
-        assert!(matches!(black_box(read), Err(Refused::Malformed)), "it was opened");
+        assert!(matches!(black_box(read), Err(Refused::Malformed)), "the packet was decrypted");
     }
 }
 
-/// Two nodes with a key, one of which gets a datagram again and again that it has had, each time changed in its way and
-/// refused for the reason that `counter` counts.
+/// Repeatedly sends a keyed node a datagram that it has already received, modified by `change`. The node must refuse each one for the
+/// reason that `counter` counts.
 fn refuse(times: usize, counter: fn(&Stats) -> u64, change: impl Fn(&mut Vec<u8>, u64)) {
     let mut pair = Pair::with_security(Security::Keyring { keys: vec![KEY], file: None, env: None });
     pair.run_until(|pair| pair.nodes.iter().all(|node| node.is_quiet() && node.active().len() == 1));
@@ -179,17 +179,17 @@ fn refuse(times: usize, counter: fn(&Stats) -> u64, change: impl Fn(&mut Vec<u8>
             receiver.handle_datagram(now, sender, black_box(&packet));
         }
     };
-    // So many of unknown lives are deciphered in a second before their source has used up what it may.
+    // Use up the source's rate limit for decrypting packets from unknown instances.
     send(receiver, 0..DECIPHERED_AT_FIRST);
     let before = counter(receiver.stats());
     send(receiver, DECIPHERED_AT_FIRST..DECIPHERED_AT_FIRST + times as u64);
     assert_eq!(counter(receiver.stats()) - before, times as u64, "each is refused for this reason");
 }
 
-/// At least what one source may have deciphered at once.
+/// At least the burst of packets that a node decrypts for one source.
 const DECIPHERED_AT_FIRST: u64 = 1_000;
 
-/// Packets of so many bytes that name a known life and a counter which it has not reached, but are not sealed by it.
+/// Sends forged packets of `bytes` bytes that name a known instance and a counter that it has not reached.
 fn refuse_forged(times: usize, bytes: usize) {
     let forge = |packet: &mut Vec<u8>, number| {
         packet.resize(bytes, 7);
@@ -198,12 +198,12 @@ fn refuse_forged(times: usize, bytes: usize) {
     refuse(times, |stats| stats.refused_forged, forge);
 }
 
-/// A life that nobody knows: its instance is the first part of the nonce, which follows the eleven bytes that are alike in all.
+/// Sets an unknown instance. The instance is the first part of the nonce, which follows the 11-byte header.
 fn name_life(packet: &mut [u8], number: u64) {
     packet[11..19].copy_from_slice(&(u64::MAX - number).to_be_bytes());
 }
 
-/// A packet that this life has not sent yet: the last part of the nonce counts.
+/// Sets a counter that the instance has not used yet. The counter is the last part of the nonce.
 fn name_counter(packet: &mut [u8], number: u64) {
     packet[27..35].copy_from_slice(&(u64::MAX - number).to_be_bytes());
 }

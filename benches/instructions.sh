@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# Counts, with valgrind, the instructions and the allocations that single steps of the state machine take, and compares
-# them with limits. Both are counted for N steps and for 2N, so that what is set up once does not count. Fails beyond a
-# limit. That of instructions is a fifth above what was measured on x86-64 with Rust 1.95.
+# Uses valgrind to count the instructions and allocations of single steps of the state machine, and fails if one exceeds its limit.
+# Both are counted for N and for 2N steps, so that setup costs cancel out. Instruction limits are 20 % above the values measured on
+# x86-64 with Rust 1.95.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-# case, steps, most instructions per step, most allocations per 100 steps
+# case, steps, maximum instructions per step, maximum allocations per 100 steps
 LIMITS='
 place              20000   530   0
 join               20000    80   0
@@ -36,14 +36,14 @@ main() {
   printf '%-18s %22s %22s\n' step 'instructions (limit)' 'allocations (limit)'
   while read -r case steps limit allocations_max; do
     local i1 i2 a1 a2
-    # At the same time: what is counted does not depend on it. Where one fails, there is no line to read.
+    # Run in parallel, which does not affect the counts. A run that fails leaves no line to read.
     exec 3< <(instructions "$case" "$steps") 4< <(instructions "$case" $((2 * steps)))
     exec 5< <(allocations "$case" "$steps") 6< <(allocations "$case" $((2 * steps)))
     read -r i1 <&3
     read -r i2 <&4
     read -r a1 <&5
     read -r a2 <&6
-    # Rounded up: one allocation in all counts.
+    # Round up, so that even a single allocation counts.
     local each=$(((i2 - i1) / steps)) allocated=$(((100 * (a2 - a1) + steps - 1) / steps))
     printf '%-18s %13d %8s %13s %8s\n' "$case" "$each" "($limit)" \
       "$(hundredths $allocated)" "($(hundredths "$allocations_max"))"

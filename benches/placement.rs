@@ -1,6 +1,6 @@
-//! What placement costs per child: the whole question, and the two incremental forms that a node really uses.
+//! The cost of placement per child: computed from scratch, and in the two incremental forms that a running node uses.
 //!
-//! See README.md beside this file for how to read the figures.
+//! README.md in this directory explains the results.
 
 mod timing;
 
@@ -10,7 +10,7 @@ use haulout::proto::placement::{Candidate, KeyHash, beats, hash_key, owner};
 
 const MEMBERS: [usize; 3] = [10, 100, 1_000];
 const CHILDREN: usize = 1_000;
-/// Four different weights need the logarithm.
+/// Unequal weights make placement compute a logarithm.
 const WEIGHTS: [u16; 4] = [1, 2, 5, 100];
 
 fn main() {
@@ -34,7 +34,7 @@ fn main() {
     }
 }
 
-/// One pass over all children, a hundred times.
+/// Times a pass over all children, with 100 samples.
 fn time<O>(name: &str, mut pass: impl FnMut() -> O) {
     timing::time(name, 100, || (), |()| pass());
 }
@@ -58,13 +58,13 @@ fn copy_keys() {
     time("copy_keys", || black_box(&keys).clone());
 }
 
-/// Once per child, when it is first heard of.
+/// Hashes the ids, which a node does once per child.
 fn hash_ids() {
     let ids: Vec<_> = (0..CHILDREN).map(|i| format!("monitor-{i}")).collect();
     time("hash_ids", || black_box(&ids).iter().map(|id| hash_key(id.as_bytes())).fold(0, |sum, key| sum ^ key));
 }
 
-/// From nothing: every member asked for every child.
+/// Places from scratch: every member is scored for every child.
 fn owner_of_each(name: &str, members: &[Candidate]) {
     let keys = keys();
     time(name, || black_box(&keys).iter().map(|&key| winner(key, members)).sum::<usize>());
@@ -80,7 +80,7 @@ fn join(name: &str, members: &[Candidate], weight: u16) {
     });
 }
 
-/// A member leaves: its children alone ask everybody else. Per child of the scope, not of the leaver.
+/// A member leaves: only its children are placed again. The result is per child of the scope, not of the leaving member.
 fn leave(name: &str, members: &[Candidate]) {
     let cached: Vec<_> = keys().into_iter().map(|key| (key, winner(key, members))).collect();
     // A member with at least one child: with 1,000 members many have none.

@@ -1,7 +1,7 @@
-//! A service for containers: configured by its environment, with an endpoint for the probes of Kubernetes, and gone without a gap
-//! when it is told to terminate.
+//! A service for containers. It reads its configuration from the environment, answers Kubernetes probes, and moves its jobs to other
+//! nodes when it receives SIGTERM.
 //!
-//! `docs/kubernetes.md` explains it, and `docs/deploy/` has what runs it.
+//! `docs/kubernetes.md` explains it, and `docs/deploy/` has its manifests.
 
 use std::io::{self, Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -11,16 +11,16 @@ use haulout::{BoxError, Child, ChildContext, ChildSpec, Config, Node};
 use serde::{Deserialize, Serialize};
 use tokio::signal::unix::{SignalKind, signal};
 
-/// Where the probes ask, on the interfaces that the node listens on.
+/// The port for probes, on the same interfaces as the node.
 const PROBES_PORT: u16 = 8080;
 
-/// A protocol loop that is later than this is stuck.
+/// A protocol loop that lags by more than this is considered stuck.
 const LATENESS_MAX: Duration = Duration::from_secs(10);
 
-/// How long a probe may take to send its request, and to take the answer.
+/// The timeout for reading a probe's request and for writing the response.
 const PATIENCE: Duration = Duration::from_secs(1);
 
-/// The work.
+/// The work that the cluster supervises.
 #[derive(Serialize, Deserialize)]
 struct Job {}
 
@@ -38,7 +38,7 @@ impl Child for Job {
 #[tokio::main]
 pub(crate) async fn main() -> Result<(), BoxError> {
     tracing_subscriber::fmt().with_ansi(false).with_writer(io::stderr).init();
-    // First of all: the first process of a container ignores the signal until somebody listens to it.
+    // Install the handler first: PID 1 in a container ignores SIGTERM until it has one.
     let mut terminate = signal(SignalKind::terminate())?;
     let config = Config::from_env()?;
     let probes = TcpListener::bind((config.bind.ip(), PROBES_PORT))?;
@@ -54,7 +54,7 @@ pub(crate) async fn main() -> Result<(), BoxError> {
     run_until(terminate.recv(), &node).await
 }
 
-/// Leaves when told to terminate. Fails if the node dies first, so that the process exits and is restarted.
+/// Leaves the cluster when `terminated` completes. Fails if the node dies first, so that the process exits and is restarted.
 pub(crate) async fn run_until(terminated: impl Future, node: &Node) -> Result<(), BoxError> {
     let mut standing = node.standing();
     let died = async { while standing.changed().await.is_ok() {} }; // it closes when the node is gone
@@ -64,19 +64,19 @@ pub(crate) async fn run_until(terminated: impl Future, node: &Node) -> Result<()
     }
 }
 
-/// Another one with every deployment, so that each job moves once. Whoever runs this says it.
+/// Returns the service version. The operator sets a new one for every deployment, so that each job moves only once.
 #[allow(clippy::disallowed_methods, reason = "the library reads no variables but its own")]
 fn version() -> String {
     std::env::var("JOBS_VERSION").unwrap_or_default()
 }
 
-/// Answers the probes from a thread of its own, where no job can hold them up.
+/// Answers probes on a dedicated thread, which no job can block.
 #[allow(clippy::disallowed_methods, reason = "a job may block every thread that jobs run on")]
 fn answer_probes(listener: TcpListener, node: Node) {
     std::thread::spawn(move || {
         for probe in listener.incoming().flatten() {
             if let Err(error) = answer(&probe, &node) {
-                tracing::debug!(%error, "a probe went away");
+                tracing::debug!(%error, "failed to answer a probe");
             }
         }
     });
@@ -85,7 +85,7 @@ fn answer_probes(listener: TcpListener, node: Node) {
 fn answer(mut probe: &TcpStream, node: &Node) -> io::Result<()> {
     probe.set_read_timeout(Some(PATIENCE))?;
     probe.set_write_timeout(Some(PATIENCE))?;
-    // One read, so that nobody keeps others waiting for longer. Probes are small and come in one piece.
+    // Read only once, so that a slow client can't block the others for long. Probes are small and arrive in one piece.
     let mut request = [0; 4_096];
     let length = probe.read(&mut request)?;
     let status = match String::from_utf8_lossy(&request[..length]).split(' ').nth(1) {

@@ -1,14 +1,14 @@
-//! What calls to children take: `cargo bench --bench calls` (`-- --quick` for a first impression).
+//! Benchmarks calls to children: `cargo bench --bench calls` (`-- --quick` for a shorter run).
 //!
-//! Operating-system processes on loopback. All children run on the first one, and the second one calls them, with 100 bytes each way.
-//! A cluster in plaintext, one with a key and a bare echo between the same processes are measured in turns, so that whatever else the
-//! machine does meets all of them.
+//! The nodes are operating-system processes on loopback. All children run on the first one, and the second one calls them with 100
+//! bytes each way. A plaintext cluster, an encrypted cluster and a bare echo between the same processes are measured in turns, so that
+//! other load on the machine affects them equally.
 
 #[path = "../processes/calls.rs"]
 mod calls;
 #[path = "../../examples/service_monitor/clock.rs"]
 mod clock;
-#[allow(dead_code, reason = "nothing is terminated here, and no node idle")]
+#[allow(dead_code, reason = "this benchmark terminates nothing and measures no idle nodes")]
 #[path = "../processes/cluster.rs"]
 mod cluster;
 #[path = "../processes/figures.rs"]
@@ -17,7 +17,7 @@ mod figures;
 mod node;
 #[path = "../../examples/service_monitor/ports.rs"]
 mod ports;
-#[allow(dead_code, reason = "nobody is killed here")]
+#[allow(dead_code, reason = "no process is killed here")]
 #[path = "../../examples/service_monitor/process.rs"]
 mod process;
 #[path = "../processes/program.rs"]
@@ -25,7 +25,7 @@ mod program;
 #[allow(dead_code, reason = "nothing is forged here")]
 #[path = "../processes/random.rs"]
 mod random;
-#[allow(dead_code, reason = "no peer has such calls")]
+#[allow(dead_code, reason = "Pogo and Horde have no comparable calls")]
 #[path = "../processes/table.rs"]
 mod table;
 
@@ -43,9 +43,9 @@ use crate::figures::{quantile, show};
 use crate::node::{Answer, NodeOptions, Request};
 use crate::table::{Row, Table};
 
-/// How often each figure is measured; the median counts.
+/// How often each measurement is repeated. The median is reported.
 const PASSES: usize = 5;
-/// Callers at the same time, where there are many.
+/// The number of callers in the concurrent measurements.
 const CALLERS: usize = 64;
 
 /// Measures calls to children between processes on loopback.
@@ -67,16 +67,17 @@ enum Process {
 
 #[derive(Clone, Debug, clap::Args)]
 struct Options {
-    /// A first impression: a tenth of the calls and of the children.
+    /// A shorter run: a tenth of the calls and of the children.
     #[arg(long)]
     quick: bool,
-    /// Only these parts.
+    /// Run only these parts.
     #[arg(long, value_enum, value_delimiter = ',')]
     only: Vec<Part>,
-    /// The benchmark `cluster` of the released revision, to compare starts with: `tests/released/run.sh bench` builds and names it.
+    /// The `cluster` benchmark of the released version, for comparing starts. `tests/released/run.sh bench` builds it and prints its
+    /// path.
     #[arg(long)]
     released: Option<PathBuf>,
-    /// Given by `cargo bench`; without it (as in `cargo test --benches`) nothing is measured.
+    /// Passed by `cargo bench`. Without it, as in `cargo test --benches`, nothing is measured.
     #[arg(long, hide = true)]
     bench: bool,
 }
@@ -87,7 +88,7 @@ enum Part {
     Single,
     /// 64 calls at a time.
     Many,
-    /// A child of the same node.
+    /// A child on the same node.
     Inside,
     /// Many children.
     Spread,
@@ -125,7 +126,7 @@ async fn measure(options: &Options) -> Result<(), BoxError> {
                 Part::Start => starts(options.released.as_deref(), 150 / fewer, &mut rows).await,
             };
             if let Err(error) = measured {
-                // What was measured before is not lost.
+                // Print the results so far.
                 print!("{}", Table(&rows));
                 return Err(error);
             }
@@ -136,7 +137,7 @@ async fn measure(options: &Options) -> Result<(), BoxError> {
     bench.keyed.stop().await
 }
 
-/// One start at a time, in turns with a cluster of the released revision if there is one.
+/// Measures one start at a time, alternating with a cluster of the released version if one is given.
 async fn starts(released: Option<&Path>, count: usize, rows: &mut Vec<Row>) -> Result<(), BoxError> {
     eprintln!("{count} starts one after another, {PASSES} times ...");
     let mut clusters = vec![(Cluster::of(3).await?, Vec::new())];
@@ -177,7 +178,7 @@ struct Bench {
     children: usize,
 }
 
-/// Who calls whom.
+/// The path that a call takes.
 #[derive(Clone, Copy, Debug)]
 enum Way {
     Bare,
@@ -188,12 +189,12 @@ enum Way {
     Spread,
 }
 
-/// Of one pass, or the medians of all.
+/// The results of one pass, or the medians of all passes.
 #[derive(Clone, Copy, Debug)]
 struct Figures {
     median_nanos: u64,
     per_second: u64,
-    /// Processor time of all nodes for each call.
+    /// CPU time per call, summed over all nodes.
     cpu_nanos: u64,
 }
 
@@ -203,7 +204,7 @@ impl Figures {
     }
 
     fn rate(&self) -> String {
-        format!("{} ({} of processor time each)", self.per_second, show(Duration::from_nanos(self.cpu_nanos)))
+        format!("{} ({} of CPU time each)", self.per_second, show(Duration::from_nanos(self.cpu_nanos)))
     }
 }
 
@@ -224,7 +225,7 @@ impl Bench {
         Ok(Bench { plain, keyed, bare, children })
     }
 
-    /// What calls take on each of these ways, which take turns: the medians of all passes.
+    /// Measures the given paths in turns, and returns the medians over all passes.
     async fn compare<const N: usize>(
         &mut self,
         ways: [Way; N],
@@ -232,7 +233,7 @@ impl Bench {
         callers: usize,
     ) -> Result<[Figures; N], BoxError> {
         let mut passes = [const { Vec::new() }; N];
-        // The first pass opens streams and warms up.
+        // The first pass opens connections and warms up.
         for pass in 0..=PASSES {
             for (way, taken) in ways.iter().zip(&mut passes) {
                 let measured = self.measure(*way, count, callers).await?;
@@ -270,7 +271,7 @@ impl Bench {
     async fn single(&mut self, count: usize, rows: &mut Vec<Row>) -> Result<(), BoxError> {
         eprintln!("{count} calls one after another, {PASSES} times ...");
         let [bare, plain, keyed] = self.compare([Way::Bare, Way::Plain, Way::Keyed], count, 1).await?;
-        for (figure, taken, times) in [("one call at a time, median", plain, 2.0), ("  sealed", keyed, 2.5)] {
+        for (figure, taken, times) in [("one call at a time, median", plain, 2.0), ("  encrypted", keyed, 2.5)] {
             let ratio = taken.median_nanos as f64 / bare.median_nanos.max(1) as f64;
             let row = Row::new(figure, format!("{}, {ratio:.2} times the echo", taken.median()));
             rows.push(row.bar(format!("<= {times} times"), ratio <= times).limit(format!("echo: {}", bare.median())));
@@ -282,9 +283,9 @@ impl Bench {
         eprintln!("{count} calls, {CALLERS} at a time, {PASSES} times ...");
         let [bare, plain, keyed] = self.compare([Way::Bare, Way::Plain, Way::Keyed], count, CALLERS).await?;
         let figure = format!("{CALLERS} in flight, calls per second");
-        for (figure, taken, bar) in [(figure.as_str(), plain, 250_000), ("  sealed", keyed, 180_000)] {
+        for (figure, taken, bar) in [(figure.as_str(), plain, 250_000), ("  encrypted", keyed, 180_000)] {
             let row = Row::new(figure, taken.rate()).bar(format!(">= {bar}"), taken.per_second >= bar);
-            rows.push(row.limit(format!("echoes on {CALLERS} streams: {}", bare.rate())));
+            rows.push(row.limit(format!("echoes on {CALLERS} connections: {}", bare.rate())));
         }
         Ok(())
     }
@@ -293,7 +294,7 @@ impl Bench {
         eprintln!("{count} calls within a node, {PASSES} times ...");
         let [inside] = self.compare([Way::Inside], count, 1).await?;
         let median = Duration::from_nanos(inside.median_nanos);
-        rows.push(Row::time("a child of the same node, median", median, Some(Duration::from_micros(3))));
+        rows.push(Row::time("a child on the same node, median", median, Some(Duration::from_micros(3))));
         Ok(())
     }
 

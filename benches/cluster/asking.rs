@@ -1,4 +1,4 @@
-//! Asking an idle node what there is.
+//! The latency of `which_children` and `whereis` on an idle node.
 
 use std::time::Duration;
 
@@ -10,11 +10,11 @@ use crate::node::{Answer, Request};
 use crate::table::Row;
 
 pub(crate) async fn measure(children: usize, rows: &mut Vec<Row>) -> Result<(), BoxError> {
-    eprintln!("asking a cluster with {children} children ...");
+    eprintln!("querying a cluster with {children} children ...");
     let mut cluster = Cluster::of(3).await?;
     cluster.have(children).await?;
     let mut asked = Vec::new();
-    // One after another: three at once would take the cores from each other.
+    // One node at a time, because three at once would compete for the cores.
     for process in &mut cluster.processes {
         match process.call(&Request::AskOften, crate::cluster::SOON).await? {
             Answer::AskedOften(times) => asked.push(times),
@@ -38,7 +38,7 @@ pub(crate) async fn measure(children: usize, rows: &mut Vec<Row>) -> Result<(), 
             slowest(|asked| asked.whereis_nanos),
             Some(Duration::from_micros(2)),
         )
-        .limit(format!("looked up in a map: {}", show(look_up))),
+        .limit(format!("map lookup: {}", show(look_up))),
     ]);
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! Many children started on one node, and terminated again.
+//! The time to start many children from one node, and to terminate them.
 
 use std::time::Duration;
 
@@ -11,19 +11,19 @@ use crate::table::Row;
 
 struct Bulk {
     count: usize,
-    /// How often a child began; more than `count` would be restarts or copies.
+    /// How many runs began. More than `count` means restarts or duplicates.
     first_lines: usize,
-    /// Until the last first line.
+    /// Time until the last child ran.
     running: Duration,
-    /// Until every node listed all as running.
+    /// Time until every node listed all children as running.
     listed: Duration,
-    /// Until all were gone again, on every node.
+    /// Time until no node ran or listed any child.
     terminated: Duration,
-    /// Until every node listed as many that one call has started, and until none of them when another one has ended them.
+    /// Time until every node listed all children of one `apply`, and until every node listed none after a second `apply`.
     applied: (Duration, Duration),
 }
 
-/// Sizes in ascending order.
+/// Measures each of `sizes`, which must be in ascending order.
 pub(crate) async fn measure(sizes: &[usize], rows: &mut Vec<Row>) -> Result<(), BoxError> {
     let mut bulks = Vec::new();
     for &count in sizes {
@@ -44,7 +44,7 @@ async fn bulk(count: usize) -> Result<Bulk, BoxError> {
     let running = Duration::from_nanos(last.saturating_sub(called));
     let terminated = cluster.terminate_many("bulk", count).await?;
     cluster.stop().await?;
-    // In new processes, as the single starts.
+    // Use new processes, as for the individual starts.
     let mut cluster = Cluster::of(3).await?;
     let applied = (cluster.apply(1, count).await?, cluster.apply(2, 0).await?);
     cluster.stop().await?;
@@ -59,7 +59,7 @@ fn rows_of(bulk: &Bulk, limits: &Limits) -> Vec<Row> {
         1_000_000 => (Some(Duration::from_secs(20)), None),
         _ => (None, None),
     };
-    let stream = format!("streamed and filed once: {}", show(limits.stream()));
+    let stream = format!("sent and stored once: {}", show(limits.stream()));
     let tasks = format!("bare tasks spawned: {}", show(limits.spawn()));
     let mut rows = vec![
         Row::time(format!("{count} started on one node until all run"), *running, None).limit(tasks),
@@ -83,7 +83,7 @@ fn rows_of(bulk: &Bulk, limits: &Limits) -> Vec<Row> {
 fn growth(small: &Bulk, large: &Bulk) -> Row {
     let per_child = |bulk: &Bulk| bulk.listed.as_secs_f64() / bulk.count as f64;
     let growth = per_child(large) / per_child(small);
-    let figure = format!("time per child, {} against {}", large.count, small.count);
+    let figure = format!("time per child, {} relative to {}", large.count, small.count);
     // Twice the time per child for ten times the children is n to the power of 1.3, where linear begins to end.
     Row::new(figure, format!("x {growth:.2}")).bar("linear (x <= 2)", growth <= 2.0).peers("quadratic", "")
 }

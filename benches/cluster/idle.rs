@@ -1,4 +1,4 @@
-//! What a node uses while nothing happens, without children and with many.
+//! The resources that an idle node uses, without children and with many.
 
 use haulout::BoxError;
 use tokio::time::sleep;
@@ -8,7 +8,7 @@ use crate::cluster::Cluster;
 use crate::node::Usage;
 use crate::table::Row;
 
-/// Per second: the mean of all nodes.
+/// Usage per second, averaged over all nodes.
 struct Idle {
     cpu_millis: f64,
     packets: f64,
@@ -53,8 +53,8 @@ fn rows_of(nodes: usize, children: usize, empty: &Idle, full: &Idle) -> Vec<Row>
     let horde = ["5.5 ms/s (1,000)", "", ""];
     let figures = [
         ("CPU", "ms/s", empty.cpu_millis, full.cpu_millis),
-        ("packets that a node sends", "/s", empty.packets, full.packets),
-        ("bytes that a node sends", "B/s", empty.bytes, full.bytes),
+        ("packets sent per node", "/s", empty.packets, full.packets),
+        ("bytes sent per node", "B/s", empty.bytes, full.bytes),
     ];
     let row = |number: usize| {
         let (what, unit, without, with) = figures[number];

@@ -1,4 +1,4 @@
-//! What has to be paid in any case: the same bytes sent and filed, as many bare tasks, one round trip.
+//! Floors, the unavoidable costs: sending and storing the same bytes, spawning as many bare tasks, and one round trip.
 
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
@@ -21,13 +21,13 @@ use crate::figures::quantile;
 use crate::node::resident_bytes;
 use crate::process::{self, Process};
 
-/// Round trips that are measured.
+/// The number of round trips to measure.
 const ROUND_TRIPS: usize = 2_000;
 
-/// Records of one write to the stream.
+/// Records per write to the connection.
 const BATCH: usize = 512;
 
-/// What so many children cannot be cheaper than.
+/// The minimum costs for a given number of children.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) struct Limits {
     stream_nanos: u64,
@@ -37,7 +37,7 @@ pub(crate) struct Limits {
     pub(crate) task_bytes: usize,
 }
 
-/// The command line of the process that measures them.
+/// The command line of the process that measures the floors.
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct LimitOptions {
     #[arg(long)]
@@ -45,7 +45,7 @@ pub(crate) struct LimitOptions {
 }
 
 impl Limits {
-    /// Measured in a process that has done nothing else.
+    /// Measures the floors in a fresh process.
     pub(crate) async fn of(children: usize) -> Result<Limits, BoxError> {
         let log = std::env::temp_dir().join(format!("haulout-bench-{}-limits.log", std::process::id()));
         let args = ["limits".to_owned(), "--children".to_owned(), children.to_string()];
@@ -69,7 +69,7 @@ impl Limits {
     }
 }
 
-/// The process that measures them.
+/// Runs the process that measures the floors.
 pub(crate) async fn run(options: LimitOptions) -> Result<(), BoxError> {
     let children = options.children;
     let (spawn_nanos, end_nanos, task_bytes) = tasks(children).await?;
@@ -77,7 +77,7 @@ pub(crate) async fn run(options: LimitOptions) -> Result<(), BoxError> {
     process::answer(&Limits { stream_nanos, spawn_nanos, end_nanos, record_bytes, task_bytes }).await
 }
 
-/// So many tasks that wait for one thing: until all have begun, until all have ended, and the memory of each.
+/// Spawns `count` waiting tasks. Returns the time until all have started, the time until all have ended, and the memory per task.
 async fn tasks(count: usize) -> Result<(u64, u64, usize), BoxError> {
     let (begun, ended, stop) = (Arc::new(Semaphore::new(0)), Arc::new(Semaphore::new(0)), Arc::new(Semaphore::new(0)));
     let before = resident_bytes().unwrap_or(0);
@@ -86,7 +86,7 @@ async fn tasks(count: usize) -> Result<(u64, u64, usize), BoxError> {
         let (begun, ended, stop) = (begun.clone(), ended.clone(), stop.clone());
         tokio::spawn(async move {
             begun.add_permits(1);
-            // Closed, not acquired.
+            // Returns when the semaphore is closed.
             let _ = stop.acquire().await;
             ended.add_permits(1);
         });
@@ -107,7 +107,7 @@ fn record(number: usize, spec: &Arc<Spec>) -> Result<(ChildKey, Record<Desired>)
     Ok((key, Record { dot, birth: number as u64 + 1, over: None, value: Desired { spec: spec.clone(), run: 0 } }))
 }
 
-/// So many records encoded, sent through loopback, decoded and filed at the other end: how long, and the bytes of each.
+/// Encodes `count` records, sends them over loopback, and decodes and stores them. Returns the time and the bytes per record.
 fn stream(count: usize) -> Result<(u64, usize), BoxError> {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
     let mut sender = TcpStream::connect(listener.local_addr()?)?;
@@ -132,7 +132,7 @@ fn stream(count: usize) -> Result<(u64, usize), BoxError> {
     })
 }
 
-/// The other end: when the last one was filed.
+/// Receives and stores the records. Returns the time at which the last one was stored.
 fn file(mut stream: TcpStream, count: usize) -> Result<u64, std::io::Error> {
     let mut filed = BTreeMap::new();
     let (mut length, mut frame) = ([0; 4], Vec::new());
@@ -152,11 +152,11 @@ fn file(mut stream: TcpStream, count: usize) -> Result<u64, std::io::Error> {
     Ok(clock::now())
 }
 
-/// The median of a datagram there and back between two threads.
+/// Returns the median UDP round trip between two threads.
 pub(crate) fn round_trip() -> Result<Duration, BoxError> {
     let near = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0))?;
     let far = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0))?;
-    // Loopback loses nothing; this only keeps a mistake from waiting for ever.
+    // Loopback loses nothing. The timeout only keeps a bug from blocking forever.
     [&near, &far].iter().try_for_each(|socket| socket.set_read_timeout(Some(Duration::from_secs(5))))?;
     near.connect(far.local_addr()?)?;
     far.connect(near.local_addr()?)?;
@@ -174,7 +174,7 @@ pub(crate) fn round_trip() -> Result<Duration, BoxError> {
             near.recv(&mut bytes)?;
             trips.push(clock::now() - began);
         }
-        echo.join().map_err(|_| "the echo panicked")??;
+        echo.join().map_err(|_| "the echo thread panicked")??;
         Ok(Duration::from_nanos(quantile(&trips, 500)))
     })
 }

@@ -1,4 +1,4 @@
-//! A node that is killed or falls silent, until its children run elsewhere.
+//! Failover: the time from killing or pausing a node until its children run elsewhere.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -17,19 +17,19 @@ use crate::table::Row;
 /// How a node is lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Loss {
-    /// SIGKILL: its kernel closes what it had open.
+    /// SIGKILL: the kernel closes the node's connections.
     Killed,
-    /// SIGSTOP: nobody is told anything.
+    /// SIGSTOP: the node falls silent.
     Stopped,
 }
 
-/// One node that was lost.
+/// The result of losing one node.
 struct Lost {
     /// How many children it had.
     children: usize,
-    /// Until the last child's first line elsewhere.
+    /// Time until its last child ran elsewhere.
     running: Duration,
-    /// Until the kernel had closed a stream of the node.
+    /// Time until the kernel had closed a connection to the node.
     closed: Option<Duration>,
 }
 
@@ -41,7 +41,7 @@ pub(crate) async fn crashes(times: usize, rows: &mut Vec<Row>) -> Result<(), Box
             _ => (Duration::from_millis(400), "446 ms (5,000)", "1.3 s (5,000)"),
         };
         let closed: Vec<_> = losses.iter().filter_map(|lost| lost.closed).collect();
-        let limit = format!("its kernel closed a stream: {}", show(quantile(&closed, 500)));
+        let limit = format!("kernel closes a connection: {}", show(quantile(&closed, 500)));
         let [median, longest] = rows_of("SIGKILL of one of 3 nodes", children, &losses, (bar, None));
         rows.extend([median.limit(limit).peers(pogo, horde), longest]);
     }
@@ -56,7 +56,7 @@ pub(crate) async fn silences(times: usize, rows: &mut Vec<Row>) -> Result<(), Bo
     Ok(())
 }
 
-/// The median and the longest, with their bars.
+/// Returns rows for the median and the longest failover.
 fn rows_of(what: &str, children: usize, losses: &[Lost], bars: (Duration, Option<Duration>)) -> [Row; 2] {
     let running: Vec<_> = losses.iter().map(|lost| lost.running).collect();
     let moved = losses.iter().map(|lost| lost.children).sum::<usize>() / losses.len().max(1);
@@ -81,12 +81,12 @@ async fn lose_often(loss: Loss, nodes: usize, children: usize, times: usize) -> 
     Ok(losses)
 }
 
-/// Loses the last node.
+/// Kills or pauses the last node, and measures the failover.
 async fn lose(cluster: &mut Cluster, loss: Loss) -> Result<Lost, BoxError> {
     let children = cluster.usages().await?.last().map_or(0, |usage| usage.children);
     let (victim, addr) = (cluster.processes.pop().ok_or("no process")?, cluster.addrs.pop().ok_or("no address")?);
     let closing = tokio::spawn(until_closed(addr));
-    // The stream is open a moment after the spawn; the children are where they are.
+    // Give the spawned task time to connect.
     sleep(Duration::from_millis(100)).await;
     let lost_at = clock::now();
     let mut stopped = None;
@@ -107,7 +107,7 @@ async fn lose(cluster: &mut Cluster, loss: Loss) -> Result<Lost, BoxError> {
     Ok(Lost { children: moved, running: Duration::from_nanos(last.saturating_sub(lost_at)), closed })
 }
 
-/// When a stream to this address ended.
+/// Connects to `addr` and returns the time at which the connection closed.
 async fn until_closed(addr: SocketAddr) -> Result<u64, std::io::Error> {
     let mut stream = TcpStream::connect(addr).await?;
     let mut bytes = [0; 64];

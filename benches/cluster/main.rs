@@ -1,9 +1,9 @@
-//! What a cluster of processes takes: `cargo bench --bench cluster` (`-- --quick` for a first impression).
+//! Benchmarks a cluster of processes: `cargo bench --bench cluster` (`-- --quick` for a shorter run).
 //!
-//! Operating-system processes on loopback with the default [`Config`](haulout::Config). A child runs from its own first
-//! line on, noted in the process that runs it and collected when a measurement is over. Nothing is read from the
-//! library's books except the listings, which are themselves measured, and the counters of packets. Beside each figure
-//! stands what has to be paid in any case, measured in the same run.
+//! The nodes are operating-system processes on loopback with the default [`Config`](haulout::Config). A child counts as running from
+//! the first line of its own code. Its process records that time, and the benchmark collects it after the measurement. The only data
+//! taken from the library are listings, which are themselves measured, and packet counters. Results are printed beside their floor:
+//! the unavoidable cost, measured in the same run.
 
 mod asking;
 mod bulk;
@@ -61,26 +61,26 @@ enum Process {
     /// One process of the cluster.
     #[command(hide = true)]
     Node(NodeOptions),
-    /// Measures limits, in a process that has done nothing else.
+    /// Measures the floors in a fresh process.
     #[command(hide = true)]
     Limits(LimitOptions),
 }
 
 #[derive(Clone, Debug, clap::Args)]
 struct Options {
-    /// A first impression: fewer samples, shorter rests, a tenth of the children.
+    /// A shorter run: fewer samples, shorter waits, a tenth of the children.
     #[arg(long)]
     quick: bool,
-    /// A million children too, where children are started in bulk and where their memory is measured.
+    /// Also use a million children in the parts `bulk` and `memory`.
     #[arg(long)]
     million: bool,
-    /// How many children a cluster has that is asked, or idle [default: 100000].
+    /// The number of children in the parts `asking` and `idle` [default: 100000].
     #[arg(long, value_parser = clap::value_parser!(u32).range(10..=4_000_000))]
     children: Option<u32>,
-    /// Only these parts.
+    /// Run only these parts.
     #[arg(long, value_enum, value_delimiter = ',')]
     only: Vec<Part>,
-    /// Given by `cargo bench`; without it (as in `cargo test --benches`) nothing is measured.
+    /// Passed by `cargo bench`. Without it, as in `cargo test --benches`, nothing is measured.
     #[arg(long, hide = true)]
     bench: bool,
 }
@@ -91,13 +91,13 @@ enum Part {
     Single,
     /// Many children started and terminated.
     Bulk,
-    /// Asking what there is.
+    /// Listings and lookups.
     Asking,
-    /// Memory for each child.
+    /// Memory per child.
     Memory,
     /// Children that move, with their state.
     Moves,
-    /// What nothing costs.
+    /// The cost of an idle cluster.
     Idle,
     /// A node is killed.
     Crashes,
@@ -105,27 +105,27 @@ enum Part {
     Silent,
 }
 
-/// How much is measured and for how long.
+/// The sizes and durations of the measurements.
 #[derive(Clone, Debug)]
 struct Plan {
     /// Single starts.
     starts: usize,
     /// Children started at once.
     bulks: Vec<usize>,
-    /// Children of a cluster that is asked, or idle.
+    /// Children in the cluster that is queried or idle.
     children: usize,
     /// Children whose memory is measured.
     memory: Vec<usize>,
-    /// Children of which half move.
+    /// Children in the cluster where half of them move.
     moving: usize,
-    /// How large the idle clusters are.
+    /// The sizes of the idle clusters.
     idle_nodes: Vec<usize>,
-    /// How long a cluster rests before its idle cost is measured: until streams of the start are closed, at least.
+    /// The wait before idle cost is measured. It must be long enough for the connections used at start-up to close.
     rest: Duration,
     idle: Duration,
-    /// How many nodes are killed, for each number of children; each in a new cluster.
+    /// How many nodes are killed for each number of children, each in a new cluster.
     crashes: usize,
-    /// How many nodes fall silent; each in a new cluster.
+    /// How many nodes are paused, each in a new cluster.
     silences: usize,
 }
 
@@ -171,7 +171,7 @@ async fn measure(options: &Options) -> Result<(), BoxError> {
         if options.only.is_empty() || options.only.contains(&part) {
             let measured = measure_part(part, &plan, &mut rows).await;
             if let Err(error) = measured {
-                // What was measured before is not lost.
+                // Print the results so far.
                 print!("{}", Table(&rows));
                 return Err(error);
             }

@@ -1,5 +1,4 @@
-//! Memory for each child: what the resident sets of two processes grow by, of which one runs all children and the other
-//! only knows them.
+//! Memory per child: the growth of the resident set on a node that runs all children, and on nodes that only replicate them.
 
 use haulout::BoxError;
 
@@ -27,7 +26,7 @@ pub(crate) async fn measure(sizes: &[usize], rows: &mut Vec<Row>) -> Result<(), 
                 .peers("12.2 kB (5,000)", "5.6 kB (5,000)"),
         );
         rows.push(
-            Row::new("  on one that knows and runs none", format!("{bystander:.0} B"))
+            Row::new("  on a node that runs none", format!("{bystander:.0} B"))
                 .bar("<= 250 B", bystander <= 250.0)
                 .limit(format!("encoded record {} B", limits.record_bytes)),
         );

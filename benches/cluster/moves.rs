@@ -1,4 +1,4 @@
-//! Children that move to a node that joins, and take their state along.
+//! The downtime of children that move to a joining node with their state.
 
 use std::time::Duration;
 
@@ -9,10 +9,10 @@ use crate::figures::quantile;
 use crate::node::{Answer, Request};
 use crate::table::Row;
 
-/// What each of them takes along, in bytes; without state they only tell when they ended.
+/// State sizes in bytes. With size 0, a child hands over only the time at which it stopped.
 const STATES: [usize; 2] = [0, 10_000];
 
-/// Children on one node, of which half move to the second.
+/// Starts children on one node and adds a second node, to which half of them move.
 pub(crate) async fn measure(children: usize, rows: &mut Vec<Row>) -> Result<(), BoxError> {
     for bytes in STATES {
         eprintln!("{children} children with {bytes} bytes each, and a second node ...");
@@ -28,7 +28,7 @@ pub(crate) async fn measure(children: usize, rows: &mut Vec<Row>) -> Result<(), 
         }
         cluster.stop().await?;
         let [median, longest] = [500, 1_000].map(|share| Duration::from_nanos(quantile(&gaps, share)));
-        let figure = format!("{} children of {children} move with {bytes} B each, gap of one, median", gaps.len());
+        let figure = format!("{} children of {children} move with {bytes} B each, downtime, median", gaps.len());
         rows.push(Row::time(figure, median, Some(Duration::from_millis(10))));
         rows.push(Row::time("  longest", longest, None));
     }

@@ -14,19 +14,19 @@ use crate::clock;
 use crate::forge::{Forger, Forgery};
 use crate::raw::Spoofer;
 
-/// From so many addresses on loopback, beside those of members.
+/// The number of loopback source addresses, in addition to those of members.
 const SOURCES: usize = 64;
 
-/// One datagram in so many is sent in a member's name, where that is allowed.
+/// One in this many datagrams spoofs a member's address, if the process is permitted to.
 const SPOOFED_ONE_IN: usize = 4;
 
-/// The attacker gives way to the attacked, as if it had a machine of its own.
+/// The attacker runs at a lower priority than the nodes, to approximate a separate machine.
 const NICENESS: i32 = 10;
 
-/// How much is sent before the thread looks at the clock.
+/// Datagrams sent between two reads of the clock.
 const BURST: u64 = 50;
 
-/// How long it rests when it is ahead.
+/// How long the thread sleeps when it is ahead of its rate.
 const REST: Duration = Duration::from_micros(200);
 
 /// What was sent.
@@ -34,7 +34,7 @@ const REST: Duration = Duration::from_micros(200);
 pub(crate) struct Sent {
     pub(crate) by_forgery: BTreeMap<Forgery, u64>,
     pub(crate) spoofed: u64,
-    /// What the kernel did not take.
+    /// Datagrams that the kernel rejected.
     pub(crate) failed: u64,
     pub(crate) nanos: u64,
 }
@@ -49,14 +49,14 @@ impl Sent {
     }
 }
 
-/// A flood that is under way.
+/// A running flood.
 pub(crate) struct Datagrams {
     ended: Arc<AtomicBool>,
     thread: JoinHandle<Sent>,
 }
 
 impl Datagrams {
-    /// Sends so many per second to an address on loopback, until [`end`](Self::end) is called.
+    /// Sends `per_second` datagrams to a loopback address until [`end`](Self::end) is called.
     #[allow(clippy::disallowed_methods, reason = "the attacker shares no thread with the client that is measured")]
     pub(crate) fn start(to: SocketAddrV4, per_second: u64, forger: Forger) -> io::Result<Datagrams> {
         let sources = (0..SOURCES).map(source).collect::<io::Result<Vec<_>>>()?;
@@ -65,7 +65,7 @@ impl Datagrams {
         let seen = ended.clone();
         let mut flood = Flood { to, forger, sources, spoofer, packet: Vec::new(), sent: Sent::default() };
         let thread = std::thread::spawn(move || {
-            // Refused where niceness can't be changed: the flood is then only harder.
+            // If the priority can't be lowered, the flood is only more severe.
             let _ = rustix::process::nice(NICENESS);
             flood.run(per_second, &seen);
             flood.sent
@@ -95,7 +95,7 @@ struct Flood {
 }
 
 impl Flood {
-    #[allow(clippy::disallowed_methods, reason = "it waits for nothing, it keeps a pace")]
+    #[allow(clippy::disallowed_methods, reason = "the sleep limits the rate and does not wait for an event")]
     fn run(&mut self, per_second: u64, ended: &AtomicBool) {
         let began = clock::now();
         let mut tried = 0;

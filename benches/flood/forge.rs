@@ -1,4 +1,4 @@
-//! Datagrams that no member sent: what somebody can make who sees all traffic of a cluster and has no key.
+//! Forged datagrams, as an attacker could make them who sees all traffic of a cluster but has no key.
 
 use std::net::SocketAddr;
 
@@ -10,32 +10,32 @@ use serde::Serialize;
 
 use crate::random::Random;
 
-/// How much of a sealed packet anybody can read: its head and its nonce.
+/// The unencrypted prefix of a packet: its header and nonce.
 const CLEAR_BYTES: usize = 35;
 
-/// Where it says how many packets its sender had sealed.
+/// The offset of the packet counter in the nonce.
 const COUNTER_AT: usize = 27;
 
-/// What a datagram pretends to be.
+/// The kind of a forged datagram.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Forgery {
-    /// The head of the cluster's packets, then noise under a checksum that fits.
+    /// The cluster's packet header, followed by noise with a valid checksum.
     Garbage,
     /// A packet of a member with one bit flipped.
     Flipped,
-    /// A packet of a member as it was.
+    /// An unchanged packet of a member.
     Replayed,
-    /// A packet of a member under a count that this one has not reached, so that its tag has to be checked.
+    /// A packet of a member with a counter that the member has not reached, which forces the victim to verify its tag.
     Ahead,
-    /// A SWIM packet in a member's name, or a stranger's: announces, accusations, undeads.
+    /// A SWIM packet in the name of a member or an unknown node: an announce, a suspicion or `TurnUndead`.
     Swim,
     /// A few bytes.
     Tiny,
-    /// More than any member sends.
+    /// Larger than any datagram that a member sends.
     Oversized,
 }
 
-/// Makes forgeries, the same ones for the same seed and the same recorded packets.
+/// Generates forgeries, deterministically for a given seed and recorded packets.
 pub(crate) struct Forger {
     random: Random,
     codec: Codec,
@@ -45,18 +45,18 @@ pub(crate) struct Forger {
 }
 
 impl Forger {
-    /// `recorded` is what members sent to the victim; there is nothing to flip or replay if it is empty.
+    /// Creates a forger. `recorded` holds packets that members sent to the victim. If it is empty, nothing is flipped or replayed.
     pub(crate) fn new(is_keyed: bool, victim: Identity, others: Vec<Identity>, recorded: Vec<Vec<u8>>) -> Forger {
         let cluster = Config::default().cluster;
         let codec = match is_keyed {
-            // The members' key is not known, but what their packets look like is.
+            // The attacker knows the packet format, but not the key.
             true => Codec::keyed(&cluster, &[Key::generate()], Sender { instance: others[0].instance, salt: [0; 8] }),
             false => Codec::plaintext(&cluster),
         };
         Forger { random: Random::new(5), codec, victim, others, recorded }
     }
 
-    /// Whose address a forgery may be sent from.
+    /// Returns a member's address to spoof.
     pub(crate) fn spoofed(&mut self) -> SocketAddr {
         self.others[self.random.below(self.others.len())].addr
     }
@@ -65,7 +65,7 @@ impl Forger {
         &mut self.random
     }
 
-    /// Puts the next one into `packet`.
+    /// Writes the next forgery into `packet`.
     pub(crate) fn forge(&mut self, packet: &mut Vec<u8>) -> Forgery {
         packet.clear();
         match self.random.below(16) {
@@ -132,15 +132,15 @@ impl Forger {
         self.codec.begin(packet, &swim);
         self.codec.seal(packet, 0, Binding::Datagram);
         if let Some(recorded) = self.recorded.first() {
-            // The name of the members' key, which everybody sees.
+            // The id of the members' key, which is sent in the clear.
             packet[2] = recorded[2];
         }
         Forgery::Swim
     }
 }
 
-/// As foca's codec writes it.
+/// Encodes a part as foca's codec does.
 fn encode(bytes: &mut Vec<u8>, part: &impl Serialize) {
-    // Fails for nothing that is written to memory.
+    // Encoding into memory does not fail.
     bytes.extend(postcard::to_stdvec(part).unwrap_or_default());
 }

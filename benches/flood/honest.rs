@@ -1,4 +1,4 @@
-//! A flood of calls to children, by honest nodes: no node looks dead, and no failover is delayed.
+//! A flood of calls between honest nodes. Checks that no node is declared down, and measures the effect on failover.
 
 use std::fmt;
 use std::time::Duration;
@@ -12,11 +12,11 @@ use crate::measure::{count, counters};
 use crate::node::{Answer, Request};
 use crate::{Plan, clock};
 
-/// Callers on each node, each with one call under way.
+/// Callers per node, each with one call in flight.
 const CALLERS: usize = 64;
-/// Children that are called, on all nodes.
+/// The number of called children in the whole cluster.
 const ECHOES: usize = 100;
-/// How long the calls go on before a node is killed.
+/// How long the calls run before a node is killed.
 const BEFORE: Duration = Duration::from_secs(3);
 /// Until the children of a killed node run elsewhere, as the benchmark `cluster` asks it of idle nodes.
 const FAILOVER_MAX: Duration = Duration::from_millis(150);
@@ -26,13 +26,13 @@ pub(crate) struct Honest {
     per_second: u64,
     /// Members that were declared down before any was killed.
     downs: u64,
-    /// How long failovers took without calls, and beside them.
+    /// Failover times without and with calls.
     calm: Vec<Duration>,
     flooded: Vec<Duration>,
 }
 
 pub(crate) async fn flood(plan: &Plan) -> Result<Honest, BoxError> {
-    eprintln!("{CALLERS} callers on each node; nodes that are killed: {} ...", plan.kills);
+    eprintln!("{CALLERS} callers on each node; nodes to kill: {} ...", plan.kills);
     let mut honest = Honest::default();
     for _ in 0..plan.kills {
         honest.calm.push(fail_over(plan, None).await?);
@@ -42,7 +42,8 @@ pub(crate) async fn flood(plan: &Plan) -> Result<Honest, BoxError> {
     Ok(honest)
 }
 
-/// From the death of the last node until its children run elsewhere, with calls under way if they are to be counted.
+/// Kills the last node and returns the time until its children run elsewhere. If `calls` is given, calls are in flight meanwhile and
+/// are counted there.
 async fn fail_over(plan: &Plan, calls: Option<&mut Honest>) -> Result<Duration, BoxError> {
     let key = plan.is_keyed.then(Key::generate);
     let mut cluster = Cluster::start(plan.nodes, 0, key.as_ref()).await?;
@@ -92,7 +93,11 @@ impl Honest {
 impl fmt::Display for Honest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let [calm, flooded] = [&self.calm, &self.flooded].map(|failovers| show(Honest::median(failovers)));
-        writeln!(f, "a flood of calls       {} answered per second; false Downs {}", self.per_second, self.downs)?;
+        writeln!(
+            f,
+            "a flood of calls       {} answered per second; falsely declared down {}",
+            self.per_second, self.downs
+        )?;
         writeln!(f, "  failover             {flooded}, and {calm} without calls; asked <= {}", show(FAILOVER_MAX))
     }
 }

@@ -1,11 +1,11 @@
-//! A flood against one node of a cluster of processes: `cargo bench --bench flood`.
+//! Floods one node of a cluster of processes: `cargo bench --bench flood`.
 //!
-//! Somebody who has no key, sees all traffic and can send in anybody's name sends forged datagrams to one victim, and
-//! holds half-open streams to it, while a client goes on starting children. Nothing may go down, be lost or move, and
-//! starts may be a little slower. Before that, honest nodes flood each other with calls to children, which makes no node
-//! look dead and delays no failover. `cargo test --bench flood` runs a small one, which asserts what must hold however
-//! fast the machine
-//! is; the times are only printed then.
+//! An attacker without the key, who sees all traffic and can spoof any address, sends forged datagrams to one victim and holds
+//! half-open connections to it. Meanwhile a client keeps starting children. No member may be declared down, and no child may be lost
+//! or moved. Before that, honest nodes flood each other with calls to children, which must not make any node look dead.
+//!
+//! Start latency and failover time are printed with and without the flood. `cargo test --bench flood` runs a small flood with the same
+//! checks.
 
 mod datagrams;
 mod forge;
@@ -19,7 +19,7 @@ mod streams;
 mod calls;
 #[path = "../../examples/service_monitor/clock.rs"]
 mod clock;
-#[allow(dead_code, reason = "no child is terminated here, and no node idle")]
+#[allow(dead_code, reason = "this benchmark terminates nothing and measures no idle nodes")]
 #[path = "../processes/cluster.rs"]
 mod cluster;
 #[path = "../processes/figures.rs"]
@@ -68,27 +68,27 @@ struct Options {
     /// Forged datagrams per second [default: 110000].
     #[arg(long)]
     rate: Option<u64>,
-    /// Half-open streams [default: 1000].
+    /// Half-open connections [default: 1000].
     #[arg(long)]
     streams: Option<usize>,
-    /// Seconds that the flood lasts [default: 30].
+    /// Duration of the flood in seconds [default: 30].
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..=120))]
     seconds: Option<u16>,
-    /// In plaintext, where whoever forges is believed: to see what the key is for.
+    /// Run in plaintext, where forged packets are accepted, to show what the key protects against.
     #[arg(long)]
     plaintext: bool,
-    /// Only the flood of calls, by honest nodes.
+    /// Run only the flood of calls between honest nodes.
     #[arg(long)]
     calls: bool,
-    /// Given by `cargo bench`; without it (as in `cargo test`) the flood is small.
+    /// Passed by `cargo bench`. Without it, as in `cargo test`, the flood is small.
     #[arg(long, hide = true)]
     bench: bool,
-    /// What `cargo test` gives to every test.
+    /// The arguments that `cargo test` passes to every test.
     #[arg(hide = true, trailing_var_arg = true, allow_hyphen_values = true)]
     libtest: Vec<String>,
 }
 
-/// How large the flood is.
+/// The size of the flood.
 #[derive(Clone, Copy, Debug)]
 struct Plan {
     nodes: usize,
@@ -100,7 +100,7 @@ struct Plan {
     flood: Duration,
     /// Children that run before the flood.
     children: usize,
-    /// How many nodes are killed beside a flood of calls, and as many without one.
+    /// How many nodes are killed during a flood of calls. As many are killed without one.
     kills: usize,
 }
 

@@ -18,10 +18,10 @@ use crate::report::{Loss, Report};
 use crate::streams::Streams;
 use crate::{Plan, clock};
 
-/// Which node is flooded; children are started on the first one.
+/// The node that is flooded. Children are started from the first node.
 const VICTIM: usize = 1;
 
-/// Between two starts, so that each finds the cluster idle where nothing floods it.
+/// The pause between two starts, so that a cluster without a flood is idle at each start.
 const PAUSE: Duration = Duration::from_millis(10);
 
 pub(crate) async fn flood(plan: Plan) -> Result<Report, BoxError> {
@@ -36,11 +36,14 @@ pub(crate) async fn flood(plan: Plan) -> Result<Report, BoxError> {
     let recorder = Recorder::start(addr, cluster.addrs.clone());
     let calm = starts(&mut cluster, "calm", plan.calm).await?;
     let recorded = recorder.map(Recorder::packets).unwrap_or_else(|error| {
-        eprintln!("nothing is replayed or spoofed: a raw socket can't be opened ({error}), as root it can");
+        eprintln!("nothing is replayed or spoofed: opening a raw socket requires root ({error})");
         Ok(Vec::new())
     })?;
 
-    eprintln!("{} forged datagrams per second and {} half-open streams ...", plan.datagrams_per_second, plan.streams);
+    eprintln!(
+        "{} forged datagrams per second and {} half-open connections ...",
+        plan.datagrams_per_second, plan.streams
+    );
     let resident_bytes = memory(pid, "VmRSS")?;
     let dropped = dropped(to)?;
     let before = counters(&mut cluster).await?;
@@ -85,7 +88,7 @@ pub(crate) async fn flood(plan: Plan) -> Result<Report, BoxError> {
     Ok(report)
 }
 
-/// Starts children one after another on the first node, for so long; from each call to the child's first line.
+/// Starts children one at a time from the first node for `within`, and returns their start latencies.
 async fn starts(cluster: &mut Cluster, prefix: &str, within: Duration) -> Result<Vec<Duration>, BoxError> {
     let (mut called, mut late) = (BTreeMap::new(), Vec::new());
     let until = clock::now() + within.as_nanos() as u64;
@@ -97,7 +100,7 @@ async fn starts(cluster: &mut Cluster, prefix: &str, within: Duration) -> Result
             Answer::Called { at } => {
                 called.insert(id, at);
             }
-            // It did not run in time. That time stands for what it took.
+            // The start timed out. Count the timeout as its latency.
             Answer::Failed(_) => late.push(Duration::from_nanos(clock::now() - started)),
             other => return Err(unexpected(&other)),
         }
@@ -111,7 +114,7 @@ async fn starts(cluster: &mut Cluster, prefix: &str, within: Duration) -> Result
     }
     match called.is_empty() {
         true => Ok(latencies),
-        false => Err(format!("{} children were said to run and do not", called.len()).into()),
+        false => Err(format!("{} children were reported as running but never ran", called.len()).into()),
     }
 }
 
@@ -144,20 +147,20 @@ pub(crate) fn count(counters: &Counters, name: &str) -> u64 {
     counters.get(name).copied().unwrap_or_default()
 }
 
-/// What the victim has refused, by name.
+/// Returns the increase of each of the victim's refusal counters.
 fn refused(before: &Counters, after: &Counters) -> Vec<(String, u64)> {
     let is_refusal = |name: &str| name.contains("refused") || name.contains("evicted") || name == "swim_errors";
     let grown = |(name, now): (&String, &u64)| (name.clone(), now - count(before, name));
     after.iter().filter(|(name, _)| is_refusal(name)).map(grown).filter(|(_, count)| *count > 0).collect()
 }
 
-/// What this process has used of the processors: the attacker, and the client that starts children.
+/// Returns the CPU time of this process, which is both the attacker and the client that starts children.
 fn own_cpu_nanos() -> u64 {
     let cpu = clock_gettime(ClockId::ProcessCPUTime);
     cpu.tv_sec.unsigned_abs() * 1_000_000_000 + cpu.tv_nsec.unsigned_abs()
 }
 
-/// A line of what the kernel says of the memory of a process.
+/// Returns a memory field of `/proc/PID/status`, in bytes.
 fn memory(pid: u32, field: &str) -> Result<u64, BoxError> {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status"))?;
     let line = status.lines().find(|line| line.starts_with(field)).ok_or_else(|| format!("no {field} in {status}"))?;
@@ -165,7 +168,7 @@ fn memory(pid: u32, field: &str) -> Result<u64, BoxError> {
     Ok(kibibytes.parse::<u64>()? * 1_024)
 }
 
-/// How many datagrams the kernel had no room for at this address.
+/// Returns how many datagrams the kernel has dropped for the socket at this address.
 fn dropped(at: SocketAddrV4) -> Result<u64, BoxError> {
     let sockets = std::fs::read_to_string("/proc/net/udp")?;
     let local = format!("{:08X}:{:04X}", u32::from_ne_bytes(at.ip().octets()), at.port());

@@ -1,4 +1,4 @@
-//! What root may do: listen to what members say to each other, and send in their names.
+//! Raw sockets, which require root: recording the members' traffic and spoofing their addresses.
 
 use std::io::{self, Read};
 use std::net::{SocketAddr, SocketAddrV4};
@@ -13,20 +13,20 @@ use socket2::{Domain, Protocol, SockAddr, Socket, Type};
 const IP_HEADER_BYTES: usize = 20;
 const UDP_HEADER_BYTES: usize = 8;
 
-/// More than this is not kept.
+/// The maximum number of recorded packets.
 const RECORDED_MAX: usize = 4_096;
 
-/// How long the recorder waits for a packet before it looks whether it is to end.
+/// How long the recorder waits for a packet before it checks whether to stop.
 const LISTEN: Duration = Duration::from_millis(50);
 
-/// Keeps what members send to the victim.
+/// Records the datagrams that members send to the victim.
 pub(crate) struct Recorder {
     ended: Arc<AtomicBool>,
     thread: JoinHandle<Vec<Vec<u8>>>,
 }
 
 impl Recorder {
-    /// Listens until [`packets`](Self::packets) is called. Fails where this process may not.
+    /// Records until [`packets`](Self::packets) is called. Fails without permission to open a raw socket.
     #[allow(clippy::disallowed_methods, reason = "the attacker shares no thread with the client that is measured")]
     pub(crate) fn start(victim: SocketAddr, members: Vec<SocketAddr>) -> io::Result<Recorder> {
         let socket = Socket::new(Domain::IPV4, Type::RAW, Some(Protocol::UDP))?;
@@ -37,7 +37,7 @@ impl Recorder {
         Ok(Recorder { ended, thread })
     }
 
-    /// What was sent to the victim so far.
+    /// Stops recording and returns the packets.
     pub(crate) fn packets(self) -> Result<Vec<Vec<u8>>, BoxError> {
         self.ended.store(true, Ordering::Relaxed);
         self.thread.join().map_err(|_| "the recorder panicked".into())
@@ -57,14 +57,14 @@ fn record(mut socket: Socket, victim: SocketAddr, members: &[SocketAddr], ended:
     recorded
 }
 
-/// The ports of an IPv4 packet and what it carries.
+/// Returns the UDP ports and payload of an IPv4 packet.
 fn udp_of(packet: &[u8]) -> Option<((u16, u16), &[u8])> {
     let header_bytes = usize::from(packet.first()? & 15) * 4;
     let (udp, payload) = packet.get(header_bytes..)?.split_at_checked(UDP_HEADER_BYTES)?;
     Some(((u16::from_be_bytes([udp[0], udp[1]]), u16::from_be_bytes([udp[2], udp[3]])), payload))
 }
 
-/// Sends datagrams in the name of any address.
+/// Sends datagrams with any source address.
 pub(crate) struct Spoofer {
     socket: Socket,
     to: SocketAddrV4,
@@ -72,16 +72,16 @@ pub(crate) struct Spoofer {
 }
 
 impl Spoofer {
-    /// Fails where this process may not.
+    /// Opens a raw socket. Fails without permission to do so.
     pub(crate) fn new(to: SocketAddrV4) -> io::Result<Spoofer> {
         let socket = Socket::new(Domain::IPV4, Type::RAW, Some(Protocol::UDP))?;
         socket.set_header_included_v4(true)?;
-        // It hears every datagram of this machine, and reads none.
+        // The socket receives every datagram on this machine, and none is ever read.
         socket.set_recv_buffer_size(1)?;
         Ok(Spoofer { socket, to, packet: Vec::new() })
     }
 
-    /// The kernel fills in the checksum and the lengths of the IP header; UDP may go without one.
+    /// Sends a datagram. The kernel fills in the checksum and length of the IP header, and the UDP checksum is optional.
     pub(crate) fn send(&mut self, from: SocketAddrV4, payload: &[u8]) -> io::Result<usize> {
         const VERSION_AND_WORDS: u8 = 4 << 4 | (IP_HEADER_BYTES / 4) as u8;
         const TTL: u8 = 64;

@@ -1,4 +1,4 @@
-//! What came of it, and whether it is good enough.
+//! The results of a flood, and the checks on them.
 
 use std::fmt;
 use std::time::Duration;
@@ -15,16 +15,16 @@ const ASK_RETRY: Duration = Duration::from_millis(10);
 /// How much slower starts may be beside that.
 const SLOWER_MAX: u32 = 10;
 
-/// How much memory a flood may cost: full socket buffers are the kernel's, so this is queues and half-open streams.
+/// The maximum memory growth during a flood. It covers queues and half-open connections; socket buffers belong to the kernel.
 const GROWTH_BYTES_MAX: u64 = 32 << 20;
 
-/// What must not happen, on all nodes together.
+/// Events that must not happen, summed over all nodes.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Loss {
     pub(crate) downs: u64,
     pub(crate) rejoins: u64,
     pub(crate) moved: u64,
-    /// First lines of children that ran before.
+    /// Children that were running and started again.
     pub(crate) restarted: u64,
 }
 
@@ -34,16 +34,16 @@ pub(crate) struct Report {
     pub(crate) sent: Sent,
     pub(crate) opened: u64,
     pub(crate) ended: u64,
-    /// Datagrams that the victim has read, honest ones included.
+    /// Datagrams that the victim read, including honest ones.
     pub(crate) arrived: u64,
-    /// Datagrams for which its socket had no room.
+    /// Datagrams dropped because the victim's socket buffer was full.
     pub(crate) dropped: u64,
     pub(crate) refused: Vec<(String, u64)>,
-    /// How many processors the victim took, and how many the attacker with the client.
+    /// CPU cores used by the victim, and by the attacker and client together.
     pub(crate) busy: (f64, f64),
     pub(crate) resident_bytes: u64,
     pub(crate) resident_bytes_max: u64,
-    /// How long starts took before the flood, and during it.
+    /// Start latencies before and during the flood.
     pub(crate) calm: Vec<Duration>,
     pub(crate) flooded: Vec<Duration>,
     pub(crate) loss: Loss,
@@ -73,7 +73,7 @@ impl Report {
         let missed = [
             (downs > 0, format!("{downs} members were declared down")),
             (rejoins > 0, format!("{rejoins} members had to take a new identity")),
-            (moved + restarted > 0, format!("{moved} children moved, {restarted} began anew")),
+            (moved + restarted > 0, format!("{moved} children moved, {restarted} restarted")),
             (self.growth_bytes() > GROWTH_BYTES_MAX, format!("memory grew by {} B", self.growth_bytes())),
             (!is_small && p99 > self.bar(), format!("starts took {} (p99), not {}", show(p99), show(self.bar()))),
             (!is_small && self.sent.per_second() < 1e5, "fewer than 100000 datagrams per second were sent".into()),
@@ -91,7 +91,7 @@ impl fmt::Display for Report {
         writeln!(f, "a flood of {:?} against one of {} nodes {mode}", self.plan.flood, self.plan.nodes)?;
         writeln!(
             f,
-            "forged datagrams       {} sent ({:.0}/s), {} in members' names, {} not taken by the kernel",
+            "forged datagrams       {} sent ({:.0}/s), {} with a member's address, {} rejected by the kernel",
             sent.total(),
             sent.per_second(),
             sent.spoofed,
@@ -101,21 +101,21 @@ impl fmt::Display for Report {
         let offered = (self.arrived + self.dropped).max(1);
         writeln!(
             f,
-            "arrived                {}; lost for want of room {} ({:.3} %, honest ones like forged ones)",
+            "arrived                {}; dropped by a full buffer {} ({:.3} %, honest and forged alike)",
             self.arrived,
             self.dropped,
             self.dropped as f64 * 100.0 / offered as f64
         )?;
-        writeln!(f, "half-open streams      {} opened, {} ended by the victim", self.opened, self.ended)?;
+        writeln!(f, "half-open connections  {} opened, {} closed by the victim", self.opened, self.ended)?;
         writeln!(f, "refused by the victim  {:?}", self.refused)?;
         writeln!(
             f,
-            "false Downs            {}, new identities {}; children moved {}, begun anew {}",
+            "falsely declared down  {}, new identities {}; children moved {}, restarted {}",
             self.loss.downs, self.loss.rejoins, self.loss.moved, self.loss.restarted
         )?;
         writeln!(
             f,
-            "processors taken       {:.2} by the victim, {:.2} by attacker and client",
+            "CPU cores used         {:.2} by the victim, {:.2} by attacker and client",
             self.busy.0, self.busy.1
         )?;
         writeln!(

@@ -1,4 +1,4 @@
-//! Half-open streams: connected, and then nothing that would be a first frame.
+//! Half-open connections: they connect but never send a complete first frame.
 
 use std::net::{Ipv4Addr, SocketAddrV4};
 use std::sync::Arc;
@@ -11,20 +11,20 @@ use tokio::net::{TcpSocket, TcpStream};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-/// Whoever is thrown out comes back after this time.
+/// The delay before reconnecting after a connection was closed.
 const REST: Duration = Duration::from_millis(200);
 
-/// How long a byte of a frame that trickles takes.
+/// The interval between the bytes of a trickled frame.
 const TRICKLE: Duration = Duration::from_millis(500);
 
-/// How many streams were opened, how many the victim ended, and how many are open.
+/// How many connections were opened, and how many of them the victim closed.
 #[derive(Debug, Default)]
 struct Counts {
     opened: AtomicU64,
     ended: AtomicU64,
 }
 
-/// So many streams that are opened again whenever they end. Dropped, it closes them.
+/// Connections that are reopened whenever they close. Dropping it closes them.
 pub(crate) struct Streams {
     counts: Arc<Counts>,
     _tasks: JoinSet<()>,
@@ -40,7 +40,7 @@ impl Streams {
         Streams { counts, _tasks: tasks }
     }
 
-    /// How many streams were opened so far, and how many of them ended.
+    /// Returns how many connections have been opened and how many have been closed.
     pub(crate) fn counts(&self) -> (u64, u64) {
         (self.counts.opened.load(Ordering::Relaxed), self.counts.ended.load(Ordering::Relaxed))
     }
@@ -50,7 +50,7 @@ async fn keep_open(to: SocketAddrV4, number: usize, counts: Arc<Counts>) {
     loop {
         if let Ok(stream) = connect(to, number).await {
             counts.opened.fetch_add(1, Ordering::Relaxed);
-            // Its end, however it comes, is all that is waited for.
+            // Wait until it closes, for whatever reason.
             let _ = hold(stream, number).await;
             counts.ended.fetch_add(1, Ordering::Relaxed);
         }
@@ -58,7 +58,7 @@ async fn keep_open(to: SocketAddrV4, number: usize, counts: Arc<Counts>) {
     }
 }
 
-/// From eight addresses, so that no limit for each of them is all that helps.
+/// Connects from one of eight addresses, so that a per-address limit alone does not stop the flood.
 async fn connect(to: SocketAddrV4, number: usize) -> Result<TcpStream, BoxError> {
     let socket = TcpSocket::new_v4()?;
     socket.bind((Ipv4Addr::new(127, 2, 0, 1 + (number % 8) as u8), 0).into())?;

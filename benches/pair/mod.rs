@@ -1,4 +1,4 @@
-//! Two nodes without sockets and tasks: what one says arrives at the other at once.
+//! Two nodes without sockets or tasks, connected by a network without delay.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -9,18 +9,18 @@ use haulout::proto::{
 };
 use haulout::{Config, Kind, Security};
 
-/// Two nodes and what is between them: everything arrives at once.
+/// Two nodes whose packets are delivered immediately.
 pub(crate) struct Pair {
     pub(crate) nodes: [Node; 2],
     pub(crate) now: Time,
-    /// The other end of each stream.
+    /// The other end of each connection.
     ends: BTreeMap<(usize, ConnId), ConnId>,
-    /// The datagram that was carried last, and to whom.
+    /// The last datagram that was delivered, and its receiver.
     pub(crate) packet: Vec<u8>,
     pub(crate) receiver: usize,
-    /// How many deadlines of nodes have come.
+    /// How many node deadlines have expired.
     pub(crate) wakeups: usize,
-    /// How many datagrams and frames there were, and their bytes.
+    /// The numbers of datagrams and frames delivered, and the bytes in those frames.
     pub(crate) datagrams: usize,
     pub(crate) frames: usize,
     pub(crate) frame_bytes: usize,
@@ -31,7 +31,7 @@ pub(crate) fn addr(node: usize) -> SocketAddr {
 }
 
 impl Pair {
-    /// Two nodes that know nothing of each other yet, both in the scope "bench".
+    /// Creates two nodes in the scope "bench" that do not know each other yet.
     pub(crate) fn with_security(security: Security) -> Self {
         let now = Time::from_nanos(1);
         let nodes = [0, 1].map(|number| {
@@ -76,13 +76,13 @@ impl Pair {
         }
     }
 
-    /// Goes from timer to timer, for a day at most.
+    /// Advances from timer to timer until `is_done`, for at most a day of virtual time.
     pub(crate) fn run_until(&mut self, is_done: impl Fn(&Pair) -> bool) {
         let end = self.now + Duration::from_secs(24 * 3_600);
         while !is_done(self) {
             let timers = self.nodes.iter().filter_map(|node| node.poll_timeout());
             self.now = timers.map(|(at, _)| at).min().expect("a timer").max(self.now);
-            assert!(self.now < end, "not within a day");
+            assert!(self.now < end, "not done within a day");
             for node in &mut self.nodes {
                 self.wakeups += usize::from(node.poll_timeout().is_some_and(|(at, _)| at <= self.now));
                 node.handle_timeout(self.now);
@@ -91,12 +91,12 @@ impl Pair {
         }
     }
 
-    /// Carries everything that there is to say, and what it leads to.
+    /// Delivers packets until neither node has any output left.
     pub(crate) fn carry_all(&mut self) {
         while self.carry(0) | self.carry(1) {}
     }
 
-    /// Takes what a node has to say to the other one; whether it was anything.
+    /// Delivers one node's output to the other. Returns whether there was any.
     fn carry(&mut self, from: usize) -> bool {
         let (now, to, mut any) = (self.now, 1 - from, false);
         while let Some(transmit) = self.nodes[from].poll_transmit(now) {

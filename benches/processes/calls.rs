@@ -1,4 +1,4 @@
-//! Calls to children, and the same bytes on a bare stream: made in one process, and answered in another.
+//! Measures calls to children between two processes, and a bare TCP echo of the same bytes.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -14,10 +14,10 @@ use crate::clock;
 use crate::figures::quantile;
 use crate::random::Random;
 
-/// What a request carries, and its reply.
+/// The size of a request and of its reply.
 const PAYLOAD_BYTES: usize = 100;
 
-/// Sends back what it gets.
+/// A child that replies with the payload of each request.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Echo;
 
@@ -43,7 +43,7 @@ impl haulout::Request for Payload {
     type Reply = String;
 }
 
-/// Who answers, how often it is asked, and by how many at once.
+/// The destination and number of calls, and how many callers make them concurrently.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) struct Load {
     pub(crate) to: To,
@@ -53,13 +53,13 @@ pub(crate) struct Load {
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) enum To {
-    /// A bare echo at this address, over a stream for each caller.
+    /// A bare echo server at this address, with one connection per caller.
     Bare(SocketAddr),
-    /// The first of all echoes, or so many of them in random order.
+    /// This many echo children, called in random order.
     Echoes(usize),
 }
 
-/// What so many calls took.
+/// The latency and throughput of a load.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Taken {
     pub(crate) median_nanos: u64,
@@ -70,7 +70,7 @@ fn name(number: usize) -> String {
     format!("echo/{number}")
 }
 
-/// Starts so many echoes, somewhere, in one call.
+/// Starts `count` echo children with one `apply`, and waits until they run.
 pub(crate) async fn start_echoes(children: &Supervisor, count: usize) -> Result<(), BoxError> {
     let specs = (0..count).map(|number| ChildSpec::new(name(number), &Echo)).collect::<Result<Vec<_>, _>>()?;
     children.apply("echo", 1, specs).await?;
@@ -83,10 +83,10 @@ pub(crate) async fn start_echoes(children: &Supervisor, count: usize) -> Result<
 
 async fn ask(child: &ChildRef) -> Result<(), BoxError> {
     let reply = child.call(Payload("7".repeat(PAYLOAD_BYTES))).await?;
-    if reply.len() == PAYLOAD_BYTES { Ok(()) } else { Err("an echo is not what was said".into()) }
+    if reply.len() == PAYLOAD_BYTES { Ok(()) } else { Err("an echo has the wrong length".into()) }
 }
 
-/// A bare echo, for as long as this process lives.
+/// Serves a bare echo until this process exits.
 pub(crate) async fn serve_bare() -> Result<SocketAddr, BoxError> {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
     let addr = listener.local_addr()?;
@@ -107,7 +107,7 @@ async fn echo(mut stream: TcpStream) -> Result<(), std::io::Error> {
     }
 }
 
-/// Makes all calls, each caller one after another.
+/// Runs a load. Each caller makes one call at a time.
 pub(crate) async fn measure(children: &Supervisor, load: Load) -> Result<Taken, BoxError> {
     let echoes = if let To::Echoes(count) = load.to { count } else { 0 };
     let handles: Arc<[ChildRef]> = (0..echoes).map(|number| children.child(name(number))).collect();
@@ -150,7 +150,7 @@ async fn ask_often(handles: Arc<[ChildRef]>, count: usize, mut random: Random) -
 
 static ANSWERED: AtomicU64 = AtomicU64::new(0);
 
-/// Calls so many echoes from now on, and goes on when a call fails: nodes die meanwhile.
+/// Calls the echo children in the background until the process exits. Failed calls are ignored, because nodes are killed meanwhile.
 pub(crate) fn call_for_ever(children: &Supervisor, echoes: usize, callers: usize) {
     let handles: Arc<[ChildRef]> = (0..echoes).map(|number| children.child(name(number))).collect();
     for caller in 0..callers {
@@ -164,7 +164,7 @@ pub(crate) fn call_for_ever(children: &Supervisor, echoes: usize, callers: usize
     }
 }
 
-/// How many of those calls were answered.
+/// Returns how many background calls were answered.
 pub(crate) fn answered() -> u64 {
     ANSWERED.load(Ordering::Relaxed)
 }

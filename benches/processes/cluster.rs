@@ -1,4 +1,4 @@
-//! The processes of a cluster, and what is asked of all of them.
+//! Starts the processes of a cluster and sends requests to them.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -15,36 +15,36 @@ use crate::node::{Answer, Request, Usage};
 use crate::ports::free_ports;
 use crate::process::Process;
 
-/// For requests that take no time worth mentioning.
+/// The timeout for quick requests.
 pub(crate) const SOON: Duration = Duration::from_secs(30);
-/// For a million children on a slow machine, and for failure detection.
+/// The timeout for a million children on a slow machine, and for failure detection.
 pub(crate) const AT_LAST: Duration = Duration::from_secs(300);
 
-/// Processes that know each other. Dropped, it kills them.
+/// Processes that form a cluster. Dropping it kills them.
 pub(crate) struct Cluster {
     pub(crate) processes: Vec<Process>,
-    /// Where each listens.
+    /// The address of each process.
     pub(crate) addrs: Vec<std::net::SocketAddr>,
     dir: PathBuf,
 }
 
 impl Cluster {
-    /// So many nodes that run children.
+    /// Starts `nodes` nodes that run children.
     pub(crate) async fn of(nodes: usize) -> Result<Cluster, BoxError> {
         Cluster::with_bystanders(nodes, 0).await
     }
 
-    /// The same, with more nodes that do not know the kind of the children: they know all and run none.
+    /// Starts a cluster with additional nodes that do not know the children's kind. They replicate all children and run none.
     pub(crate) async fn with_bystanders(runners: usize, bystanders: usize) -> Result<Cluster, BoxError> {
         Cluster::start(runners, bystanders, None).await
     }
 
-    /// The same, in plaintext or with a key.
+    /// Like [`with_bystanders`](Self::with_bystanders), with an optional key.
     pub(crate) async fn start(runners: usize, bystanders: usize, key: Option<&Key>) -> Result<Cluster, BoxError> {
         Cluster::of_program(&std::env::current_exe()?, runners, bystanders, key).await
     }
 
-    /// The same with the nodes of any build of a benchmark.
+    /// Like [`start`](Self::start), with nodes from any build of a benchmark.
     pub(crate) async fn of_program(
         program: &Path,
         runners: usize,
@@ -68,7 +68,7 @@ impl Cluster {
             processes.push(Process::run(&name, command, &dir.join(format!("{name}.log")))?);
         }
         let pids: Vec<_> = processes.iter().map(|process| process.pid().to_string()).collect();
-        eprintln!("  processes {}; their logs, if anything fails: {}", pids.join(", "), dir.display());
+        eprintln!("  processes {}; logs (kept on failure): {}", pids.join(", "), dir.display());
         let mut cluster = Cluster { processes, addrs, dir };
         for process in &mut cluster.processes {
             process.receive::<Answer>(SOON).await?;
@@ -77,7 +77,7 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// Another node joins, which runs children too.
+    /// Adds a node that also runs children.
     pub(crate) async fn grow(&mut self) -> Result<(), BoxError> {
         let (name, bind) = (format!("node-{}", self.processes.len() + 1), free_ports(1)?[0]);
         let mut args: Vec<OsString> = vec!["node".into(), "--bind".into(), bind.to_string().into()];
@@ -104,7 +104,7 @@ impl Cluster {
         }
     }
 
-    /// Asks all at once; their answers in order.
+    /// Sends a request to all nodes at once, and returns their answers in order.
     pub(crate) async fn ask_all(&mut self, request: &Request) -> Result<Vec<Answer>, BoxError> {
         for process in &mut self.processes {
             process.send(request).await?;
@@ -116,7 +116,7 @@ impl Cluster {
         Ok(answers)
     }
 
-    /// Asks the first one, for something that begins with a call; when that was made.
+    /// Sends a request to the first node, and returns the time at which that node called the library.
     pub(crate) async fn ask_first(&mut self, request: &Request) -> Result<u64, BoxError> {
         let first = &mut self.processes[0];
         match accepted(first.call(request, AT_LAST).await?, first.name())? {
@@ -125,8 +125,7 @@ impl Cluster {
         }
     }
 
-    /// Starts children one after another on the first node; from each call to the child's first line, for those that came
-    /// to run on another node.
+    /// Starts children one at a time from the first node. Returns the start latencies of those that ran on another node.
     pub(crate) async fn start_singly(
         &mut self,
         prefix: &str,
@@ -137,7 +136,7 @@ impl Cluster {
         for number in 0..samples {
             let id = format!("{prefix}-{number}");
             called.insert(id.clone(), self.ask_first(&Request::StartOne { id }).await?);
-            // So that each finds the cluster idle.
+            // Let the cluster become idle again.
             sleep(apart).await;
         }
         let mut latencies = Vec::new();
@@ -147,17 +146,17 @@ impl Cluster {
             latencies.extend(named.into_iter().filter_map(latency));
         }
         match latencies.is_empty() {
-            true => Err("no child came to run on another node".into()),
+            true => Err("no child ran on another node".into()),
             false => Ok(latencies),
         }
     }
 
-    /// Starts children on the first node; the time of the first call.
+    /// Starts children from the first node, and returns the time of the first command.
     pub(crate) async fn start_many(&mut self, prefix: &str, count: usize) -> Result<u64, BoxError> {
         self.ask_first(&Request::Start { prefix: prefix.into(), count }).await
     }
 
-    /// Has so many children run in one set; from the call until every node lists just them.
+    /// Applies a set of `count` children, and returns the time until every node lists exactly those.
     pub(crate) async fn apply(&mut self, revision: u64, count: usize) -> Result<Duration, BoxError> {
         let called = self.ask_first(&Request::Apply { prefix: "set".into(), revision, count }).await?;
         self.all_listed(count, called).await
@@ -171,7 +170,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// From `since` until every node lists so many children, all running.
+    /// Returns the time from `since` until every node lists `count` children, all running.
     pub(crate) async fn all_listed(&mut self, count: usize, since: u64) -> Result<Duration, BoxError> {
         let mut last = 0;
         for answer in self.ask_all(&Request::AwaitListed { count }).await? {
@@ -181,7 +180,7 @@ impl Cluster {
         Ok(Duration::from_nanos(last.saturating_sub(since)))
     }
 
-    /// How many children have written their first line since the last time, and when the last of them did.
+    /// Returns how many children have begun to run since the previous call, and when the last one did.
     pub(crate) async fn first_lines(&mut self) -> Result<(usize, u64), BoxError> {
         let mut total = (0, 0);
         for answer in self.ask_all(&Request::FirstLines).await? {
@@ -191,14 +190,14 @@ impl Cluster {
         Ok(total)
     }
 
-    /// How many first lines there were since a node was lost that had so many children, and when the last one was.
+    /// Waits until the `children` of a lost node run elsewhere. Returns how many runs began, and when the last one did.
     ///
-    /// Listings are of no use for this: until the loss is noticed they count its children as running.
+    /// Listings can't be used for this, because they show the children as running until the loss is detected.
     pub(crate) async fn until_moved(&mut self, children: usize, since: u64) -> Result<(usize, u64), BoxError> {
         let (mut moved, mut last) = (0, 0);
         while moved < children {
             if clock::now() > since + AT_LAST.as_nanos() as u64 {
-                return Err(format!("{moved} of {children} children of the lost node came back").into());
+                return Err(format!("{moved} of {children} children of the lost node were restarted").into());
             }
             sleep(Duration::from_millis(20)).await;
             let (lines, at) = self.first_lines().await?;
@@ -207,7 +206,7 @@ impl Cluster {
         Ok((moved, last))
     }
 
-    /// From the first call until no node lists or runs any child.
+    /// Terminates the children, and returns the time from the first command until no node lists or runs any.
     pub(crate) async fn terminate_many(&mut self, prefix: &str, count: usize) -> Result<Duration, BoxError> {
         let called = self.ask_first(&Request::Terminate { prefix: prefix.into(), count }).await?;
         self.all_listed(0, called).await

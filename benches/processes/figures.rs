@@ -1,10 +1,10 @@
-//! What is made of measured times.
+//! Formatting and quantiles of measured times.
 
 use std::time::Duration;
 
 use crate::clock;
 
-/// Like [`clock::show`], with microseconds where milliseconds say nothing.
+/// Formats a duration like [`clock::show`], but in microseconds if it is very short.
 pub(crate) fn show(duration: Duration) -> String {
     match duration.as_nanos() {
         nanos if nanos < 100_000 => format!("{:.2} us", nanos as f64 / 1e3),
@@ -12,7 +12,7 @@ pub(crate) fn show(duration: Duration) -> String {
     }
 }
 
-/// The value that so many per mille are not above.
+/// Returns the quantile at `per_mille` thousandths.
 pub(crate) fn quantile<T: Ord + Copy + Default>(values: &[T], per_mille: usize) -> T {
     let mut sorted = values.to_vec();
     sorted.sort_unstable();

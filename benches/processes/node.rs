@@ -1,4 +1,6 @@
-//! One process of the measured cluster, and what it is asked.
+//! One process of the measured cluster, and the requests that it serves.
+//!
+//! `calls --released` sends these requests as JSON to a build of a released version, so existing names must not change.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -17,69 +19,69 @@ use crate::calls::{self, Echo, Load, Taken};
 use crate::figures::quantile;
 use crate::{clock, process};
 
-/// How many calls are under way at once when many children are started or terminated.
+/// The number of concurrent commands when many children are started or terminated.
 const CALLERS: usize = 64;
 
-/// How often a node that waits for all children is asked how many records it holds: a sum that it keeps.
+/// How often a node that waits for all children polls its record count, which is cheap to read.
 const COUNTED_EVERY: Duration = Duration::from_millis(5);
 
-/// How long all children may take to run: a little less than an answer may.
+/// How long all children may take to start: slightly less than the timeout for the answer.
 const PATIENCE: Duration = Duration::from_secs(280);
 
-/// One line to a node.
+/// A request to a node, sent as one line.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) enum Request {
-    /// Start one child, which is named later, and answer when it runs somewhere.
+    /// Start one child that reports its id in `FirstLines`, and answer when it runs.
     StartOne { id: String },
     /// Start children `prefix-0`, `prefix-1`, ...; answer when all are accepted.
     Start { prefix: String, count: usize },
-    /// Start so many children that take so many bytes along when they move.
+    /// Start `count` children that hand over `bytes` bytes when they move.
     StartCarriers { count: usize, bytes: usize },
-    /// Hand out for how long those that came with state ran nowhere.
+    /// Return the downtimes of the children that arrived with state.
     Gaps,
-    /// Start children `prefix/0`, `prefix/1`, ... in one call; none of them if there are to be none.
+    /// Apply the set `prefix/0`, `prefix/1`, ..., which is empty if `count` is 0.
     Apply { prefix: String, revision: u64, count: usize },
-    /// Terminate them again.
+    /// Terminate the children of `Start`.
     Terminate { prefix: String, count: usize },
-    /// Answer when this node lists exactly so many children and all of them as running.
+    /// Answer when this node lists exactly `count` children, all running.
     AwaitListed { count: usize },
-    /// Hand out the first lines of this node's children since the last time.
+    /// Report the children that have begun to run on this node since the previous request.
     FirstLines,
-    /// List the children, and look for each, many times.
+    /// Time many listings and lookups.
     AskOften,
-    /// Start so many children that can be called, and answer when all can.
+    /// Start `count` echo children, and answer when all can be called.
     StartEchoes { count: usize },
     /// Serve a bare echo.
     ServeBare,
     /// Call children, or a bare echo.
     Calls(Load),
-    /// Call so many children from now on, without an end.
+    /// Call the echo children in the background until the process exits.
     CallForEver { echoes: usize, callers: usize },
-    /// How many of those calls were answered.
+    /// Return how many background calls were answered.
     CallsAnswered,
-    /// What this process has used so far.
+    /// Return the resources that this process has used so far.
     Usage,
-    /// How many members are settled.
+    /// Return the number of settled members.
     Members,
-    /// Which instance this is.
+    /// Return this node's instance id.
     Instance,
-    /// Everything that the node has counted.
+    /// Return all counters of the node.
     Counters,
 }
 
-/// One line from a node.
+/// An answer from a node, sent as one line.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) enum Answer {
     Ready,
-    /// When the (first) call was made.
+    /// The time of the (first) call to the library.
     Called {
         at: u64,
     },
-    /// When it was so.
+    /// The time at which the listing was complete.
     Listed {
         at: u64,
     },
-    /// How many, when the last one was, and those that are named.
+    /// How many children began to run, when the last one did, and the ids and times of those started by `StartOne`.
     FirstLines {
         count: usize,
         last: u64,
@@ -97,14 +99,14 @@ pub(crate) enum Answer {
     Failed(String),
 }
 
-/// Medians of what asking takes, and of what it could not be cheaper than.
+/// Median query times, and their floors.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) struct Asked {
     pub(crate) listing_nanos: u64,
-    /// Copying the ids and putting them in order.
+    /// The floor of a listing: copying and sorting the ids.
     pub(crate) copy_nanos: u64,
     pub(crate) whereis_nanos: u64,
-    /// Looking an id up in a map of all.
+    /// The floor of `whereis`: one map lookup.
     pub(crate) look_up_nanos: u64,
 }
 
@@ -113,18 +115,18 @@ pub(crate) struct Asked {
 pub(crate) struct Usage {
     pub(crate) at: u64,
     pub(crate) cpu_nanos: u64,
-    /// Datagrams and frames that it sent. All nodes together receive as many, where none is lost.
+    /// Datagrams and frames sent. Without loss, the nodes together receive as many as they send.
     pub(crate) packets: u64,
     pub(crate) bytes: u64,
     pub(crate) resident_bytes: u64,
-    /// Children that run in it now.
+    /// Children that are running in this process.
     pub(crate) children: usize,
 }
 
 /// A child that does nothing but run.
 #[derive(Serialize, Deserialize)]
 struct Idle {
-    /// Whether its first line is to be told with its name; otherwise they are only counted, and leave nothing behind.
+    /// Whether to record the child's id with its start time. Other children are only counted, which uses no memory.
     named: bool,
 }
 
@@ -144,14 +146,14 @@ impl Child for Idle {
             NAMED.lock().unwrap_or_else(PoisonError::into_inner).push((ctx.id().to_string(), now));
         }
         LAST_FIRST_LINE.fetch_max(now, Ordering::SeqCst);
-        // Counted last: whoever finds it counted finds its time too.
+        // Incremented last, so that a reader that sees the count also sees the time.
         FIRST_LINES.fetch_add(1, Ordering::SeqCst);
         ctx.stopping().await;
         Ok(())
     }
 }
 
-/// A child that takes something along, and when its last code ran.
+/// A child that hands over a payload and the time at which it stopped.
 #[derive(Serialize, Deserialize)]
 struct Carrier {
     bytes: usize,
@@ -189,10 +191,10 @@ pub(crate) struct NodeOptions {
     bind: SocketAddr,
     #[arg(long)]
     seed: Vec<String>,
-    /// Knows no kind of child, and so runs none.
+    /// Register no child kinds, and therefore run no children.
     #[arg(long)]
     bystander: bool,
-    /// Seals what it says.
+    /// Encrypt traffic with this key.
     #[arg(long)]
     key: Option<Key>,
 }
@@ -235,7 +237,7 @@ async fn serve(children: &Supervisor, request: Request) -> Result<Answer, BoxErr
         Request::Terminate { prefix, count } => for_each(children, Call::Terminate, prefix, count).await?,
         Request::AwaitListed { count } => await_listed(children, count).await?,
         Request::FirstLines => first_lines(),
-        // On the thread of a worker, like a service's own calls.
+        // Run on a tokio worker thread, as a service's own queries would.
         Request::AskOften => Answer::AskedOften(tokio::spawn(ask_often(children.clone())).await??),
         Request::StartEchoes { count } => {
             let at = clock::now();
@@ -275,7 +277,7 @@ impl Call {
     }
 }
 
-/// Makes a call for each child, as a service with many concurrent users would.
+/// Issues one command per child, as a service with many concurrent users would.
 async fn for_each(children: &Supervisor, call: Call, prefix: String, count: usize) -> Result<Answer, BoxError> {
     let at = clock::now();
     let mut callers = JoinSet::new();
@@ -299,8 +301,8 @@ async fn apply(children: &Supervisor, prefix: &str, revision: u64, count: usize)
     Ok(Answer::Called { at })
 }
 
-/// Lists when the node holds as many records as it then must: one of each child, one claim on it, one of each member, and perhaps one
-/// with the revision of a set. Listing again and again would be most of what is measured.
+/// Waits until the node lists `count` running children. Repeated listings would dominate the measurement, so it first waits for the
+/// expected number of records: a record and a claim per child, one per member, and possibly the revision of a set.
 async fn await_listed(children: &Supervisor, count: usize) -> Result<Answer, BoxError> {
     let since = clock::now();
     loop {
@@ -314,7 +316,7 @@ async fn await_listed(children: &Supervisor, count: usize) -> Result<Answer, Box
             }
         }
         if clock::now() > since + PATIENCE.as_nanos() as u64 {
-            return Err(format!("after {PATIENCE:?} it is not so that {count} children run: {held:?}").into());
+            return Err(format!("expected {count} running children after {PATIENCE:?}: {held:?}").into());
         }
         sleep(COUNTED_EVERY).await;
     }
@@ -344,7 +346,7 @@ async fn ask_often(children: Supervisor) -> Result<Asked, BoxError> {
         listing = children.which_children(Which::Global).await?;
         listings.push(clock::now() - began);
     }
-    // In the order of their hashes, as they are stored.
+    // Sort by hash, which is the order in which they are stored.
     listing.sort_by_cached_key(|child| ChildKey::new(child.id.clone()).hash());
     for _ in 0..LISTINGS {
         let began = clock::now();
@@ -387,7 +389,7 @@ async fn usage(children: &Supervisor) -> Result<Usage, BoxError> {
     })
 }
 
-/// The resident set of this process, where there is a `/proc`.
+/// Returns the resident set size of this process, if `/proc` exists.
 pub(crate) fn resident_bytes() -> Option<u64> {
     let status = std::fs::read_to_string("/proc/self/status").ok()?;
     let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;

@@ -1,15 +1,15 @@
-//! How a benchmark made of processes runs and ends.
+//! The entry point and shutdown of a multi-process benchmark.
 
 use std::process::ExitCode;
 
 use haulout::BoxError;
 
-/// Runs the future on a runtime of its own and prints its error.
+/// Runs the future on a new runtime and prints its error.
 pub(crate) fn run(work: impl Future<Output = Result<(), BoxError>>) -> ExitCode {
     let result = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
         Ok(runtime) => {
             let result = runtime.block_on(work);
-            // A read of stdin that nobody waits for any more must not hold up the end.
+            // A pending read of stdin must not delay the exit.
             runtime.shutdown_background();
             result
         }
@@ -24,12 +24,12 @@ pub(crate) fn run(work: impl Future<Output = Result<(), BoxError>>) -> ExitCode 
     }
 }
 
-/// Drops a measurement, which kills its processes, when somebody presses Ctrl-C.
+/// Runs a measurement until Ctrl-C. Dropping the measurement kills its processes.
 pub(crate) async fn unless_interrupted(
     measurement: impl Future<Output = Result<(), BoxError>>,
 ) -> Result<(), BoxError> {
     tokio::select! {
         result = measurement => result,
-        _ = tokio::signal::ctrl_c() => Err("interrupted: every process is killed".into()),
+        _ = tokio::signal::ctrl_c() => Err("interrupted: killing all processes".into()),
     }
 }

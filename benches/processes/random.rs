@@ -1,6 +1,6 @@
-//! Random numbers, the same ones in every run.
+//! Reproducible random numbers.
 
-/// A stream of random numbers, the same one for the same seed (splitmix64).
+/// A seeded random number generator (splitmix64).
 pub(crate) struct Random(u64);
 
 impl Random {
@@ -16,12 +16,12 @@ impl Random {
         word ^ (word >> 31)
     }
 
-    /// A number below `n`; 0 if `n` is 0.
+    /// Returns a number below `n`, or 0 if `n` is 0.
     pub(crate) fn below(&mut self, n: usize) -> usize {
         ((u128::from(self.bits()) * n as u128) >> 64) as usize
     }
 
-    /// A number from `min` to `max`, both included.
+    /// Returns a number from `min` to `max`, inclusive.
     pub(crate) fn between(&mut self, min: usize, max: usize) -> usize {
         min + self.below(max - min + 1)
     }

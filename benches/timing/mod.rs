@@ -1,19 +1,19 @@
-//! Times a piece of work and prints a line about it.
+//! Times a piece of work and prints the result.
 #![allow(clippy::disallowed_methods, reason = "a benchmark reads the clock")]
 
 use std::hint::black_box;
 use std::time::{Duration, Instant};
 
-/// A sample lasts at least so long, or the clock would be part of what it says.
+/// The minimum duration of a sample, so that reading the clock does not distort it.
 const SAMPLE_MIN: Duration = Duration::from_micros(200);
 
-/// What the lines of [`time`] consist of.
+/// Prints the column headings for [`time`].
 pub(crate) fn print_head() {
     println!("{:<40} {:>10} {:>10} {:>10}", "", "fastest", "median", "slowest");
 }
 
-/// Does the work again and again, each time with an input of its own, and prints how long once took: in the fastest of so many
-/// samples, in the median and in the slowest. Making inputs and dropping what came out is not counted.
+/// Repeats the work, each time with a new input, and prints the time per iteration in the fastest, median and slowest sample. Creating
+/// inputs and dropping outputs is not timed.
 pub(crate) fn time<I, O>(name: &str, samples: usize, mut input: impl FnMut() -> I, mut work: impl FnMut(I) -> O) {
     let mut sample = |times: u32| {
         let inputs: Vec<I> = (0..times).map(|_| input()).collect();
@@ -24,7 +24,7 @@ pub(crate) fn time<I, O>(name: &str, samples: usize, mut input: impl FnMut() -> 
         }
         began.elapsed() / times
     };
-    // The first one only warms up, and says how many make a sample.
+    // The first iteration warms up and determines the number of iterations per sample.
     let once = sample(1).max(Duration::from_nanos(1));
     let times = SAMPLE_MIN.as_nanos().div_ceil(once.as_nanos()) as u32;
     let mut took: Vec<Duration> = (0..samples).map(|_| sample(times)).collect();

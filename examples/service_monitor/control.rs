@@ -1,8 +1,8 @@
-//! What the orchestrator asks of a node, and what the node answers.
+//! The requests that the orchestrator sends to a node, and the node's answers.
 
 use serde::{Deserialize, Serialize};
 
-/// One line to a node.
+/// A request to a node, sent as one line.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) enum Request {
     /// Start a monitor.
@@ -13,35 +13,35 @@ pub(crate) enum Request {
     Ask { id: String },
     /// List all monitors of the cluster.
     List,
-    /// Name the settled members.
+    /// List the settled members.
     Members,
-    /// Hand everything over and leave the cluster.
+    /// Move all monitors to other nodes and leave the cluster.
     Leave,
 }
 
-/// One line from a node.
+/// An answer from a node, sent as one line.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Answer {
-    /// The node listens. Written once, without having been asked.
+    /// The node is listening. Sent once, without a request.
     Ready { addr: String },
-    /// It was accepted.
+    /// The request was accepted.
     Done,
-    /// To `Ask`.
+    /// The answer to `Ask`.
     Checked(Checked),
-    /// To `List`.
+    /// The answer to `List`.
     Listing(Vec<Listed>),
-    /// To `Members`, sorted.
+    /// The answer to `Members`, sorted.
     Members(Vec<String>),
-    /// It was refused, with the reason.
+    /// The request was refused, with the reason.
     Refused(String),
 }
 
-/// What a monitor says of itself.
+/// A monitor's reply to `Ask`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Checked {
-    /// Where it runs.
+    /// The node on which it runs.
     pub(crate) node: String,
-    /// What the last check said, if there was one.
+    /// The result of the last check, if there was one.
     pub(crate) result: Option<String>,
 }
 

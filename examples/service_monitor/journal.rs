@@ -1,6 +1,6 @@
-//! The monitors' own log: a line when one starts, a line when no code of it runs any more, a line for each check.
+//! The monitors' own log, with a line when a monitor starts, when it has completely stopped, and for each check.
 //!
-//! One file per process, only ever appended to, each line in a single write. The judge reads nothing else.
+//! Each process appends to its own file, one line per write. The checker reads nothing else.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Read, Seek, SeekFrom, Write};
@@ -10,16 +10,16 @@ use haulout::{ChildContext, Epoch};
 
 use crate::clock;
 
-/// What a line says.
+/// The event that a line records.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum What {
-    /// A monitor's first line.
+    /// A monitor started.
     Start,
-    /// A monitor's last line.
+    /// A monitor stopped.
     Stop,
-    /// The result of a check, in the monitor's words.
+    /// The result of a check, as the monitor reported it.
     Check(String),
-    /// This node learnt that the member named as subject is down.
+    /// This node learnt that the member named in `subject` is down.
     Lost,
 }
 
@@ -49,7 +49,7 @@ impl Entry {
         line.trim_end().replace('\n', " ") + "\n"
     }
 
-    /// Reads what [`line`](Self::line) wrote; `None` for anything else.
+    /// Parses the output of [`line`](Self::line). Returns `None` for anything else.
     pub(crate) fn parse(line: &str) -> Option<Entry> {
         let mut words = line.splitn(7, ' ');
         let at = words.next()?.parse().ok()?;
@@ -70,12 +70,12 @@ impl Entry {
     }
 }
 
-/// Where a node's lines are.
+/// Returns the path of a node's journal.
 pub(crate) fn path(dir: &Path, node: &str) -> PathBuf {
     dir.join(format!("{node}.journal"))
 }
 
-/// One monitor's run as its log sees it: from [`open`](Run::open) until it is dropped, however it ends.
+/// Logs one run of a monitor, from [`open`](Run::open) until it is dropped, however the run ends.
 pub(crate) struct Run {
     file: File,
     id: String,
@@ -106,12 +106,12 @@ impl Run {
 impl Drop for Run {
     fn drop(&mut self) {
         if let Err(error) = self.write(What::Stop) {
-            tracing::error!(id = self.id, %error, "the journal can't be written");
+            tracing::error!(id = self.id, %error, "failed to write the journal");
         }
     }
 }
 
-/// Notes that `node` learnt of the loss of `member`.
+/// Records that `node` learnt of the loss of `member`.
 pub(crate) fn lost(dir: &Path, node: &str, member: &str) -> io::Result<()> {
     let (subject, node) = (member.to_owned(), node.to_owned());
     let mut file = append(dir, &node)?;
@@ -127,7 +127,7 @@ fn append(dir: &Path, node: &str) -> io::Result<File> {
 /// Follows a journal while it is being written.
 pub(crate) struct Follower {
     path: PathBuf,
-    /// How far it has been read: always the start of a line.
+    /// The offset read so far, which is always the start of a line.
     position: u64,
 }
 
@@ -136,7 +136,7 @@ impl Follower {
         Follower { path: path(dir, node), position: 0 }
     }
 
-    /// The lines written since the last call. An unfinished last line is left for the next.
+    /// Returns the lines written since the last call. An unfinished last line is left for the next call.
     pub(crate) fn read(&mut self) -> io::Result<Vec<Entry>> {
         let mut file = match File::open(&self.path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
@@ -150,7 +150,7 @@ impl Follower {
         let text = String::from_utf8_lossy(&bytes[..whole]);
         text.lines()
             .map(|line| {
-                let what = || format!("{}: not a line of a journal: {line:?}", self.path.display());
+                let what = || format!("{}: invalid journal line: {line:?}", self.path.display());
                 Entry::parse(line).ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, what()))
             })
             .collect()

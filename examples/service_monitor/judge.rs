@@ -1,6 +1,6 @@
-//! The judge: what really ran, where and when, by the monitors' own words; and whether that was as it should be.
+//! The checker: reconstructs from the monitors' journals what ran where and when, and finds violations.
 //!
-//! It never asks the library. What it knows are the lines of the journals, and when processes were killed.
+//! It never queries the library. It knows only the journals and the times at which processes were killed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -35,7 +35,7 @@ pub(crate) struct Check {
 pub(crate) struct Overlap {
     pub(crate) id: String,
     pub(crate) nodes: [String; 2],
-    /// For how long at least.
+    /// The minimum duration of the overlap.
     pub(crate) lasted: Duration,
 }
 
@@ -46,19 +46,19 @@ impl fmt::Display for Overlap {
     }
 }
 
-/// Everything that the journals have said so far.
+/// The contents of all journals so far.
 #[derive(Debug, Default)]
 pub(crate) struct History {
     runs: Vec<Run>,
     checks: BTreeMap<String, Check>,
-    /// When each member was first missed by another, by the member's name.
+    /// When each member was first reported down, by name.
     losses: BTreeMap<String, u64>,
-    /// Up to when the journal of a node is known. A run without a last line is known to have lived until then.
+    /// The time up to which each node's journal has been read. A run without a stop line is known to have lasted until then.
     known_until: BTreeMap<String, u64>,
 }
 
 impl History {
-    /// Takes over what was read from the journal of `node`; `reading_began` is the time *before* it was opened.
+    /// Adds entries from the journal of `node`. `reading_began` is the time *before* the journal was opened.
     pub(crate) fn record(&mut self, node: &str, entries: Vec<Entry>, reading_began: u64) {
         for entry in entries {
             self.record_entry(entry);
@@ -89,41 +89,41 @@ impl History {
         }
     }
 
-    /// The process of this node was gone at this time, and with it every run that it could not end itself.
+    /// Records that the node's process was dead at time `at`, which ends all its open runs.
     pub(crate) fn killed(&mut self, node: &str, at: u64) {
         for run in self.runs.iter_mut().filter(|run| run.node == node) {
             run.stopped.get_or_insert(at);
         }
     }
 
-    /// The runs that have not ended, by monitor.
+    /// Returns the runs that have not ended.
     pub(crate) fn running(&self) -> impl Iterator<Item = &Run> {
         self.runs.iter().filter(|run| run.stopped.is_none())
     }
 
-    /// Which monitors run on this node, sorted.
+    /// Returns the monitors that run on this node.
     pub(crate) fn running_on(&self, node: &str) -> BTreeSet<&str> {
         self.running().filter(|run| run.node == node).map(|run| run.id.as_str()).collect()
     }
 
-    /// Pairs of monitor and node of everything that runs, sorted.
+    /// Returns the monitor and node of every open run.
     pub(crate) fn whereabouts(&self) -> BTreeSet<(&str, &str)> {
         self.running().map(|run| (run.id.as_str(), run.node.as_str())).collect()
     }
 
-    /// The runs that began after this time.
+    /// Returns the runs that started after `time`.
     pub(crate) fn started_since(&self, time: u64) -> impl Iterator<Item = &Run> {
         self.runs.iter().filter(move |run| run.started > time)
     }
 
-    /// The runs of one monitor, in the order of their first lines.
+    /// Returns the runs of one monitor, ordered by start time.
     pub(crate) fn runs_of(&self, id: &str) -> Vec<&Run> {
         let mut runs: Vec<_> = self.runs.iter().filter(|run| run.id == id).collect();
         runs.sort_by_key(|run| run.started);
         runs
     }
 
-    /// When a run last began or ended.
+    /// Returns the last time at which a run started or ended.
     pub(crate) fn last_change(&self) -> u64 {
         self.runs.iter().flat_map(|run| [Some(run.started), run.stopped]).flatten().max().unwrap_or(0)
     }
@@ -132,12 +132,12 @@ impl History {
         self.checks.get(id)
     }
 
-    /// When the first survivor learnt of the loss of this member.
+    /// Returns the time at which the first survivor learnt of the loss of this member.
     pub(crate) fn lost_at(&self, member: &str) -> Option<u64> {
         self.losses.get(member).copied()
     }
 
-    /// Every two runs of one monitor that lived at the same time.
+    /// Returns every pair of runs of one monitor that overlapped in time.
     pub(crate) fn overlaps(&self) -> Vec<Overlap> {
         let mut overlaps = Vec::new();
         for runs in self.by_monitor().values() {
@@ -156,7 +156,7 @@ impl History {
         overlaps
     }
 
-    /// Runs of one monitor that do not have a higher epoch than the run before, as text.
+    /// Describes each run whose epoch is not higher than that of the monitor's previous run.
     pub(crate) fn epochs_not_rising(&self) -> Vec<String> {
         let mut wrong = Vec::new();
         for (id, runs) in self.by_monitor() {
@@ -167,7 +167,7 @@ impl History {
         wrong
     }
 
-    /// From the last line on another node to the first line here, for each of these runs that took over.
+    /// Returns, for each of these runs that took over from another node, the time since the previous run stopped.
     pub(crate) fn gaps<'a>(&self, taken_over: impl IntoIterator<Item = &'a Run>) -> Vec<Duration> {
         let gap = |run: &Run| {
             let runs = self.runs_of(&run.id);
@@ -186,14 +186,14 @@ impl History {
         monitors
     }
 
-    /// Journals are read one after another, so a run on one node may have ended unseen before another began. It is
-    /// taken to be alive only up to the moment before its journal was last read.
+    /// Returns the time until which a run is known to have lasted. Journals are read one after another, so a run may have stopped
+    /// unseen before another one started. An open run therefore counts only until its journal was last read.
     fn lived_until(&self, run: &Run) -> u64 {
         run.stopped.unwrap_or_else(|| self.known_until.get(&run.node).copied().unwrap_or(run.started))
     }
 }
 
-/// One thing that had to be so, and whether it was.
+/// One expectation, and whether it held.
 #[derive(Clone, Debug)]
 pub(crate) struct Finding {
     pub(crate) held: bool,
@@ -209,7 +209,7 @@ impl fmt::Display for Finding {
     }
 }
 
-/// Median and longest of some durations, for a line of the summary.
+/// Formats the median and maximum of some durations for the summary.
 pub(crate) fn spread(durations: &[Duration]) -> String {
     let mut sorted = durations.to_vec();
     sorted.sort();
@@ -219,7 +219,7 @@ pub(crate) fn spread(durations: &[Duration]) -> String {
     }
 }
 
-/// The first few of a list, for a message.
+/// Formats the first few items of a list for a message.
 pub(crate) fn few<T: fmt::Display>(items: impl IntoIterator<Item = T>) -> String {
     let items: Vec<_> = items.into_iter().map(|item| item.to_string()).collect();
     match items.as_slice() {
@@ -233,7 +233,7 @@ pub(crate) fn few<T: fmt::Display>(items: impl IntoIterator<Item = T>) -> String
 mod tests {
     use super::*;
 
-    /// What the journal `lines` of two nodes say, each read up to the time given.
+    /// Builds a history from two journals, each given as node, time of reading, and lines.
     fn history(journals: [(&str, u64, &str); 2]) -> History {
         let mut history = History::default();
         for (node, read_at, lines) in journals {

@@ -1,9 +1,8 @@
-//! A cluster that monitors TCP services: each service is checked by exactly one of several processes, whichever of
-//! them live.
+//! A cluster that monitors TCP services. Each service is checked by exactly one of the live processes.
 //!
-//! `cargo run --example service_monitor` plays a story with real processes on this machine (starts, a
-//! SIGKILL, a fresh process, a termination) and judges from the monitors' own journals whether haulout kept its
-//! promises. How a service embeds the library is in `node.rs`; everything else is the theatre around it.
+//! `cargo run --example service_monitor` runs a scenario with real processes on this machine: starts, a SIGKILL, a new process and a
+//! termination. It then checks the monitors' own journals to verify haulout's guarantees. `node.rs` shows how a service embeds the
+//! library. The other files are the test harness.
 
 mod clock;
 mod control;
@@ -30,8 +29,8 @@ use crate::orchestra::{Orchestra, Setup};
 use crate::scenario::Script;
 use crate::table::Screen;
 
-/// Monitors TCP services with a cluster of processes on this machine, kills and adds processes, and judges from the
-/// monitors' own logs whether each service was always monitored by exactly one of them.
+/// Monitors TCP services with a cluster of processes on this machine. Kills and adds processes, and checks in the monitors' own logs
+/// that each service was always monitored by exactly one process.
 #[derive(Debug, Parser)]
 #[command(args_conflicts_with_subcommands = true)]
 struct Cli {
@@ -43,32 +42,32 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Part {
-    /// One process of the cluster; started by the others' parent.
+    /// One process of the cluster, started by the orchestrator.
     #[command(hide = true)]
     Node(NodeOptions),
 }
 
 #[derive(Clone, Debug, clap::Args)]
 struct Options {
-    /// How many processes to begin with.
+    /// The initial number of processes.
     #[arg(long, default_value_t = 3, value_parser = value_parser!(u8).range(2..=16))]
     nodes: u8,
-    /// A file with the services to monitor, one host:port per line [default: small listeners of its own]
+    /// A file with the services to monitor, one host:port per line [default: built-in listeners]
     #[arg(long, value_name = "FILE")]
     services: Option<PathBuf>,
-    /// How many listeners of its own to open where no file is given.
+    /// The number of built-in listeners to open if no file is given.
     #[arg(long, default_value_t = 18, value_parser = value_parser!(u16).range(1..=2_000))]
     count: u16,
-    /// How long to watch the cluster between the steps, altogether.
+    /// The total time to watch the cluster between the steps.
     #[arg(long, default_value = "8s", value_parser = humantime::parse_duration)]
     duration: Duration,
     /// How often each service is checked.
     #[arg(long, default_value = "500ms", value_parser = parse_interval)]
     check_interval: Duration,
-    /// Leave the cluster running after the story, to play with it by hand.
+    /// Keep the cluster running after the scenario, and read commands from stdin.
     #[arg(long)]
     keep: bool,
-    /// No live table, even on a terminal.
+    /// Do not show the live table, even on a terminal.
     #[arg(long)]
     plain: bool,
     /// A directory for configurations, journals and logs, kept afterwards [default: a temporary one].
@@ -77,7 +76,7 @@ struct Options {
     /// Log everything the nodes do.
     #[arg(long)]
     verbose: bool,
-    /// Take a rule out of the protocol: the judge must notice. Only with the feature `simulation`.
+    /// Disable a protocol rule, which the checker must detect. Requires the feature `simulation`.
     #[arg(long = "break", hide = true)]
     is_broken: bool,
 }
@@ -91,10 +90,10 @@ fn main() -> ExitCode {
     let cli = Cli::parse();
     if cli.options.is_broken && !cfg!(feature = "simulation") {
         eprintln!(
-            "--break needs a library whose rules can be taken out:\n\
+            "--break requires the feature `simulation`:\n\
              cargo run --release --features simulation --example service_monitor -- --break"
         );
-        // As for any wrong option: 1 would say that the judge found a fault.
+        // The exit code for invalid options. 1 would mean that the checker found a violation.
         return ExitCode::from(2);
     }
     let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
@@ -108,7 +107,7 @@ fn main() -> ExitCode {
         }
         None => runtime.block_on(run(cli.options)),
     };
-    // A read of stdin that nobody waits for any more must not hold up the end.
+    // A pending read of stdin must not delay the exit.
     runtime.shutdown_background();
     code
 }
@@ -123,7 +122,7 @@ fn log_to_stderr(verbose: bool) {
     tracing_subscriber::fmt().with_max_level(level).with_ansi(false).with_writer(std::io::stderr).init();
 }
 
-/// Plays the story, unless interrupted; then the processes are killed with the future that owns them.
+/// Runs the scenario until it ends or is interrupted. Dropping its future kills the processes.
 async fn run(options: Options) -> ExitCode {
     tokio::select! {
         result = story(options) => match result {
@@ -132,7 +131,7 @@ async fn run(options: Options) -> ExitCode {
             Err(error) => fail(&error),
         },
         _ = tokio::signal::ctrl_c() => {
-            eprintln!("interrupted: every process is killed");
+            eprintln!("interrupted: killing all processes");
             ExitCode::from(130)
         }
     }
@@ -168,7 +167,7 @@ async fn story(options: Options) -> Result<bool, BoxError> {
     Ok(held)
 }
 
-/// The directory of configurations, journals and logs; removed in the end unless somebody may want to read it.
+/// The directory for configurations, journals and logs. It is removed on drop unless `keep` is set.
 struct Scratch {
     dir: PathBuf,
     keep: bool,
@@ -181,7 +180,7 @@ impl Scratch {
         let dir = wanted.unwrap_or_else(temporary);
         std::fs::create_dir_all(&dir)?;
         let dir = dir.canonicalize()?;
-        // The judge would take the journals of an earlier story for those of this one.
+        // The checker would mistake the journals of an earlier run for those of this one.
         if std::fs::read_dir(&dir)?.next().is_some() {
             return Err(format!("{} is not empty", dir.display()).into());
         }
@@ -192,7 +191,7 @@ impl Scratch {
 impl Drop for Scratch {
     fn drop(&mut self) {
         if !self.keep {
-            // Nothing can be done about what can't be removed, and it does no harm.
+            // Leftover files are harmless, so errors are ignored.
             let _ = std::fs::remove_dir_all(&self.dir);
         }
     }

@@ -1,19 +1,16 @@
 //! A service that embeds haulout. Read this file first.
 //!
-//! Three things make a service part of a cluster: a type for its work, here [`ServiceMonitor`]; a [`Node`], made of a
-//! [`Config`] from a file; and a [`Supervisor`], by which any instance of the service starts, terminates, lists and
-//! [asks](LastCheck) the work of all of them. Everything else here is the service's own business: an interface to its
-//! users, which in this example is a pipe to the orchestrator, and a journal.
+//! A service needs three things to be part of a cluster: a type for its work, here [`ServiceMonitor`]; a [`Node`], built from a
+//! [`Config`]; and a [`Supervisor`], through which any instance of the service starts, terminates, lists and [calls](LastCheck) the
+//! work of all instances. The rest of this file is specific to the example: a journal, and the service's user interface, which is a
+//! pipe to the orchestrator.
 
 use std::path::PathBuf;
 use std::pin::pin;
 use std::time::Duration;
 
 use haulout::proto::{Rule, Rules};
-use haulout::{
-    BoxError, Child, ChildContext, ChildSpec, Config, Event, Key, LeaveError, Node, Request as Question, Supervisor,
-    Which,
-};
+use haulout::{BoxError, Child, ChildContext, ChildSpec, Config, Event, Key, LeaveError, Node, Supervisor, Which};
 use serde::{Deserialize, Serialize};
 use tokio::net::TcpStream;
 use tokio::sync::broadcast::{Receiver, error::RecvError};
@@ -25,11 +22,10 @@ use crate::{clock, journal, process};
 /// How long a service may take to accept a connection.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// How long a monitor takes to close what it holds, as real work does. A node that does not wait for it runs a
-/// second copy beside it.
+/// Simulates the time that real work needs to shut down. A node that did not wait for it would run a second copy at the same time.
 const CLOSING_TIME: Duration = Duration::from_millis(50);
 
-/// The work: watches one TCP service. Its fields are its arguments; they travel to the node that is to run it.
+/// A child that monitors one TCP service. Its fields are its arguments, which are sent to the node that runs it.
 #[derive(Serialize, Deserialize)]
 struct ServiceMonitor {
     target: String,
@@ -51,12 +47,12 @@ impl Child for ServiceMonitor {
             let result = loop {
                 tokio::select! {
                     result = &mut next_check => break Some(result),
-                    // Questions do not interrupt the check.
+                    // Requests do not interrupt the check.
                     received = inbox.next() => match received {
                         Some(mut received) => if let Some((LastCheck {}, reply)) = received.read() {
                             reply.send(Checked { node: ctx.node().to_owned(), result: last.clone() });
                         },
-                        None => break None, // it is to stop
+                        None => break None, // the monitor was asked to stop
                     },
                 }
             };
@@ -69,11 +65,11 @@ impl Child for ServiceMonitor {
     }
 }
 
-/// What any node can ask a monitor: what did the last check say?
+/// A request for the result of a monitor's last check. Any node can send it.
 #[derive(Serialize, Deserialize)]
 struct LastCheck {}
 
-impl Question for LastCheck {
+impl haulout::Request for LastCheck {
     const NAME: &'static str = "last-check";
     type Reply = Checked;
 }
@@ -99,7 +95,7 @@ pub(crate) struct NodeOptions {
     /// How often a monitor checks its service.
     #[arg(long, value_parser = humantime::parse_duration)]
     pub(crate) check_interval: Duration,
-    /// Take a rule out of the protocol, to show that the judge notices.
+    /// Disable a protocol rule, to show that the checker detects it.
     #[arg(long = "break")]
     pub(crate) is_broken: bool,
     /// Log everything.
@@ -109,7 +105,7 @@ pub(crate) struct NodeOptions {
 
 /// Runs the service until its stdin is closed.
 pub(crate) async fn run(options: NodeOptions) -> Result<(), BoxError> {
-    // The error itself would show the line, and a key that is in it.
+    // The full TOML error would print the offending line, which may contain a key.
     let read = toml::from_str(&std::fs::read_to_string(&options.config)?);
     let config: Config = read.map_err(|error| Key::hide_in(error.message()))?;
     let node = Node::builder(config)
@@ -126,7 +122,7 @@ pub(crate) async fn run(options: NodeOptions) -> Result<(), BoxError> {
         process::answer(&answer.unwrap_or_else(|error| Answer::Refused(error.to_string()))).await?;
     }
     match node.leave().await {
-        Err(LeaveError::Unavailable(_)) => Ok(()), // it was asked to leave before
+        Err(LeaveError::Unavailable(_)) => Ok(()), // the node has already left
         left => Ok(left?),
     }
 }
@@ -165,7 +161,7 @@ async fn serve(monitors: &Supervisor, options: &NodeOptions, request: Request) -
     }
 }
 
-/// Writes down when this node learns that another is gone.
+/// Writes a journal entry whenever this node learns that a member is down.
 async fn note_losses(mut events: Receiver<Event>, node: String, journals: PathBuf) -> Result<(), BoxError> {
     loop {
         match events.recv().await {

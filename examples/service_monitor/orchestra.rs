@@ -1,5 +1,4 @@
-//! The cluster as its operator sees it: processes that are started, asked, killed and stopped, and the journals that
-//! their monitors write.
+//! The orchestrator: starts, queries, kills and stops the processes of the cluster, and reads their monitors' journals.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -22,14 +21,14 @@ use crate::table::{Screen, table};
 
 /// How long a node may take to answer a request.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long a node may take to leave: its `leave_timeout`, then what is left of its children is stopped.
+/// How long a node may take to exit: its `leave_timeout`, plus the time to stop its remaining children.
 const STOP_TIMEOUT: Duration = Duration::from_secs(12);
-/// How often journals are read while something is awaited.
+/// How often the journals are polled while waiting.
 const LOOK_INTERVAL: Duration = Duration::from_millis(50);
 /// How often the live table is drawn.
 const DRAW_INTERVAL: Duration = Duration::from_millis(250);
 
-/// What all nodes have in common.
+/// The settings that all nodes share.
 #[derive(Clone, Debug)]
 pub(crate) struct Setup {
     /// Where configurations, journals and logs go.
@@ -39,12 +38,12 @@ pub(crate) struct Setup {
     pub(crate) verbose: bool,
 }
 
-/// A running cluster. Dropped, it kills its processes.
+/// A running cluster. Dropping it kills its processes.
 pub(crate) struct Orchestra {
     setup: Setup,
     processes: Vec<Process>,
     followers: BTreeMap<String, Follower>,
-    /// Where the first nodes listen.
+    /// The addresses of the initial nodes.
     seeds: Vec<SocketAddr>,
     launched: usize,
     drawn_at: u64,
@@ -54,7 +53,7 @@ pub(crate) struct Orchestra {
 }
 
 impl Orchestra {
-    /// A cluster of no process yet; the first `nodes` ones are the seeds of all.
+    /// Creates a cluster without processes. The first `nodes` processes will be the seeds of all.
     pub(crate) fn new(setup: Setup, nodes: usize, services: Vec<Service>, screen: Screen) -> Result<Self, BoxError> {
         Ok(Orchestra {
             setup,
@@ -69,7 +68,7 @@ impl Orchestra {
         })
     }
 
-    /// The names of the running nodes.
+    /// Returns the names of the running nodes.
     pub(crate) fn names(&self) -> Vec<String> {
         self.processes.iter().map(|process| process.name().to_owned()).collect()
     }
@@ -119,10 +118,10 @@ impl Orchestra {
                 self.screen.say(format!("{name} listens on {addr}"));
                 Ok(())
             }
-            Ok(other) => Err(format!("{name} said {other:?} instead of being ready").into()),
+            Ok(other) => Err(format!("{name} sent {other:?} instead of Ready").into()),
             Err(error) => {
                 let said = std::fs::read_to_string(&log).unwrap_or_default();
-                Err(format!("{error}; its last words: {}", said.lines().last().unwrap_or("none")).into())
+                Err(format!("{error}; last log line: {}", said.lines().last().unwrap_or("none")).into())
             }
         }
     }
@@ -132,13 +131,13 @@ impl Orchestra {
         found.ok_or_else(|| format!("there is no {name}").into())
     }
 
-    /// Asks one node.
+    /// Sends a request to one node.
     pub(crate) async fn ask(&mut self, name: &str, request: &Request) -> Result<Answer, BoxError> {
         let answer = self.process(name)?.call(request, ANSWER_TIMEOUT).await?;
         accepted(name, request, answer)
     }
 
-    /// Asks every node at the same moment.
+    /// Sends a request to all nodes at once.
     pub(crate) async fn ask_all(&mut self, request: &Request) -> Result<Vec<Answer>, BoxError> {
         for process in &mut self.processes {
             process.send(request).await?;
@@ -148,7 +147,7 @@ impl Orchestra {
             let answer = process.receive(ANSWER_TIMEOUT).await;
             answers.push(answer.and_then(|answer| accepted(process.name(), request, answer)));
         }
-        // Only now: an answer that nobody read would be taken for that to the next request.
+        // Fail only after reading all answers. An unread one would be mistaken for the answer to the next request.
         answers.into_iter().collect()
     }
 
@@ -164,7 +163,7 @@ impl Orchestra {
         Ok(signalled)
     }
 
-    /// Ends one node by closing its stdin: it hands its monitors over and leaves.
+    /// Makes one node move its monitors away and leave, then stops its process.
     pub(crate) async fn leave(&mut self, name: &str) -> Result<(), BoxError> {
         self.ask(name, &Request::Leave).await?;
         let index = self.processes.iter().position(|process| process.name() == name);
@@ -173,7 +172,7 @@ impl Orchestra {
         self.look()
     }
 
-    /// Ends all nodes at once; an error names those that did not end in order.
+    /// Stops all nodes at once. The error names those that did not exit cleanly.
     pub(crate) async fn stop(&mut self) -> Result<(), BoxError> {
         let mut stopping = JoinSet::new();
         for process in self.processes.drain(..) {
@@ -187,7 +186,7 @@ impl Orchestra {
         if failed.is_empty() { Ok(()) } else { Err(few(failed).into()) }
     }
 
-    /// Reads what is new in the journals and draws the table.
+    /// Reads new journal entries and redraws the table.
     pub(crate) fn look(&mut self) -> Result<(), BoxError> {
         for (node, follower) in &mut self.followers {
             let reading_began = clock::now();
@@ -204,7 +203,7 @@ impl Orchestra {
         table(&self.history, &self.services, &self.names())
     }
 
-    /// Looks until `done`; `false` when the time is over, or a monitor was seen twice, which nothing can mend.
+    /// Polls the journals until `done`. Returns `false` on timeout, or as soon as a monitor has run twice at the same time.
     pub(crate) async fn until(
         &mut self,
         within: Duration,
@@ -226,7 +225,7 @@ impl Orchestra {
         }
     }
 
-    /// Waits until every node lists exactly what the journals say. Otherwise: who listed what, at the end.
+    /// Waits until every node's listing matches the journals. On timeout, the inner error describes a difference.
     pub(crate) async fn until_listed(&mut self, within: Duration) -> Result<Result<(), String>, BoxError> {
         let deadline = clock::now() + within.as_nanos() as u64;
         loop {
@@ -245,7 +244,7 @@ impl Orchestra {
         }
     }
 
-    /// Waits until every node names every node as a settled member; otherwise: who named whom.
+    /// Waits until every node lists all nodes as settled members. On timeout, the inner error describes a node that does not.
     pub(crate) async fn until_met(&mut self, within: Duration) -> Result<Result<(), String>, BoxError> {
         let deadline = clock::now() + within.as_nanos() as u64;
         let everyone = Answer::Members(self.names().into_iter().collect::<BTreeSet<_>>().into_iter().collect());
@@ -254,13 +253,15 @@ impl Orchestra {
             let differing = self.names().into_iter().zip(answers).find(|(_, answer)| *answer != everyone);
             match differing {
                 None => return Ok(Ok(())),
-                Some((name, answer)) if clock::now() > deadline => return Ok(Err(format!("{name} names {answer:?}"))),
+                Some((name, answer)) if clock::now() > deadline => {
+                    return Ok(Err(format!("{name} reports {answer:?}")));
+                }
                 Some(_) => sleep(LOOK_INTERVAL).await,
             }
         }
     }
 
-    /// Only looks, for so long.
+    /// Polls the journals for `duration`.
     pub(crate) async fn watch(&mut self, duration: Duration) -> Result<(), BoxError> {
         let end = clock::now() + duration.as_nanos() as u64;
         while clock::now() < end {
@@ -278,7 +279,7 @@ fn accepted(name: &str, request: &Request, answer: Answer) -> Result<Answer, Box
     }
 }
 
-/// How a listing differs from the journals, if it does.
+/// Describes how a listing differs from the journals, if it does.
 fn difference(history: &History, listed: &[Listed]) -> Option<String> {
     let real = history.whereabouts();
     let running: BTreeSet<_> = listed

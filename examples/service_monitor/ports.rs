@@ -4,14 +4,14 @@ use std::hash::BuildHasher;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 
-/// Where ports are looked for: above those of well-known services, and below those that Linux gives to outgoing
-/// connections, one of which could take a port before its node does.
+/// The ports to search: above those of well-known services, and below Linux's ephemeral range, where an outgoing connection could take
+/// a port before its node binds it.
 const PORTS: std::ops::Range<u16> = 10_000..32_768;
 
-/// So many ports on loopback, each free for UDP and TCP; two runs at the same time rarely find the same.
+/// Returns `count` loopback ports that are free for both UDP and TCP. Concurrent runs rarely pick the same ones.
 ///
-/// None is held: a process that is being spawned has copies of whatever its parent has open, for a moment even after
-/// the spawn has returned, so a port held until just before its node is started would sometimes still be in use.
+/// The ports are not kept open. A child process holds copies of its parent's sockets until shortly after the spawn returns, so a port
+/// that was released just before its node starts would sometimes still be in use.
 pub(crate) fn free_ports(count: usize) -> io::Result<Vec<SocketAddr>> {
     let span = usize::from(PORTS.end - PORTS.start);
     let from = (random() % span as u64) as usize;
@@ -24,7 +24,7 @@ pub(crate) fn free_ports(count: usize) -> io::Result<Vec<SocketAddr>> {
     }
 }
 
-#[allow(clippy::disallowed_types, reason = "wanted just because it differs from process to process")]
+#[allow(clippy::disallowed_types, reason = "used because it differs between processes")]
 fn random() -> u64 {
     std::hash::RandomState::new().hash_one(())
 }

@@ -1,7 +1,7 @@
-//! Processes of our own, spoken to line by line: a request on their stdin, an answer on their stdout, both JSON.
+//! Child processes with a line-based JSON protocol: requests on their stdin, answers on their stdout.
 //!
-//! Nothing outlives its parent: a process ends when its stdin does, and is killed, by its own id, when its
-//! [`Process`] is dropped. Nothing is waited for without a limit.
+//! No process outlives its parent. It exits when its stdin closes, and is killed by its pid when its [`Process`] is dropped. Every
+//! wait has a timeout.
 
 use std::ffi::OsStr;
 use std::fs::File;
@@ -25,12 +25,12 @@ pub(crate) struct Process {
     child: Child,
     stdin: ChildStdin,
     stdout: Lines<BufReader<ChildStdout>>,
-    /// Set when an answer is overdue: whatever comes later would be taken for the answer to the next request.
+    /// Set when an answer has timed out, because a late answer would be mistaken for the answer to the next request.
     out_of_step: bool,
 }
 
 impl Process {
-    /// Starts this executable again, with other arguments; what it logs goes to `stderr`.
+    /// Starts this executable again with other arguments. Its log goes to the file `stderr`.
     pub(crate) fn spawn(
         name: &str,
         args: impl IntoIterator<Item = impl AsRef<OsStr>>,
@@ -41,19 +41,19 @@ impl Process {
         Process::run(name, command, stderr)
     }
 
-    /// Starts a command that becomes a process which answers requests.
+    /// Starts a command that speaks the protocol.
     pub(crate) fn run(name: &str, mut command: Command, stderr: &Path) -> Result<Process, BoxError> {
         let mut child = command
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(File::create(stderr)?)
-            // A group of its own: Ctrl-C reaches only the parent, which then ends its processes.
+            // In a separate process group, Ctrl-C reaches only the parent, which then kills its processes.
             .process_group(0)
             .kill_on_drop(true)
             .spawn()?;
-        let pid = child.id().ok_or("it ended at once")?;
-        let stdin = child.stdin.take().ok_or("it has no stdin")?;
-        let stdout = child.stdout.take().ok_or("it has no stdout")?;
+        let pid = child.id().ok_or("the process exited immediately")?;
+        let stdin = child.stdin.take().ok_or("the process has no stdin")?;
+        let stdout = child.stdout.take().ok_or("the process has no stdout")?;
         let stdout = BufReader::new(stdout).lines();
         Ok(Process { name: name.into(), pid, child, stdin, stdout, out_of_step: false })
     }
@@ -66,7 +66,7 @@ impl Process {
         self.pid
     }
 
-    /// Asks and waits for the answer.
+    /// Sends a request and waits for the answer.
     pub(crate) async fn call<A: DeserializeOwned>(
         &mut self,
         request: &impl Serialize,
@@ -76,14 +76,14 @@ impl Process {
         self.receive(within).await
     }
 
-    /// Asks; the answer is fetched with [`receive`](Self::receive), so that several processes can be asked at once.
+    /// Sends a request without waiting, so that several processes can work at once. [`receive`](Self::receive) fetches the answer.
     pub(crate) async fn send(&mut self, request: &impl Serialize) -> Result<(), BoxError> {
         let mut line = serde_json::to_string(request)?;
         line.push('\n');
         self.stdin
             .write_all(line.as_bytes())
             .await
-            .map_err(|error| format!("{} can't be asked: {error}", self.name))?;
+            .map_err(|error| format!("failed to send a request to {}: {error}", self.name))?;
         Ok(())
     }
 
@@ -94,7 +94,7 @@ impl Process {
         }
         match timeout(within, self.stdout.next_line()).await {
             Ok(line) => {
-                let line = line?.ok_or_else(|| format!("{} ended", self.name))?;
+                let line = line?.ok_or_else(|| format!("{} exited", self.name))?;
                 serde_json::from_str(&line).map_err(|error| format!("{} wrote {line:?}: {error}", self.name).into())
             }
             Err(_) => {
@@ -104,30 +104,30 @@ impl Process {
         }
     }
 
-    /// Ends it with SIGKILL; returns the time at which it was certainly gone.
+    /// Kills the process with SIGKILL, and returns a time at which it was certainly dead.
     pub(crate) async fn kill(mut self) -> Result<u64, BoxError> {
         self.child.kill().await?;
         Ok(clock::now())
     }
 
-    /// Closes its stdin, upon which it ends by itself, or is killed when the time is over.
+    /// Closes the process's stdin so that it exits. Kills it if it has not exited `within` the timeout.
     pub(crate) async fn stop(self, within: Duration) -> Result<(), BoxError> {
         let Process { name, mut child, stdin, .. } = self;
         drop(stdin);
         match timeout(within, child.wait()).await {
             Ok(status) => match status? {
                 status if status.success() => Ok(()),
-                status => Err(format!("{name} ended with {status}").into()),
+                status => Err(format!("{name} exited with {status}").into()),
             },
             Err(_) => {
                 child.kill().await?;
-                Err(format!("{name} did not end within {within:?} and was killed").into())
+                Err(format!("{name} did not exit within {within:?} and was killed").into())
             }
         }
     }
 }
 
-/// The other side: the lines on stdin of this process.
+/// The child's side of the protocol: the requests on this process's stdin.
 pub(crate) struct Requests(Lines<BufReader<tokio::io::Stdin>>);
 
 impl Requests {
@@ -135,7 +135,7 @@ impl Requests {
         Requests(BufReader::new(tokio::io::stdin()).lines())
     }
 
-    /// The next request, `None` when the parent has closed the pipe or is gone.
+    /// Returns the next request, or `None` if the parent has closed the pipe or exited.
     pub(crate) async fn next<Q: DeserializeOwned>(&mut self) -> Result<Option<Q>, BoxError> {
         match self.0.next_line().await? {
             Some(line) => Ok(Some(serde_json::from_str(&line)?)),

@@ -1,4 +1,4 @@
-//! Playing with the cluster by hand.
+//! The interactive prompt of `--keep`.
 
 use haulout::{BoxError, HostPort};
 use tokio::io::{AsyncBufReadExt, BufReader};
@@ -9,17 +9,18 @@ use crate::orchestra::Orchestra;
 use crate::services::Service;
 
 const HELP: &str = "commands:
-    list                    which node monitors what
-    start <host:port>       monitor a service, asked of the first node
-    terminate <monitor>     asked of the last node
-    ask <monitor>           what its last check said, asked by every node
-    kill <node>             SIGKILL
-    leave <node>            let a node hand over and go
-    join                    start a fresh process
-    help                    this
-    quit                    stop everything and judge (also at the end of input)";
+    list                    show which node runs each monitor
+    start <host:port>       start a monitor through the first node
+    terminate <monitor>     terminate a monitor through the last node
+    ask <monitor>           request its last result from every node
+    kill <node>             kill a node with SIGKILL
+    leave <node>            make a node drain and leave
+    join                    start a new process
+    help                    show this list
+    quit                    stop all nodes and check the journals (also at the end of input)";
 
-/// Obeys commands on stdin until `quit`; returns the monitors that were terminated and not started again, and when.
+/// Executes commands from stdin until `quit`. Returns the monitors that were terminated and not started again, with the time of each
+/// termination.
 pub(crate) async fn play_by_hand(orchestra: &mut Orchestra) -> Result<Vec<(String, u64)>, BoxError> {
     orchestra.screen.still();
     orchestra.screen.print(HELP);
@@ -28,7 +29,7 @@ pub(crate) async fn play_by_hand(orchestra: &mut Orchestra) -> Result<Vec<(Strin
     loop {
         let line = tokio::select! {
             line = lines.next_line() => line?,
-            // Keeps the journals read, so that they never pile up.
+            // Keep reading the journals, so that no backlog builds up.
             watched = orchestra.watch(std::time::Duration::from_secs(3600)) => { watched?; continue }
         };
         let Some(line) = line else { return Ok(terminated) };
@@ -37,7 +38,7 @@ pub(crate) async fn play_by_hand(orchestra: &mut Orchestra) -> Result<Vec<(Strin
             return Ok(terminated);
         }
         if let Err(error) = obey(orchestra, &words, &mut terminated).await {
-            orchestra.screen.say(format!("that failed: {error}"));
+            orchestra.screen.say(format!("command failed: {error}"));
         }
     }
 }
@@ -74,7 +75,7 @@ async fn obey(o: &mut Orchestra, words: &[&str], terminated: &mut Vec<(String, u
             for (asking, answer) in names.iter().zip(answers) {
                 let Answer::Checked(said) = answer else { continue };
                 let result = said.result.unwrap_or_else(|| "not checked yet".into());
-                o.screen.say(format!("{asking} hears from {id} on {}: {result}", said.node));
+                o.screen.say(format!("{asking} called {id} on {}: {result}", said.node));
             }
         }
         ["kill", name] => {
@@ -87,7 +88,7 @@ async fn obey(o: &mut Orchestra, words: &[&str], terminated: &mut Vec<(String, u
         }
         ["help"] => o.screen.print(HELP),
         [unknown, ..] => {
-            o.screen.say(format!("{unknown:?} with {} arguments is no command", words.len() - 1));
+            o.screen.say(format!("unknown command {unknown:?} with {} arguments", words.len() - 1));
             o.screen.print(HELP);
         }
     }

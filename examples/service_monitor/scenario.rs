@@ -1,4 +1,4 @@
-//! The story that is played, and what is expected of each of its steps.
+//! The steps of the scenario, and the expectations for each.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -18,38 +18,38 @@ const FAILED_OVER_WITHIN: Duration = Duration::from_secs(15);
 const MOVED_WITHIN: Duration = Duration::from_secs(15);
 const TERMINATED_WITHIN: Duration = Duration::from_secs(5);
 const LISTED_WITHIN: Duration = Duration::from_secs(10);
-/// Less than `sync_interval`, so that it shows if a single start or hand-over had to wait for the safety net.
+/// Less than `sync_interval`, so that a start or move that had to wait for anti-entropy is detected.
 const AT_ONCE: Duration = Duration::from_secs(1);
-/// Moves are over when no monitor has started or stopped for so long.
+/// Moves are considered complete when no monitor has started or stopped for this long.
 const QUIET: Duration = Duration::from_secs(1);
-/// With fewer monitors it would be no surprise if none moved: each moves with a probability of at least a quarter
-/// (three nodes after the join), and 0.75 to the power of 18 is half a percent.
+/// The number of monitors from which at least one is expected to move. Each moves with a probability of at least a quarter (three
+/// nodes after the join), and 0.75 to the power of 18 is half a percent.
 const MOVE_EXPECTED_FROM: usize = 18;
 
-/// What the user chose.
+/// The options that the user chose.
 #[derive(Clone, Debug)]
 pub(crate) struct Script {
     pub(crate) nodes: usize,
     pub(crate) duration: Duration,
     pub(crate) keep: bool,
-    /// The services are our own, so that each must be found up.
+    /// The services are the built-in listeners, so every check must succeed.
     pub(crate) all_up: bool,
 }
 
-/// The steps between which the cluster is watched for a while.
+/// The number of pauses between steps, during which the cluster is watched.
 const PAUSES: u32 = 4;
 
-/// A story in progress.
+/// A running scenario.
 pub(crate) struct Scenario<'a> {
     orchestra: &'a mut Orchestra,
     script: Script,
     findings: Vec<Finding>,
     figures: Vec<(&'static str, String)>,
-    /// Monitors that were terminated, and when that was asked.
+    /// The monitors that were terminated, with the time of each request.
     terminated: Vec<(String, u64)>,
 }
 
-/// Plays the story; `true` if every expectation held. The cluster is gone afterwards.
+/// Runs the scenario and stops the cluster. Returns whether every expectation held.
 pub(crate) async fn play(orchestra: &mut Orchestra, script: Script) -> bool {
     let mut scenario =
         Scenario { orchestra, script, findings: Vec::new(), figures: Vec::new(), terminated: Vec::new() };
@@ -85,10 +85,10 @@ impl Scenario<'_> {
         }
         let met = self.orchestra.until_met(FORMED_WITHIN).await?;
         let seen = met.clone().map_or_else(|text| text, |()| format!("after {}", show(since(began))));
-        self.require(met.is_ok(), format!("each of {count} processes knows all as settled members"), seen)
+        self.require(met.is_ok(), format!("all {count} processes see each other as settled members"), seen)
     }
 
-    /// Every monitor is asked of every node at the same moment.
+    /// Asks all nodes at once to start each monitor.
     async fn start_monitors(&mut self) -> Result<(), BoxError> {
         let services = self.orchestra.services.clone();
         let count = services.len();
@@ -107,23 +107,27 @@ impl Scenario<'_> {
         let history = &self.orchestra.history;
         let first_lines = asked.iter().filter_map(|(id, at)| Some((history.runs_of(id).first()?.started, at)));
         let latencies: Vec<_> = first_lines.map(|(line, at)| Duration::from_nanos(line.saturating_sub(*at))).collect();
-        self.expect_at_once("each starts at once", &latencies);
+        self.expect_at_once("each monitor starts promptly", &latencies);
         self.figures.push(("start latency", spread(&latencies)));
 
         let checked = |history: &History| ids.iter().all(|id| history.last_check(id).is_some());
         let all_checked = self.orchestra.until(STARTED_WITHIN, checked).await?;
         let results = services.iter().filter_map(|service| self.orchestra.history.last_check(&service.id));
         let up = results.filter(|check| check.result.starts_with("up")).count();
-        let expected = if self.script.all_up { "every service was found up" } else { "every service was checked" };
+        let expected = if self.script.all_up { "every service is up" } else { "every service was checked" };
         self.expect(all_checked && (up == count || !self.script.all_up), expected, format!("{up} of {count} are up"));
         self.expect_listed().await?;
         let starts = self.orchestra.history.started_since(0).count();
-        self.expect(starts == count, "asked for on every node, each was started once", format!("{starts} starts"));
+        self.expect(
+            starts == count,
+            "each monitor started once, although every node requested it",
+            format!("{starts} starts"),
+        );
         self.show_table();
         Ok(())
     }
 
-    /// Every process asks every monitor, wherever that runs.
+    /// Calls every monitor from every process.
     async fn ask_monitors(&mut self) -> Result<(), BoxError> {
         let mut wrong = Vec::new();
         for id in self.wanted() {
@@ -132,11 +136,11 @@ impl Scenario<'_> {
             let is_right = |answer: &Answer| matches!(answer, Answer::Checked(said) if Some(said.node.as_str()) == node && said.result.is_some());
             wrong.extend(answers.iter().filter(|answer| !is_right(answer)).map(|answer| format!("{id}: {answer:?}")));
         }
-        self.expect(wrong.is_empty(), "every process hears from every monitor", few_or(wrong, "it does"));
+        self.expect(wrong.is_empty(), "every process can call every monitor", few_or(wrong, "yes"));
         Ok(())
     }
 
-    /// SIGKILL for the node that runs most.
+    /// Sends SIGKILL to the node that runs the most monitors.
     async fn kill_a_node(&mut self) -> Result<(), BoxError> {
         self.orchestra.look()?;
         let names = self.orchestra.names();
@@ -160,7 +164,12 @@ impl Scenario<'_> {
         self.figures.push(("detection", detection.map_or_else(|| "not seen".into(), show)));
         self.figures.push(("failover", spread(&failovers)));
         let strangers = restarted.iter().filter(|run| !orphans.contains(&run.id)).map(|run| &run.id);
-        let seen = format!("{} starts for {} monitors, of others: {}", restarted.len(), orphans.len(), few(strangers));
+        let seen = format!(
+            "{} starts for {} monitors, other monitors started: {}",
+            restarted.len(),
+            orphans.len(),
+            few(strangers)
+        );
         let undisturbed = restarted.len() == orphans.len() && restarted.iter().all(|run| orphans.contains(&run.id));
         self.expect(undisturbed, "each of them was started once, and no other monitor was disturbed", seen);
         self.expect_listed().await?;
@@ -169,7 +178,7 @@ impl Scenario<'_> {
     }
 
     async fn let_a_process_join(&mut self) -> Result<(), BoxError> {
-        self.orchestra.screen.say("starting a fresh process");
+        self.orchestra.screen.say("starting a new process");
         let began = clock::now();
         let fresh = self.orchestra.launch()?;
         self.orchestra.ready(&fresh).await?;
@@ -193,16 +202,16 @@ impl Scenario<'_> {
         let moves: Vec<_> = history.started_since(began).cloned().collect();
         let gaps = history.gaps(&moves);
         let elsewhere = moves.iter().filter(|run| run.node != fresh).map(|run| format!("{} to {}", run.id, run.node));
-        let seen = format!("{} moves, elsewhere: {}", moves.len(), few(elsewhere));
-        self.expect(moves.iter().all(|run| run.node == fresh), "and only there", seen);
-        self.expect_at_once("each hand-over is done at once", &gaps);
+        let seen = format!("{} moves, to other nodes: {}", moves.len(), few(elsewhere));
+        self.expect(moves.iter().all(|run| run.node == fresh), "no monitor moves to another node", seen);
+        self.expect_at_once("each move completes promptly", &gaps);
         self.figures.push(("hand-over", spread(&gaps)));
         self.expect_listed().await?;
         self.show_table();
         Ok(())
     }
 
-    /// From a node that does not run it.
+    /// Terminates a monitor from a node that does not run it.
     async fn terminate_a_monitor(&mut self) -> Result<(), BoxError> {
         let names = self.orchestra.names();
         let running = self.orchestra.history.running().next().ok_or("no monitor runs")?.clone();
@@ -215,22 +224,22 @@ impl Scenario<'_> {
         let ended = self.orchestra.until(TERMINATED_WITHIN, ended).await?;
         let runs = self.orchestra.history.runs_of(&running.id);
         let stopped = runs.last().and_then(|run| run.stopped).map(|at| Duration::from_nanos(at.saturating_sub(asked)));
-        let seen = stopped.map_or_else(|| "it runs on".into(), |time| format!("after {}", show(time)));
+        let seen = stopped.map_or_else(|| "still running".into(), |time| format!("after {}", show(time)));
         self.figures.push(("termination", stopped.map_or_else(|| "not seen".into(), show)));
-        self.require(ended, format!("{} ends on {}", running.id, running.node), seen)?;
+        self.require(ended, format!("{} stops on {}", running.id, running.node), seen)?;
         self.orchestra.services.retain(|service| service.id != running.id);
         self.expect_listed().await
     }
 
-    /// Stops everything and judges the whole story.
+    /// Stops all processes and checks the whole history.
     async fn finish(mut self, told: Result<(), BoxError>) -> bool {
         if let Err(error) = told {
-            self.expect(false, "the story is told to its end", error.to_string());
+            self.expect(false, "the scenario runs to completion", error.to_string());
         }
         self.orchestra.screen.say("stopping every process");
         let stopped = self.orchestra.stop().await;
-        let seen = stopped.as_ref().map_or_else(|error| error.to_string(), |()| "they did".into());
-        self.expect(stopped.is_ok(), "the processes end in order when told to", seen);
+        let seen = stopped.as_ref().map_or_else(|error| error.to_string(), |()| "yes".into());
+        self.expect(stopped.is_ok(), "the processes exit cleanly", seen);
 
         let history = &self.orchestra.history;
         let overlaps = history.overlaps();
@@ -240,11 +249,11 @@ impl Scenario<'_> {
         let epochs = history.epochs_not_rising();
         let back: Vec<_> = self.terminated.iter().filter(|(id, at)| restarted_after(history, id, *at)).collect();
         let back = few(back.into_iter().map(|(id, _)| id));
-        self.expect(orderly, "every run has written its last line", format!("missing: {still_running}"));
+        self.expect(orderly, "every run has logged its stop", format!("missing: {still_running}"));
         self.expect(
             epochs.is_empty(),
-            "every run of a monitor has a higher epoch than the last",
-            few_or(epochs, "it has"),
+            "every run of a monitor has a higher epoch than the previous one",
+            few_or(epochs, "yes"),
         );
         self.expect(back == "none", "no terminated monitor came back", back.clone());
         self.expect(twice == 0, "no monitor ever ran twice at the same time", few_or(overlaps, "none did"));
@@ -254,7 +263,7 @@ impl Scenario<'_> {
 
     fn summarize(self) -> bool {
         let screen = &mut self.orchestra.screen;
-        screen.print("\nsummary, by the monitors' own first and last lines");
+        screen.print("\nsummary, from the monitors' own journals");
         for (name, value) in &self.figures {
             screen.print(&format!("    {name:18}  {value}"));
         }
@@ -269,18 +278,18 @@ impl Scenario<'_> {
         failed.is_empty()
     }
 
-    /// Notes and prints an expectation.
+    /// Records and prints an expectation.
     fn expect(&mut self, held: bool, expected: impl Into<String>, seen: impl Into<String>) {
         let finding = Finding { held, expected: expected.into(), seen: seen.into() };
         self.orchestra.screen.say(finding.to_string());
         self.findings.push(finding);
     }
 
-    /// An expectation without which the story can't go on.
+    /// Records an expectation, and aborts the scenario if it did not hold.
     fn require(&mut self, held: bool, expected: impl Into<String>, seen: impl Into<String>) -> Result<(), BoxError> {
         let expected = expected.into();
         self.expect(held, expected.clone(), seen);
-        if held { Ok(()) } else { Err(format!("it broke off, because not {expected:?}").into()) }
+        if held { Ok(()) } else { Err(format!("aborted because {expected:?} did not hold").into()) }
     }
 
     fn expect_at_once(&mut self, expected: &str, times: &[Duration]) {
@@ -290,8 +299,8 @@ impl Scenario<'_> {
 
     async fn expect_listed(&mut self) -> Result<(), BoxError> {
         let listed = self.orchestra.until_listed(LISTED_WITHIN).await?;
-        let seen = listed.clone().map_or_else(|text| text, |()| "they do".into());
-        self.expect(listed.is_ok(), "all nodes list what really runs", seen);
+        let seen = listed.clone().map_or_else(|text| text, |()| "yes".into());
+        self.expect(listed.is_ok(), "the listings of all nodes match the journals", seen);
         Ok(())
     }
 
@@ -299,7 +308,7 @@ impl Scenario<'_> {
         self.orchestra.services.iter().map(|service| service.id.clone()).collect()
     }
 
-    /// How many monitors each node runs, or which ran twice.
+    /// Describes how many monitors each node runs, or which ones ran twice.
     fn whereabouts(&self) -> String {
         let history = &self.orchestra.history;
         let overlaps = history.overlaps();
@@ -331,8 +340,7 @@ fn runs_once(history: &History, ids: &BTreeSet<String>) -> bool {
     running.into_iter().eq(ids)
 }
 
-/// Whether a terminated monitor ran again. The cluster is at rest when a termination is asked, so nothing was on its
-/// way.
+/// Whether a terminated monitor ran again. The cluster is idle when a termination is requested, so no start was in flight.
 fn restarted_after(history: &History, id: &str, asked: u64) -> bool {
     history.started_since(asked).any(|run| run.id == id)
 }

@@ -1,4 +1,4 @@
-//! The services to be monitored: those of a file, or small listeners of our own.
+//! The services to monitor: either read from a file, or built-in listeners.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -8,7 +8,7 @@ use tokio::io::AsyncWriteExt;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
-/// Something that listens on TCP.
+/// A TCP service.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Service {
     /// The id of its monitor.
@@ -21,8 +21,9 @@ pub(crate) struct Service {
 pub(crate) fn from_file(path: &Path) -> Result<Vec<Service>, BoxError> {
     let bytes = std::fs::read(path).map_err(|error| format!("{}: {error}", path.display()))?;
     let text = String::from_utf8(bytes).ok().filter(|text| !text.contains('\0'));
-    let text =
-        text.ok_or_else(|| format!("{}: it is saved as UTF-16 or the like: save it as UTF-8", path.display()))?;
+    let text = text.ok_or_else(|| {
+        format!("{}: the file is UTF-16 or another unsupported encoding: save it as UTF-8", path.display())
+    })?;
     parse(&text).map_err(|error| format!("{}: {error}", path.display()).into())
 }
 
@@ -30,7 +31,7 @@ fn parse(text: &str) -> Result<Vec<Service>, String> {
     let mut seen = BTreeSet::new();
     let mut services = Vec::new();
     let mut wrong = Vec::new();
-    // Editors put a mark at the beginning of a file.
+    // Some editors write a byte order mark.
     for (index, line) in text.trim_start_matches('\u{feff}').lines().enumerate() {
         let target = line.split('#').next().unwrap_or_default().trim();
         if target.is_empty() {
@@ -47,17 +48,17 @@ fn parse(text: &str) -> Result<Vec<Service>, String> {
     }
     match (wrong.is_empty(), services.is_empty()) {
         (false, _) => Err(wrong.join("; ")),
-        (true, true) => Err("it lists no service".into()),
+        (true, true) => Err("the file lists no services".into()),
         (true, false) => Ok(services),
     }
 }
 
-/// Listeners of our own, closed when dropped.
+/// The built-in listeners. Dropping it closes them.
 pub(crate) struct OwnServices {
     _listeners: JoinSet<()>,
 }
 
-/// Opens `count` listeners on loopback that greet whoever connects.
+/// Opens `count` listeners on loopback that send a greeting to each client.
 pub(crate) async fn own(count: usize) -> Result<(Vec<Service>, OwnServices), BoxError> {
     let mut listeners = JoinSet::new();
     let mut services = Vec::new();
@@ -71,7 +72,7 @@ pub(crate) async fn own(count: usize) -> Result<(Vec<Service>, OwnServices), Box
 
 async fn greet(listener: TcpListener) {
     while let Ok((mut stream, _)) = listener.accept().await {
-        // Whoever hangs up early misses the greeting, nothing else.
+        // A client that disconnects early only misses the greeting.
         let _ = stream.write_all(b"hello\r\n").await;
     }
 }
@@ -91,7 +92,7 @@ mod tests {
     #[test]
     fn what_is_wrong_in_a_file_is_named_with_its_line() {
         for (text, reason) in [
-            ("", "it lists no service"),
+            ("", "the file lists no services"),
             ("a:1\nb", "line 2: \"b\" has no port: write b:port"),
             ("a:0", "line 1: \"a:0\" has \"0\" for a port: write a number from 1 to 65535"),
             (":80", "line 1: \":80\" has no host: write host:port"),

@@ -1,7 +1,6 @@
-//! What is shown: a log of what happens, and below it, on a terminal, a table that follows the cluster.
+//! The output: a log of events and, on a terminal, a live table of the cluster below it.
 //!
-//! The cursor is moved only on a terminal, and only upwards over the table. Elsewhere the table is printed where
-//! the story asks for it.
+//! The cursor moves only on a terminal, and only upwards over the table. Otherwise the table is printed when the scenario requests it.
 
 use std::collections::BTreeMap;
 use std::io::{self, IsTerminal, Write};
@@ -12,22 +11,22 @@ use crate::clock;
 use crate::judge::History;
 use crate::services::Service;
 
-/// Where everything is printed.
+/// The destination of all output.
 pub(crate) struct Screen {
     live: bool,
     began: u64,
-    /// How many lines of a live table stand above the cursor.
+    /// The number of lines of the live table above the cursor.
     drawn: usize,
 }
 
 impl Screen {
-    /// `plain` asks for no live table even on a terminal.
+    /// Creates the screen. `plain` disables the live table even on a terminal.
     pub(crate) fn new(plain: bool) -> Self {
         let dumb = std::env::var_os("TERM").is_none_or(|term| term == "dumb");
         Screen { live: io::stdout().is_terminal() && !dumb && !plain, began: clock::now(), drawn: 0 }
     }
 
-    /// Switches the live table off, so that it does not disturb what is being typed.
+    /// Disables the live table, so that it does not overwrite typed input.
     pub(crate) fn still(&mut self) {
         self.live = false;
     }
@@ -38,13 +37,13 @@ impl Screen {
         self.print(&format!("[{seconds:6.2} s] {}", text.as_ref()));
     }
 
-    /// Adds lines to the log without the time.
+    /// Adds lines to the log without a timestamp.
     pub(crate) fn print(&mut self, text: &str) {
         let erased = self.erase();
         self.write(&format!("{erased}{text}\n"));
     }
 
-    /// Shows the table as it is now, on a terminal.
+    /// Redraws the live table, if it is enabled.
     pub(crate) fn draw(&mut self, table: &[String]) {
         if !self.live {
             return;
@@ -57,7 +56,7 @@ impl Screen {
         self.drawn = shown.len();
     }
 
-    /// Leaves the table in the log.
+    /// Prints the table permanently to the log.
     pub(crate) fn keep(&mut self, table: &[String]) {
         let indented: Vec<_> = table.iter().map(|line| format!("    {line}")).collect();
         self.print(&indented.join("\n"));
@@ -72,7 +71,7 @@ impl Screen {
 
     fn write(&self, text: &str) {
         let mut stdout = io::stdout().lock();
-        // A closed pipe at the other end (`| head`) is no reason to leave the cluster half run.
+        // A closed pipe (`| head`) must not abort the scenario halfway.
         let _ = stdout.write_all(text.as_bytes()).and_then(|()| stdout.flush());
     }
 }
@@ -84,7 +83,7 @@ fn size() -> (usize, usize) {
     }
 }
 
-/// At most so many lines of at most so many characters; the last line, the totals, is always there.
+/// Clips the table to `lines` and `columns`. The last line, with the totals, is always kept.
 fn clip(table: &[String], lines: usize, columns: usize) -> Vec<String> {
     let mut shown: Vec<String> = table.to_vec();
     if table.len() > lines && lines >= 3 {
@@ -99,7 +98,7 @@ fn clip(table: &[String], lines: usize, columns: usize) -> Vec<String> {
     shown
 }
 
-/// Which node monitors what, and what the last check said; the last line counts the monitors of each node.
+/// Formats the node and last check of each monitor. The last line counts the monitors per node.
 pub(crate) fn table(history: &History, services: &[Service], nodes: &[String]) -> Vec<String> {
     let mut running: BTreeMap<&str, Vec<_>> = BTreeMap::new();
     for run in history.running() {

@@ -1,4 +1,4 @@
-//! Writes the seeds of every corpus: what simulated nodes said to each other, and files that people wrote.
+//! Writes the seeds of every corpus: traffic recorded from simulated nodes, and configuration and scenario files.
 //!
 //! Usage: `cargo run --release --manifest-path fuzz/Cargo.toml --example record -- DIRECTORY`
 
@@ -16,7 +16,7 @@ use haulout_sim::random::Random;
 use haulout_sim::scenario::Draw;
 use haulout_sim::{Cluster, Link, NodeIdx, Options, Range, Treatment};
 
-/// Seeds of one kind.
+/// The number of seeds per kind.
 const COUNT: usize = 40;
 
 fn main() {
@@ -47,7 +47,7 @@ fn main() {
     seeds("scenario", scenarios());
 }
 
-/// What node 0 heard.
+/// A packet that node 0 received.
 #[derive(Clone)]
 struct Heard {
     at: Time,
@@ -57,7 +57,7 @@ struct Heard {
     messages: Vec<Message>,
 }
 
-/// Everything that the first of three nodes hears in a lively minute.
+/// Records the packets that the first of three nodes receives during a minute of commands and faults.
 fn recorded(seed: u64) -> Vec<Heard> {
     let heard = Rc::new(RefCell::new(Vec::new()));
     let link = Link { loss: 0.02, delay: Range::millis(1, 5), ..Link::default() };
@@ -120,7 +120,7 @@ fn datagram(heard: &Heard) -> Vec<u8> {
     heard.messages.iter().fold(bytes, |bytes, message| postcard::to_extend(message, bytes).expect("a message"))
 }
 
-/// What was heard as steps of one node, which does what it would do at once: its streams open and its children start.
+/// Converts packets into steps for one node. Its connections open and its children start immediately.
 fn script(mut lone: Lone, heard: &[Heard]) -> Vec<u8> {
     let mut steps = Vec::new();
     let mut now = heard.first().map_or(Time::ZERO, |heard| heard.at);
@@ -152,7 +152,7 @@ fn take(lone: &mut Lone, steps: &mut Vec<Step>, next: Vec<Step>) {
     steps.extend(next);
 }
 
-/// What was heard, told to a cluster that has other things to do.
+/// Converts packets into forged datagrams for a cluster that is starting a child.
 fn lies(heard: &[Heard]) -> Vec<u8> {
     let mut deeds = vec![Deed::Start { on: 0, child: 1 }, Deed::Wait(50)];
     for Heard { from, swim, messages, .. } in heard.iter().cloned() {
@@ -164,7 +164,7 @@ fn lies(heard: &[Heard]) -> Vec<u8> {
     write(&deeds)
 }
 
-/// Honest nodes in trouble.
+/// Generates commands and faults for honest nodes.
 fn deeds(seed: u64) -> Vec<u8> {
     let mut random = Random::stream(seed, "deeds");
     let mut byte = || random.bits() as u8;

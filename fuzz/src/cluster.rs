@@ -1,4 +1,4 @@
-//! Three real nodes in virtual time, of which the fuzzer plays the network, the machines and, if it likes, a liar.
+//! Three real nodes in virtual time. The fuzzer controls the network and the machines, and may forge messages.
 
 use std::time::Duration;
 
@@ -11,34 +11,34 @@ use serde::{Deserialize, Serialize};
 use crate::script::read;
 use crate::voices::{Said, Voices};
 
-/// Long enough for three nodes to come to rest whatever has happened to them.
+/// Long enough for three nodes to converge after any fault.
 const REST: Duration = Duration::from_secs(90);
 
-/// One thing that happens to a cluster. Nodes are counted modulo three.
+/// One event in a cluster. Node numbers are taken modulo three.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Deed {
-    /// A datagram of any bytes arrives at a node.
+    /// A node receives a datagram of arbitrary bytes.
     Noise { at: u8, bytes: Vec<u8> },
-    /// A datagram arrives that passes for one of this peer's: what it says need not be true.
+    /// A node receives a forged datagram that appears to come from a peer.
     Lie { at: u8, from: u8, swim: Vec<u8>, messages: Vec<Message> },
     /// A user starts a child.
     Start { on: u8, child: u8 },
     /// A user terminates a child.
     Terminate { on: u8, child: u8 },
-    /// A process dies, or a new one is started in its place.
+    /// A process crashes, or is restarted if it is down.
     Crash(u8),
-    /// A process stands still, or goes on.
+    /// A process is paused, or resumed if it is paused.
     Pause(u8),
     /// The path from one node to the other is cut.
     Cut { from: u8, to: u8 },
-    /// All paths are whole again.
+    /// All paths are restored.
     Heal,
-    /// So many milliseconds pass.
+    /// This many milliseconds pass.
     Wait(u16),
 }
 
-/// Anything that can happen to a cluster. Whatever members say, tables stay within their limits and no node gets into a
-/// livelock. Where none of them lies, every promise is kept, and in the end everything converges.
+/// Runs arbitrary events on a cluster. With any messages, tables must stay within their limits and no node may livelock. Without
+/// forged messages, every guarantee must hold and the cluster must converge.
 pub fn cluster(bytes: &[u8]) {
     let mut cluster = Cluster::new(Options::seeded(1));
     for number in 0..3u64 {
@@ -46,7 +46,7 @@ pub fn cluster(bytes: &[u8]) {
         options.instance = Some(InstanceId::new(number + 1));
         cluster.add_node_with(&format!("n{number}"), options);
     }
-    // So that a process that is started again is a new life.
+    // Give each restarted process a new instance id.
     cluster.nodes().for_each(|node| cluster.node_options_mut(node).instance = None);
     cluster.run_for(Duration::from_secs(3));
     let deeds: Vec<Deed> = read(bytes);

@@ -1,5 +1,5 @@
-//! What fuzzers do to haulout, as plain functions of bytes: the targets of cargo-fuzz call them with what they make up,
-//! and `cargo test` with what is kept in `corpus/`. Each returns if everything is as it must be, and panics otherwise.
+//! The fuzz targets, as plain functions of bytes. cargo-fuzz calls them with generated inputs, and `cargo test` with the inputs in
+//! `corpus/`. Each function panics if it finds a violation.
 
 mod cluster;
 mod lone;
@@ -14,10 +14,10 @@ pub use merge::{Change, merge};
 pub use script::{Report, Step, identity, read, write};
 pub use text::{config, scenario};
 
-/// A target, by its name.
+/// The name and function of a target.
 pub type Target = (&'static str, fn(&[u8]));
 
-/// Every target.
+/// All targets.
 pub const TARGETS: [Target; 8] = [
     ("datagram", datagram),
     ("stream", stream),

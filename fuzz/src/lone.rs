@@ -1,4 +1,4 @@
-//! One real node, whose peers, users, children and clock are the fuzzer's.
+//! One real node. The fuzzer controls its peers, users, children and clock.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -14,14 +14,14 @@ use haulout::{ChildId, ChildSpec, Config, Key, Kind, Limits, Outcome, Security, 
 use crate::script::{Report, Step, identity, read};
 use crate::voices::{Said, Voices};
 
-/// What the node under test may answer to one input: beyond, it is a flood.
+/// The maximum number of outputs for one input. More counts as a flood.
 const OUTPUTS_MAX: usize = 100_000;
-/// Datagrams that may be repeated.
+/// How many datagrams are kept for replay.
 const REPEATED_MAX: usize = 32;
-/// How often it may want to be woken within a virtual second: beyond, its loop does not end.
+/// The maximum number of wake-ups per virtual second. More counts as a livelock.
 const WAKEUPS_PER_SECOND_MAX: usize = 20_000;
 
-/// Any bytes as a datagram, as they are and behind an honest head: what an outsider and what a member can send.
+/// Sends arbitrary bytes as a datagram, both raw and after a valid header, as an outsider and a member could.
 pub fn datagram(bytes: &[u8]) {
     let mut lone = Lone::new();
     lone.take(Step::Noise(bytes.to_vec()));
@@ -34,10 +34,10 @@ pub fn datagram(bytes: &[u8]) {
     lone.finish();
 }
 
-/// Any frames on streams of every stage: accepted, dialled and not yet open, greeting, open, standing.
+/// Sends arbitrary frames on connections in every state: accepted, connecting, in the handshake, open and persistent.
 pub fn stream(bytes: &[u8]) {
     let mut lone = Lone::new();
-    // The seed is dialled, so that there is a stream of each direction.
+    // Connect to the seed, so that there is a connection in each direction.
     for step in [Step::Seeds(1), Step::Connected(0), Step::Accepted] {
         lone.take(step);
     }
@@ -49,15 +49,15 @@ pub fn stream(bytes: &[u8]) {
     lone.finish();
 }
 
-/// Anything that can happen to a node, in any order.
+/// Runs arbitrary steps on a node, in any order.
 pub fn node(bytes: &[u8]) {
     let mut lone = Lone::new();
     read(bytes).into_iter().for_each(|step| lone.take(step));
     lone.finish();
 }
 
-/// The same where packets are sealed: what peers say is sealed as it must be, and they answer when they are asked whether they
-/// live; any other bytes, and what came before, must change nothing.
+/// Like [`node`], with encryption. Peers encrypt their packets correctly and answer challenges. Other bytes and replayed packets must
+/// change nothing.
 pub fn keyed(bytes: &[u8]) {
     let mut lone = Lone::keyed();
     read(bytes).into_iter().for_each(|step| lone.take(step));
@@ -69,7 +69,7 @@ pub struct Lone {
     node: Node,
     scope: ScopeId,
     now: Time,
-    /// Streams that are not closed, in the order in which they began.
+    /// Open connections, oldest first.
     streams: Vec<ConnId>,
     accepted: u64,
     /// Runs that have not ended.
@@ -80,9 +80,9 @@ pub struct Lone {
     requests: u64,
     has_left: bool,
     voices: Voices,
-    /// The last datagrams that came.
+    /// The most recent datagrams.
     repeatable: VecDeque<(u8, Vec<u8>)>,
-    /// What peers answer.
+    /// The peers' pending answers to challenges.
     proofs: Vec<(u8, Vec<u8>)>,
 }
 
@@ -93,12 +93,12 @@ impl Default for Lone {
 }
 
 impl Lone {
-    /// A node with low limits, so that they are met, in plaintext.
+    /// Creates a plaintext node with limits low enough to be reached.
     pub fn new() -> Self {
         Lone::with_keys(Vec::new())
     }
 
-    /// The same, with a key.
+    /// Like [`new`](Self::new), with a key.
     pub fn keyed() -> Self {
         Lone::with_keys(vec![Key::new([7; 32])])
     }
@@ -150,7 +150,7 @@ impl Lone {
         let (name, version, children) = ("scope".into(), String::new(), vec![spec(0, 0)]);
         let setup = ScopeSetup { name, kinds, weight: 100, labels: Vec::new(), version, children, members_min: 1 };
         lone.call(Command::JoinScope(setup));
-        // The name service knows no address, so there is nobody to wait for.
+        // The seeds resolve to no address, so the node does not wait for any.
         lone.take(Step::Seeds(0));
         lone.take(Step::Wait(3_000));
         lone.take(Step::Child { run: 0, report: Report::Started });
@@ -158,18 +158,18 @@ impl Lone {
         lone
     }
 
-    /// Runs that have not said yet that they have started.
+    /// Returns the runs that have not reported their start yet.
     pub fn starting(&self) -> Vec<u8> {
         let runs = self.runs.keys().enumerate();
         runs.filter(|(_, run)| !self.started.contains(run)).map(|(place, _)| place as u8).collect()
     }
 
-    /// How many streams are open.
+    /// Returns the number of open connections.
     pub fn streams(&self) -> usize {
         self.streams.len()
     }
 
-    /// Takes one step, does what the node then asks, and looks whether everything is as it must be.
+    /// Takes one step, performs the node's outputs, and checks the invariants.
     pub fn take(&mut self, step: Step) {
         if self.has_left {
             return;
@@ -189,7 +189,7 @@ impl Lone {
             Step::Repeat(ago) => {
                 let place = self.repeatable.len().saturating_sub(1 + usize::from(ago));
                 if let Some((from, datagram)) = self.repeatable.get(place).cloned() {
-                    // The first time it may be news: it came before its sender had shown that it lives.
+                    // The first replay may have an effect, if the original arrived before its sender had answered a challenge.
                     self.hear(from, datagram.clone());
                     self.hear_nothing_new(from, &datagram);
                 }
@@ -243,7 +243,7 @@ impl Lone {
             Step::List => self.call(Command::WhichChildren { scope, which: Which::Global }),
             Step::Await(child) => self.call(Command::WaitUntilRunning { scope, id: child_id(child) }),
             Step::Leave(millis) => self.call(Command::Leave { timeout: Duration::from_millis(millis.into()) }),
-            other => unreachable!("{other:?} is no call"),
+            other => unreachable!("{other:?} is not a command"),
         }
     }
 
@@ -252,7 +252,7 @@ impl Lone {
         self.node.command(self.now, RequestId(self.requests), command);
     }
 
-    /// Nothing about a scope is believed of somebody who is no member.
+    /// Delivers a datagram, and checks that a non-member can't change replicated state.
     fn hear(&mut self, from: u8, packet: Vec<u8>) {
         let before = (self.node.active(), self.node.root(self.scope));
         self.node.handle_datagram(self.now, identity(from).addr, &packet);
@@ -262,17 +262,17 @@ impl Lone {
         }
         let is_member = self.node.active().iter().any(|member| member.instance == identity(from).instance);
         if !is_member && before.0 == self.node.active() {
-            assert_eq!(self.node.root(self.scope), before.1, "a stranger changed what is replicated");
+            assert_eq!(self.node.root(self.scope), before.1, "a non-member changed replicated state");
         }
     }
 
-    /// What nobody with a key has sealed just now changes nothing where there is one.
+    /// Delivers a forged or replayed datagram, and checks that it has no effect on a keyed node.
     fn hear_nothing_new(&mut self, from: u8, packet: &[u8]) {
         let before = (self.node.active(), self.node.root(self.scope));
         self.node.handle_datagram(self.now, identity(from).addr, packet);
         if self.voices.are_keyed() {
             let after = (self.node.active(), self.node.root(self.scope));
-            assert_eq!(before, after, "it was believed");
+            assert_eq!(before, after, "a forged or replayed datagram was accepted");
         }
     }
 
@@ -283,7 +283,7 @@ impl Lone {
 
     fn on_stream(&mut self, stream: u8, is_end: bool, event: StreamEvent<'_>) {
         let Some(conn) = self.stream(stream) else { return };
-        // Nobody can connect a stream that was accepted.
+        // An accepted connection can't be connected or refused.
         if matches!(event, StreamEvent::Connected | StreamEvent::Refused) && conn >= ConnId::accepted(0) {
             return;
         }
@@ -314,13 +314,16 @@ impl Lone {
         self.node.handle_child(self.now, run, event);
     }
 
-    /// Time passes; the node is woken when it wants to be.
+    /// Advances time, waking the node at each of its deadlines.
     fn pass(&mut self, duration: Duration) {
         let until = self.now + duration;
         let mut wakeups = 0;
         while let Some((at, why)) = self.node.poll_timeout().filter(|(at, _)| *at <= until) {
             wakeups += 1;
-            assert!(wakeups <= WAKEUPS_PER_SECOND_MAX * (1 + duration.as_secs() as usize), "woken for ever: {why:?}");
+            assert!(
+                wakeups <= WAKEUPS_PER_SECOND_MAX * (1 + duration.as_secs() as usize),
+                "too many wake-ups: {why:?}"
+            );
             self.now = self.now.max(at);
             self.node.handle_timeout(self.now);
             self.drain();
@@ -343,7 +346,7 @@ impl Lone {
                 Some(output) => self.perform(output),
             }
         }
-        panic!("it answers for ever");
+        panic!("too many outputs for one input");
     }
 
     fn perform(&mut self, output: Output) {
@@ -356,8 +359,12 @@ impl Lone {
             }
             Output::StartChild(start) | Output::PermitChild(start) => {
                 self.prepared.remove(&start.run);
-                assert!(!self.runs.values().any(|id| *id == start.id), "{:?} is started beside itself", start.id);
-                assert!(self.runs.insert(start.run, start.id).is_none(), "a run is named twice");
+                assert!(
+                    !self.runs.values().any(|id| *id == start.id),
+                    "{:?} was started while it is running",
+                    start.id
+                );
+                assert!(self.runs.insert(start.run, start.id).is_none(), "a run id was used twice");
             }
             Output::StopChild { run, .. } => {
                 let is_known = self.runs.contains_key(&run) || self.prepared.remove(&run);
@@ -388,11 +395,11 @@ impl Lone {
         let active: BTreeSet<_> = self.node.active().iter().map(|member| member.instance).collect();
         let me = self.node.identity().instance;
         for member in self.node.members(self.scope) {
-            assert!(member.instance == me || active.contains(&member.instance), "{member:?} is no member");
+            assert!(member.instance == me || active.contains(&member.instance), "{member:?} is not an active member");
         }
     }
 
-    /// A while later nothing has got stuck: every child is listed once.
+    /// Lets some time pass, and checks that no child is listed twice.
     pub fn finish(mut self) {
         self.take(Step::Wait(2_500));
         let (mut ids, mut end) = (BTreeSet::new(), None);

@@ -1,6 +1,6 @@
-//! The laws of the replicated map: three replicas that write, remove, tell each other in any order and pull.
+//! Checks the laws of the replicated map on three replicas that write, remove, send updates in any order and pull.
 //!
-//! What is told, and how often and when it arrives, is the fuzzer's; that it was written somewhere is not.
+//! The fuzzer chooses which updates arrive, when and how often. It can't invent updates that no replica wrote.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -14,44 +14,44 @@ use serde::{Deserialize, Serialize};
 use crate::script::read;
 
 const REPLICAS: usize = 3;
-/// So little that a comparison takes several steps.
+/// Small enough that a comparison takes several steps.
 const ROOM_BYTES: usize = 40;
 
-/// One thing that happens to the replicas, which are counted modulo three.
+/// One event. Replica numbers are taken modulo three.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub enum Change {
-    /// A replica writes a record under a key, over whatever it holds.
+    /// A replica writes a record under a key, replacing any that it holds.
     Write { at: u8, key: u8 },
-    /// A replica removes what it holds under a key.
+    /// A replica removes its record for a key.
     Remove { at: u8, key: u8 },
-    /// A replica hears, perhaps again, what was told at that place in time.
+    /// A replica receives the update with this index, possibly not for the first time.
     Hear { at: u8, told: u8 },
-    /// A replica hears two things in one order; in the other they must come to the same.
+    /// A replica receives two updates. The opposite order must give the same result.
     HearTwo { at: u8, told: [u8; 2] },
     /// A replica begins to pull from another one.
     Pull { at: u8, from: u8 },
-    /// It is told so many more lines of what differs.
+    /// A replica receives this many more lines of its pull.
     More { at: u8, lines: u8 },
-    /// Its pull breaks off.
+    /// A replica's pull is interrupted.
     Abort(u8),
-    /// A replica is lost, and with it all that nobody else has heard; a new one takes its place.
+    /// A replica is replaced by a new one. Updates that no other replica has received are lost.
     Lose(u8),
 }
 
-/// What is told of a write or of a removal.
+/// The message that announces a write or a removal.
 #[derive(Clone, Debug)]
 enum Told {
     Put(ChildKey, Record<Desired>),
     Del(ChildKey, Dot, u64),
 }
 
-/// A pull under way.
+/// An open pull.
 #[derive(Clone)]
 struct Pull {
     from: usize,
-    /// What the puller had seen when it began.
+    /// The dots that the pulling replica had seen when it began.
     seen: Seen,
-    /// From which position on nothing was told yet.
+    /// The first position that has not been sent yet.
     next: u64,
 }
 
@@ -75,7 +75,7 @@ impl One {
                 let merge = self.replica.put(&mut self.shelf, key.clone(), record.clone());
                 assert!(
                     !is_held || matches!(merge, Merge::Known | Merge::Ignored),
-                    "what is held is no news: {merge:?}"
+                    "a record that is already held was merged as new: {merge:?}"
                 );
             }
             Told::Del(key, dot, birth) => {
@@ -90,7 +90,7 @@ impl One {
         self.replica.seen().contains(dot) && !self.shelf.iter().any(|(_, held)| held.dot == dot)
     }
 
-    /// Roots say the same of two replicas exactly if their content does.
+    /// Returns the root, highest logical clock and records. Two replicas must have equal roots exactly if their contents are equal.
     fn summary(&self) -> (u64, u64, BTreeMap<ChildKey, Dot>) {
         let records = self.shelf.iter().map(|(key, record)| (key.clone(), record.dot)).collect();
         (self.replica.root(), self.replica.top(), records)
@@ -103,12 +103,12 @@ struct World {
     removed: BTreeSet<Dot>,
     /// The greatest write under each key.
     greatest: BTreeMap<ChildKey, (u64, Dot)>,
-    /// Keys under which something was removed or lost, so that nothing need be there in the end.
+    /// Keys that had a removal or a loss, and may therefore be absent in the end.
     uncertain: BTreeSet<ChildKey>,
     lives: u64,
 }
 
-/// Any changes, and then whole pulls: everybody holds the same, nothing that was removed, and everything else.
+/// Applies arbitrary changes and then complete pulls. All replicas must end up equal, without removed records and with all others.
 pub fn merge(bytes: &[u8]) {
     let mut world = World {
         all: (1..=REPLICAS as u64).map(One::new).collect(),
@@ -136,7 +136,7 @@ impl World {
                 self.all[place(at)].hear(&told);
                 let once = self.all[place(at)].summary();
                 self.all[place(at)].hear(&told);
-                assert_eq!(self.all[place(at)].summary(), once, "to hear {told:?} again changes nothing");
+                assert_eq!(self.all[place(at)].summary(), once, "receiving {told:?} again changes nothing");
             }
             Change::HearTwo { at, told } if !self.told.is_empty() => {
                 let told = told.map(|told| self.told[usize::from(told) % self.told.len()].clone());
@@ -173,8 +173,8 @@ impl World {
         self.uncertain.insert(key);
     }
 
-    /// Two writes that are news, two removals, and a write and its removal come to the same in any order. (A write that
-    /// meets one that was removed is another matter: whether it or neither stays is for the exchange to settle.)
+    /// Checks that two new writes, two removals, or a write and its removal commute. A write and the removal of another write to the
+    /// same key need not commute: an exchange decides whether the write survives.
     fn hear_two(&mut self, at: usize, told: &[Told; 2]) {
         let One { replica, shelf, .. } = &self.all[at];
         let is_news = |record: &Record<Desired>| !replica.seen().contains(record.dot);
@@ -204,8 +204,8 @@ impl World {
         one.replica.begin_pull(asks);
         one.replica.open_pull(top);
         loop {
-            let back = one.replica.compare_seen(step, ROOM_BYTES).expect("an honest step");
-            step = answers.take(back, ROOM_BYTES).expect("an honest step");
+            let back = one.replica.compare_seen(step, ROOM_BYTES).expect("a valid step");
+            step = answers.take(back, ROOM_BYTES).expect("a valid step");
             let knows = one.replica.comparison().is_some_and(|comparison| comparison.is_complete());
             if knows && answers.is_complete() && step == SeenStep::default() {
                 break;
@@ -224,7 +224,7 @@ impl World {
         let span = teller.replica.list(&teller.shelf, next..=u64::MAX, |dot| seen.contains(dot), weigh);
         let last = span.positions.1;
         let one = &mut self.all[at];
-        assert!(one.replica.take_span(&mut one.shelf, span).is_some(), "an honest span is whole");
+        assert!(one.replica.take_span(&mut one.shelf, span).is_some(), "a valid span is accepted");
         match last.checked_add(1) {
             Some(next) => one.pull = Some(Pull { from, seen, next }),
             None => {
@@ -256,12 +256,12 @@ impl World {
         for one in &self.all {
             for (key, record) in one.shelf.iter() {
                 assert!(one.replica.seen().contains(record.dot), "{key:?} is held and was not seen");
-                assert!(record.birth <= one.replica.top(), "{key:?} has a birth above the highest");
+                assert!(record.birth <= one.replica.top(), "{key:?} has a logical clock above the highest");
             }
         }
     }
 
-    /// Everybody pulls from everybody, twice.
+    /// Lets every replica pull from every other, repeatedly, and checks convergence.
     fn settle(&mut self) {
         for at in 0..REPLICAS {
             self.abort(at);
@@ -269,12 +269,12 @@ impl World {
         for (at, from) in [(0, 1), (1, 2), (2, 0), (0, 2), (1, 0), (2, 1), (0, 1), (1, 2), (2, 0), (0, 2)] {
             self.begin_pull(at, from);
             self.pull_on(at, usize::MAX);
-            assert!(self.all[at].pull.is_none(), "a whole pull ends");
+            assert!(self.all[at].pull.is_none(), "an unlimited pull completes");
         }
         self.check();
         let summary = self.all[0].summary();
         for one in &self.all {
-            assert_eq!(one.summary(), summary, "all hold the same");
+            assert_eq!(one.summary(), summary, "all replicas are equal");
             for (key, record) in one.shelf.iter() {
                 assert!(!self.removed.contains(&record.dot), "{key:?} came back");
             }

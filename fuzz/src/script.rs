@@ -1,7 +1,7 @@
-//! What may happen to a node, as steps that are read from any bytes.
+//! The events that can happen to a node, as steps that are decoded from arbitrary bytes.
 //!
-//! Steps are postcard, as messages are: so what nodes said to each other can be written down as a corpus, and each
-//! change of a byte gives another message that decodes, or a step less.
+//! Steps are encoded with postcard, like messages. Recorded traffic can therefore be stored as a corpus, and changing a byte gives
+//! either another valid message or one step fewer.
 
 use std::net::SocketAddr;
 
@@ -10,31 +10,31 @@ use haulout::proto::{Identity, InstanceId};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-/// Steps beyond are not taken: an input must stay cheap.
+/// Further steps are ignored, to keep each input cheap.
 const STEPS_MAX: usize = 96;
 
 /// One thing that happens to a node.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Step {
-    /// A datagram of any bytes arrives.
+    /// A datagram of arbitrary bytes arrives.
     Noise(Vec<u8>),
-    /// A datagram arrives that passes for one of this peer's: its SWIM part, its messages, and any bytes behind them.
+    /// A datagram arrives that appears to come from this peer: its SWIM part, its messages, and arbitrary trailing bytes.
     Datagram { from: u8, swim: Vec<u8>, messages: Vec<Message>, noise: Vec<u8> },
-    /// Somebody dials.
+    /// An incoming connection is accepted.
     Accepted,
-    /// What became of the stream with this place among those that are open.
+    /// The connection with this index among the open ones is established.
     Connected(u8),
-    /// The same.
+    /// The connection with this index is refused.
     Refused(u8),
-    /// The same.
+    /// The connection with this index is closed.
     Closed(u8),
-    /// A frame of any bytes arrives on a stream.
+    /// A frame of arbitrary bytes arrives on a connection.
     NoiseFrame { stream: u8, bytes: Vec<u8> },
-    /// A frame arrives on a stream that passes for one of this peer's.
+    /// A frame arrives that appears to come from this peer.
     Frame { stream: u8, from: u8, messages: Vec<Message>, noise: Vec<u8> },
-    /// The seeds are resolved to so many of the peers.
+    /// The seeds resolve to this many peers.
     Seeds(u8),
-    /// The run with this place among those that have not ended takes a step.
+    /// The run with this index among the active ones reports an event.
     Child { run: u8, report: Report },
     /// A user starts a child.
     Start { child: u8, args: u16 },
@@ -46,17 +46,17 @@ pub enum Step {
     List,
     /// A user waits for a child.
     Await(u8),
-    /// The user who called so many calls ago does not wait any more.
+    /// The user cancels the command issued this many commands ago.
     Cancel(u8),
-    /// A user makes the node leave, within so many milliseconds.
+    /// A user makes the node leave, with this timeout in milliseconds.
     Leave(u16),
-    /// So many milliseconds pass.
+    /// This many milliseconds pass.
     Wait(u16),
-    /// So many milliseconds pass in which the process stands still.
+    /// The process is paused for this many milliseconds.
     Pause(u16),
-    /// A datagram arrives of which only the head and the end are as this peer would make them.
+    /// A datagram arrives in which only the header and trailer are valid for this peer.
     HollowDatagram { from: u8, bytes: Vec<u8> },
-    /// The datagram comes twice more that came so many datagrams ago.
+    /// The datagram that arrived this many datagrams ago is replayed twice.
     Repeat(u8),
 }
 
@@ -70,7 +70,7 @@ pub enum Report {
     Panicked,
 }
 
-/// The steps in these bytes: what is none is skipped.
+/// Decodes steps, skipping bytes that do not decode.
 pub fn read<T: DeserializeOwned>(bytes: &[u8]) -> Vec<T> {
     let (mut steps, mut rest) = (Vec::new(), bytes);
     while !rest.is_empty() && steps.len() < STEPS_MAX {
@@ -85,12 +85,12 @@ pub fn read<T: DeserializeOwned>(bytes: &[u8]) -> Vec<T> {
     steps
 }
 
-/// The bytes of steps.
+/// Encodes steps.
 pub fn write<T: Serialize>(steps: &[T]) -> Vec<u8> {
     steps.iter().take(STEPS_MAX).fold(Vec::new(), |bytes, step| postcard::to_extend(step, bytes).expect("a step"))
 }
 
-/// The peers have small numbers, as nodes of the simulator have them: 0 is the node itself, 8 a newer life at its
+/// Returns the identity of a peer. Peers are numbered like the simulator's nodes: 0 is the node itself, 8 is a newer instance at its
 /// address, and so on.
 pub fn identity(peer: u8) -> Identity {
     let place = peer % 8 + 1;

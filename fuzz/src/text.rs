@@ -1,9 +1,9 @@
-//! Files that people write.
+//! Targets for text files.
 
 use haulout::Config;
 use haulout_sim::Scenario;
 
-/// A configuration: what can be read is checked without a panic, and read back as it was written.
+/// Checks that a configuration that parses can be validated without a panic, and survives a round trip.
 pub fn config(bytes: &[u8]) {
     let Ok(text) = std::str::from_utf8(bytes) else { return };
     let Ok(config) = toml::from_str::<Config>(text) else { return };
@@ -15,7 +15,7 @@ pub fn config(bytes: &[u8]) {
     assert_eq!(read, config, "{written}");
 }
 
-/// A scenario of the simulator: what can be read and passes its check is read back as it was written.
+/// Checks that a valid simulator scenario survives a round trip.
 pub fn scenario(bytes: &[u8]) {
     let Ok(text) = std::str::from_utf8(bytes) else { return };
     let Ok(scenario) = text.parse::<Scenario>() else { return };

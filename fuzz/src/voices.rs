@@ -1,4 +1,4 @@
-//! How what peers say becomes packets: in plaintext, or sealed as members with a key seal it.
+//! Builds the packets of a node's peers, in plaintext or encrypted as a member with the key would.
 
 use std::collections::BTreeMap;
 
@@ -10,29 +10,29 @@ use haulout::proto::wire::Message;
 use crate::script::identity;
 
 const CLUSTER: &str = "haulout";
-/// The length of the SWIM part, which follows the head of a packet.
+/// The size of the SWIM length field, which follows the packet header.
 const LEN_BYTES: usize = 2;
 
-/// What is said in a packet.
+/// The contents of a packet.
 #[derive(Clone, Copy)]
 pub(crate) struct Said<'a> {
     pub(crate) swim: &'a [u8],
     pub(crate) messages: &'a [Message],
-    /// Any bytes behind them.
+    /// Arbitrary trailing bytes.
     pub(crate) noise: &'a [u8],
 }
 
-/// What the frames of a stream are sealed for.
+/// The state to which the frames of a connection are bound.
 #[derive(Default)]
 struct Session {
     turn: Turn,
     has_begun: bool,
 }
 
-/// The peers of a node: they have its key, if it has one.
+/// The peers of a node. They share its key, if it has one.
 pub(crate) struct Voices {
     keys: Vec<Key>,
-    /// By the number of the peer.
+    /// Keyed by peer number.
     codecs: BTreeMap<u8, Codec>,
     sessions: BTreeMap<ConnId, Session>,
 }
@@ -72,12 +72,12 @@ impl Voices {
         self.seal(from, packet, place)
     }
 
-    /// A datagram that passes for one of this peer's.
+    /// Returns a datagram that appears to come from this peer.
     pub(crate) fn datagram(&mut self, from: u8, said: Said<'_>) -> Vec<u8> {
         self.packet(from, said, Binding::Datagram)
     }
 
-    /// A datagram of which only the head and the end are as they should be.
+    /// Returns a datagram in which only the header and trailer are valid.
     pub(crate) fn noise(&mut self, from: u8, bytes: &[u8]) -> Vec<u8> {
         let mut packet = Vec::new();
         self.codec(from).begin(&mut packet, &[]);
@@ -86,7 +86,7 @@ impl Voices {
         self.seal(from, packet, Binding::Datagram)
     }
 
-    /// The next frame of a peer on a stream.
+    /// Returns a peer's next frame on a connection.
     pub(crate) fn frame(&mut self, conn: ConnId, from: u8, said: Said<'_>) -> Vec<u8> {
         let session = self.sessions.entry(conn).or_default();
         let place = match (session.has_begun, conn.is_accepted()) {
@@ -103,7 +103,7 @@ impl Voices {
         self.packet(from, said, place)
     }
 
-    /// The node has sent this frame: what it has drawn is in the first one.
+    /// Processes a frame from the node. The first one contains its nonce.
     pub(crate) fn heard(&mut self, conn: ConnId, frame: &[u8]) {
         let session = self.sessions.entry(conn).or_default();
         let place = if conn.is_accepted() { Binding::Welcome(session.turn.dialler) } else { Binding::Hello };
@@ -116,7 +116,7 @@ impl Voices {
         }
     }
 
-    /// Whether the node asks, in this datagram, whether its receiver lives; the answer of this peer.
+    /// Returns the peer's answer if this datagram from the node contains a challenge.
     pub(crate) fn proof(&mut self, from: u8, datagram: &[u8]) -> Option<Vec<u8>> {
         let mut opened = Vec::new();
         let packet = self.codec(from).open(datagram, Binding::Datagram, &mut opened).ok()?;

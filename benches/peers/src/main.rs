@@ -1,5 +1,5 @@
-//! haulout's placement beside other crates that assign keys to members: time per key, memory, how uneven the shares are,
-//! and how many keys move when a member joins or leaves. Prints a table. `--quick` looks at fewer keys.
+//! Compares haulout's placement with other crates that assign keys to members: time per key, memory, imbalance, and how many keys move
+//! when a member joins or leaves. Prints a table. `--quick` uses fewer keys.
 
 use std::hash::BuildHasherDefault;
 use std::hint::black_box;
@@ -16,24 +16,22 @@ use twox_hash::XxHash3_64;
 static ALLOCATOR: PeakAlloc = PeakAlloc;
 
 const MEMBERS: [usize; 3] = [10, 100, 1_000];
-/// Times are the median of so many passes.
+/// Times are the median of this many passes.
 const PASSES: usize = 5;
-/// Keys whose look-up is timed: enough for a median, and the slowest takes a tenth of a millisecond for each.
+/// The number of timed lookups. This is enough for a median, and the slowest crate takes 0.1 ms for each.
 const TIMED: usize = 10_000;
-/// Points of each member on the ring: with fewer its shares are far apart, with more it is larger and slower.
+/// Ring points per member. Fewer points increase the imbalance, and more make the ring larger and slower.
 const RING_POINTS: usize = 160;
 
 fn main() {
     let count = if std::env::args().any(|arg| arg == "--quick") { 2_000 } else { 100_000 };
     let keys: Vec<KeyHash> = (0..count).map(|i| hash_key(format!("monitor-{i}").as_bytes())).collect();
     println!("{count} keys; a copy of them takes {:.2} ns each", nanos_per_key(&keys, || copy(&keys)));
-    println!(
-        "uneven: the largest share over the mean. moved: keys that change their member, over the fewest possible."
-    );
+    println!("uneven: the largest share divided by the mean. join, leave: keys that move, divided by the minimum.");
     for members in MEMBERS {
         println!("\n{members} members");
         println!("{:<28} {:>9} {:>11} {:>8} {:>8} {:>8}", "", "ns / key", "memory", "uneven", "join", "leave");
-        Row::of::<Haulout>("haulout, from nothing", members, &keys).print();
+        Row::of::<Haulout>("haulout, from scratch", members, &keys).print();
         let (join, leave) = incremental(members, &keys);
         println!("{:<28} {join:>9.2} {:>11} {:>8} {:>8} {:>8}", "haulout, cached, on a join", "", "", "", "");
         println!("{:<28} {leave:>9.2} {:>11} {:>8} {:>8} {:>8}", "haulout, cached, on a leave", "", "", "", "");
@@ -44,17 +42,17 @@ fn main() {
     }
 }
 
-/// Something that assigns keys to members by number.
+/// An algorithm that assigns keys to numbered members.
 trait Placement {
     fn new(members: usize) -> Self;
     fn owner(&self, key: KeyHash) -> usize;
-    /// Takes in the next member.
+    /// Adds the next member.
     fn join(&mut self);
-    /// Loses a member, and says which: number 3, or the last one where no other can go.
+    /// Removes a member and returns its number: [`LEAVER`], or the last member if the algorithm can remove no other.
     fn leave(&mut self) -> usize;
 }
 
-/// Who leaves.
+/// The member that leaves.
 const LEAVER: usize = 3;
 
 struct Row {
@@ -116,7 +114,7 @@ fn nanos_per_key(keys: &[KeyHash], mut pass: impl FnMut() -> usize) -> f64 {
     times[PASSES / 2]
 }
 
-/// What a running node does: each key knows its owner, and only those whose owner changes ask everybody.
+/// Times what a running node does: the owner of each key is cached, and only keys that lose their owner are placed from scratch.
 fn incremental(members: usize, keys: &[KeyHash]) -> (f64, f64) {
     let placement = Haulout::new(members);
     let cached: Vec<(KeyHash, usize)> = keys.iter().map(|&key| (key, placement.owner(key))).collect();
@@ -249,7 +247,7 @@ struct Anchor {
 impl Placement for Anchor {
     fn new(members: usize) -> Self {
         let builder = anchorhash::Builder::with_hasher(BuildHasherDefault::default());
-        // It has to be told how many members there may ever be.
+        // anchorhash needs the maximum number of members in advance.
         let anchor = builder.with_resources(0..members).build(2 * members as u16);
         Anchor { anchor, members }
     }
