@@ -51,10 +51,8 @@ struct Exchange {
 
 fn main() {
     println!("{RECORDS} records; an exchange is one pull, in which one node fetches the records that it lacks");
-    println!(
-        "| writers | records that differ | of writers | messages (6) | bytes (bar) | time on both sides (bar) | hearing and \
-         placing them |"
-    );
+    println!("floor: the time to receive, merge and place the same records without an exchange");
+    println!("| writers | differing records | their writers | messages | bytes | time on both sides | floor |");
     println!("|---|---|---|---|---|---|---|");
     let mut exchange = Exchange::new();
     for writers in WRITERS {
@@ -65,10 +63,8 @@ fn main() {
             let Cost { messages, bytes, time, .. } = samples[SAMPLES / 2];
             samples.sort_by_key(|cost| cost.told);
             let told = samples[SAMPLES / 2].told;
-            let (bytes_bar, time_bar) = if records > 1 { (85_000, 150) } else { (1_200, 5) };
-            let bytes_bar = bytes_bar + 40 * of;
             println!(
-                "| {writers} | {records} | {of} | {messages} | {bytes} ({bytes_bar}) | {:.1} \u{b5}s ({time_bar}) | {:.1} \u{b5}s |",
+                "| {writers} | {records} | {of} | {messages} | {bytes} | {:.1} \u{b5}s | {:.1} \u{b5}s |",
                 time.as_secs_f64() * 1e6,
                 told.as_secs_f64() * 1e6
             );

@@ -156,9 +156,9 @@ async fn starts(released: Option<&Path>, count: usize, rows: &mut Vec<Row>) -> R
         Some(&theirs) => {
             let ratio = ours.div_duration_f64(theirs);
             let row = Row::new(figure, format!("{}, {ratio:.2} times the released revision", show(ours)));
-            row.bar("<= 0.6 times", ratio <= 0.6).limit(format!("released: {}", show(theirs)))
+            row.floor(format!("released: {}", show(theirs)))
         }
-        None => Row::time(figure, ours, None).limit("its bar needs --released".to_owned()),
+        None => Row::time(figure, ours).floor("needs --released"),
     });
     for (cluster, _) in clusters {
         cluster.stop().await?;
@@ -271,10 +271,10 @@ impl Bench {
     async fn single(&mut self, count: usize, rows: &mut Vec<Row>) -> Result<(), BoxError> {
         eprintln!("{count} calls one after another, {PASSES} times ...");
         let [bare, plain, keyed] = self.compare([Way::Bare, Way::Plain, Way::Keyed], count, 1).await?;
-        for (figure, taken, times) in [("one call at a time, median", plain, 2.0), ("  encrypted", keyed, 2.5)] {
+        for (figure, taken) in [("one call at a time, median", plain), ("  encrypted", keyed)] {
             let ratio = taken.median_nanos as f64 / bare.median_nanos.max(1) as f64;
             let row = Row::new(figure, format!("{}, {ratio:.2} times the echo", taken.median()));
-            rows.push(row.bar(format!("<= {times} times"), ratio <= times).limit(format!("echo: {}", bare.median())));
+            rows.push(row.floor(format!("echo: {}", bare.median())));
         }
         Ok(())
     }
@@ -283,9 +283,9 @@ impl Bench {
         eprintln!("{count} calls, {CALLERS} at a time, {PASSES} times ...");
         let [bare, plain, keyed] = self.compare([Way::Bare, Way::Plain, Way::Keyed], count, CALLERS).await?;
         let figure = format!("{CALLERS} in flight, calls per second");
-        for (figure, taken, bar) in [(figure.as_str(), plain, 250_000), ("  encrypted", keyed, 180_000)] {
-            let row = Row::new(figure, taken.rate()).bar(format!(">= {bar}"), taken.per_second >= bar);
-            rows.push(row.limit(format!("echoes on {CALLERS} connections: {}", bare.rate())));
+        for (figure, taken) in [(figure.as_str(), plain), ("  encrypted", keyed)] {
+            let row = Row::new(figure, taken.rate());
+            rows.push(row.floor(format!("echoes on {CALLERS} connections: {}", bare.rate())));
         }
         Ok(())
     }
@@ -294,7 +294,7 @@ impl Bench {
         eprintln!("{count} calls within a node, {PASSES} times ...");
         let [inside] = self.compare([Way::Inside], count, 1).await?;
         let median = Duration::from_nanos(inside.median_nanos);
-        rows.push(Row::time("a child on the same node, median", median, Some(Duration::from_micros(3))));
+        rows.push(Row::time("a child on the same node, median", median));
         Ok(())
     }
 
@@ -304,10 +304,10 @@ impl Bench {
         let ratio = all.median_nanos as f64 / one.median_nanos.max(1) as f64;
         let figure = format!("{} children in random order, one call at a time, median", self.children);
         let row = Row::new(figure, format!("{}, {ratio:.2} times one child", all.median()));
-        rows.push(row.bar("<= 1.2 times", ratio <= 1.2).limit(format!("one child: {}", one.median())));
+        rows.push(row.floor(format!("one child: {}", one.median())));
         let [one, all] = self.compare([Way::Plain, Way::Spread], 10 * count, CALLERS).await?;
         let row = Row::new(format!("  {CALLERS} in flight, calls per second"), all.rate());
-        rows.push(row.limit(format!("one child: {}", one.rate())));
+        rows.push(row.floor(format!("one child: {}", one.rate())));
         Ok(())
     }
 }

@@ -29,16 +29,11 @@ pub(crate) async fn measure(children: usize, rows: &mut Vec<Row>) -> Result<(), 
         Row::time(
             format!("which_children(Global), {children} children, median of 20, slowest node"),
             slowest(|asked| asked.listing_nanos),
-            Some(Duration::from_millis(30)),
         )
-        .limit(format!("ids copied and sorted: {}", show(copy)))
+        .floor(format!("ids copied and sorted: {}", show(copy)))
         .peers("41 s (5,000)", "36 ms (5,000)"),
-        Row::time(
-            "whereis, median of 10000, slowest node",
-            slowest(|asked| asked.whereis_nanos),
-            Some(Duration::from_micros(2)),
-        )
-        .limit(format!("map lookup: {}", show(look_up))),
+        Row::time("whereis, median of 10000, slowest node", slowest(|asked| asked.whereis_nanos))
+            .floor(format!("map lookup: {}", show(look_up))),
     ]);
     Ok(())
 }

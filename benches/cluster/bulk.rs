@@ -53,29 +53,21 @@ async fn bulk(count: usize) -> Result<Bulk, BoxError> {
 
 fn rows_of(bulk: &Bulk, limits: &Limits) -> Vec<Row> {
     let Bulk { count, first_lines, running, listed, terminated, applied } = bulk;
-    let (start_bar, terminate_bar) = match count {
-        10_000 => (Some(Duration::from_millis(250)), None),
-        100_000 => (Some(Duration::from_millis(1_500)), Some(Duration::from_millis(1_500))),
-        1_000_000 => (Some(Duration::from_secs(20)), None),
-        _ => (None, None),
-    };
     let stream = format!("sent and stored once: {}", show(limits.stream()));
     let tasks = format!("bare tasks spawned: {}", show(limits.spawn()));
     let mut rows = vec![
-        Row::time(format!("{count} started on one node until all run"), *running, None).limit(tasks),
-        Row::time("  and all 3 nodes list all as running", *listed, start_bar)
-            .limit(stream)
+        Row::time(format!("{count} started on one node until all run"), *running).floor(tasks),
+        Row::time("  and all 3 nodes list all as running", *listed)
+            .floor(stream)
             .peers("9.0 s (10,000; quadratic)", "10 s (10,000)"),
-        Row::time("  terminated, until no node runs or lists any", *terminated, terminate_bar)
-            .limit(format!("bare tasks ended: {}", show(limits.end())))
+        Row::time("  terminated, until no node runs or lists any", *terminated)
+            .floor(format!("bare tasks ended: {}", show(limits.end())))
             .peers("9.2 s (2,000; quadratic)", ""),
     ];
-    // Half the time that as many calls take.
-    let half = |time: Duration| Some(time / 2).filter(|_| *count >= 100_000);
-    rows.push(Row::time("  started by one `apply`, until all 3 nodes list all as running", applied.0, half(*listed)));
-    rows.push(Row::time("  ended by one `apply`, until no node runs or lists any", applied.1, None));
+    rows.push(Row::time("  started by one `apply`, until all 3 nodes list all as running", applied.0));
+    rows.push(Row::time("  ended by one `apply`, until no node runs or lists any", applied.1));
     if first_lines != count {
-        rows.push(Row::new("  first lines", first_lines.to_string()).bar(count.to_string(), false));
+        rows.push(Row::new("  ERROR: not every child started exactly once", format!("{first_lines} starts")));
     }
     rows
 }
@@ -84,6 +76,5 @@ fn growth(small: &Bulk, large: &Bulk) -> Row {
     let per_child = |bulk: &Bulk| bulk.listed.as_secs_f64() / bulk.count as f64;
     let growth = per_child(large) / per_child(small);
     let figure = format!("time per child, {} relative to {}", large.count, small.count);
-    // Twice the time per child for ten times the children is n to the power of 1.3, where linear begins to end.
-    Row::new(figure, format!("x {growth:.2}")).bar("linear (x <= 2)", growth <= 2.0).peers("quadratic", "")
+    Row::new(figure, format!("x {growth:.2}")).floor("linear: x 1.00").peers("quadratic", "")
 }

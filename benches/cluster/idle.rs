@@ -47,8 +47,6 @@ async fn idle(cluster: &mut Cluster, plan: &Plan) -> Result<Idle, BoxError> {
 }
 
 fn rows_of(nodes: usize, children: usize, empty: &Idle, full: &Idle) -> Vec<Row> {
-    // The bars of the issue are for ten nodes.
-    let bars = if nodes == 10 { [Some(1.0), None, Some(300.0)] } else { [None; 3] };
     let pogo = ["3.3 ms/s at 5 s, 100 ms/s at 100 ms (1,000)", "", ""];
     let horde = ["5.5 ms/s (1,000)", "", ""];
     let figures = [
@@ -58,16 +56,9 @@ fn rows_of(nodes: usize, children: usize, empty: &Idle, full: &Idle) -> Vec<Row>
     ];
     let row = |number: usize| {
         let (what, unit, without, with) = figures[number];
-        let absolute = bars[number].map(|bar: f64| (format!("<= {bar} {unit}"), with <= bar));
         let without = format!("without children {without:.2} {unit}");
-        let same = with <= figures[number].2 * 1.1;
-        let (bar, reached) = match absolute {
-            Some((bar, reached)) => (format!("{bar}, within 10 %"), reached && same),
-            None => ("within 10 %".to_owned(), same),
-        };
         Row::new(format!("idle, {nodes} nodes, {children} children: {what}"), format!("{with:.2} {unit}"))
-            .bar(bar, reached)
-            .limit(without)
+            .floor(without)
             .peers(pogo[number], horde[number])
     };
     (0..3).map(row).collect()

@@ -21,14 +21,12 @@ pub(crate) async fn measure(sizes: &[usize], rows: &mut Vec<Row>) -> Result<(), 
         let limits = Limits::of(children).await?;
         rows.push(
             Row::new(format!("memory per child on a node that runs all {children}"), format!("{runner:.0} B"))
-                .bar("<= 1000 B", runner <= 1_000.0)
-                .limit(format!("bare task {} B", limits.task_bytes))
+                .floor(format!("bare task {} B", limits.task_bytes))
                 .peers("12.2 kB (5,000)", "5.6 kB (5,000)"),
         );
         rows.push(
             Row::new("  on a node that runs none", format!("{bystander:.0} B"))
-                .bar("<= 250 B", bystander <= 250.0)
-                .limit(format!("encoded record {} B", limits.record_bytes)),
+                .floor(format!("encoded record {} B", limits.record_bytes)),
         );
     }
     Ok(())

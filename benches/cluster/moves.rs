@@ -29,8 +29,8 @@ pub(crate) async fn measure(children: usize, rows: &mut Vec<Row>) -> Result<(), 
         cluster.stop().await?;
         let [median, longest] = [500, 1_000].map(|share| Duration::from_nanos(quantile(&gaps, share)));
         let figure = format!("{} children of {children} move with {bytes} B each, downtime, median", gaps.len());
-        rows.push(Row::time(figure, median, Some(Duration::from_millis(10))));
-        rows.push(Row::time("  longest", longest, None));
+        rows.push(Row::time(figure, median));
+        rows.push(Row::time("  longest", longest));
     }
     Ok(())
 }

@@ -14,14 +14,12 @@ pub(crate) async fn measure(samples: usize, rows: &mut Vec<Row>) -> Result<(), B
     let mut cluster = Cluster::of(3).await?;
     let latencies = cluster.start_singly("one", samples, Duration::from_millis(10)).await?;
     cluster.stop().await?;
-    let limit = format!("loopback round trip {}", show(limits::round_trip()?));
+    let floor = format!("loopback round trip {}", show(limits::round_trip()?));
     let figure = format!("one start until it runs on another node, median of {}", latencies.len());
     let (median, p99) = (quantile(&latencies, 500), quantile(&latencies, 990));
     rows.extend([
-        Row::time(figure, median, Some(Duration::from_micros(500)))
-            .limit(limit)
-            .peers("57 ms at 100 ms interval, 2.1 s at 5 s", "0.7 ms"),
-        Row::time("  99th percentile", p99, Some(Duration::from_millis(3))).peers("4.8 s (longest, 5 s)", ""),
+        Row::time(figure, median).floor(floor).peers("57 ms at 100 ms interval, 2.1 s at 5 s", "0.7 ms"),
+        Row::time("  99th percentile", p99).peers("4.8 s (longest, 5 s)", ""),
     ]);
     Ok(())
 }

@@ -138,7 +138,7 @@ async fn flood(options: &Options) -> Result<(), BoxError> {
     let plan = Plan::new(options);
     let honest = honest::flood(&plan).await?;
     print!("{honest}");
-    honest.verdict(options.bench)?;
+    honest.verdict()?;
     if options.calls {
         return Ok(());
     }

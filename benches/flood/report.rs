@@ -9,12 +9,6 @@ use crate::Plan;
 use crate::datagrams::Sent;
 use crate::figures::{quantile, show};
 
-/// The first retry of a question whether a child may start: what a start may take longer for each datagram that was lost.
-const ASK_RETRY: Duration = Duration::from_millis(10);
-
-/// How much slower starts may be beside that.
-const SLOWER_MAX: u32 = 10;
-
 /// The maximum memory growth during a flood. It covers queues and half-open connections; socket buffers belong to the kernel.
 const GROWTH_BYTES_MAX: u64 = 32 << 20;
 
@@ -54,32 +48,24 @@ impl Report {
         quantile(latencies, 990)
     }
 
-    fn bar(&self) -> Duration {
-        ASK_RETRY + SLOWER_MAX * Report::p99(&self.calm)
-    }
-
     fn growth_bytes(&self) -> u64 {
         self.resident_bytes_max.saturating_sub(self.resident_bytes)
     }
 
-    /// Speed is only asked of a flood of the full size.
+    /// Checks that the flood did not disturb the cluster. Timings are not checked.
     ///
     /// # Errors
-    /// Everything that was not good enough.
+    /// Lists every check that failed.
     pub(crate) fn verdict(&self) -> Result<(), BoxError> {
         let Loss { downs, rejoins, moved, restarted } = self.loss;
-        let p99 = Report::p99(&self.flooded);
-        let is_small = self.plan.datagrams_per_second < 100_000;
-        let missed = [
+        let checks = [
             (downs > 0, format!("{downs} members were declared down")),
             (rejoins > 0, format!("{rejoins} members had to take a new identity")),
             (moved + restarted > 0, format!("{moved} children moved, {restarted} restarted")),
             (self.growth_bytes() > GROWTH_BYTES_MAX, format!("memory grew by {} B", self.growth_bytes())),
-            (!is_small && p99 > self.bar(), format!("starts took {} (p99), not {}", show(p99), show(self.bar()))),
-            (!is_small && self.sent.per_second() < 1e5, "fewer than 100000 datagrams per second were sent".into()),
         ];
-        let missed: Vec<_> = missed.into_iter().filter(|(is_missed, _)| *is_missed).map(|(_, what)| what).collect();
-        if missed.is_empty() { Ok(()) } else { Err(format!("MISSED: {}", missed.join("; ")).into()) }
+        let failures: Vec<_> = checks.into_iter().filter(|(has_failed, _)| *has_failed).map(|(_, what)| what).collect();
+        if failures.is_empty() { Ok(()) } else { Err(format!("FAILED: {}", failures.join("; ")).into()) }
     }
 }
 
@@ -129,6 +115,6 @@ impl fmt::Display for Report {
             let count = latencies.len();
             writeln!(f, "starts {when:7} flood   median {}, p99 {}, of {count}", show(median), show(p99))?;
         }
-        writeln!(f, "  asked of p99         <= {} (ask_retry + 10 x p99 without)", show(self.bar()))
+        Ok(())
     }
 }

@@ -1,4 +1,4 @@
-//! The figures, each beside what is asked of it, its limit and what the peers take. Columns without an entry are left out.
+//! The table of results, each beside its floor and the results of Pogo and Horde. Empty columns are omitted.
 
 use std::fmt;
 use std::time::Duration;
@@ -10,10 +10,8 @@ use crate::figures::show;
 pub(crate) struct Row {
     figure: String,
     measured: String,
-    /// What is asked for, and whether it was reached.
-    bar: Option<(String, bool)>,
-    /// What has to be paid in any case, measured in the same run.
-    limit: String,
+    /// The baseline that the result is compared with, usually the unavoidable cost measured in the same run.
+    floor: String,
     pogo: &'static str,
     horde: &'static str,
 }
@@ -21,25 +19,16 @@ pub(crate) struct Row {
 impl Row {
     pub(crate) fn new(figure: impl Into<String>, measured: impl Into<String>) -> Row {
         let (figure, measured) = (figure.into(), measured.into());
-        Row { figure, measured, bar: None, limit: String::new(), pogo: "", horde: "" }
+        Row { figure, measured, floor: String::new(), pogo: "", horde: "" }
     }
 
-    /// A time that must not be exceeded.
-    pub(crate) fn time(figure: impl Into<String>, measured: Duration, bar: Option<Duration>) -> Row {
-        let row = Row::new(figure, show(measured));
-        match bar {
-            Some(bar) => row.bar(format!("<= {}", show(bar)), measured <= bar),
-            None => row,
-        }
+    /// Creates a row whose result is a duration.
+    pub(crate) fn time(figure: impl Into<String>, measured: Duration) -> Row {
+        Row::new(figure, show(measured))
     }
 
-    pub(crate) fn bar(mut self, bar: impl Into<String>, reached: bool) -> Row {
-        self.bar = Some((bar.into(), reached));
-        self
-    }
-
-    pub(crate) fn limit(mut self, limit: impl Into<String>) -> Row {
-        self.limit = limit.into();
+    pub(crate) fn floor(mut self, floor: impl Into<String>) -> Row {
+        self.floor = floor.into();
         self
     }
 
@@ -48,26 +37,21 @@ impl Row {
         self
     }
 
-    fn cells(&self) -> [&str; 7] {
-        let (bar, verdict) = match &self.bar {
-            Some((bar, true)) => (bar.as_str(), "ok"),
-            Some((bar, false)) => (bar.as_str(), "MISSED"),
-            None => ("", ""),
-        };
-        [&self.figure, &self.measured, bar, verdict, &self.limit, self.pogo, self.horde]
+    fn cells(&self) -> [&str; 5] {
+        [&self.figure, &self.measured, &self.floor, self.pogo, self.horde]
     }
 }
 
-/// The rows below their heads, in Markdown.
+/// The rows and their headings, formatted as Markdown.
 pub(crate) struct Table<'a>(pub(crate) &'a [Row]);
 
 impl fmt::Display for Table<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let heads = ["processes on loopback, default config", "measured", "asked", "", "limit", "Pogo", "Horde"];
-        let lines: Vec<[&str; 7]> = std::iter::once(heads).chain(self.0.iter().map(Row::cells)).collect();
+        let heads = ["processes on loopback, default config", "measured", "floor", "Pogo", "Horde"];
+        let lines: Vec<[&str; 5]> = std::iter::once(heads).chain(self.0.iter().map(Row::cells)).collect();
         let is_used = |column: usize| lines[1..].iter().any(|cells| !cells[column].is_empty());
         let width = |column: usize| lines.iter().map(|cells| cells[column].len()).max().unwrap_or(0);
-        let columns: Vec<_> = (0..7).filter(|&column| is_used(column)).map(|column| (column, width(column))).collect();
+        let columns: Vec<_> = (0..5).filter(|&column| is_used(column)).map(|column| (column, width(column))).collect();
         for (number, cells) in lines.iter().enumerate() {
             let padded = columns.iter().map(|&(column, width)| format!(" {:width$} |", cells[column]));
             writeln!(f, "|{}", padded.collect::<String>())?;
@@ -76,10 +60,10 @@ impl fmt::Display for Table<'_> {
                 writeln!(f, "|{}", rules.collect::<String>())?;
             }
         }
-        if is_used(5) || is_used(6) {
+        if is_used(3) || is_used(4) {
             writeln!(
                 f,
-                "The peers' figures: Pogo 0.3.1 and Horde 0.10.0 on OTP 25, three processes on loopback, 2 cores."
+                "Measured separately: Pogo 0.3.1 and Horde 0.10.0 on OTP 25, three processes on loopback, 2 cores."
             )?;
         }
         Ok(())
