@@ -18,7 +18,7 @@ const CHILDREN: [usize; 3] = [1_000, 10_000, 100_000];
 
 /// A numeric argument replaces [`CHILDREN`], whose values are too large for a profiler that counts instructions.
 fn main() {
-    timing::print_head();
+    timing::print_header();
     let given = std::env::args().find_map(|argument| argument.parse().ok());
     for children in given.map_or(CHILDREN.to_vec(), |children| vec![children]) {
         timing::time(&format!("start {children}"), 3, Trio::settled, |trio| start_many(trio, children));

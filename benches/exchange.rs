@@ -26,7 +26,7 @@ const SAMPLES: usize = 9;
 /// The number of records that fit into a datagram.
 const PER_DATAGRAM: usize = 10;
 /// Longer than both the delay before a node acts on a differing root and the minimum interval between pulls.
-const PATIENCE: Duration = Duration::from_secs(2);
+const PULL_DELAY: Duration = Duration::from_secs(2);
 /// The first instance id for writers that are not members.
 const WRITER_FIRST: u64 = 1_000;
 
@@ -38,7 +38,7 @@ struct Cost {
     time: Duration,
     /// The time that a node takes to receive, merge and place the same records without an exchange. The pulling node has to do the
     /// same work once it has found them.
-    told: Duration,
+    direct: Duration,
 }
 
 struct Exchange {
@@ -56,17 +56,17 @@ fn main() {
     println!("|---|---|---|---|---|---|---|");
     let mut exchange = Exchange::new();
     for writers in WRITERS {
-        exchange.hear_of(writers);
+        exchange.add_writers(writers);
         for (records, of) in DIFFERENCES.into_iter().filter(|(_, of)| *of <= writers) {
             let mut samples: Vec<Cost> = (0..SAMPLES).map(|_| exchange.sample(records, of)).collect();
             samples.sort_by_key(|cost| cost.time);
             let Cost { messages, bytes, time, .. } = samples[SAMPLES / 2];
-            samples.sort_by_key(|cost| cost.told);
-            let told = samples[SAMPLES / 2].told;
+            samples.sort_by_key(|cost| cost.direct);
+            let direct = samples[SAMPLES / 2].direct;
             println!(
                 "| {writers} | {records} | {of} | {messages} | {bytes} | {:.1} \u{b5}s | {:.1} \u{b5}s |",
                 time.as_secs_f64() * 1e6,
-                told.as_secs_f64() * 1e6
+                direct.as_secs_f64() * 1e6
             );
         }
     }
@@ -82,7 +82,7 @@ impl Exchange {
         let mut exchange = Exchange { pair, spec, written: vec![0], records: 0 };
         for _ in 0..RECORDS {
             let put = exchange.record(0);
-            exchange.tell(&[0, 1], &put);
+            exchange.send(&[0, 1], &put);
         }
         exchange.pair.carry_all();
         exchange
@@ -99,19 +99,19 @@ impl Exchange {
     }
 
     /// Adds writers until both nodes know `writers`. Each new writer has written one record that was removed again.
-    fn hear_of(&mut self, writers: u64) {
+    fn add_writers(&mut self, writers: u64) {
         while (self.written.len() as u64) < writers {
             self.written.push(0);
             let writer = self.written.len() - 1;
             if let ScopeMessage::Put(key, record) = self.record(writer) {
-                self.tell(&[0, 1], &ScopeMessage::Del { key, dot: record.dot, birth: record.birth, direct: false });
+                self.send(&[0, 1], &ScopeMessage::Del { key, dot: record.dot, birth: record.birth, direct: false });
             }
         }
         self.pair.carry_all();
     }
 
     /// Delivers a message to each of these nodes, as if the other node had sent it.
-    fn tell(&mut self, nodes: &[usize], message: &ScopeMessage) {
+    fn send(&mut self, nodes: &[usize], message: &ScopeMessage) {
         for &node in nodes {
             self.deliver(node, &[Message::Scope(ScopeId::of("bench")), Message::Scoped(message.clone())]);
         }
@@ -137,20 +137,20 @@ impl Exchange {
         let puts: Vec<Message> =
             (0..records).map(|number| Message::Scoped(self.record((number % of.max(1)) as usize))).collect();
         let scope = [Message::Scope(ScopeId::of("bench"))];
-        let heard = puts.chunks(PER_DATAGRAM).map(|puts| self.deliver(0, &[&scope, puts].concat())).sum();
+        let direct = puts.chunks(PER_DATAGRAM).map(|puts| self.deliver(0, &[&scope, puts].concat())).sum();
         self.pair.carry_all();
         let root = self.pair.nodes[0].root(ScopeId::of("bench")).expect("the scope");
         // If nothing differs, a false root forces the pull.
-        let told = if of == 0 { !root } else { root };
-        let roots = [Message::Roots([(ScopeId::of("bench"), told)].into_iter().collect())];
+        let advertised = if of == 0 { !root } else { root };
+        let roots = [Message::Roots([(ScopeId::of("bench"), advertised)].into_iter().collect())];
         self.deliver(1, &roots);
-        self.pair.now = self.pair.now + PATIENCE;
+        self.pair.now = self.pair.now + PULL_DELAY;
         let (frames, bytes) = (self.pair.frames, self.pair.frame_bytes);
         self.deliver(1, &roots);
         let began = Instant::now();
         self.pair.carry_all();
         let time = began.elapsed();
         assert_eq!(self.pair.nodes[1].root(ScopeId::of("bench")), Some(root), "the pull delivers all records");
-        Cost { messages: self.pair.frames - frames, bytes: self.pair.frame_bytes - bytes, time, told: heard }
+        Cost { messages: self.pair.frames - frames, bytes: self.pair.frame_bytes - bytes, time, direct }
     }
 }

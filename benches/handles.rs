@@ -21,7 +21,7 @@ fn main() {
         (0..count).for_each(|_| drop(ChildSpec::new("db", &monitor).expect("the arguments round-trip")));
         return;
     }
-    timing::print_head();
+    timing::print_header();
     new_specs();
     let (runtime, supervisor) = settled();
     whereis(&runtime, &supervisor);

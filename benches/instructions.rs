@@ -41,7 +41,7 @@ fn main() {
         "refuse-cluster" => refuse(times, |stats| stats.refused_other_cluster, |packet, _| packet[3] ^= 1),
         "refuse-key" => refuse(times, |stats| stats.refused_key, |packet, _| packet[2] ^= 1),
         "refuse-repeated" => refuse(times, |stats| stats.refused_replay, |_, _| {}),
-        "refuse-rate" => refuse(times, |stats| stats.refused_rate, |packet, number| name_life(packet, number)),
+        "refuse-rate" => refuse(times, |stats| stats.refused_rate, |packet, number| set_instance(packet, number)),
         "refuse-forged-100" => refuse_forged(times, 100),
         "refuse-forged-1400" => refuse_forged(times, 1_400),
         other => panic!("there is no case {other}"),
@@ -180,30 +180,30 @@ fn refuse(times: usize, counter: fn(&Stats) -> u64, change: impl Fn(&mut Vec<u8>
         }
     };
     // Use up the source's rate limit for decrypting packets from unknown instances.
-    send(receiver, 0..DECIPHERED_AT_FIRST);
+    send(receiver, 0..DECRYPT_BURST);
     let before = counter(receiver.stats());
-    send(receiver, DECIPHERED_AT_FIRST..DECIPHERED_AT_FIRST + times as u64);
+    send(receiver, DECRYPT_BURST..DECRYPT_BURST + times as u64);
     assert_eq!(counter(receiver.stats()) - before, times as u64, "each is refused for this reason");
 }
 
 /// At least the burst of packets that a node decrypts for one source.
-const DECIPHERED_AT_FIRST: u64 = 1_000;
+const DECRYPT_BURST: u64 = 1_000;
 
 /// Sends forged packets of `bytes` bytes that name a known instance and a counter that it has not reached.
 fn refuse_forged(times: usize, bytes: usize) {
     let forge = |packet: &mut Vec<u8>, number| {
         packet.resize(bytes, 7);
-        name_counter(packet, number);
+        set_counter(packet, number);
     };
     refuse(times, |stats| stats.refused_forged, forge);
 }
 
 /// Sets an unknown instance. The instance is the first part of the nonce, which follows the 11-byte header.
-fn name_life(packet: &mut [u8], number: u64) {
+fn set_instance(packet: &mut [u8], number: u64) {
     packet[11..19].copy_from_slice(&(u64::MAX - number).to_be_bytes());
 }
 
 /// Sets a counter that the instance has not used yet. The counter is the last part of the nonce.
-fn name_counter(packet: &mut [u8], number: u64) {
+fn set_counter(packet: &mut [u8], number: u64) {
     packet[27..35].copy_from_slice(&(u64::MAX - number).to_be_bytes());
 }

@@ -14,7 +14,7 @@ const CHILDREN: usize = 1_000;
 const WEIGHTS: [u16; 4] = [1, 2, 5, 100];
 
 fn main() {
-    timing::print_head();
+    timing::print_header();
     copy_keys();
     hash_ids();
     for count in MEMBERS {

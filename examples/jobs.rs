@@ -18,7 +18,7 @@ const PROBES_PORT: u16 = 8080;
 const LATENESS_MAX: Duration = Duration::from_secs(10);
 
 /// The timeout for reading a probe's request and for writing the response.
-const PATIENCE: Duration = Duration::from_secs(1);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The work that the cluster supervises.
 #[derive(Serialize, Deserialize)]
@@ -83,8 +83,8 @@ fn answer_probes(listener: TcpListener, node: Node) {
 }
 
 fn answer(mut probe: &TcpStream, node: &Node) -> io::Result<()> {
-    probe.set_read_timeout(Some(PATIENCE))?;
-    probe.set_write_timeout(Some(PATIENCE))?;
+    probe.set_read_timeout(Some(PROBE_TIMEOUT))?;
+    probe.set_write_timeout(Some(PROBE_TIMEOUT))?;
     // Read only once, so that a slow client can't block the others for long. Probes are small and arrive in one piece.
     let mut request = [0; 4_096];
     let length = probe.read(&mut request)?;

@@ -11,8 +11,6 @@ mod clock;
 #[allow(dead_code, reason = "this benchmark terminates nothing and measures no idle nodes")]
 #[path = "../processes/cluster.rs"]
 mod cluster;
-#[path = "../processes/figures.rs"]
-mod figures;
 #[path = "../processes/node.rs"]
 mod node;
 #[path = "../../examples/service_monitor/ports.rs"]
@@ -25,6 +23,8 @@ mod program;
 #[allow(dead_code, reason = "nothing is forged here")]
 #[path = "../processes/random.rs"]
 mod random;
+#[path = "../processes/stats.rs"]
+mod stats;
 #[allow(dead_code, reason = "Pogo and Horde have no comparable calls")]
 #[path = "../processes/table.rs"]
 mod table;
@@ -37,10 +37,10 @@ use std::time::Duration;
 use clap::{Parser, Subcommand, ValueEnum};
 use haulout::{BoxError, Key};
 
-use crate::calls::{Load, Taken, To};
-use crate::cluster::{AT_LAST, Cluster, unexpected};
-use crate::figures::{quantile, show};
+use crate::calls::{CallStats, Load, To};
+use crate::cluster::{Cluster, LONG_TIMEOUT, unexpected};
 use crate::node::{Answer, NodeOptions, Request};
+use crate::stats::{quantile, show};
 use crate::table::{Row, Table};
 
 /// How often each measurement is repeated. The median is reported.
@@ -151,14 +151,14 @@ async fn starts(released: Option<&Path>, count: usize, rows: &mut Vec<Row>) -> R
         }
     }
     let medians: Vec<_> = clusters.iter().map(|(_, medians)| quantile(medians, 500)).collect();
-    let (figure, ours) = ("one start until it runs on another node, 30 ms apart, median", medians[0]);
+    let (label, ours) = ("one start until it runs on another node, 30 ms apart, median", medians[0]);
     rows.push(match medians.get(1) {
         Some(&theirs) => {
             let ratio = ours.div_duration_f64(theirs);
-            let row = Row::new(figure, format!("{}, {ratio:.2} times the released revision", show(ours)));
+            let row = Row::new(label, format!("{}, {ratio:.2} times the released revision", show(ours)));
             row.floor(format!("released: {}", show(theirs)))
         }
-        None => Row::time(figure, ours).floor("needs --released"),
+        None => Row::time(label, ours).floor("needs --released"),
     });
     for (cluster, _) in clusters {
         cluster.stop().await?;
@@ -180,7 +180,7 @@ struct Bench {
 
 /// The path that a call takes.
 #[derive(Clone, Copy, Debug)]
-enum Way {
+enum Route {
     Bare,
     Plain,
     Keyed,
@@ -191,14 +191,14 @@ enum Way {
 
 /// The results of one pass, or the medians of all passes.
 #[derive(Clone, Copy, Debug)]
-struct Figures {
+struct Results {
     median_nanos: u64,
     per_second: u64,
     /// CPU time per call, summed over all nodes.
     cpu_nanos: u64,
 }
 
-impl Figures {
+impl Results {
     fn median(&self) -> String {
         show(Duration::from_nanos(self.median_nanos))
     }
@@ -218,7 +218,7 @@ impl Bench {
         let mut keyed = Cluster::start(1, 2, Some(&Key::generate())).await?;
         plain.ask_first(&Request::StartEchoes { count: children }).await?;
         keyed.ask_first(&Request::StartEchoes { count: 1 }).await?;
-        let bare = match plain.processes[RUNNER].call(&Request::ServeBare, AT_LAST).await? {
+        let bare = match plain.processes[RUNNER].call(&Request::ServeBare, LONG_TIMEOUT).await? {
             Answer::Bare(addr) => addr,
             other => return Err(unexpected(&other)),
         };
@@ -228,52 +228,52 @@ impl Bench {
     /// Measures the given paths in turns, and returns the medians over all passes.
     async fn compare<const N: usize>(
         &mut self,
-        ways: [Way; N],
+        routes: [Route; N],
         count: usize,
         callers: usize,
-    ) -> Result<[Figures; N], BoxError> {
+    ) -> Result<[Results; N], BoxError> {
         let mut passes = [const { Vec::new() }; N];
         // The first pass opens connections and warms up.
         for pass in 0..=PASSES {
-            for (way, taken) in ways.iter().zip(&mut passes) {
-                let measured = self.measure(*way, count, callers).await?;
+            for (route, taken) in routes.iter().zip(&mut passes) {
+                let measured = self.measure(*route, count, callers).await?;
                 taken.extend((pass > 0).then_some(measured));
             }
         }
-        let median = |passes: &Vec<Figures>, figure: fn(&Figures) -> u64| {
-            quantile(&passes.iter().map(figure).collect::<Vec<_>>(), 500)
+        let median = |passes: &Vec<Results>, label: fn(&Results) -> u64| {
+            quantile(&passes.iter().map(label).collect::<Vec<_>>(), 500)
         };
-        Ok(passes.each_ref().map(|passes| Figures {
+        Ok(passes.each_ref().map(|passes| Results {
             median_nanos: median(passes, |pass| pass.median_nanos),
             per_second: median(passes, |pass| pass.per_second),
             cpu_nanos: median(passes, |pass| pass.cpu_nanos),
         }))
     }
 
-    async fn measure(&mut self, way: Way, count: usize, callers: usize) -> Result<Figures, BoxError> {
-        let to = match way {
-            Way::Bare => To::Bare(self.bare),
-            Way::Plain | Way::Keyed | Way::Inside => To::Echoes(1),
-            Way::Spread => To::Echoes(self.children),
+    async fn measure(&mut self, route: Route, count: usize, callers: usize) -> Result<Results, BoxError> {
+        let to = match route {
+            Route::Bare => To::Bare(self.bare),
+            Route::Plain | Route::Keyed | Route::Inside => To::Echoes(1),
+            Route::Spread => To::Echoes(self.children),
         };
-        let cluster = if let Way::Keyed = way { &mut self.keyed } else { &mut self.plain };
+        let cluster = if let Route::Keyed = route { &mut self.keyed } else { &mut self.plain };
         let used = cpu_nanos(cluster).await?;
-        let process = &mut cluster.processes[if let Way::Inside = way { RUNNER } else { CALLER }];
-        let Taken { median_nanos, per_second } =
-            match process.call(&Request::Calls(Load { to, count, callers }), AT_LAST).await? {
+        let process = &mut cluster.processes[if let Route::Inside = route { RUNNER } else { CALLER }];
+        let CallStats { median_nanos, per_second } =
+            match process.call(&Request::Calls(Load { to, count, callers }), LONG_TIMEOUT).await? {
                 Answer::Calls(taken) => taken,
                 other => return Err(unexpected(&other)),
             };
         let cpu_nanos = (cpu_nanos(cluster).await? - used) / count as u64;
-        Ok(Figures { median_nanos, per_second, cpu_nanos })
+        Ok(Results { median_nanos, per_second, cpu_nanos })
     }
 
     async fn single(&mut self, count: usize, rows: &mut Vec<Row>) -> Result<(), BoxError> {
         eprintln!("{count} calls one after another, {PASSES} times ...");
-        let [bare, plain, keyed] = self.compare([Way::Bare, Way::Plain, Way::Keyed], count, 1).await?;
-        for (figure, taken) in [("one call at a time, median", plain), ("  encrypted", keyed)] {
+        let [bare, plain, keyed] = self.compare([Route::Bare, Route::Plain, Route::Keyed], count, 1).await?;
+        for (label, taken) in [("one call at a time, median", plain), ("  encrypted", keyed)] {
             let ratio = taken.median_nanos as f64 / bare.median_nanos.max(1) as f64;
-            let row = Row::new(figure, format!("{}, {ratio:.2} times the echo", taken.median()));
+            let row = Row::new(label, format!("{}, {ratio:.2} times the echo", taken.median()));
             rows.push(row.floor(format!("echo: {}", bare.median())));
         }
         Ok(())
@@ -281,10 +281,10 @@ impl Bench {
 
     async fn many(&mut self, count: usize, rows: &mut Vec<Row>) -> Result<(), BoxError> {
         eprintln!("{count} calls, {CALLERS} at a time, {PASSES} times ...");
-        let [bare, plain, keyed] = self.compare([Way::Bare, Way::Plain, Way::Keyed], count, CALLERS).await?;
-        let figure = format!("{CALLERS} in flight, calls per second");
-        for (figure, taken) in [(figure.as_str(), plain), ("  encrypted", keyed)] {
-            let row = Row::new(figure, taken.rate());
+        let [bare, plain, keyed] = self.compare([Route::Bare, Route::Plain, Route::Keyed], count, CALLERS).await?;
+        let label = format!("{CALLERS} in flight, calls per second");
+        for (label, taken) in [(label.as_str(), plain), ("  encrypted", keyed)] {
+            let row = Row::new(label, taken.rate());
             rows.push(row.floor(format!("echoes on {CALLERS} connections: {}", bare.rate())));
         }
         Ok(())
@@ -292,7 +292,7 @@ impl Bench {
 
     async fn inside(&mut self, count: usize, rows: &mut Vec<Row>) -> Result<(), BoxError> {
         eprintln!("{count} calls within a node, {PASSES} times ...");
-        let [inside] = self.compare([Way::Inside], count, 1).await?;
+        let [inside] = self.compare([Route::Inside], count, 1).await?;
         let median = Duration::from_nanos(inside.median_nanos);
         rows.push(Row::time("a child on the same node, median", median));
         Ok(())
@@ -300,12 +300,12 @@ impl Bench {
 
     async fn spread(&mut self, count: usize, rows: &mut Vec<Row>) -> Result<(), BoxError> {
         eprintln!("{count} calls to one child and to {}, {PASSES} times ...", self.children);
-        let [one, all] = self.compare([Way::Plain, Way::Spread], count, 1).await?;
+        let [one, all] = self.compare([Route::Plain, Route::Spread], count, 1).await?;
         let ratio = all.median_nanos as f64 / one.median_nanos.max(1) as f64;
-        let figure = format!("{} children in random order, one call at a time, median", self.children);
-        let row = Row::new(figure, format!("{}, {ratio:.2} times one child", all.median()));
+        let label = format!("{} children in random order, one call at a time, median", self.children);
+        let row = Row::new(label, format!("{}, {ratio:.2} times one child", all.median()));
         rows.push(row.floor(format!("one child: {}", one.median())));
-        let [one, all] = self.compare([Way::Plain, Way::Spread], 10 * count, CALLERS).await?;
+        let [one, all] = self.compare([Route::Plain, Route::Spread], 10 * count, CALLERS).await?;
         let row = Row::new(format!("  {CALLERS} in flight, calls per second"), all.rate());
         rows.push(row.floor(format!("one child: {}", one.rate())));
         Ok(())

@@ -5,8 +5,8 @@ use std::time::Duration;
 use haulout::BoxError;
 
 use crate::cluster::Cluster;
-use crate::figures::show;
-use crate::limits::Limits;
+use crate::floors::Floors;
+use crate::stats::show;
 use crate::table::Row;
 
 struct Bulk {
@@ -29,7 +29,7 @@ pub(crate) async fn measure(sizes: &[usize], rows: &mut Vec<Row>) -> Result<(), 
     for &count in sizes {
         eprintln!("{count} children at once ...");
         let bulk = bulk(count).await?;
-        rows.extend(rows_of(&bulk, &Limits::of(count).await?));
+        rows.extend(rows_of(&bulk, &Floors::of(count).await?));
         bulks.push(bulk);
     }
     rows.extend(bulks.windows(2).map(|pair| growth(&pair[0], &pair[1])));
@@ -51,17 +51,17 @@ async fn bulk(count: usize) -> Result<Bulk, BoxError> {
     Ok(Bulk { count, first_lines, running, listed, terminated, applied })
 }
 
-fn rows_of(bulk: &Bulk, limits: &Limits) -> Vec<Row> {
+fn rows_of(bulk: &Bulk, floors: &Floors) -> Vec<Row> {
     let Bulk { count, first_lines, running, listed, terminated, applied } = bulk;
-    let stream = format!("sent and stored once: {}", show(limits.stream()));
-    let tasks = format!("bare tasks spawned: {}", show(limits.spawn()));
+    let stream = format!("sent and stored once: {}", show(floors.stream()));
+    let tasks = format!("bare tasks spawned: {}", show(floors.spawn()));
     let mut rows = vec![
         Row::time(format!("{count} started on one node until all run"), *running).floor(tasks),
         Row::time("  and all 3 nodes list all as running", *listed)
             .floor(stream)
             .peers("9.0 s (10,000; quadratic)", "10 s (10,000)"),
         Row::time("  terminated, until no node runs or lists any", *terminated)
-            .floor(format!("bare tasks ended: {}", show(limits.end())))
+            .floor(format!("bare tasks ended: {}", show(floors.end())))
             .peers("9.2 s (2,000; quadratic)", ""),
     ];
     rows.push(Row::time("  started by one `apply`, until all 3 nodes list all as running", applied.0));
@@ -75,6 +75,6 @@ fn rows_of(bulk: &Bulk, limits: &Limits) -> Vec<Row> {
 fn growth(small: &Bulk, large: &Bulk) -> Row {
     let per_child = |bulk: &Bulk| bulk.listed.as_secs_f64() / bulk.count as f64;
     let growth = per_child(large) / per_child(small);
-    let figure = format!("time per child, {} relative to {}", large.count, small.count);
-    Row::new(figure, format!("x {growth:.2}")).floor("linear: x 1.00").peers("quadratic", "")
+    let label = format!("time per child, {} relative to {}", large.count, small.count);
+    Row::new(label, format!("x {growth:.2}")).floor("linear: x 1.00").peers("quadratic", "")
 }

@@ -20,7 +20,7 @@ pub(crate) async fn measure(plan: &Plan, rows: &mut Vec<Row>) -> Result<(), BoxE
         eprintln!("{nodes} idle nodes, without children and with {} ...", plan.children);
         let mut cluster = Cluster::of(nodes).await?;
         let empty = idle(&mut cluster, plan).await?;
-        cluster.have(plan.children).await?;
+        cluster.populate(plan.children).await?;
         let full = idle(&mut cluster, plan).await?;
         cluster.stop().await?;
         rows.extend(rows_of(nodes, plan.children, &empty, &full));
@@ -29,7 +29,7 @@ pub(crate) async fn measure(plan: &Plan, rows: &mut Vec<Row>) -> Result<(), BoxE
 }
 
 async fn idle(cluster: &mut Cluster, plan: &Plan) -> Result<Idle, BoxError> {
-    sleep(plan.rest).await;
+    sleep(plan.warm_up).await;
     let before = cluster.usages().await?;
     sleep(plan.idle).await;
     let after = cluster.usages().await?;
@@ -49,13 +49,13 @@ async fn idle(cluster: &mut Cluster, plan: &Plan) -> Result<Idle, BoxError> {
 fn rows_of(nodes: usize, children: usize, empty: &Idle, full: &Idle) -> Vec<Row> {
     let pogo = ["3.3 ms/s at 5 s, 100 ms/s at 100 ms (1,000)", "", ""];
     let horde = ["5.5 ms/s (1,000)", "", ""];
-    let figures = [
+    let results = [
         ("CPU", "ms/s", empty.cpu_millis, full.cpu_millis),
         ("packets sent per node", "/s", empty.packets, full.packets),
         ("bytes sent per node", "B/s", empty.bytes, full.bytes),
     ];
     let row = |number: usize| {
-        let (what, unit, without, with) = figures[number];
+        let (what, unit, without, with) = results[number];
         let without = format!("without children {without:.2} {unit}");
         Row::new(format!("idle, {nodes} nodes, {children} children: {what}"), format!("{with:.2} {unit}"))
             .floor(without)

@@ -5,13 +5,13 @@
 //! taken from the library are listings, which are themselves measured, and packet counters. Results are printed beside their floor:
 //! the unavoidable cost, measured in the same run.
 
-mod asking;
 mod bulk;
+mod failover;
+mod floors;
 mod idle;
-mod limits;
-mod loss;
 mod memory;
 mod moves;
+mod queries;
 mod single;
 
 #[path = "../processes/calls.rs"]
@@ -20,8 +20,6 @@ mod calls;
 mod clock;
 #[path = "../processes/cluster.rs"]
 mod cluster;
-#[path = "../processes/figures.rs"]
-mod figures;
 #[path = "../processes/node.rs"]
 mod node;
 #[path = "../../examples/service_monitor/ports.rs"]
@@ -33,6 +31,8 @@ mod program;
 #[allow(dead_code, reason = "nothing is forged here")]
 #[path = "../processes/random.rs"]
 mod random;
+#[path = "../processes/stats.rs"]
+mod stats;
 #[path = "../processes/table.rs"]
 mod table;
 
@@ -42,7 +42,7 @@ use std::time::Duration;
 use clap::{Parser, Subcommand, ValueEnum};
 use haulout::BoxError;
 
-use crate::limits::LimitOptions;
+use crate::floors::FloorOptions;
 use crate::node::NodeOptions;
 use crate::table::{Row, Table};
 
@@ -63,7 +63,7 @@ enum Process {
     Node(NodeOptions),
     /// Measures the floors in a fresh process.
     #[command(hide = true)]
-    Limits(LimitOptions),
+    Floors(FloorOptions),
 }
 
 #[derive(Clone, Debug, clap::Args)]
@@ -74,7 +74,7 @@ struct Options {
     /// Also use a million children in the parts `bulk` and `memory`.
     #[arg(long)]
     million: bool,
-    /// The number of children in the parts `asking` and `idle` [default: 100000].
+    /// The number of children in the parts `queries` and `idle` [default: 100000].
     #[arg(long, value_parser = clap::value_parser!(u32).range(10..=4_000_000))]
     children: Option<u32>,
     /// Run only these parts.
@@ -121,7 +121,7 @@ struct Plan {
     /// The sizes of the idle clusters.
     idle_nodes: Vec<usize>,
     /// The wait before idle cost is measured. It must be long enough for the connections used at start-up to close.
-    rest: Duration,
+    warm_up: Duration,
     idle: Duration,
     /// How many nodes are killed for each number of children, each in a new cluster.
     crashes: usize,
@@ -141,7 +141,7 @@ impl Plan {
             memory: vec![million.unwrap_or(pick(100_000, 10_000))],
             moving: pick(2_000, 200),
             idle_nodes: if quick { vec![3] } else { vec![3, 10] },
-            rest: Duration::from_secs(pick(16, 6) as u64),
+            warm_up: Duration::from_secs(pick(16, 6) as u64),
             idle: Duration::from_secs(pick(30, 6) as u64),
             crashes: pick(9, 2),
             silences: pick(5, 1),
@@ -158,7 +158,7 @@ fn main() -> ExitCode {
     program::run(async {
         match cli.process {
             Some(Process::Node(options)) => node::run(options).await,
-            Some(Process::Limits(options)) => limits::run(options).await,
+            Some(Process::Floors(options)) => floors::run(options).await,
             None => program::unless_interrupted(measure(&cli.options)).await,
         }
     })
@@ -185,11 +185,11 @@ async fn measure_part(part: Part, plan: &Plan, rows: &mut Vec<Row>) -> Result<()
     match part {
         Part::Single => single::measure(plan.starts, rows).await,
         Part::Bulk => bulk::measure(&plan.bulks, rows).await,
-        Part::Asking => asking::measure(plan.children, rows).await,
+        Part::Asking => queries::measure(plan.children, rows).await,
         Part::Memory => memory::measure(&plan.memory, rows).await,
         Part::Moves => moves::measure(plan.moving, rows).await,
         Part::Idle => idle::measure(plan, rows).await,
-        Part::Crashes => loss::crashes(plan.crashes, rows).await,
-        Part::Silent => loss::silences(plan.silences, rows).await,
+        Part::Crashes => failover::crashes(plan.crashes, rows).await,
+        Part::Silent => failover::silences(plan.silences, rows).await,
     }
 }

@@ -3,7 +3,7 @@
 use haulout::BoxError;
 
 use crate::cluster::Cluster;
-use crate::limits::Limits;
+use crate::floors::Floors;
 use crate::table::Row;
 
 pub(crate) async fn measure(sizes: &[usize], rows: &mut Vec<Row>) -> Result<(), BoxError> {
@@ -11,22 +11,22 @@ pub(crate) async fn measure(sizes: &[usize], rows: &mut Vec<Row>) -> Result<(), 
         eprintln!("memory of {children} children ...");
         let mut cluster = Cluster::with_bystanders(1, 2).await?;
         let before = cluster.usages().await?;
-        cluster.have(children).await?;
+        cluster.populate(children).await?;
         let after = cluster.usages().await?;
         cluster.stop().await?;
         let grown = |node: usize| {
             after[node].resident_bytes.saturating_sub(before[node].resident_bytes) as f64 / children as f64
         };
         let (runner, bystander) = (grown(0), grown(1).max(grown(2)));
-        let limits = Limits::of(children).await?;
+        let floors = Floors::of(children).await?;
         rows.push(
             Row::new(format!("memory per child on a node that runs all {children}"), format!("{runner:.0} B"))
-                .floor(format!("bare task {} B", limits.task_bytes))
+                .floor(format!("bare task {} B", floors.task_bytes))
                 .peers("12.2 kB (5,000)", "5.6 kB (5,000)"),
         );
         rows.push(
             Row::new("  on a node that runs none", format!("{bystander:.0} B"))
-                .floor(format!("encoded record {} B", limits.record_bytes)),
+                .floor(format!("encoded record {} B", floors.record_bytes)),
         );
     }
     Ok(())

@@ -5,8 +5,8 @@ use std::time::Duration;
 use haulout::BoxError;
 
 use crate::cluster::{Cluster, unexpected};
-use crate::figures::quantile;
 use crate::node::{Answer, Request};
+use crate::stats::quantile;
 use crate::table::Row;
 
 /// State sizes in bytes. With size 0, a child hands over only the time at which it stopped.
@@ -17,19 +17,19 @@ pub(crate) async fn measure(children: usize, rows: &mut Vec<Row>) -> Result<(), 
     for bytes in STATES {
         eprintln!("{children} children with {bytes} bytes each, and a second node ...");
         let mut cluster = Cluster::of(1).await?;
-        cluster.ask_first(&Request::StartCarriers { count: children, bytes }).await?;
+        cluster.ask_first(&Request::StartStateful { count: children, bytes }).await?;
         cluster.all_listed(children, 0).await?;
         cluster.grow().await?;
         cluster.all_listed(children, 0).await?;
-        let mut gaps = Vec::new();
-        for answer in cluster.ask_all(&Request::Gaps).await? {
-            let Answer::Gaps(nanos) = answer else { return Err(unexpected(&answer)) };
-            gaps.extend(nanos);
+        let mut downtimes = Vec::new();
+        for answer in cluster.ask_all(&Request::Downtimes).await? {
+            let Answer::Downtimes(nanos) = answer else { return Err(unexpected(&answer)) };
+            downtimes.extend(nanos);
         }
         cluster.stop().await?;
-        let [median, longest] = [500, 1_000].map(|share| Duration::from_nanos(quantile(&gaps, share)));
-        let figure = format!("{} children of {children} move with {bytes} B each, downtime, median", gaps.len());
-        rows.push(Row::time(figure, median));
+        let [median, longest] = [500, 1_000].map(|share| Duration::from_nanos(quantile(&downtimes, share)));
+        let label = format!("{} children of {children} move with {bytes} B each, downtime, median", downtimes.len());
+        rows.push(Row::time(label, median));
         rows.push(Row::time("  longest", longest));
     }
     Ok(())

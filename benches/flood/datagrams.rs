@@ -27,7 +27,7 @@ const NICENESS: i32 = 10;
 const BURST: u64 = 50;
 
 /// How long the thread sleeps when it is ahead of its rate.
-const REST: Duration = Duration::from_micros(200);
+const PAUSE: Duration = Duration::from_micros(200);
 
 /// What was sent.
 #[derive(Clone, Debug, Default)]
@@ -102,7 +102,7 @@ impl Flood {
         while !ended.load(Ordering::Relaxed) {
             let elapsed = clock::now() - began;
             if tried >= elapsed * per_second / 1_000_000_000 {
-                std::thread::sleep(REST);
+                std::thread::sleep(PAUSE);
                 continue;
             }
             for _ in 0..BURST {

@@ -7,9 +7,9 @@ use haulout::{BoxError, Key};
 use tokio::time::sleep;
 
 use crate::cluster::{Cluster, unexpected};
-use crate::figures::{quantile, show};
 use crate::measure::{count, counters};
 use crate::node::{Answer, Request};
+use crate::stats::{quantile, show};
 use crate::{Plan, clock};
 
 /// Callers per node, each with one call in flight.
@@ -25,7 +25,7 @@ pub(crate) struct Honest {
     /// Members that were declared down before any was killed.
     downs: u64,
     /// Failover times without and with calls.
-    calm: Vec<Duration>,
+    baseline: Vec<Duration>,
     flooded: Vec<Duration>,
 }
 
@@ -33,7 +33,7 @@ pub(crate) async fn flood(plan: &Plan) -> Result<Honest, BoxError> {
     eprintln!("{CALLERS} callers on each node; nodes to kill: {} ...", plan.kills);
     let mut honest = Honest::default();
     for _ in 0..plan.kills {
-        honest.calm.push(fail_over(plan, None).await?);
+        honest.baseline.push(fail_over(plan, None).await?);
         let flooded = fail_over(plan, Some(&mut honest)).await?;
         honest.flooded.push(flooded);
     }
@@ -45,10 +45,10 @@ pub(crate) async fn flood(plan: &Plan) -> Result<Honest, BoxError> {
 async fn fail_over(plan: &Plan, calls: Option<&mut Honest>) -> Result<Duration, BoxError> {
     let key = plan.is_keyed.then(Key::generate);
     let mut cluster = Cluster::start(plan.nodes, 0, key.as_ref()).await?;
-    cluster.have(plan.children).await?;
+    cluster.populate(plan.children).await?;
     if let Some(honest) = calls {
         cluster.ask_first(&Request::StartEchoes { count: ECHOES }).await?;
-        cluster.ask_all(&Request::CallForEver { echoes: ECHOES, callers: CALLERS }).await?;
+        cluster.ask_all(&Request::CallForever { echoes: ECHOES, callers: CALLERS }).await?;
         sleep(BEFORE).await;
         let mut answered = 0;
         for answer in cluster.ask_all(&Request::CallsAnswered).await? {
@@ -76,7 +76,7 @@ impl Honest {
     ///
     /// # Errors
     /// If a member was declared down before any was killed.
-    pub(crate) fn verdict(&self) -> Result<(), BoxError> {
+    pub(crate) fn check(&self) -> Result<(), BoxError> {
         match self.downs {
             0 => Ok(()),
             downs => Err(format!("FAILED: {downs} members were declared down during the calls").into()),
@@ -86,12 +86,12 @@ impl Honest {
 
 impl fmt::Display for Honest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let [calm, flooded] = [&self.calm, &self.flooded].map(|failovers| show(Honest::median(failovers)));
+        let [baseline, flooded] = [&self.baseline, &self.flooded].map(|failovers| show(Honest::median(failovers)));
         writeln!(
             f,
             "a flood of calls       {} answered per second; falsely declared down {}",
             self.per_second, self.downs
         )?;
-        writeln!(f, "  failover             {flooded}, and {calm} without calls")
+        writeln!(f, "  failover             {flooded}, and {baseline} without calls")
     }
 }

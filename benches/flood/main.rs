@@ -7,13 +7,13 @@
 //! Start latency and failover time are printed with and without the flood. `cargo test --bench flood` runs a small flood with the same
 //! checks.
 
+mod connections;
 mod datagrams;
 mod forge;
 mod honest;
 mod measure;
 mod raw;
 mod report;
-mod streams;
 
 #[path = "../processes/calls.rs"]
 mod calls;
@@ -22,8 +22,6 @@ mod clock;
 #[allow(dead_code, reason = "this benchmark terminates nothing and measures no idle nodes")]
 #[path = "../processes/cluster.rs"]
 mod cluster;
-#[path = "../processes/figures.rs"]
-mod figures;
 #[path = "../processes/node.rs"]
 mod node;
 #[path = "../../examples/service_monitor/ports.rs"]
@@ -34,6 +32,8 @@ mod process;
 mod program;
 #[path = "../processes/random.rs"]
 mod random;
+#[path = "../processes/stats.rs"]
+mod stats;
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -96,7 +96,7 @@ struct Plan {
     datagrams_per_second: u64,
     streams: usize,
     /// How long starts are measured before the flood.
-    calm: Duration,
+    baseline: Duration,
     flood: Duration,
     /// Children that run before the flood.
     children: usize,
@@ -112,7 +112,7 @@ impl Plan {
             is_keyed: !options.plaintext,
             datagrams_per_second: options.rate.unwrap_or(pick(110_000, 10_000)),
             streams: options.streams.unwrap_or(pick(1_000, 300) as usize),
-            calm: Duration::from_secs(pick(10, 3)),
+            baseline: Duration::from_secs(pick(10, 3)),
             flood: Duration::from_secs(options.seconds.map_or(pick(30, 5), u64::from)),
             children: 300,
             kills: pick(3, 1) as usize,
@@ -138,11 +138,11 @@ async fn flood(options: &Options) -> Result<(), BoxError> {
     let plan = Plan::new(options);
     let honest = honest::flood(&plan).await?;
     print!("{honest}");
-    honest.verdict()?;
+    honest.check()?;
     if options.calls {
         return Ok(());
     }
     let report = measure::flood(plan).await?;
     print!("{report}");
-    report.verdict()
+    report.check()
 }

@@ -9,13 +9,13 @@ use haulout::{BoxError, Key};
 use rustix::time::{ClockId, clock_gettime};
 use tokio::time::sleep;
 
-use crate::cluster::{Cluster, SOON, unexpected};
+use crate::cluster::{Cluster, SHORT_TIMEOUT, unexpected};
+use crate::connections::Connections;
 use crate::datagrams::Datagrams;
 use crate::forge::Forger;
 use crate::node::{Answer, Request};
 use crate::raw::Recorder;
 use crate::report::{Loss, Report};
-use crate::streams::Streams;
 use crate::{Plan, clock};
 
 /// The node that is flooded. Children are started from the first node.
@@ -27,14 +27,14 @@ const PAUSE: Duration = Duration::from_millis(10);
 pub(crate) async fn flood(plan: Plan) -> Result<Report, BoxError> {
     let key = plan.is_keyed.then(Key::generate);
     let mut cluster = Cluster::start(plan.nodes, 0, key.as_ref()).await?;
-    cluster.have(plan.children).await?;
+    cluster.populate(plan.children).await?;
     let addr = cluster.addrs[VICTIM];
     let SocketAddr::V4(to) = addr else { return Err("nodes are expected on IPv4".into()) };
     let pid = cluster.processes[VICTIM].pid();
 
-    eprintln!("starts without a flood, for {:?} ...", plan.calm);
+    eprintln!("starts without a flood, for {:?} ...", plan.baseline);
     let recorder = Recorder::start(addr, cluster.addrs.clone());
-    let calm = starts(&mut cluster, "calm", plan.calm).await?;
+    let baseline = starts(&mut cluster, "calm", plan.baseline).await?;
     let recorded = recorder.map(Recorder::packets).unwrap_or_else(|error| {
         eprintln!("nothing is replayed or spoofed: opening a raw socket requires root ({error})");
         Ok(Vec::new())
@@ -49,7 +49,7 @@ pub(crate) async fn flood(plan: Plan) -> Result<Report, BoxError> {
     let before = counters(&mut cluster).await?;
     let used = (clock::now(), cluster.usages().await?[VICTIM].cpu_nanos, own_cpu_nanos());
     let forger = forger(&mut cluster, plan.is_keyed, recorded).await?;
-    let streams = Streams::start(to, plan.streams);
+    let streams = Connections::start(to, plan.streams);
     let datagrams = Datagrams::start(to, plan.datagrams_per_second, forger)?;
     let flooded = starts(&mut cluster, "flooded", plan.flood).await;
     let sent = datagrams.end()?;
@@ -61,7 +61,7 @@ pub(crate) async fn flood(plan: Plan) -> Result<Report, BoxError> {
 
     let after = counters(&mut cluster).await?;
     let grown = |node: usize, name: &str| count(&after[node], name) - count(&before[node], name);
-    let wanted = plan.children + calm.len() + flooded.len();
+    let wanted = plan.children + baseline.len() + flooded.len();
     cluster.all_listed(wanted, clock::now()).await?;
     let (restarted, _) = cluster.first_lines().await?;
     let report = Report {
@@ -75,7 +75,7 @@ pub(crate) async fn flood(plan: Plan) -> Result<Report, BoxError> {
         busy,
         resident_bytes,
         resident_bytes_max: memory(pid, "VmHWM")?,
-        calm,
+        baseline,
         flooded,
         loss: Loss {
             downs: (0..plan.nodes).map(|node| grown(node, "members_down")).sum(),
@@ -96,7 +96,7 @@ async fn starts(cluster: &mut Cluster, prefix: &str, within: Duration) -> Result
         let id = format!("{prefix}-{}", called.len() + late.len());
         let first = &mut cluster.processes[0];
         let started = clock::now();
-        match first.call(&Request::StartOne { id: id.clone() }, SOON).await? {
+        match first.call(&Request::StartOne { id: id.clone() }, SHORT_TIMEOUT).await? {
             Answer::Called { at } => {
                 called.insert(id, at);
             }
@@ -121,7 +121,7 @@ async fn starts(cluster: &mut Cluster, prefix: &str, within: Duration) -> Result
 async fn forger(cluster: &mut Cluster, is_keyed: bool, recorded: Vec<Vec<u8>>) -> Result<Forger, BoxError> {
     let mut identities = Vec::new();
     for (process, &addr) in cluster.processes.iter_mut().zip(&cluster.addrs) {
-        match process.call(&Request::Instance, SOON).await? {
+        match process.call(&Request::Instance, SHORT_TIMEOUT).await? {
             Answer::Instance(number) => {
                 identities.push(Identity { addr, bump: 0, instance: InstanceId::new(number) });
             }

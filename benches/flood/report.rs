@@ -7,7 +7,7 @@ use haulout::BoxError;
 
 use crate::Plan;
 use crate::datagrams::Sent;
-use crate::figures::{quantile, show};
+use crate::stats::{quantile, show};
 
 /// The maximum memory growth during a flood. It covers queues and half-open connections; socket buffers belong to the kernel.
 const GROWTH_BYTES_MAX: u64 = 32 << 20;
@@ -38,7 +38,7 @@ pub(crate) struct Report {
     pub(crate) resident_bytes: u64,
     pub(crate) resident_bytes_max: u64,
     /// Start latencies before and during the flood.
-    pub(crate) calm: Vec<Duration>,
+    pub(crate) baseline: Vec<Duration>,
     pub(crate) flooded: Vec<Duration>,
     pub(crate) loss: Loss,
 }
@@ -56,7 +56,7 @@ impl Report {
     ///
     /// # Errors
     /// Lists every check that failed.
-    pub(crate) fn verdict(&self) -> Result<(), BoxError> {
+    pub(crate) fn check(&self) -> Result<(), BoxError> {
         let Loss { downs, rejoins, moved, restarted } = self.loss;
         let checks = [
             (downs > 0, format!("{downs} members were declared down")),
@@ -110,7 +110,7 @@ impl fmt::Display for Report {
             mebibytes(self.resident_bytes),
             mebibytes(self.resident_bytes_max)
         )?;
-        for (when, latencies) in [("without", &self.calm), ("with", &self.flooded)] {
+        for (when, latencies) in [("without", &self.baseline), ("with", &self.flooded)] {
             let (median, p99) = (quantile(latencies, 500), Report::p99(latencies));
             let count = latencies.len();
             writeln!(f, "starts {when:7} flood   median {}, p99 {}, of {count}", show(median), show(p99))?;

@@ -11,8 +11,8 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
 use crate::clock;
-use crate::figures::quantile;
 use crate::random::Random;
+use crate::stats::quantile;
 
 /// The size of a request and of its reply.
 const PAYLOAD_BYTES: usize = 100;
@@ -61,7 +61,7 @@ pub(crate) enum To {
 
 /// The latency and throughput of a load.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Taken {
+pub(crate) struct CallStats {
     pub(crate) median_nanos: u64,
     pub(crate) per_second: u64,
 }
@@ -76,12 +76,12 @@ pub(crate) async fn start_echoes(children: &Supervisor, count: usize) -> Result<
     children.apply("echo", 1, specs).await?;
     // A call waits until its child runs.
     for number in 0..count {
-        ask(&children.child(name(number))).await?;
+        call_echo(&children.child(name(number))).await?;
     }
     Ok(())
 }
 
-async fn ask(child: &ChildRef) -> Result<(), BoxError> {
+async fn call_echo(child: &ChildRef) -> Result<(), BoxError> {
     let reply = child.call(Payload("7".repeat(PAYLOAD_BYTES))).await?;
     if reply.len() == PAYLOAD_BYTES { Ok(()) } else { Err("an echo has the wrong length".into()) }
 }
@@ -108,23 +108,23 @@ async fn echo(mut stream: TcpStream) -> Result<(), std::io::Error> {
 }
 
 /// Runs a load. Each caller makes one call at a time.
-pub(crate) async fn measure(children: &Supervisor, load: Load) -> Result<Taken, BoxError> {
+pub(crate) async fn measure(children: &Supervisor, load: Load) -> Result<CallStats, BoxError> {
     let echoes = if let To::Echoes(count) = load.to { count } else { 0 };
     let handles: Arc<[ChildRef]> = (0..echoes).map(|number| children.child(name(number))).collect();
     let (mut callers, began) = (JoinSet::new(), clock::now());
     for caller in 0..load.callers {
         let (count, handles) = (load.count / load.callers, handles.clone());
         match load.to {
-            To::Bare(addr) => callers.spawn(ask_bare(addr, count)),
-            To::Echoes(_) => callers.spawn(ask_often(handles, count, Random::new(caller as u64))),
+            To::Bare(addr) => callers.spawn(call_bare(addr, count)),
+            To::Echoes(_) => callers.spawn(call_repeatedly(handles, count, Random::new(caller as u64))),
         };
     }
     let took = callers.join_all().await.into_iter().collect::<Result<Vec<_>, _>>()?.concat();
     let seconds = (clock::now() - began) as f64 / 1e9;
-    Ok(Taken { median_nanos: quantile(&took, 500), per_second: (took.len() as f64 / seconds) as u64 })
+    Ok(CallStats { median_nanos: quantile(&took, 500), per_second: (took.len() as f64 / seconds) as u64 })
 }
 
-async fn ask_bare(addr: SocketAddr, count: usize) -> Result<Vec<u64>, BoxError> {
+async fn call_bare(addr: SocketAddr, count: usize) -> Result<Vec<u64>, BoxError> {
     let mut stream = TcpStream::connect(addr).await?;
     stream.set_nodelay(true)?;
     let (mut bytes, mut took) = ([7; PAYLOAD_BYTES], Vec::with_capacity(count));
@@ -137,12 +137,12 @@ async fn ask_bare(addr: SocketAddr, count: usize) -> Result<Vec<u64>, BoxError> 
     Ok(took)
 }
 
-async fn ask_often(handles: Arc<[ChildRef]>, count: usize, mut random: Random) -> Result<Vec<u64>, BoxError> {
+async fn call_repeatedly(handles: Arc<[ChildRef]>, count: usize, mut random: Random) -> Result<Vec<u64>, BoxError> {
     let mut took = Vec::with_capacity(count);
     for _ in 0..count {
         let child = &handles[random.below(handles.len())];
         let began = clock::now();
-        ask(child).await?;
+        call_echo(child).await?;
         took.push(clock::now() - began);
     }
     Ok(took)
@@ -151,13 +151,13 @@ async fn ask_often(handles: Arc<[ChildRef]>, count: usize, mut random: Random) -
 static ANSWERED: AtomicU64 = AtomicU64::new(0);
 
 /// Calls the echo children in the background until the process exits. Failed calls are ignored, because nodes are killed meanwhile.
-pub(crate) fn call_for_ever(children: &Supervisor, echoes: usize, callers: usize) {
+pub(crate) fn call_forever(children: &Supervisor, echoes: usize, callers: usize) {
     let handles: Arc<[ChildRef]> = (0..echoes).map(|number| children.child(name(number))).collect();
     for caller in 0..callers {
         let (handles, mut random) = (handles.clone(), Random::new(caller as u64));
         tokio::spawn(async move {
             loop {
-                let answered = ask(&handles[random.below(handles.len())]).await.is_ok();
+                let answered = call_echo(&handles[random.below(handles.len())]).await.is_ok();
                 ANSWERED.fetch_add(answered.into(), Ordering::Relaxed);
             }
         });

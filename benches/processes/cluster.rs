@@ -16,9 +16,9 @@ use crate::ports::free_ports;
 use crate::process::Process;
 
 /// The timeout for quick requests.
-pub(crate) const SOON: Duration = Duration::from_secs(30);
+pub(crate) const SHORT_TIMEOUT: Duration = Duration::from_secs(30);
 /// The timeout for a million children on a slow machine, and for failure detection.
-pub(crate) const AT_LAST: Duration = Duration::from_secs(300);
+pub(crate) const LONG_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Processes that form a cluster. Dropping it kills them.
 pub(crate) struct Cluster {
@@ -71,7 +71,7 @@ impl Cluster {
         eprintln!("  processes {}; logs (kept on failure): {}", pids.join(", "), dir.display());
         let mut cluster = Cluster { processes, addrs, dir };
         for process in &mut cluster.processes {
-            process.receive::<Answer>(SOON).await?;
+            process.receive::<Answer>(SHORT_TIMEOUT).await?;
         }
         cluster.await_members().await?;
         Ok(cluster)
@@ -83,14 +83,14 @@ impl Cluster {
         let mut args: Vec<OsString> = vec!["node".into(), "--bind".into(), bind.to_string().into()];
         args.extend(self.addrs.iter().flat_map(|seed| ["--seed".into(), seed.to_string().into()]));
         let mut process = Process::spawn(&name, args, &self.dir.join(format!("{name}.log")))?;
-        process.receive::<Answer>(SOON).await?;
+        process.receive::<Answer>(SHORT_TIMEOUT).await?;
         self.processes.push(process);
         self.addrs.push(bind);
         self.await_members().await
     }
 
     async fn await_members(&mut self) -> Result<(), BoxError> {
-        let deadline = clock::now() + SOON.as_nanos() as u64;
+        let deadline = clock::now() + SHORT_TIMEOUT.as_nanos() as u64;
         let nodes = self.processes.len();
         loop {
             let answers = self.ask_all(&Request::Members).await?;
@@ -111,7 +111,7 @@ impl Cluster {
         }
         let mut answers = Vec::new();
         for process in &mut self.processes {
-            answers.push(accepted(process.receive(AT_LAST).await?, process.name())?);
+            answers.push(accepted(process.receive(LONG_TIMEOUT).await?, process.name())?);
         }
         Ok(answers)
     }
@@ -119,7 +119,7 @@ impl Cluster {
     /// Sends a request to the first node, and returns the time at which that node called the library.
     pub(crate) async fn ask_first(&mut self, request: &Request) -> Result<u64, BoxError> {
         let first = &mut self.processes[0];
-        match accepted(first.call(request, AT_LAST).await?, first.name())? {
+        match accepted(first.call(request, LONG_TIMEOUT).await?, first.name())? {
             Answer::Called { at } => Ok(at),
             other => Err(unexpected(&other)),
         }
@@ -163,7 +163,7 @@ impl Cluster {
     }
 
     /// Starts children and waits until every node lists all as running.
-    pub(crate) async fn have(&mut self, count: usize) -> Result<(), BoxError> {
+    pub(crate) async fn populate(&mut self, count: usize) -> Result<(), BoxError> {
         let started = self.start_many("child", count).await?;
         self.all_listed(count, started).await?;
         self.first_lines().await?;
@@ -196,7 +196,7 @@ impl Cluster {
     pub(crate) async fn until_moved(&mut self, children: usize, since: u64) -> Result<(usize, u64), BoxError> {
         let (mut moved, mut last) = (0, 0);
         while moved < children {
-            if clock::now() > since + AT_LAST.as_nanos() as u64 {
+            if clock::now() > since + LONG_TIMEOUT.as_nanos() as u64 {
                 return Err(format!("{moved} of {children} children of the lost node were restarted").into());
             }
             sleep(Duration::from_millis(20)).await;
@@ -223,7 +223,7 @@ impl Cluster {
 
     pub(crate) async fn stop(self) -> Result<(), BoxError> {
         for process in self.processes {
-            process.stop(SOON).await?;
+            process.stop(SHORT_TIMEOUT).await?;
         }
         Ok(std::fs::remove_dir_all(self.dir)?)
     }

@@ -15,18 +15,18 @@ use serde::{Deserialize, Serialize};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use crate::calls::{self, Echo, Load, Taken};
-use crate::figures::quantile;
+use crate::calls::{self, CallStats, Echo, Load};
+use crate::stats::quantile;
 use crate::{clock, process};
 
 /// The number of concurrent commands when many children are started or terminated.
 const CALLERS: usize = 64;
 
 /// How often a node that waits for all children polls its record count, which is cheap to read.
-const COUNTED_EVERY: Duration = Duration::from_millis(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// How long all children may take to start: slightly less than the timeout for the answer.
-const PATIENCE: Duration = Duration::from_secs(280);
+const START_TIMEOUT: Duration = Duration::from_secs(280);
 
 /// A request to a node, sent as one line.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -36,9 +36,9 @@ pub(crate) enum Request {
     /// Start children `prefix-0`, `prefix-1`, ...; answer when all are accepted.
     Start { prefix: String, count: usize },
     /// Start `count` children that hand over `bytes` bytes when they move.
-    StartCarriers { count: usize, bytes: usize },
+    StartStateful { count: usize, bytes: usize },
     /// Return the downtimes of the children that arrived with state.
-    Gaps,
+    Downtimes,
     /// Apply the set `prefix/0`, `prefix/1`, ..., which is empty if `count` is 0.
     Apply { prefix: String, revision: u64, count: usize },
     /// Terminate the children of `Start`.
@@ -48,7 +48,7 @@ pub(crate) enum Request {
     /// Report the children that have begun to run on this node since the previous request.
     FirstLines,
     /// Time many listings and lookups.
-    AskOften,
+    TimeQueries,
     /// Start `count` echo children, and answer when all can be called.
     StartEchoes { count: usize },
     /// Serve a bare echo.
@@ -56,7 +56,7 @@ pub(crate) enum Request {
     /// Call children, or a bare echo.
     Calls(Load),
     /// Call the echo children in the background until the process exits.
-    CallForEver { echoes: usize, callers: usize },
+    CallForever { echoes: usize, callers: usize },
     /// Return how many background calls were answered.
     CallsAnswered,
     /// Return the resources that this process has used so far.
@@ -87,10 +87,10 @@ pub(crate) enum Answer {
         last: u64,
         named: Vec<(String, u64)>,
     },
-    AskedOften(Asked),
-    Gaps(Vec<u64>),
+    QueryTimes(QueryTimes),
+    Downtimes(Vec<u64>),
     Bare(SocketAddr),
-    Calls(Taken),
+    Calls(CallStats),
     CallsAnswered(u64),
     Usage(Usage),
     Members(usize),
@@ -101,7 +101,7 @@ pub(crate) enum Answer {
 
 /// Median query times, and their floors.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub(crate) struct Asked {
+pub(crate) struct QueryTimes {
     pub(crate) listing_nanos: u64,
     /// The floor of a listing: copying and sorting the ids.
     pub(crate) copy_nanos: u64,
@@ -155,20 +155,20 @@ impl Child for Idle {
 
 /// A child that hands over a payload and the time at which it stopped.
 #[derive(Serialize, Deserialize)]
-struct Carrier {
+struct Stateful {
     bytes: usize,
 }
 
-static GAPS: Mutex<Vec<u64>> = Mutex::new(Vec::new());
+static DOWNTIMES: Mutex<Vec<u64>> = Mutex::new(Vec::new());
 
-impl Child for Carrier {
+impl Child for Stateful {
     const KIND: &'static str = "carrier";
 
     async fn run(self, ctx: ChildContext) -> Result<(), BoxError> {
         let now = clock::now();
-        if let Some((ended, ballast)) = ctx.inherited::<(u64, String)>()? {
-            assert_eq!(ballast.len(), self.bytes);
-            GAPS.lock().unwrap_or_else(PoisonError::into_inner).push(now.saturating_sub(ended));
+        if let Some((ended, payload)) = ctx.inherited::<(u64, String)>()? {
+            assert_eq!(payload.len(), self.bytes);
+            DOWNTIMES.lock().unwrap_or_else(PoisonError::into_inner).push(now.saturating_sub(ended));
         }
         ctx.stopping().await;
         ctx.hand_over(&(clock::now(), "7".repeat(self.bytes)))?;
@@ -207,7 +207,7 @@ pub(crate) async fn run(options: NodeOptions) -> Result<(), BoxError> {
     let node = Node::builder(config).start().await?;
     let scope = node.scope("bench");
     let children =
-        if options.bystander { scope } else { scope.kind::<Idle>().kind::<Carrier>().kind::<Echo>() }.join().await?;
+        if options.bystander { scope } else { scope.kind::<Idle>().kind::<Stateful>().kind::<Echo>() }.join().await?;
     process::answer(&Answer::Ready).await?;
     let mut requests = process::Requests::new();
     while let Some(request) = requests.next().await? {
@@ -226,19 +226,21 @@ async fn serve(children: &Supervisor, request: Request) -> Result<Answer, BoxErr
             Answer::Called { at }
         }
         Request::Start { prefix, count } => for_each(children, Call::Start, prefix, count).await?,
-        Request::StartCarriers { count, bytes } => {
+        Request::StartStateful { count, bytes } => {
             let at = clock::now();
-            let specs = (0..count).map(|number| ChildSpec::new(format!("carriers/{number}"), &Carrier { bytes }));
+            let specs = (0..count).map(|number| ChildSpec::new(format!("carriers/{number}"), &Stateful { bytes }));
             children.apply("carriers", 1, specs.collect::<Result<Vec<_>, _>>()?).await?;
             Answer::Called { at }
         }
-        Request::Gaps => Answer::Gaps(std::mem::take(&mut *GAPS.lock().unwrap_or_else(PoisonError::into_inner))),
+        Request::Downtimes => {
+            Answer::Downtimes(std::mem::take(&mut *DOWNTIMES.lock().unwrap_or_else(PoisonError::into_inner)))
+        }
         Request::Apply { prefix, revision, count } => apply(children, &prefix, revision, count).await?,
         Request::Terminate { prefix, count } => for_each(children, Call::Terminate, prefix, count).await?,
         Request::AwaitListed { count } => await_listed(children, count).await?,
         Request::FirstLines => first_lines(),
         // Run on a tokio worker thread, as a service's own queries would.
-        Request::AskOften => Answer::AskedOften(tokio::spawn(ask_often(children.clone())).await??),
+        Request::TimeQueries => Answer::QueryTimes(tokio::spawn(time_queries(children.clone())).await??),
         Request::StartEchoes { count } => {
             let at = clock::now();
             calls::start_echoes(children, count).await?;
@@ -246,8 +248,8 @@ async fn serve(children: &Supervisor, request: Request) -> Result<Answer, BoxErr
         }
         Request::ServeBare => Answer::Bare(calls::serve_bare().await?),
         Request::Calls(load) => Answer::Calls(calls::measure(children, load).await?),
-        Request::CallForEver { echoes, callers } => {
-            calls::call_for_ever(children, echoes, callers);
+        Request::CallForever { echoes, callers } => {
+            calls::call_forever(children, echoes, callers);
             Answer::Called { at: clock::now() }
         }
         Request::CallsAnswered => Answer::CallsAnswered(calls::answered()),
@@ -315,10 +317,10 @@ async fn await_listed(children: &Supervisor, count: usize) -> Result<Answer, Box
                 return Ok(Answer::Listed { at: clock::now() });
             }
         }
-        if clock::now() > since + PATIENCE.as_nanos() as u64 {
-            return Err(format!("expected {count} running children after {PATIENCE:?}: {held:?}").into());
+        if clock::now() > since + START_TIMEOUT.as_nanos() as u64 {
+            return Err(format!("expected {count} running children after {START_TIMEOUT:?}: {held:?}").into());
         }
-        sleep(COUNTED_EVERY).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -336,7 +338,7 @@ fn first_lines() -> Answer {
     Answer::FirstLines { count, last, named }
 }
 
-async fn ask_often(children: Supervisor) -> Result<Asked, BoxError> {
+async fn time_queries(children: Supervisor) -> Result<QueryTimes, BoxError> {
     const LISTINGS: usize = 20;
     const LOOK_UPS: usize = 10_000;
     let (mut listings, mut copies) = (Vec::new(), Vec::new());
@@ -368,7 +370,7 @@ async fn ask_often(children: Supervisor) -> Result<Asked, BoxError> {
         }
     }
     let median = |nanos: &[u64]| quantile(nanos, 500);
-    Ok(Asked {
+    Ok(QueryTimes {
         listing_nanos: median(&listings),
         copy_nanos: median(&copies),
         whereis_nanos: median(&whereis),

@@ -3,12 +3,12 @@
 use std::fmt;
 use std::time::Duration;
 
-use crate::figures::show;
+use crate::stats::show;
 
 /// One line of the table.
 #[derive(Debug)]
 pub(crate) struct Row {
-    figure: String,
+    label: String,
     measured: String,
     /// The baseline that the result is compared with, usually the unavoidable cost measured in the same run.
     floor: String,
@@ -17,14 +17,14 @@ pub(crate) struct Row {
 }
 
 impl Row {
-    pub(crate) fn new(figure: impl Into<String>, measured: impl Into<String>) -> Row {
-        let (figure, measured) = (figure.into(), measured.into());
-        Row { figure, measured, floor: String::new(), pogo: "", horde: "" }
+    pub(crate) fn new(label: impl Into<String>, measured: impl Into<String>) -> Row {
+        let (label, measured) = (label.into(), measured.into());
+        Row { label, measured, floor: String::new(), pogo: "", horde: "" }
     }
 
     /// Creates a row whose result is a duration.
-    pub(crate) fn time(figure: impl Into<String>, measured: Duration) -> Row {
-        Row::new(figure, show(measured))
+    pub(crate) fn time(label: impl Into<String>, measured: Duration) -> Row {
+        Row::new(label, show(measured))
     }
 
     pub(crate) fn floor(mut self, floor: impl Into<String>) -> Row {
@@ -38,7 +38,7 @@ impl Row {
     }
 
     fn cells(&self) -> [&str; 5] {
-        [&self.figure, &self.measured, &self.floor, self.pogo, self.horde]
+        [&self.label, &self.measured, &self.floor, self.pogo, self.horde]
     }
 }
 

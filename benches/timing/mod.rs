@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 const SAMPLE_MIN: Duration = Duration::from_micros(200);
 
 /// Prints the column headings for [`time`].
-pub(crate) fn print_head() {
+pub(crate) fn print_header() {
     println!("{:<40} {:>10} {:>10} {:>10}", "", "fastest", "median", "slowest");
 }
 

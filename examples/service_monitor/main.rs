@@ -4,12 +4,12 @@
 //! termination. It then checks the monitors' own journals to verify haulout's guarantees. `node.rs` shows how a service embeds the
 //! library. The other files are the test harness.
 
+mod checker;
 mod clock;
 mod control;
 mod journal;
-mod judge;
 mod node;
-mod orchestra;
+mod orchestrator;
 mod ports;
 mod process;
 mod prompt;
@@ -25,7 +25,7 @@ use clap::{Parser, Subcommand, value_parser};
 use haulout::BoxError;
 
 use crate::node::NodeOptions;
-use crate::orchestra::{Orchestra, Setup};
+use crate::orchestrator::{Orchestrator, Setup};
 use crate::scenario::Script;
 use crate::table::Screen;
 
@@ -125,7 +125,7 @@ fn log_to_stderr(verbose: bool) {
 /// Runs the scenario until it ends or is interrupted. Dropping its future kills the processes.
 async fn run(options: Options) -> ExitCode {
     tokio::select! {
-        result = story(options) => match result {
+        result = run_scenario(options) => match result {
             Ok(true) => ExitCode::SUCCESS,
             Ok(false) => ExitCode::FAILURE,
             Err(error) => fail(&error),
@@ -137,7 +137,7 @@ async fn run(options: Options) -> ExitCode {
     }
 }
 
-async fn story(options: Options) -> Result<bool, BoxError> {
+async fn run_scenario(options: Options) -> Result<bool, BoxError> {
     let (services, _own) = match &options.services {
         Some(path) => (services::from_file(path)?, None),
         None => {
@@ -158,11 +158,11 @@ async fn story(options: Options) -> Result<bool, BoxError> {
         keep: options.keep,
         all_up: options.services.is_none(),
     };
-    let mut orchestra = Orchestra::new(setup, script.nodes, services, Screen::new(options.plain))?;
-    let held = scenario::play(&mut orchestra, script).await;
+    let mut orchestrator = Orchestrator::new(setup, script.nodes, services, Screen::new(options.plain))?;
+    let held = scenario::run(&mut orchestrator, script).await;
     scratch.keep |= !held;
     if scratch.keep {
-        orchestra.screen.print(&format!("journals and logs of the nodes are in {}", scratch.dir.display()));
+        orchestrator.screen.print(&format!("journals and logs of the nodes are in {}", scratch.dir.display()));
     }
     Ok(held)
 }

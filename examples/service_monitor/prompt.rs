@@ -5,7 +5,7 @@ use tokio::io::{AsyncBufReadExt, BufReader};
 
 use crate::clock;
 use crate::control::{Answer, Request};
-use crate::orchestra::Orchestra;
+use crate::orchestrator::Orchestrator;
 use crate::services::Service;
 
 const HELP: &str = "commands:
@@ -21,38 +21,38 @@ const HELP: &str = "commands:
 
 /// Executes commands from stdin until `quit`. Returns the monitors that were terminated and not started again, with the time of each
 /// termination.
-pub(crate) async fn play_by_hand(orchestra: &mut Orchestra) -> Result<Vec<(String, u64)>, BoxError> {
-    orchestra.screen.still();
-    orchestra.screen.print(HELP);
+pub(crate) async fn interact(orchestrator: &mut Orchestrator) -> Result<Vec<(String, u64)>, BoxError> {
+    orchestrator.screen.disable_live_table();
+    orchestrator.screen.print(HELP);
     let mut lines = BufReader::new(tokio::io::stdin()).lines();
     let mut terminated = Vec::new();
     loop {
         let line = tokio::select! {
             line = lines.next_line() => line?,
             // Keep reading the journals, so that no backlog builds up.
-            watched = orchestra.watch(std::time::Duration::from_secs(3600)) => { watched?; continue }
+            watched = orchestrator.watch(std::time::Duration::from_secs(3600)) => { watched?; continue }
         };
         let Some(line) = line else { return Ok(terminated) };
         let words: Vec<_> = line.split_whitespace().collect();
         if words == ["quit"] {
             return Ok(terminated);
         }
-        if let Err(error) = obey(orchestra, &words, &mut terminated).await {
-            orchestra.screen.say(format!("command failed: {error}"));
+        if let Err(error) = execute(orchestrator, &words, &mut terminated).await {
+            orchestrator.screen.log(format!("command failed: {error}"));
         }
     }
 }
 
-async fn obey(o: &mut Orchestra, words: &[&str], terminated: &mut Vec<(String, u64)>) -> Result<(), BoxError> {
+async fn execute(o: &mut Orchestrator, words: &[&str], terminated: &mut Vec<(String, u64)>) -> Result<(), BoxError> {
     let names = o.names();
     match words {
         [] => {}
         ["list"] => {
-            o.look()?;
+            o.poll()?;
             let table = o.table();
             o.screen.keep(&table);
             for overlap in o.history.overlaps() {
-                o.screen.say(format!("ran twice: {overlap}"));
+                o.screen.log(format!("ran twice: {overlap}"));
             }
         }
         ["start", target] => {
@@ -75,7 +75,7 @@ async fn obey(o: &mut Orchestra, words: &[&str], terminated: &mut Vec<(String, u
             for (asking, answer) in names.iter().zip(answers) {
                 let Answer::Checked(said) = answer else { continue };
                 let result = said.result.unwrap_or_else(|| "not checked yet".into());
-                o.screen.say(format!("{asking} called {id} on {}: {result}", said.node));
+                o.screen.log(format!("{asking} called {id} on {}: {result}", said.node));
             }
         }
         ["kill", name] => {
@@ -88,7 +88,7 @@ async fn obey(o: &mut Orchestra, words: &[&str], terminated: &mut Vec<(String, u
         }
         ["help"] => o.screen.print(HELP),
         [unknown, ..] => {
-            o.screen.say(format!("unknown command {unknown:?} with {} arguments", words.len() - 1));
+            o.screen.log(format!("unknown command {unknown:?} with {} arguments", words.len() - 1));
             o.screen.print(HELP);
         }
     }

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use haulout::BoxError;
 
+use crate::checker::{Finding, History, few, spread};
 use crate::clock::{self, show};
 use crate::control::{Answer, Request};
-use crate::judge::{Finding, History, few, spread};
-use crate::orchestra::Orchestra;
+use crate::orchestrator::Orchestrator;
 use crate::prompt;
 
 const FORMED_WITHIN: Duration = Duration::from_secs(20);
@@ -19,7 +19,7 @@ const MOVED_WITHIN: Duration = Duration::from_secs(15);
 const TERMINATED_WITHIN: Duration = Duration::from_secs(5);
 const LISTED_WITHIN: Duration = Duration::from_secs(10);
 /// Less than `sync_interval`, so that a start or move that had to wait for anti-entropy is detected.
-const AT_ONCE: Duration = Duration::from_secs(1);
+const PROMPT_MAX: Duration = Duration::from_secs(1);
 /// Moves are considered complete when no monitor has started or stopped for this long.
 const QUIET: Duration = Duration::from_secs(1);
 /// The number of monitors from which at least one is expected to move. Each moves with a probability of at least a quarter (three
@@ -41,24 +41,24 @@ const PAUSES: u32 = 4;
 
 /// A running scenario.
 pub(crate) struct Scenario<'a> {
-    orchestra: &'a mut Orchestra,
+    orchestrator: &'a mut Orchestrator,
     script: Script,
     findings: Vec<Finding>,
-    figures: Vec<(&'static str, String)>,
+    results: Vec<(&'static str, String)>,
     /// The monitors that were terminated, with the time of each request.
     terminated: Vec<(String, u64)>,
 }
 
 /// Runs the scenario and stops the cluster. Returns whether every expectation held.
-pub(crate) async fn play(orchestra: &mut Orchestra, script: Script) -> bool {
+pub(crate) async fn run(orchestrator: &mut Orchestrator, script: Script) -> bool {
     let mut scenario =
-        Scenario { orchestra, script, findings: Vec::new(), figures: Vec::new(), terminated: Vec::new() };
-    let told = scenario.tell().await;
-    scenario.finish(told).await
+        Scenario { orchestrator, script, findings: Vec::new(), results: Vec::new(), terminated: Vec::new() };
+    let outcome = scenario.run_steps().await;
+    scenario.finish(outcome).await
 }
 
 impl Scenario<'_> {
-    async fn tell(&mut self) -> Result<(), BoxError> {
+    async fn run_steps(&mut self) -> Result<(), BoxError> {
         self.form().await?;
         self.start_monitors().await?;
         self.ask_monitors().await?;
@@ -70,54 +70,54 @@ impl Scenario<'_> {
         self.terminate_a_monitor().await?;
         self.pause().await?;
         if self.script.keep {
-            self.terminated.extend(prompt::play_by_hand(self.orchestra).await?);
+            self.terminated.extend(prompt::interact(self.orchestrator).await?);
         }
         Ok(())
     }
 
     async fn form(&mut self) -> Result<(), BoxError> {
         let count = self.script.nodes;
-        self.orchestra.screen.say(format!("starting {count} processes"));
+        self.orchestrator.screen.log(format!("starting {count} processes"));
         let began = clock::now();
-        let names = (0..count).map(|_| self.orchestra.launch()).collect::<Result<Vec<_>, _>>()?;
+        let names = (0..count).map(|_| self.orchestrator.launch()).collect::<Result<Vec<_>, _>>()?;
         for name in &names {
-            self.orchestra.ready(name).await?;
+            self.orchestrator.ready(name).await?;
         }
-        let met = self.orchestra.until_met(FORMED_WITHIN).await?;
+        let met = self.orchestrator.until_met(FORMED_WITHIN).await?;
         let seen = met.clone().map_or_else(|text| text, |()| format!("after {}", show(since(began))));
         self.require(met.is_ok(), format!("all {count} processes see each other as settled members"), seen)
     }
 
     /// Asks all nodes at once to start each monitor.
     async fn start_monitors(&mut self) -> Result<(), BoxError> {
-        let services = self.orchestra.services.clone();
+        let services = self.orchestrator.services.clone();
         let count = services.len();
-        self.orchestra.screen.say(format!("asking every node to start all {count} monitors"));
+        self.orchestrator.screen.log(format!("asking every node to start all {count} monitors"));
         let mut asked = Vec::new();
         for service in &services {
             asked.push((service.id.clone(), clock::now()));
             let request = Request::Start { id: service.id.clone(), target: service.target.clone() };
-            self.orchestra.ask_all(&request).await?;
+            self.orchestrator.ask_all(&request).await?;
         }
         let ids = self.wanted();
-        let running = self.orchestra.until(STARTED_WITHIN, |history| runs_once(history, &ids)).await?;
-        let seen = self.whereabouts();
+        let running = self.orchestrator.until(STARTED_WITHIN, |history| runs_once(history, &ids)).await?;
+        let seen = self.locations();
         self.require(running, format!("all {count} monitors run"), seen)?;
 
-        let history = &self.orchestra.history;
+        let history = &self.orchestrator.history;
         let first_lines = asked.iter().filter_map(|(id, at)| Some((history.runs_of(id).first()?.started, at)));
         let latencies: Vec<_> = first_lines.map(|(line, at)| Duration::from_nanos(line.saturating_sub(*at))).collect();
-        self.expect_at_once("each monitor starts promptly", &latencies);
-        self.figures.push(("start latency", spread(&latencies)));
+        self.expect_prompt("each monitor starts promptly", &latencies);
+        self.results.push(("start latency", spread(&latencies)));
 
         let checked = |history: &History| ids.iter().all(|id| history.last_check(id).is_some());
-        let all_checked = self.orchestra.until(STARTED_WITHIN, checked).await?;
-        let results = services.iter().filter_map(|service| self.orchestra.history.last_check(&service.id));
+        let all_checked = self.orchestrator.until(STARTED_WITHIN, checked).await?;
+        let results = services.iter().filter_map(|service| self.orchestrator.history.last_check(&service.id));
         let up = results.filter(|check| check.result.starts_with("up")).count();
         let expected = if self.script.all_up { "every service is up" } else { "every service was checked" };
         self.expect(all_checked && (up == count || !self.script.all_up), expected, format!("{up} of {count} are up"));
         self.expect_listed().await?;
-        let starts = self.orchestra.history.started_since(0).count();
+        let starts = self.orchestrator.history.started_since(0).count();
         self.expect(
             starts == count,
             "each monitor started once, although every node requested it",
@@ -131,8 +131,8 @@ impl Scenario<'_> {
     async fn ask_monitors(&mut self) -> Result<(), BoxError> {
         let mut wrong = Vec::new();
         for id in self.wanted() {
-            let answers = self.orchestra.ask_all(&Request::Ask { id: id.clone() }).await?;
-            let node = self.orchestra.history.running().find(|run| run.id == id).map(|run| run.node.as_str());
+            let answers = self.orchestrator.ask_all(&Request::Ask { id: id.clone() }).await?;
+            let node = self.orchestrator.history.running().find(|run| run.id == id).map(|run| run.node.as_str());
             let is_right = |answer: &Answer| matches!(answer, Answer::Checked(said) if Some(said.node.as_str()) == node && said.result.is_some());
             wrong.extend(answers.iter().filter(|answer| !is_right(answer)).map(|answer| format!("{id}: {answer:?}")));
         }
@@ -142,33 +142,33 @@ impl Scenario<'_> {
 
     /// Sends SIGKILL to the node that runs the most monitors.
     async fn kill_a_node(&mut self) -> Result<(), BoxError> {
-        self.orchestra.look()?;
-        let names = self.orchestra.names();
-        let busiest = names.into_iter().max_by_key(|name| self.orchestra.history.running_on(name).len());
+        self.orchestrator.poll()?;
+        let names = self.orchestrator.names();
+        let busiest = names.into_iter().max_by_key(|name| self.orchestrator.history.running_on(name).len());
         let victim = busiest.ok_or("there is no node to kill")?;
         let orphans: BTreeSet<String> =
-            self.orchestra.history.running_on(&victim).into_iter().map(str::to_owned).collect();
-        self.orchestra.screen.say(format!("killing {victim}, which runs {} monitors", orphans.len()));
-        let killed_at = self.orchestra.kill(&victim).await?;
+            self.orchestrator.history.running_on(&victim).into_iter().map(str::to_owned).collect();
+        self.orchestrator.screen.log(format!("killing {victim}, which runs {} monitors", orphans.len()));
+        let killed_at = self.orchestrator.kill(&victim).await?;
 
         let ids = self.wanted();
         let taken_over = |history: &History| runs_once(history, &ids) && history.lost_at(&victim).is_some();
-        let back = self.orchestra.until(FAILED_OVER_WITHIN, taken_over).await?;
-        let seen = self.whereabouts();
+        let back = self.orchestrator.until(FAILED_OVER_WITHIN, taken_over).await?;
+        let seen = self.locations();
         self.require(back, format!("the monitors of {victim} run elsewhere"), seen)?;
 
-        let history = &self.orchestra.history;
+        let history = &self.orchestrator.history;
         let restarted: Vec<_> = history.started_since(killed_at).cloned().collect();
         let failovers: Vec<_> = restarted.iter().map(|run| Duration::from_nanos(run.started - killed_at)).collect();
         let detection = history.lost_at(&victim).map(|at| Duration::from_nanos(at.saturating_sub(killed_at)));
-        self.figures.push(("detection", detection.map_or_else(|| "not seen".into(), show)));
-        self.figures.push(("failover", spread(&failovers)));
-        let strangers = restarted.iter().filter(|run| !orphans.contains(&run.id)).map(|run| &run.id);
+        self.results.push(("detection", detection.map_or_else(|| "not seen".into(), show)));
+        self.results.push(("failover", spread(&failovers)));
+        let others = restarted.iter().filter(|run| !orphans.contains(&run.id)).map(|run| &run.id);
         let seen = format!(
             "{} starts for {} monitors, other monitors started: {}",
             restarted.len(),
             orphans.len(),
-            few(strangers)
+            few(others)
         );
         let undisturbed = restarted.len() == orphans.len() && restarted.iter().all(|run| orphans.contains(&run.id));
         self.expect(undisturbed, "each of them was started once, and no other monitor was disturbed", seen);
@@ -178,11 +178,11 @@ impl Scenario<'_> {
     }
 
     async fn let_a_process_join(&mut self) -> Result<(), BoxError> {
-        self.orchestra.screen.say("starting a new process");
+        self.orchestrator.screen.log("starting a new process");
         let began = clock::now();
-        let fresh = self.orchestra.launch()?;
-        self.orchestra.ready(&fresh).await?;
-        let met = self.orchestra.until_met(FORMED_WITHIN).await?;
+        let fresh = self.orchestrator.launch()?;
+        self.orchestrator.ready(&fresh).await?;
+        let met = self.orchestrator.until_met(FORMED_WITHIN).await?;
         let seen = met.clone().map_or_else(|text| text, |()| format!("after {}", show(since(began))));
         self.expect(met.is_ok(), format!("{fresh} and the others know each other"), seen);
 
@@ -194,18 +194,18 @@ impl Scenario<'_> {
                 && since(history.last_change().max(met_at)) > QUIET
                 && (!must_move || !history.running_on(&fresh).is_empty())
         };
-        let moved = self.orchestra.until(MOVED_WITHIN, moved).await?;
-        let seen = self.whereabouts();
+        let moved = self.orchestrator.until(MOVED_WITHIN, moved).await?;
+        let seen = self.locations();
         self.require(moved, format!("work moves to {fresh}"), seen)?;
 
-        let history = &self.orchestra.history;
+        let history = &self.orchestrator.history;
         let moves: Vec<_> = history.started_since(began).cloned().collect();
-        let gaps = history.gaps(&moves);
+        let downtimes = history.downtimes(&moves);
         let elsewhere = moves.iter().filter(|run| run.node != fresh).map(|run| format!("{} to {}", run.id, run.node));
         let seen = format!("{} moves, to other nodes: {}", moves.len(), few(elsewhere));
         self.expect(moves.iter().all(|run| run.node == fresh), "no monitor moves to another node", seen);
-        self.expect_at_once("each move completes promptly", &gaps);
-        self.figures.push(("hand-over", spread(&gaps)));
+        self.expect_prompt("each move completes promptly", &downtimes);
+        self.results.push(("hand-over", spread(&downtimes)));
         self.expect_listed().await?;
         self.show_table();
         Ok(())
@@ -213,40 +213,40 @@ impl Scenario<'_> {
 
     /// Terminates a monitor from a node that does not run it.
     async fn terminate_a_monitor(&mut self) -> Result<(), BoxError> {
-        let names = self.orchestra.names();
-        let running = self.orchestra.history.running().next().ok_or("no monitor runs")?.clone();
+        let names = self.orchestrator.names();
+        let running = self.orchestrator.history.running().next().ok_or("no monitor runs")?.clone();
         let via = names.into_iter().find(|name| *name != running.node).ok_or("there is no other node")?;
-        self.orchestra.screen.say(format!("terminating {}, which {} runs, from {via}", running.id, running.node));
+        self.orchestrator.screen.log(format!("terminating {}, which {} runs, from {via}", running.id, running.node));
         let asked = clock::now();
-        self.orchestra.ask(&via, &Request::Terminate { id: running.id.clone() }).await?;
+        self.orchestrator.ask(&via, &Request::Terminate { id: running.id.clone() }).await?;
         self.terminated.push((running.id.clone(), asked));
         let ended = |history: &History| history.running().all(|run| run.id != running.id);
-        let ended = self.orchestra.until(TERMINATED_WITHIN, ended).await?;
-        let runs = self.orchestra.history.runs_of(&running.id);
+        let ended = self.orchestrator.until(TERMINATED_WITHIN, ended).await?;
+        let runs = self.orchestrator.history.runs_of(&running.id);
         let stopped = runs.last().and_then(|run| run.stopped).map(|at| Duration::from_nanos(at.saturating_sub(asked)));
         let seen = stopped.map_or_else(|| "still running".into(), |time| format!("after {}", show(time)));
-        self.figures.push(("termination", stopped.map_or_else(|| "not seen".into(), show)));
+        self.results.push(("termination", stopped.map_or_else(|| "not seen".into(), show)));
         self.require(ended, format!("{} stops on {}", running.id, running.node), seen)?;
-        self.orchestra.services.retain(|service| service.id != running.id);
+        self.orchestrator.services.retain(|service| service.id != running.id);
         self.expect_listed().await
     }
 
     /// Stops all processes and checks the whole history.
-    async fn finish(mut self, told: Result<(), BoxError>) -> bool {
-        if let Err(error) = told {
+    async fn finish(mut self, outcome: Result<(), BoxError>) -> bool {
+        if let Err(error) = outcome {
             self.expect(false, "the scenario runs to completion", error.to_string());
         }
-        self.orchestra.screen.say("stopping every process");
-        let stopped = self.orchestra.stop().await;
+        self.orchestrator.screen.log("stopping every process");
+        let stopped = self.orchestrator.stop().await;
         let seen = stopped.as_ref().map_or_else(|error| error.to_string(), |()| "yes".into());
         self.expect(stopped.is_ok(), "the processes exit cleanly", seen);
 
-        let history = &self.orchestra.history;
+        let history = &self.orchestrator.history;
         let overlaps = history.overlaps();
         let twice = overlaps.iter().map(|overlap| &overlap.id).collect::<BTreeSet<_>>().len();
         let still_running = few(history.running().map(|run| format!("{} on {}", run.id, run.node)));
         let orderly = history.running().next().is_none();
-        let epochs = history.epochs_not_rising();
+        let epochs = history.epoch_violations();
         let back: Vec<_> = self.terminated.iter().filter(|(id, at)| restarted_after(history, id, *at)).collect();
         let back = few(back.into_iter().map(|(id, _)| id));
         self.expect(orderly, "every run has logged its stop", format!("missing: {still_running}"));
@@ -257,14 +257,14 @@ impl Scenario<'_> {
         );
         self.expect(back == "none", "no terminated monitor came back", back.clone());
         self.expect(twice == 0, "no monitor ever ran twice at the same time", few_or(overlaps, "none did"));
-        self.figures.push(("children run twice", twice.to_string()));
+        self.results.push(("children run twice", twice.to_string()));
         self.summarize()
     }
 
     fn summarize(self) -> bool {
-        let screen = &mut self.orchestra.screen;
+        let screen = &mut self.orchestrator.screen;
         screen.print("\nsummary, from the monitors' own journals");
-        for (name, value) in &self.figures {
+        for (name, value) in &self.results {
             screen.print(&format!("    {name:18}  {value}"));
         }
         let failed: Vec<_> = self.findings.iter().filter(|finding| !finding.held).collect();
@@ -281,7 +281,7 @@ impl Scenario<'_> {
     /// Records and prints an expectation.
     fn expect(&mut self, held: bool, expected: impl Into<String>, seen: impl Into<String>) {
         let finding = Finding { held, expected: expected.into(), seen: seen.into() };
-        self.orchestra.screen.say(finding.to_string());
+        self.orchestrator.screen.log(finding.to_string());
         self.findings.push(finding);
     }
 
@@ -292,40 +292,40 @@ impl Scenario<'_> {
         if held { Ok(()) } else { Err(format!("aborted because {expected:?} did not hold").into()) }
     }
 
-    fn expect_at_once(&mut self, expected: &str, times: &[Duration]) {
-        let held = times.iter().all(|time| *time <= AT_ONCE);
-        self.expect(held, format!("{expected} (at most {})", show(AT_ONCE)), spread(times));
+    fn expect_prompt(&mut self, expected: &str, times: &[Duration]) {
+        let held = times.iter().all(|time| *time <= PROMPT_MAX);
+        self.expect(held, format!("{expected} (at most {})", show(PROMPT_MAX)), spread(times));
     }
 
     async fn expect_listed(&mut self) -> Result<(), BoxError> {
-        let listed = self.orchestra.until_listed(LISTED_WITHIN).await?;
+        let listed = self.orchestrator.until_listed(LISTED_WITHIN).await?;
         let seen = listed.clone().map_or_else(|text| text, |()| "yes".into());
         self.expect(listed.is_ok(), "the listings of all nodes match the journals", seen);
         Ok(())
     }
 
     fn wanted(&self) -> BTreeSet<String> {
-        self.orchestra.services.iter().map(|service| service.id.clone()).collect()
+        self.orchestrator.services.iter().map(|service| service.id.clone()).collect()
     }
 
     /// Describes how many monitors each node runs, or which ones ran twice.
-    fn whereabouts(&self) -> String {
-        let history = &self.orchestra.history;
+    fn locations(&self) -> String {
+        let history = &self.orchestrator.history;
         let overlaps = history.overlaps();
         if !overlaps.is_empty() {
             return few(overlaps);
         }
-        let counts = self.orchestra.names().into_iter().map(|name| (history.running_on(&name).len(), name));
+        let counts = self.orchestrator.names().into_iter().map(|name| (history.running_on(&name).len(), name));
         counts.map(|(count, name)| format!("{count} on {name}")).collect::<Vec<_>>().join(", ")
     }
 
     fn show_table(&mut self) {
-        let table = self.orchestra.table();
-        self.orchestra.screen.keep(&table);
+        let table = self.orchestrator.table();
+        self.orchestrator.screen.keep(&table);
     }
 
     async fn pause(&mut self) -> Result<(), BoxError> {
-        self.orchestra.watch(self.script.duration / PAUSES).await
+        self.orchestrator.watch(self.script.duration / PAUSES).await
     }
 }
 

@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_in_a_file_is_named_with_its_line() {
+    fn errors_in_a_file_are_reported_with_their_line() {
         for (text, reason) in [
             ("", "the file lists no services"),
             ("a:1\nb", "line 2: \"b\" has no port: write b:port"),

@@ -7,8 +7,8 @@ use std::io::{self, IsTerminal, Write};
 
 use rustix::termios::tcgetwinsize;
 
+use crate::checker::History;
 use crate::clock;
-use crate::judge::History;
 use crate::services::Service;
 
 /// The destination of all output.
@@ -27,12 +27,12 @@ impl Screen {
     }
 
     /// Disables the live table, so that it does not overwrite typed input.
-    pub(crate) fn still(&mut self) {
+    pub(crate) fn disable_live_table(&mut self) {
         self.live = false;
     }
 
     /// Adds a line to the log.
-    pub(crate) fn say(&mut self, text: impl AsRef<str>) {
+    pub(crate) fn log(&mut self, text: impl AsRef<str>) {
         let seconds = clock::now().saturating_sub(self.began) as f64 / 1e9;
         self.print(&format!("[{seconds:6.2} s] {}", text.as_ref()));
     }

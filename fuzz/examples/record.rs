@@ -11,7 +11,7 @@ use haulout::proto::transport::packet::Codec;
 use haulout::proto::wire::{Message, ScopeMessage};
 use haulout::proto::{InstanceId, Time};
 use haulout::{ChildSpec, Config};
-use haulout_fuzz::{Change, Deed, Lone, Report, Step, write};
+use haulout_fuzz::{Change, ClusterStep, Report, SingleNode, Step, write};
 use haulout_sim::random::Random;
 use haulout_sim::scenario::Draw;
 use haulout_sim::{Cluster, Link, NodeIdx, Options, Range, Treatment};
@@ -21,7 +21,7 @@ const COUNT: usize = 40;
 
 fn main() {
     let directory = PathBuf::from(std::env::args().nth(1).expect("a directory"));
-    let heard: Vec<Heard> = (1..=4).flat_map(recorded).collect();
+    let received: Vec<Packet> = (1..=4).flat_map(recorded).collect();
     let seeds = |target: &str, seeds: Vec<Vec<u8>>| {
         let directory = directory.join(target);
         std::fs::create_dir_all(&directory).expect("a directory can be made");
@@ -32,15 +32,21 @@ fn main() {
     };
     seeds(
         "datagram",
-        heard.iter().filter(|heard| !heard.is_stream).step_by(17).take(4 * COUNT).map(datagram).collect(),
+        received.iter().filter(|received| !received.is_stream).step_by(17).take(4 * COUNT).map(datagram).collect(),
     );
-    let frames: Vec<Heard> = heard.iter().filter(|heard| heard.is_stream).cloned().collect();
-    seeds("stream", frames.chunks(8).take(COUNT).map(|heard| script(Lone::new(), heard)).collect());
-    seeds("node", heard.chunks(20).step_by(3).take(COUNT).map(|heard| script(Lone::new(), heard)).collect());
-    seeds("keyed", heard.chunks(20).step_by(3).take(COUNT).map(|heard| script(Lone::keyed(), heard)).collect());
+    let frames: Vec<Packet> = received.iter().filter(|received| received.is_stream).cloned().collect();
+    seeds("stream", frames.chunks(8).take(COUNT).map(|received| script(SingleNode::new(), received)).collect());
+    seeds(
+        "node",
+        received.chunks(20).step_by(3).take(COUNT).map(|received| script(SingleNode::new(), received)).collect(),
+    );
+    seeds(
+        "keyed",
+        received.chunks(20).step_by(3).take(COUNT).map(|received| script(SingleNode::keyed(), received)).collect(),
+    );
     seeds(
         "cluster",
-        heard.chunks(12).step_by(11).take(COUNT / 2).map(lies).chain((0..COUNT as u64).map(deeds)).collect(),
+        received.chunks(12).step_by(11).take(COUNT / 2).map(forgeries).chain((0..COUNT as u64).map(steps)).collect(),
     );
     seeds("merge", (0..COUNT as u64).map(changes).collect());
     seeds("config", configs());
@@ -49,7 +55,7 @@ fn main() {
 
 /// A packet that node 0 received.
 #[derive(Clone)]
-struct Heard {
+struct Packet {
     at: Time,
     from: u8,
     is_stream: bool,
@@ -58,11 +64,11 @@ struct Heard {
 }
 
 /// Records the packets that the first of three nodes receives during a minute of commands and faults.
-fn recorded(seed: u64) -> Vec<Heard> {
-    let heard = Rc::new(RefCell::new(Vec::new()));
+fn recorded(seed: u64) -> Vec<Packet> {
+    let received = Rc::new(RefCell::new(Vec::new()));
     let link = Link { loss: 0.02, delay: Range::millis(1, 5), ..Link::default() };
     let mut cluster = Cluster::new(Options { link, ..Options::seeded(seed) });
-    let (kept, codec) = (Rc::clone(&heard), Codec::plaintext(&cluster.options().config.cluster));
+    let (kept, codec) = (Rc::clone(&received), Codec::plaintext(&cluster.options().config.cluster));
     let mut opened = Vec::new();
     cluster.on_packet(move |packet| {
         let (from, is_stream) = (packet.from.0 as u8, packet.is_stream);
@@ -74,13 +80,17 @@ fn recorded(seed: u64) -> Vec<Heard> {
                 messages.push(message);
                 rest = after;
             }
-            kept.borrow_mut().push(Heard { at: Time::ZERO, from, is_stream, swim: open.swim.to_vec(), messages });
+            kept.borrow_mut().push(Packet { at: Time::ZERO, from, is_stream, swim: open.swim.to_vec(), messages });
         }
         Treatment::Pass
     });
     let now = |cluster: &Cluster| {
         let now = cluster.now();
-        heard.borrow_mut().iter_mut().filter(|heard| heard.at == Time::ZERO).for_each(|heard| heard.at = now);
+        received
+            .borrow_mut()
+            .iter_mut()
+            .filter(|received| received.at == Time::ZERO)
+            .for_each(|received| received.at = now);
     };
     for number in 0..3 {
         let mut options = cluster.node_options();
@@ -110,26 +120,26 @@ fn recorded(seed: u64) -> Vec<Heard> {
         }
     }
     drop(cluster);
-    heard.take()
+    received.take()
 }
 
-fn datagram(heard: &Heard) -> Vec<u8> {
-    let swim = &heard.swim[..heard.swim.len().min(255)];
-    let mut bytes = vec![heard.from, swim.len() as u8];
+fn datagram(received: &Packet) -> Vec<u8> {
+    let swim = &received.swim[..received.swim.len().min(255)];
+    let mut bytes = vec![received.from, swim.len() as u8];
     bytes.extend_from_slice(swim);
-    heard.messages.iter().fold(bytes, |bytes, message| postcard::to_extend(message, bytes).expect("a message"))
+    received.messages.iter().fold(bytes, |bytes, message| postcard::to_extend(message, bytes).expect("a message"))
 }
 
 /// Converts packets into steps for one node. Its connections open and its children start immediately.
-fn script(mut lone: Lone, heard: &[Heard]) -> Vec<u8> {
+fn script(mut harness: SingleNode, received: &[Packet]) -> Vec<u8> {
     let mut steps = Vec::new();
-    let mut now = heard.first().map_or(Time::ZERO, |heard| heard.at);
-    for heard in heard {
-        let streams = lone.streams();
-        let passed = heard.at.since(now).as_millis() as u16;
-        now = heard.at;
+    let mut now = received.first().map_or(Time::ZERO, |received| received.at);
+    for received in received {
+        let streams = harness.streams();
+        let passed = received.at.since(now).as_millis() as u16;
+        now = received.at;
         let mut next = if passed > 0 { vec![Step::Wait(passed)] } else { Vec::new() };
-        let Heard { from, is_stream, swim, messages, .. } = heard.clone();
+        let Packet { from, is_stream, swim, messages, .. } = received.clone();
         if !is_stream {
             next.push(Step::Datagram { from, swim, messages, noise: Vec::new() });
         } else {
@@ -138,49 +148,49 @@ fn script(mut lone: Lone, heard: &[Heard]) -> Vec<u8> {
             let stream = (streams + usize::from(is_first)).saturating_sub(1) as u8;
             next.push(Step::Frame { stream, from, messages, noise: Vec::new() });
         }
-        take(&mut lone, &mut steps, next);
-        let dialled = (streams..lone.streams()).map(|stream| Step::Connected(stream as u8)).collect();
-        take(&mut lone, &mut steps, dialled);
-        let started = lone.starting().into_iter().map(|run| Step::Child { run, report: Report::Started }).collect();
-        take(&mut lone, &mut steps, started);
+        take(&mut harness, &mut steps, next);
+        let dialled = (streams..harness.streams()).map(|stream| Step::Connected(stream as u8)).collect();
+        take(&mut harness, &mut steps, dialled);
+        let started = harness.starting().into_iter().map(|run| Step::Child { run, report: Report::Started }).collect();
+        take(&mut harness, &mut steps, started);
     }
     write(&steps)
 }
 
-fn take(lone: &mut Lone, steps: &mut Vec<Step>, next: Vec<Step>) {
-    next.iter().cloned().for_each(|step| lone.take(step));
+fn take(harness: &mut SingleNode, steps: &mut Vec<Step>, next: Vec<Step>) {
+    next.iter().cloned().for_each(|step| harness.take(step));
     steps.extend(next);
 }
 
 /// Converts packets into forged datagrams for a cluster that is starting a child.
-fn lies(heard: &[Heard]) -> Vec<u8> {
-    let mut deeds = vec![Deed::Start { on: 0, child: 1 }, Deed::Wait(50)];
-    for Heard { from, swim, messages, .. } in heard.iter().cloned() {
+fn forgeries(received: &[Packet]) -> Vec<u8> {
+    let mut steps = vec![ClusterStep::Start { on: 0, child: 1 }, ClusterStep::Wait(50)];
+    for Packet { from, swim, messages, .. } in received.iter().cloned() {
         let is_of_scope = |message: &Message| matches!(message, Message::Scoped(ScopeMessage::Exchange(_)));
         if !messages.iter().any(is_of_scope) {
-            deeds.extend([Deed::Lie { at: 0, from, swim, messages }, Deed::Wait(20)]);
+            steps.extend([ClusterStep::Forged { at: 0, from, swim, messages }, ClusterStep::Wait(20)]);
         }
     }
-    write(&deeds)
+    write(&steps)
 }
 
 /// Generates commands and faults for honest nodes.
-fn deeds(seed: u64) -> Vec<u8> {
+fn steps(seed: u64) -> Vec<u8> {
     let mut random = Random::stream(seed, "deeds");
     let mut byte = || random.bits() as u8;
-    let deeds: Vec<Deed> = (0..12)
+    let steps: Vec<ClusterStep> = (0..12)
         .map(|_| match byte() % 10 {
-            0..3 => Deed::Start { on: byte() % 3, child: byte() % 16 },
-            3 => Deed::Terminate { on: byte() % 3, child: byte() % 16 },
-            4 => Deed::Crash(byte() % 3),
-            5 => Deed::Pause(byte() % 3),
-            6 => Deed::Cut { from: byte() % 3, to: byte() % 3 },
-            7 => Deed::Heal,
-            8 => Deed::Noise { at: byte() % 3, bytes: vec![b'h', 1, 0, byte()] },
-            _ => Deed::Wait(u16::from(byte()) * 20),
+            0..3 => ClusterStep::Start { on: byte() % 3, child: byte() % 16 },
+            3 => ClusterStep::Terminate { on: byte() % 3, child: byte() % 16 },
+            4 => ClusterStep::Crash(byte() % 3),
+            5 => ClusterStep::Pause(byte() % 3),
+            6 => ClusterStep::Cut { from: byte() % 3, to: byte() % 3 },
+            7 => ClusterStep::Heal,
+            8 => ClusterStep::Noise { at: byte() % 3, bytes: vec![b'h', 1, 0, byte()] },
+            _ => ClusterStep::Wait(u16::from(byte()) * 20),
         })
         .collect();
-    write(&deeds)
+    write(&steps)
 }
 
 fn changes(seed: u64) -> Vec<u8> {
@@ -190,8 +200,8 @@ fn changes(seed: u64) -> Vec<u8> {
         .map(|_| match byte() % 12 {
             0..3 => Change::Write { at: byte() % 3, key: byte() % 8 },
             3 => Change::Remove { at: byte() % 3, key: byte() % 8 },
-            4..6 => Change::Hear { at: byte() % 3, told: byte() },
-            6..8 => Change::HearTwo { at: byte() % 3, told: [byte(), byte()] },
+            4..6 => Change::Receive { at: byte() % 3, index: byte() },
+            6..8 => Change::ReceiveTwo { at: byte() % 3, indices: [byte(), byte()] },
             8 => Change::Pull { at: byte() % 3, from: byte() % 3 },
             9 | 10 => Change::More { at: byte() % 3, lines: byte() % 4 },
             _ if seed.is_multiple_of(2) => Change::Lose(byte() % 3),

@@ -8,19 +8,19 @@ use haulout::proto::wire::Message;
 use haulout_sim::{Cluster, NodeIdx, NodeState, Options, invariants};
 use serde::{Deserialize, Serialize};
 
+use crate::peers::{Contents, Peers};
 use crate::script::read;
-use crate::voices::{Said, Voices};
 
 /// Long enough for three nodes to converge after any fault.
-const REST: Duration = Duration::from_secs(90);
+const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// One event in a cluster. Node numbers are taken modulo three.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub enum Deed {
+pub enum ClusterStep {
     /// A node receives a datagram of arbitrary bytes.
     Noise { at: u8, bytes: Vec<u8> },
     /// A node receives a forged datagram that appears to come from a peer.
-    Lie { at: u8, from: u8, swim: Vec<u8>, messages: Vec<Message> },
+    Forged { at: u8, from: u8, swim: Vec<u8>, messages: Vec<Message> },
     /// A user starts a child.
     Start { on: u8, child: u8 },
     /// A user terminates a child.
@@ -49,9 +49,9 @@ pub fn cluster(bytes: &[u8]) {
     // Give each restarted process a new instance id.
     cluster.nodes().for_each(|node| cluster.node_options_mut(node).instance = None);
     cluster.run_for(Duration::from_secs(3));
-    let deeds: Vec<Deed> = read(bytes);
-    let is_honest = !deeds.iter().any(|deed| matches!(deed, Deed::Lie { .. }));
-    deeds.into_iter().for_each(|deed| happen(&mut cluster, deed));
+    let steps: Vec<ClusterStep> = read(bytes);
+    let is_honest = !steps.iter().any(|step| matches!(step, ClusterStep::Forged { .. }));
+    steps.into_iter().for_each(|step| apply(&mut cluster, step));
     if is_honest {
         for node in cluster.nodes() {
             match cluster.state(node) {
@@ -61,7 +61,7 @@ pub fn cluster(bytes: &[u8]) {
             }
         }
         cluster.heal();
-        cluster.converge(REST);
+        cluster.converge(CONVERGENCE_TIMEOUT);
         if let Err(violation) = invariants::check_safety(&cluster) {
             panic!("{violation:?}");
         }
@@ -71,35 +71,35 @@ pub fn cluster(bytes: &[u8]) {
     check(&cluster);
 }
 
-fn happen(cluster: &mut Cluster, deed: Deed) {
+fn apply(cluster: &mut Cluster, step: ClusterStep) {
     let node = |number: u8| NodeIdx(usize::from(number % 3));
-    match deed {
-        Deed::Noise { at, bytes } => cluster.inject(node(at.wrapping_add(1)), node(at), &bytes),
-        Deed::Lie { at, from, swim, messages } => {
-            let said = Said { swim: &swim, messages: &messages, noise: &[] };
-            cluster.inject(node(from), node(at), &Voices::new(&[]).datagram(from, said));
+    match step {
+        ClusterStep::Noise { at, bytes } => cluster.inject(node(at.wrapping_add(1)), node(at), &bytes),
+        ClusterStep::Forged { at, from, swim, messages } => {
+            let contents = Contents { swim: &swim, messages: &messages, noise: &[] };
+            cluster.inject(node(from), node(at), &Peers::new(&[]).datagram(from, contents));
         }
-        Deed::Start { on, child } if cluster.state(node(on)) == NodeState::Up => {
+        ClusterStep::Start { on, child } if cluster.state(node(on)) == NodeState::Up => {
             let id = format!("child-{}", child % 16);
             let spec = ChildSpec::raw(id.as_str(), "kind", id.clone().into_bytes()).expect("a spec");
             let _ = cluster.start(node(on), spec);
         }
-        Deed::Terminate { on, child } if cluster.state(node(on)) == NodeState::Up => {
+        ClusterStep::Terminate { on, child } if cluster.state(node(on)) == NodeState::Up => {
             let _ = cluster.terminate(node(on), &format!("child-{}", child % 16));
         }
-        Deed::Start { .. } | Deed::Terminate { .. } => {}
-        Deed::Crash(number) => match cluster.state(node(number)) {
+        ClusterStep::Start { .. } | ClusterStep::Terminate { .. } => {}
+        ClusterStep::Crash(number) => match cluster.state(node(number)) {
             NodeState::Up | NodeState::Paused => cluster.crash(node(number)),
             NodeState::Down | NodeState::Off => cluster.restart(node(number)),
         },
-        Deed::Pause(number) => match cluster.state(node(number)) {
+        ClusterStep::Pause(number) => match cluster.state(node(number)) {
             NodeState::Up => cluster.pause(node(number)),
             NodeState::Paused => cluster.resume(node(number)),
             NodeState::Down | NodeState::Off => {}
         },
-        Deed::Cut { from, to } => cluster.cut_one_way(node(from), node(to)),
-        Deed::Heal => cluster.heal(),
-        Deed::Wait(millis) => cluster.run_for(Duration::from_millis(u64::from(millis) % 10_000)),
+        ClusterStep::Cut { from, to } => cluster.cut_one_way(node(from), node(to)),
+        ClusterStep::Heal => cluster.heal(),
+        ClusterStep::Wait(millis) => cluster.run_for(Duration::from_millis(u64::from(millis) % 10_000)),
     }
     check(cluster);
 }

@@ -2,16 +2,16 @@
 //! `corpus/`. Each function panics if it finds a violation.
 
 mod cluster;
-mod lone;
 mod merge;
+mod peers;
 mod script;
+mod single_node;
 mod text;
-mod voices;
 
-pub use cluster::{Deed, cluster};
-pub use lone::{Lone, datagram, keyed, node, stream};
+pub use cluster::{ClusterStep, cluster};
 pub use merge::{Change, merge};
 pub use script::{Report, Step, identity, read, write};
+pub use single_node::{SingleNode, datagram, keyed, node, stream};
 pub use text::{config, scenario};
 
 /// The name and function of a target.

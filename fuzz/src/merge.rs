@@ -25,9 +25,9 @@ pub enum Change {
     /// A replica removes its record for a key.
     Remove { at: u8, key: u8 },
     /// A replica receives the update with this index, possibly not for the first time.
-    Hear { at: u8, told: u8 },
+    Receive { at: u8, index: u8 },
     /// A replica receives two updates. The opposite order must give the same result.
-    HearTwo { at: u8, told: [u8; 2] },
+    ReceiveTwo { at: u8, indices: [u8; 2] },
     /// A replica begins to pull from another one.
     Pull { at: u8, from: u8 },
     /// A replica receives this many more lines of its pull.
@@ -40,7 +40,7 @@ pub enum Change {
 
 /// The message that announces a write or a removal.
 #[derive(Clone, Debug)]
-enum Told {
+enum Update {
     Put(ChildKey, Record<Desired>),
     Del(ChildKey, Dot, u64),
 }
@@ -56,21 +56,21 @@ struct Pull {
 }
 
 #[derive(Clone)]
-struct One {
+struct Site {
     replica: Replica<ChildKey, Desired>,
     shelf: BucketMap<ChildKey, Record<Desired>>,
     pull: Option<Pull>,
 }
 
-impl One {
+impl Site {
     fn new(instance: u64) -> Self {
         let replica = Replica::new(InstanceId::new(instance), Rules::default());
-        One { replica, shelf: BucketMap::default(), pull: None }
+        Site { replica, shelf: BucketMap::default(), pull: None }
     }
 
-    fn hear(&mut self, told: &Told) {
-        match told {
-            Told::Put(key, record) => {
+    fn receive(&mut self, update: &Update) {
+        match update {
+            Update::Put(key, record) => {
                 let is_held = self.shelf.get(key).is_some_and(|held| held.dot == record.dot);
                 let merge = self.replica.put(&mut self.shelf, key.clone(), record.clone());
                 assert!(
@@ -78,7 +78,7 @@ impl One {
                     "a record that is already held was merged as new: {merge:?}"
                 );
             }
-            Told::Del(key, dot, birth) => {
+            Update::Del(key, dot, birth) => {
                 self.replica.delete(&mut self.shelf, key, *dot, *birth);
                 assert!(self.replica.seen().contains(*dot), "a removal is remembered");
                 assert!(self.shelf.get(key).is_none_or(|held| held.dot != *dot), "what was removed is gone");
@@ -98,51 +98,51 @@ impl One {
 }
 
 struct World {
-    all: Vec<One>,
-    told: Vec<Told>,
+    all: Vec<Site>,
+    updates: Vec<Update>,
     removed: BTreeSet<Dot>,
     /// The greatest write under each key.
     greatest: BTreeMap<ChildKey, (u64, Dot)>,
     /// Keys that had a removal or a loss, and may therefore be absent in the end.
     uncertain: BTreeSet<ChildKey>,
-    lives: u64,
+    instances: u64,
 }
 
 /// Applies arbitrary changes and then complete pulls. All replicas must end up equal, without removed records and with all others.
 pub fn merge(bytes: &[u8]) {
     let mut world = World {
-        all: (1..=REPLICAS as u64).map(One::new).collect(),
-        told: Vec::new(),
+        all: (1..=REPLICAS as u64).map(Site::new).collect(),
+        updates: Vec::new(),
         removed: BTreeSet::new(),
         greatest: BTreeMap::new(),
         uncertain: BTreeSet::new(),
-        lives: REPLICAS as u64,
+        instances: REPLICAS as u64,
     };
     for change in read(bytes) {
-        world.happen(change);
+        world.apply(change);
         world.check();
     }
     world.settle();
 }
 
 impl World {
-    fn happen(&mut self, change: Change) {
+    fn apply(&mut self, change: Change) {
         let place = |number: u8| usize::from(number) % REPLICAS;
         match change {
             Change::Write { at, key } => self.write(place(at), key),
             Change::Remove { at, key } => self.remove(place(at), key),
-            Change::Hear { at, told } if !self.told.is_empty() => {
-                let told = self.told[usize::from(told) % self.told.len()].clone();
-                self.all[place(at)].hear(&told);
+            Change::Receive { at, index } if !self.updates.is_empty() => {
+                let update = self.updates[usize::from(index) % self.updates.len()].clone();
+                self.all[place(at)].receive(&update);
                 let once = self.all[place(at)].summary();
-                self.all[place(at)].hear(&told);
-                assert_eq!(self.all[place(at)].summary(), once, "receiving {told:?} again changes nothing");
+                self.all[place(at)].receive(&update);
+                assert_eq!(self.all[place(at)].summary(), once, "receiving {update:?} again changes nothing");
             }
-            Change::HearTwo { at, told } if !self.told.is_empty() => {
-                let told = told.map(|told| self.told[usize::from(told) % self.told.len()].clone());
-                self.hear_two(place(at), &told);
+            Change::ReceiveTwo { at, indices } if !self.updates.is_empty() => {
+                let updates = indices.map(|index| self.updates[usize::from(index) % self.updates.len()].clone());
+                self.receive_two(place(at), &updates);
             }
-            Change::Hear { .. } | Change::HearTwo { .. } => {}
+            Change::Receive { .. } | Change::ReceiveTwo { .. } => {}
             Change::Pull { at, from } if place(at) != place(from) => self.begin_pull(place(at), place(from)),
             Change::Pull { .. } => {}
             Change::More { at, lines } => self.pull_on(place(at), usize::from(lines) + 1),
@@ -155,51 +155,52 @@ impl World {
         let key = ChildKey::new(ChildId::new([number % 8]).expect("an id"));
         let spec = ChildSpec::raw("x", "kind", Vec::new()).expect("a spec");
         let value = Desired { spec: Arc::new(spec.spec().clone()), run: 0 };
-        let One { replica, shelf, .. } = &mut self.all[at];
+        let Site { replica, shelf, .. } = &mut self.all[at];
         let record = replica.write(shelf, key.clone(), value).clone();
         let rank = (record.birth, record.dot);
         let greatest = self.greatest.entry(key.clone()).or_insert(rank);
         *greatest = rank.max(*greatest);
         self.removed.extend(record.over);
-        self.told.push(Told::Put(key, record));
+        self.updates.push(Update::Put(key, record));
     }
 
     fn remove(&mut self, at: usize, number: u8) {
         let key = ChildKey::new(ChildId::new([number % 8]).expect("an id"));
-        let One { replica, shelf, .. } = &mut self.all[at];
+        let Site { replica, shelf, .. } = &mut self.all[at];
         let Some(record) = replica.remove(shelf, &key) else { return };
         self.removed.insert(record.dot);
-        self.told.push(Told::Del(key.clone(), record.dot, replica.top()));
+        self.updates.push(Update::Del(key.clone(), record.dot, replica.top()));
         self.uncertain.insert(key);
     }
 
     /// Checks that two new writes, two removals, or a write and its removal commute. A write and the removal of another write to the
     /// same key need not commute: an exchange decides whether the write survives.
-    fn hear_two(&mut self, at: usize, told: &[Told; 2]) {
-        let One { replica, shelf, .. } = &self.all[at];
-        let is_news = |record: &Record<Desired>| !replica.seen().contains(record.dot);
-        let commutes = match told {
-            [Told::Put(_, one), Told::Put(_, other)] => is_news(one) && is_news(other),
-            [Told::Del(..), Told::Del(..)] => true,
-            [Told::Put(key, record), Told::Del(other, dot, _)] | [Told::Del(other, dot, _), Told::Put(key, record)] => {
+    fn receive_two(&mut self, at: usize, updates: &[Update; 2]) {
+        let Site { replica, shelf, .. } = &self.all[at];
+        let is_new = |record: &Record<Desired>| !replica.seen().contains(record.dot);
+        let commutes = match updates {
+            [Update::Put(_, one), Update::Put(_, other)] => is_new(one) && is_new(other),
+            [Update::Del(..), Update::Del(..)] => true,
+            [Update::Put(key, record), Update::Del(other, dot, _)]
+            | [Update::Del(other, dot, _), Update::Put(key, record)] => {
                 key != other || record.dot == *dot && shelf.get(key).is_none()
             }
         };
         let mut other = self.all[at].clone();
-        told.iter().for_each(|told| self.all[at].hear(told));
-        told.iter().rev().for_each(|told| other.hear(told));
+        updates.iter().for_each(|update| self.all[at].receive(update));
+        updates.iter().rev().for_each(|update| other.receive(update));
         if commutes {
-            assert_eq!(self.all[at].summary(), other.summary(), "{told:?} in both orders");
+            assert_eq!(self.all[at].summary(), other.summary(), "{updates:?} in both orders");
         }
-        assert_eq!(self.all[at].replica.seen().root(), other.replica.seen().root(), "{told:?} in both orders");
+        assert_eq!(self.all[at].replica.seen().root(), other.replica.seen().root(), "{updates:?} in both orders");
     }
 
     fn begin_pull(&mut self, at: usize, from: usize) {
         self.abort(at);
         let (asks, sums) = Comparison::begin(self.all[at].replica.seen().clone());
-        let teller = &self.all[from].replica;
-        let (mut answers, mut step) = Comparison::answer(teller.seen().clone(), sums, ROOM_BYTES);
-        let top = teller.top();
+        let source = &self.all[from].replica;
+        let (mut answers, mut step) = Comparison::answer(source.seen().clone(), sums, ROOM_BYTES);
+        let top = source.top();
         let one = &mut self.all[at];
         one.replica.begin_pull(asks);
         one.replica.open_pull(top);
@@ -216,12 +217,12 @@ impl World {
 
     fn pull_on(&mut self, at: usize, mut lines: usize) {
         let Some(Pull { from, seen, next }) = self.all[at].pull.clone() else { return };
-        let teller = &self.all[from];
+        let source = &self.all[from];
         let weigh = |_: Option<&Desired>| {
             lines -= 1;
             lines > 0
         };
-        let span = teller.replica.list(&teller.shelf, next..=u64::MAX, |dot| seen.contains(dot), weigh);
+        let span = source.replica.list(&source.shelf, next..=u64::MAX, |dot| seen.contains(dot), weigh);
         let last = span.positions.1;
         let one = &mut self.all[at];
         assert!(one.replica.take_span(&mut one.shelf, span).is_some(), "a valid span is accepted");
@@ -240,8 +241,8 @@ impl World {
     }
 
     fn lose(&mut self, at: usize) {
-        self.lives += 1;
-        self.all[at] = One::new(self.lives);
+        self.instances += 1;
+        self.all[at] = Site::new(self.instances);
         for other in 0..REPLICAS {
             if self.all[other].pull.as_ref().is_some_and(|pull| pull.from == at) {
                 self.abort(other);

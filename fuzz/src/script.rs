@@ -55,7 +55,7 @@ pub enum Step {
     /// The process is paused for this many milliseconds.
     Pause(u16),
     /// A datagram arrives in which only the header and trailer are valid for this peer.
-    HollowDatagram { from: u8, bytes: Vec<u8> },
+    MalformedDatagram { from: u8, bytes: Vec<u8> },
     /// The datagram that arrived this many datagrams ago is replayed twice.
     Repeat(u8),
 }

@@ -10,10 +10,10 @@ use haulout::{BoxError, Config, Profile};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
+use crate::checker::{History, few};
 use crate::clock;
 use crate::control::{Answer, Listed, Request};
 use crate::journal::Follower;
-use crate::judge::{History, few};
 use crate::ports::free_ports;
 use crate::process::Process;
 use crate::services::Service;
@@ -24,7 +24,7 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a node may take to exit: its `leave_timeout`, plus the time to stop its remaining children.
 const STOP_TIMEOUT: Duration = Duration::from_secs(12);
 /// How often the journals are polled while waiting.
-const LOOK_INTERVAL: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// How often the live table is drawn.
 const DRAW_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -39,7 +39,7 @@ pub(crate) struct Setup {
 }
 
 /// A running cluster. Dropping it kills its processes.
-pub(crate) struct Orchestra {
+pub(crate) struct Orchestrator {
     setup: Setup,
     processes: Vec<Process>,
     followers: BTreeMap<String, Follower>,
@@ -52,10 +52,10 @@ pub(crate) struct Orchestra {
     pub(crate) screen: Screen,
 }
 
-impl Orchestra {
+impl Orchestrator {
     /// Creates a cluster without processes. The first `nodes` processes will be the seeds of all.
     pub(crate) fn new(setup: Setup, nodes: usize, services: Vec<Service>, screen: Screen) -> Result<Self, BoxError> {
-        Ok(Orchestra {
+        Ok(Orchestrator {
             setup,
             processes: Vec::new(),
             followers: BTreeMap::new(),
@@ -90,7 +90,7 @@ impl Orchestra {
         let path = self.setup.dir.join(format!("{name}.toml"));
         std::fs::write(&path, toml::to_string(&config)?)?;
         let process = Process::spawn(&name, self.node_args(&path), &self.log_of(&name))?;
-        self.screen.say(format!("{name} is process {}", process.pid()));
+        self.screen.log(format!("{name} is process {}", process.pid()));
         self.followers.insert(name.clone(), Follower::new(&self.setup.dir, &name));
         self.processes.push(process);
         Ok(name)
@@ -115,7 +115,7 @@ impl Orchestra {
         let log = self.log_of(name);
         match self.process(name)?.receive(ANSWER_TIMEOUT).await {
             Ok(Answer::Ready { addr }) => {
-                self.screen.say(format!("{name} listens on {addr}"));
+                self.screen.log(format!("{name} listens on {addr}"));
                 Ok(())
             }
             Ok(other) => Err(format!("{name} sent {other:?} instead of Ready").into()),
@@ -157,7 +157,7 @@ impl Orchestra {
         let process = self.processes.remove(index.ok_or_else(|| format!("there is no {name}"))?);
         let signalled = clock::now();
         let gone = process.kill().await?;
-        self.look()?;
+        self.poll()?;
         self.followers.remove(name);
         self.history.killed(name, gone);
         Ok(signalled)
@@ -169,7 +169,7 @@ impl Orchestra {
         let index = self.processes.iter().position(|process| process.name() == name);
         let process = self.processes.remove(index.ok_or_else(|| format!("there is no {name}"))?);
         process.stop(STOP_TIMEOUT).await?;
-        self.look()
+        self.poll()
     }
 
     /// Stops all nodes at once. The error names those that did not exit cleanly.
@@ -182,12 +182,12 @@ impl Orchestra {
         for result in stopping.join_all().await {
             failed.extend(result.err());
         }
-        self.look()?;
+        self.poll()?;
         if failed.is_empty() { Ok(()) } else { Err(few(failed).into()) }
     }
 
     /// Reads new journal entries and redraws the table.
-    pub(crate) fn look(&mut self) -> Result<(), BoxError> {
+    pub(crate) fn poll(&mut self) -> Result<(), BoxError> {
         for (node, follower) in &mut self.followers {
             let reading_began = clock::now();
             self.history.record(node, follower.read()?, reading_began);
@@ -211,7 +211,7 @@ impl Orchestra {
     ) -> Result<bool, BoxError> {
         let deadline = clock::now() + within.as_nanos() as u64;
         loop {
-            self.look()?;
+            self.poll()?;
             if !self.history.overlaps().is_empty() {
                 return Ok(false);
             }
@@ -221,7 +221,7 @@ impl Orchestra {
             if clock::now() > deadline {
                 return Ok(false);
             }
-            sleep(LOOK_INTERVAL).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -229,7 +229,7 @@ impl Orchestra {
     pub(crate) async fn until_listed(&mut self, within: Duration) -> Result<Result<(), String>, BoxError> {
         let deadline = clock::now() + within.as_nanos() as u64;
         loop {
-            self.look()?;
+            self.poll()?;
             let answers = self.ask_all(&Request::List).await?;
             let names = self.names();
             let differing = names.iter().zip(&answers).find_map(|(name, answer)| match answer {
@@ -239,7 +239,7 @@ impl Orchestra {
             match differing {
                 None => return Ok(Ok(())),
                 Some(text) if clock::now() > deadline => return Ok(Err(text)),
-                Some(_) => sleep(LOOK_INTERVAL).await,
+                Some(_) => sleep(POLL_INTERVAL).await,
             }
         }
     }
@@ -256,7 +256,7 @@ impl Orchestra {
                 Some((name, answer)) if clock::now() > deadline => {
                     return Ok(Err(format!("{name} reports {answer:?}")));
                 }
-                Some(_) => sleep(LOOK_INTERVAL).await,
+                Some(_) => sleep(POLL_INTERVAL).await,
             }
         }
     }
@@ -265,8 +265,8 @@ impl Orchestra {
     pub(crate) async fn watch(&mut self, duration: Duration) -> Result<(), BoxError> {
         let end = clock::now() + duration.as_nanos() as u64;
         while clock::now() < end {
-            self.look()?;
-            sleep(LOOK_INTERVAL).await;
+            self.poll()?;
+            sleep(POLL_INTERVAL).await;
         }
         Ok(())
     }
@@ -281,7 +281,7 @@ fn accepted(name: &str, request: &Request, answer: Answer) -> Result<Answer, Box
 
 /// Describes how a listing differs from the journals, if it does.
 fn difference(history: &History, listed: &[Listed]) -> Option<String> {
-    let real = history.whereabouts();
+    let real = history.locations();
     let running: BTreeSet<_> = listed
         .iter()
         .filter(|child| child.state == "running")

@@ -11,8 +11,8 @@ use haulout::proto::{
 };
 use haulout::{ChildId, ChildSpec, Config, Key, Kind, Limits, Outcome, Security, Which};
 
+use crate::peers::{Contents, Peers};
 use crate::script::{Report, Step, identity, read};
-use crate::voices::{Said, Voices};
 
 /// The maximum number of outputs for one input. More counts as a flood.
 const OUTPUTS_MAX: usize = 100_000;
@@ -23,49 +23,49 @@ const WAKEUPS_PER_SECOND_MAX: usize = 20_000;
 
 /// Sends arbitrary bytes as a datagram, both raw and after a valid header, as an outsider and a member could.
 pub fn datagram(bytes: &[u8]) {
-    let mut lone = Lone::new();
-    lone.take(Step::Noise(bytes.to_vec()));
+    let mut harness = SingleNode::new();
+    harness.take(Step::Noise(bytes.to_vec()));
     let (from, rest) = bytes.split_first().unwrap_or((&1, &[]));
     let (swim, noise) = match rest.split_first() {
         Some((len, rest)) => rest.split_at(rest.len().min((*len).into())),
         None => (rest, rest),
     };
-    lone.take(Step::Datagram { from: *from, swim: swim.to_vec(), messages: Vec::new(), noise: noise.to_vec() });
-    lone.finish();
+    harness.take(Step::Datagram { from: *from, swim: swim.to_vec(), messages: Vec::new(), noise: noise.to_vec() });
+    harness.finish();
 }
 
 /// Sends arbitrary frames on connections in every state: accepted, connecting, in the handshake, open and persistent.
 pub fn stream(bytes: &[u8]) {
-    let mut lone = Lone::new();
+    let mut harness = SingleNode::new();
     // Connect to the seed, so that there is a connection in each direction.
     for step in [Step::Seeds(1), Step::Connected(0), Step::Accepted] {
-        lone.take(step);
+        harness.take(step);
     }
     let is_of_streams = |step: &Step| {
         use Step::{Accepted, Closed, Connected, Frame, NoiseFrame, Refused, Wait};
         matches!(step, Accepted | Connected(_) | Refused(_) | Closed(_) | NoiseFrame { .. } | Frame { .. } | Wait(_))
     };
-    read(bytes).into_iter().filter(is_of_streams).for_each(|step| lone.take(step));
-    lone.finish();
+    read(bytes).into_iter().filter(is_of_streams).for_each(|step| harness.take(step));
+    harness.finish();
 }
 
 /// Runs arbitrary steps on a node, in any order.
 pub fn node(bytes: &[u8]) {
-    let mut lone = Lone::new();
-    read(bytes).into_iter().for_each(|step| lone.take(step));
-    lone.finish();
+    let mut harness = SingleNode::new();
+    read(bytes).into_iter().for_each(|step| harness.take(step));
+    harness.finish();
 }
 
 /// Like [`node`], with encryption. Peers encrypt their packets correctly and answer challenges. Other bytes and replayed packets must
 /// change nothing.
 pub fn keyed(bytes: &[u8]) {
-    let mut lone = Lone::keyed();
-    read(bytes).into_iter().for_each(|step| lone.take(step));
-    lone.finish();
+    let mut harness = SingleNode::keyed();
+    read(bytes).into_iter().for_each(|step| harness.take(step));
+    harness.finish();
 }
 
 /// A node that has settled alone and runs a child.
-pub struct Lone {
+pub struct SingleNode {
     node: Node,
     scope: ScopeId,
     now: Time,
@@ -79,32 +79,32 @@ pub struct Lone {
     started: BTreeSet<RunId>,
     requests: u64,
     has_left: bool,
-    voices: Voices,
+    peers: Peers,
     /// The most recent datagrams.
     repeatable: VecDeque<(u8, Vec<u8>)>,
     /// The peers' pending answers to challenges.
     proofs: Vec<(u8, Vec<u8>)>,
 }
 
-impl Default for Lone {
+impl Default for SingleNode {
     fn default() -> Self {
         Self::new()
     }
 }
 
-impl Lone {
+impl SingleNode {
     /// Creates a plaintext node with limits low enough to be reached.
     pub fn new() -> Self {
-        Lone::with_keys(Vec::new())
+        SingleNode::with_keys(Vec::new())
     }
 
     /// Like [`new`](Self::new), with a key.
     pub fn keyed() -> Self {
-        Lone::with_keys(vec![Key::new([7; 32])])
+        SingleNode::with_keys(vec![Key::new([7; 32])])
     }
 
     fn with_keys(keys: Vec<Key>) -> Self {
-        let voices = Voices::new(&keys);
+        let peers = Peers::new(&keys);
         let Identity { addr, instance, .. } = identity(0);
         let limits = Limits {
             members_max: 12,
@@ -115,7 +115,7 @@ impl Lone {
             starting_max: 3,
             ..Limits::default()
         };
-        let security = match voices.are_keyed() {
+        let security = match peers.are_keyed() {
             true => Security::Keyring { keys, file: None, env: None },
             false => Security::Plaintext { allow_beyond_loopback: true },
         };
@@ -131,7 +131,7 @@ impl Lone {
             fanout: Default::default(),
         };
         let node = Node::new(&config, birth, Time::ZERO).expect("a node");
-        let mut lone = Lone {
+        let mut harness = SingleNode {
             node,
             scope: ScopeId::of("scope"),
             now: Time::ZERO,
@@ -142,20 +142,20 @@ impl Lone {
             started: BTreeSet::new(),
             requests: 0,
             has_left: false,
-            voices,
+            peers,
             repeatable: VecDeque::new(),
             proofs: Vec::new(),
         };
         let kinds = vec![Kind::new("kind").expect("a kind")];
         let (name, version, children) = ("scope".into(), String::new(), vec![spec(0, 0)]);
         let setup = ScopeSetup { name, kinds, weight: 100, labels: Vec::new(), version, children, members_min: 1 };
-        lone.call(Command::JoinScope(setup));
+        harness.call(Command::JoinScope(setup));
         // The seeds resolve to no address, so the node does not wait for any.
-        lone.take(Step::Seeds(0));
-        lone.take(Step::Wait(3_000));
-        lone.take(Step::Child { run: 0, report: Report::Started });
-        assert_eq!(lone.started.len(), 1, "its own child runs");
-        lone
+        harness.take(Step::Seeds(0));
+        harness.take(Step::Wait(3_000));
+        harness.take(Step::Child { run: 0, report: Report::Started });
+        assert_eq!(harness.started.len(), 1, "its own child runs");
+        harness
     }
 
     /// Returns the runs that have not reported their start yet.
@@ -176,22 +176,22 @@ impl Lone {
         }
         let now = self.now;
         match step {
-            Step::Noise(bytes) => self.hear_nothing_new(1, &bytes),
+            Step::Noise(bytes) => self.receive_stale(1, &bytes),
             Step::Datagram { from, swim, messages, noise } => {
-                let said = Said { swim: &swim, messages: &messages, noise: &noise };
-                let datagram = self.voices.datagram(from, said);
-                self.hear(from, datagram);
+                let contents = Contents { swim: &swim, messages: &messages, noise: &noise };
+                let datagram = self.peers.datagram(from, contents);
+                self.receive(from, datagram);
             }
-            Step::HollowDatagram { from, bytes } => {
-                let datagram = self.voices.noise(from, &bytes);
-                self.hear(from, datagram);
+            Step::MalformedDatagram { from, bytes } => {
+                let datagram = self.peers.noise(from, &bytes);
+                self.receive(from, datagram);
             }
             Step::Repeat(ago) => {
                 let place = self.repeatable.len().saturating_sub(1 + usize::from(ago));
                 if let Some((from, datagram)) = self.repeatable.get(place).cloned() {
                     // The first replay may have an effect, if the original arrived before its sender had answered a challenge.
-                    self.hear(from, datagram.clone());
-                    self.hear_nothing_new(from, &datagram);
+                    self.receive(from, datagram.clone());
+                    self.receive_stale(from, &datagram);
                 }
             }
             Step::Accepted => {
@@ -206,8 +206,8 @@ impl Lone {
             Step::NoiseFrame { stream, bytes } => self.on_stream(stream, false, StreamEvent::Frame(&bytes)),
             Step::Frame { stream, from, messages, noise } => {
                 if let Some(conn) = self.stream(stream) {
-                    let said = Said { swim: &[], messages: &messages, noise: &noise };
-                    let frame = self.voices.frame(conn, from, said);
+                    let contents = Contents { swim: &[], messages: &messages, noise: &noise };
+                    let frame = self.peers.frame(conn, from, contents);
                     self.on_stream(stream, false, StreamEvent::Frame(&frame));
                 }
             }
@@ -226,7 +226,7 @@ impl Lone {
         }
         self.drain();
         for (from, proof) in std::mem::take(&mut self.proofs) {
-            self.hear(from, proof);
+            self.receive(from, proof);
             self.drain();
         }
         self.check();
@@ -253,7 +253,7 @@ impl Lone {
     }
 
     /// Delivers a datagram, and checks that a non-member can't change replicated state.
-    fn hear(&mut self, from: u8, packet: Vec<u8>) {
+    fn receive(&mut self, from: u8, packet: Vec<u8>) {
         let before = (self.node.active(), self.node.root(self.scope));
         self.node.handle_datagram(self.now, identity(from).addr, &packet);
         self.repeatable.push_back((from, packet));
@@ -267,10 +267,10 @@ impl Lone {
     }
 
     /// Delivers a forged or replayed datagram, and checks that it has no effect on a keyed node.
-    fn hear_nothing_new(&mut self, from: u8, packet: &[u8]) {
+    fn receive_stale(&mut self, from: u8, packet: &[u8]) {
         let before = (self.node.active(), self.node.root(self.scope));
         self.node.handle_datagram(self.now, identity(from).addr, packet);
-        if self.voices.are_keyed() {
+        if self.peers.are_keyed() {
             let after = (self.node.active(), self.node.root(self.scope));
             assert_eq!(before, after, "a forged or replayed datagram was accepted");
         }
@@ -336,8 +336,8 @@ impl Lone {
             while let Some(transmit) = self.node.poll_transmit(self.now) {
                 assert!(transmit.bytes.len() <= DATAGRAM_BYTES_MAX, "a datagram of {} bytes", transmit.bytes.len());
                 let speaker = self.repeatable.back().map_or(1, |(from, _)| *from);
-                if self.voices.are_keyed() && identity(speaker).addr == transmit.to {
-                    let proof = self.voices.proof(speaker, transmit.bytes);
+                if self.peers.are_keyed() && identity(speaker).addr == transmit.to {
+                    let proof = self.peers.proof(speaker, transmit.bytes);
                     self.proofs.extend(proof.map(|proof| (speaker, proof)));
                 }
             }
@@ -371,7 +371,7 @@ impl Lone {
                 assert!(is_known, "a run that has ended is stopped");
             }
             Output::Left => self.has_left = true,
-            Output::Frame { conn, bytes } => self.voices.heard(conn, &bytes),
+            Output::Frame { conn, bytes } => self.peers.handle_frame(conn, &bytes),
             Output::ReadArguments { run, .. } => self.node.handle_child(self.now, run, ChildEvent::Readable),
             Output::ResolveSeeds
             | Output::Reply { .. }

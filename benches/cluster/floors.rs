@@ -16,10 +16,10 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::Semaphore;
 
 use crate::clock;
-use crate::cluster::AT_LAST;
-use crate::figures::quantile;
+use crate::cluster::LONG_TIMEOUT;
 use crate::node::resident_bytes;
 use crate::process::{self, Process};
+use crate::stats::quantile;
 
 /// The number of round trips to measure.
 const ROUND_TRIPS: usize = 2_000;
@@ -29,7 +29,7 @@ const BATCH: usize = 512;
 
 /// The minimum costs for a given number of children.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub(crate) struct Limits {
+pub(crate) struct Floors {
     stream_nanos: u64,
     spawn_nanos: u64,
     end_nanos: u64,
@@ -39,21 +39,21 @@ pub(crate) struct Limits {
 
 /// The command line of the process that measures the floors.
 #[derive(Clone, Debug, clap::Args)]
-pub(crate) struct LimitOptions {
+pub(crate) struct FloorOptions {
     #[arg(long)]
     children: usize,
 }
 
-impl Limits {
+impl Floors {
     /// Measures the floors in a fresh process.
-    pub(crate) async fn of(children: usize) -> Result<Limits, BoxError> {
-        let log = std::env::temp_dir().join(format!("haulout-bench-{}-limits.log", std::process::id()));
-        let args = ["limits".to_owned(), "--children".to_owned(), children.to_string()];
-        let mut process = Process::spawn("limits", args, &log)?;
-        let limits = process.receive(AT_LAST).await?;
-        process.stop(AT_LAST).await?;
+    pub(crate) async fn of(children: usize) -> Result<Floors, BoxError> {
+        let log = std::env::temp_dir().join(format!("haulout-bench-{}-floors.log", std::process::id()));
+        let args = ["floors".to_owned(), "--children".to_owned(), children.to_string()];
+        let mut process = Process::spawn("floors", args, &log)?;
+        let floors = process.receive(LONG_TIMEOUT).await?;
+        process.stop(LONG_TIMEOUT).await?;
         std::fs::remove_file(log)?;
-        Ok(limits)
+        Ok(floors)
     }
 
     pub(crate) fn stream(&self) -> Duration {
@@ -70,11 +70,11 @@ impl Limits {
 }
 
 /// Runs the process that measures the floors.
-pub(crate) async fn run(options: LimitOptions) -> Result<(), BoxError> {
+pub(crate) async fn run(options: FloorOptions) -> Result<(), BoxError> {
     let children = options.children;
     let (spawn_nanos, end_nanos, task_bytes) = tasks(children).await?;
     let (stream_nanos, record_bytes) = tokio::task::spawn_blocking(move || stream(children)).await??;
-    process::answer(&Limits { stream_nanos, spawn_nanos, end_nanos, record_bytes, task_bytes }).await
+    process::answer(&Floors { stream_nanos, spawn_nanos, end_nanos, record_bytes, task_bytes }).await
 }
 
 /// Spawns `count` waiting tasks. Returns the time until all have started, the time until all have ended, and the memory per task.
@@ -115,7 +115,7 @@ fn stream(count: usize) -> Result<(u64, usize), BoxError> {
     let spec = Arc::new(ChildSpec::raw("x", "idle", vec![0])?.spec().clone());
     let began = clock::now();
     std::thread::scope(|threads| {
-        let filing = threads.spawn(|| file(receiver, count));
+        let storing = threads.spawn(|| store(receiver, count));
         let mut bytes = 0;
         for batch in 0..count.div_ceil(BATCH) {
             let mut frame = Vec::new();
@@ -127,16 +127,16 @@ fn stream(count: usize) -> Result<(u64, usize), BoxError> {
             sender.write_all(&u32::try_from(frame.len())?.to_be_bytes())?;
             sender.write_all(&frame)?;
         }
-        let filed = filing.join().map_err(|_| "the receiver panicked")??;
-        Ok((filed - began, bytes / count))
+        let stored = storing.join().map_err(|_| "the receiver panicked")??;
+        Ok((stored - began, bytes / count))
     })
 }
 
 /// Receives and stores the records. Returns the time at which the last one was stored.
-fn file(mut stream: TcpStream, count: usize) -> Result<u64, std::io::Error> {
-    let mut filed = BTreeMap::new();
+fn store(mut stream: TcpStream, count: usize) -> Result<u64, std::io::Error> {
+    let mut stored = BTreeMap::new();
     let (mut length, mut frame) = ([0; 4], Vec::new());
-    while filed.len() < count {
+    while stored.len() < count {
         stream.read_exact(&mut length)?;
         frame.resize(u32::from_be_bytes(length) as usize, 0);
         stream.read_exact(&mut frame)?;
@@ -144,7 +144,7 @@ fn file(mut stream: TcpStream, count: usize) -> Result<u64, std::io::Error> {
         while !rest.is_empty() {
             let (message, after) = postcard::take_from_bytes(rest).map_err(std::io::Error::other)?;
             if let Message::Scoped(ScopeMessage::Put(key, record)) = message {
-                filed.insert(key, record);
+                stored.insert(key, record);
             }
             rest = after;
         }

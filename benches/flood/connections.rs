@@ -12,7 +12,7 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 /// The delay before reconnecting after a connection was closed.
-const REST: Duration = Duration::from_millis(200);
+const PAUSE: Duration = Duration::from_millis(200);
 
 /// The interval between the bytes of a trickled frame.
 const TRICKLE: Duration = Duration::from_millis(500);
@@ -25,19 +25,19 @@ struct Counts {
 }
 
 /// Connections that are reopened whenever they close. Dropping it closes them.
-pub(crate) struct Streams {
+pub(crate) struct Connections {
     counts: Arc<Counts>,
     _tasks: JoinSet<()>,
 }
 
-impl Streams {
-    pub(crate) fn start(to: SocketAddrV4, count: usize) -> Streams {
+impl Connections {
+    pub(crate) fn start(to: SocketAddrV4, count: usize) -> Connections {
         let counts = Arc::new(Counts::default());
         let mut tasks = JoinSet::new();
         for number in 0..count {
             tasks.spawn(keep_open(to, number, counts.clone()));
         }
-        Streams { counts, _tasks: tasks }
+        Connections { counts, _tasks: tasks }
     }
 
     /// Returns how many connections have been opened and how many have been closed.
@@ -54,7 +54,7 @@ async fn keep_open(to: SocketAddrV4, number: usize, counts: Arc<Counts>) {
             let _ = hold(stream, number).await;
             counts.ended.fetch_add(1, Ordering::Relaxed);
         }
-        sleep(REST).await;
+        sleep(PAUSE).await;
     }
 }
 

@@ -11,7 +11,7 @@ use tokio::time::sleep;
 
 use crate::clock;
 use crate::cluster::Cluster;
-use crate::figures::{quantile, show};
+use crate::stats::{quantile, show};
 use crate::table::Row;
 
 /// How a node is lost.
@@ -59,8 +59,8 @@ pub(crate) async fn silences(times: usize, rows: &mut Vec<Row>) -> Result<(), Bo
 fn rows_of(what: &str, children: usize, losses: &[Lost]) -> [Row; 2] {
     let running: Vec<_> = losses.iter().map(|lost| lost.running).collect();
     let moved = losses.iter().map(|lost| lost.children).sum::<usize>() / losses.len().max(1);
-    let figure = format!("{what}, {moved} of {children} children run elsewhere, median of {}", losses.len());
-    [Row::time(figure, quantile(&running, 500)), Row::time("  longest", quantile(&running, 1_000))]
+    let label = format!("{what}, {moved} of {children} children run elsewhere, median of {}", losses.len());
+    [Row::time(label, quantile(&running, 500)), Row::time("  longest", quantile(&running, 1_000))]
 }
 
 async fn lose_often(loss: Loss, nodes: usize, children: usize, times: usize) -> Result<Vec<Lost>, BoxError> {
@@ -68,7 +68,7 @@ async fn lose_often(loss: Loss, nodes: usize, children: usize, times: usize) -> 
     let mut losses = Vec::new();
     for _ in 0..times {
         let mut cluster = Cluster::of(nodes).await?;
-        cluster.have(children).await?;
+        cluster.populate(children).await?;
         let lost = lose(&mut cluster, loss).await?;
         cluster.stop().await?;
         eprintln!("  {} of {children} run elsewhere after {}", lost.children, show(lost.running));

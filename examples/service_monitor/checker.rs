@@ -107,7 +107,7 @@ impl History {
     }
 
     /// Returns the monitor and node of every open run.
-    pub(crate) fn whereabouts(&self) -> BTreeSet<(&str, &str)> {
+    pub(crate) fn locations(&self) -> BTreeSet<(&str, &str)> {
         self.running().map(|run| (run.id.as_str(), run.node.as_str())).collect()
     }
 
@@ -157,7 +157,7 @@ impl History {
     }
 
     /// Describes each run whose epoch is not higher than that of the monitor's previous run.
-    pub(crate) fn epochs_not_rising(&self) -> Vec<String> {
+    pub(crate) fn epoch_violations(&self) -> Vec<String> {
         let mut wrong = Vec::new();
         for (id, runs) in self.by_monitor() {
             for pair in runs.windows(2).filter(|pair| pair[1].epoch <= pair[0].epoch) {
@@ -168,13 +168,13 @@ impl History {
     }
 
     /// Returns, for each of these runs that took over from another node, the time since the previous run stopped.
-    pub(crate) fn gaps<'a>(&self, taken_over: impl IntoIterator<Item = &'a Run>) -> Vec<Duration> {
-        let gap = |run: &Run| {
+    pub(crate) fn downtimes<'a>(&self, taken_over: impl IntoIterator<Item = &'a Run>) -> Vec<Duration> {
+        let downtime = |run: &Run| {
             let runs = self.runs_of(&run.id);
             let before = runs.into_iter().rfind(|other| other.started < run.started)?;
             (before.node != run.node).then_some(run.started.saturating_sub(before.stopped?))
         };
-        taken_over.into_iter().filter_map(gap).map(Duration::from_nanos).collect()
+        taken_over.into_iter().filter_map(downtime).map(Duration::from_nanos).collect()
     }
 
     fn by_monitor(&self) -> BTreeMap<&str, Vec<&Run>> {
@@ -248,15 +248,15 @@ mod tests {
     }
 
     #[test]
-    fn a_planned_move_is_no_overlap_and_its_gap_is_counted() {
+    fn a_planned_move_is_not_an_overlap_and_its_downtime_is_counted() {
         let history = history([
             ("one", 900, "100 start a one 1 1.1\n300 stop a one 1 1.1"),
             ("two", 900, "340 start a two 2 1.2"),
         ]);
         assert_eq!(overlaps(&history), []);
-        assert_eq!(history.gaps(history.started_since(200)), [Duration::from_nanos(40)]);
-        assert_eq!(history.whereabouts(), BTreeSet::from([("a", "two")]));
-        assert_eq!(history.epochs_not_rising(), Vec::<String>::new());
+        assert_eq!(history.downtimes(history.started_since(200)), [Duration::from_nanos(40)]);
+        assert_eq!(history.locations(), BTreeSet::from([("a", "two")]));
+        assert_eq!(history.epoch_violations(), Vec::<String>::new());
     }
 
     #[test]
@@ -269,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn two_runs_that_go_on_are_an_overlap_as_far_as_both_are_known() {
+    fn two_open_runs_overlap_until_the_earlier_journal_read() {
         let history = history([("one", 700, "100 start a one 1 1.1"), ("two", 900, "290 start a two 2 1.2")]);
         assert_eq!(overlaps(&history), [("a".into(), 410)]);
     }
@@ -282,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stop_that_has_not_been_read_yet_is_no_overlap() {
+    fn an_unread_stop_is_not_an_overlap() {
         let history = history([("one", 299, "100 start a one 1 1.1"), ("two", 900, "340 start a two 2 1.2")]);
         assert_eq!(overlaps(&history), []);
     }
@@ -305,23 +305,23 @@ mod tests {
     }
 
     #[test]
-    fn monitors_are_judged_one_by_one() {
+    fn different_monitors_do_not_overlap() {
         let history = history([("one", 900, "100 start a one 1 1.1"), ("two", 900, "110 start b two 2 1.1")]);
         assert_eq!(overlaps(&history), []);
         assert_eq!(history.running_on("one"), BTreeSet::from(["a"]));
     }
 
     #[test]
-    fn an_epoch_that_does_not_rise_is_named() {
+    fn an_epoch_that_does_not_increase_is_reported() {
         let history = history([
             ("one", 900, "100 start a one 1 1.2\n300 stop a one 1 1.2"),
             ("two", 900, "340 start a two 2 1.2"),
         ]);
-        assert_eq!(history.epochs_not_rising(), ["a: 1.2 after 1.2"]);
+        assert_eq!(history.epoch_violations(), ["a: 1.2 after 1.2"]);
     }
 
     #[test]
-    fn the_last_check_is_the_latest_whoever_is_read_last() {
+    fn the_last_check_does_not_depend_on_the_read_order() {
         let history = history([
             ("one", 900, "100 check a one 1 1.1 up in 1 ms"),
             ("two", 900, "90 check a two 2 1.0 down: refused"),

@@ -15,7 +15,7 @@ const LEN_BYTES: usize = 2;
 
 /// The contents of a packet.
 #[derive(Clone, Copy)]
-pub(crate) struct Said<'a> {
+pub(crate) struct Contents<'a> {
     pub(crate) swim: &'a [u8],
     pub(crate) messages: &'a [Message],
     /// Arbitrary trailing bytes.
@@ -30,16 +30,16 @@ struct Session {
 }
 
 /// The peers of a node. They share its key, if it has one.
-pub(crate) struct Voices {
+pub(crate) struct Peers {
     keys: Vec<Key>,
     /// Keyed by peer number.
     codecs: BTreeMap<u8, Codec>,
     sessions: BTreeMap<ConnId, Session>,
 }
 
-impl Voices {
+impl Peers {
     pub(crate) fn new(keys: &[Key]) -> Self {
-        Voices { keys: keys.to_vec(), codecs: BTreeMap::new(), sessions: BTreeMap::new() }
+        Peers { keys: keys.to_vec(), codecs: BTreeMap::new(), sessions: BTreeMap::new() }
     }
 
     pub(crate) fn are_keyed(&self) -> bool {
@@ -59,22 +59,22 @@ impl Voices {
         packet
     }
 
-    fn packet(&mut self, from: u8, said: Said<'_>, place: Binding) -> Vec<u8> {
+    fn packet(&mut self, from: u8, contents: Contents<'_>, place: Binding) -> Vec<u8> {
         let mut packet = Vec::new();
-        self.codec(from).begin(&mut packet, said.swim);
-        if !(said.messages.is_empty() && said.noise.is_empty()) {
+        self.codec(from).begin(&mut packet, contents.swim);
+        if !(contents.messages.is_empty() && contents.noise.is_empty()) {
             packet = postcard::to_extend(&identity(from), packet).expect("an identity");
         }
-        for message in said.messages {
+        for message in contents.messages {
             packet = postcard::to_extend(message, packet).expect("a message");
         }
-        packet.extend_from_slice(said.noise);
+        packet.extend_from_slice(contents.noise);
         self.seal(from, packet, place)
     }
 
     /// Returns a datagram that appears to come from this peer.
-    pub(crate) fn datagram(&mut self, from: u8, said: Said<'_>) -> Vec<u8> {
-        self.packet(from, said, Binding::Datagram)
+    pub(crate) fn datagram(&mut self, from: u8, contents: Contents<'_>) -> Vec<u8> {
+        self.packet(from, contents, Binding::Datagram)
     }
 
     /// Returns a datagram in which only the header and trailer are valid.
@@ -87,7 +87,7 @@ impl Voices {
     }
 
     /// Returns a peer's next frame on a connection.
-    pub(crate) fn frame(&mut self, conn: ConnId, from: u8, said: Said<'_>) -> Vec<u8> {
+    pub(crate) fn frame(&mut self, conn: ConnId, from: u8, contents: Contents<'_>) -> Vec<u8> {
         let session = self.sessions.entry(conn).or_default();
         let place = match (session.has_begun, conn.is_accepted()) {
             (false, true) => Binding::Hello,
@@ -99,12 +99,12 @@ impl Voices {
             session.turn.number += 1;
         }
         session.has_begun = true;
-        said.messages.iter().for_each(|message| session.note(message));
-        self.packet(from, said, place)
+        contents.messages.iter().for_each(|message| session.note(message));
+        self.packet(from, contents, place)
     }
 
     /// Processes a frame from the node. The first one contains its nonce.
-    pub(crate) fn heard(&mut self, conn: ConnId, frame: &[u8]) {
+    pub(crate) fn handle_frame(&mut self, conn: ConnId, frame: &[u8]) {
         let session = self.sessions.entry(conn).or_default();
         let place = if conn.is_accepted() { Binding::Welcome(session.turn.dialler) } else { Binding::Hello };
         let mut opened = Vec::new();
@@ -122,7 +122,7 @@ impl Voices {
         let packet = self.codec(from).open(datagram, Binding::Datagram, &mut opened).ok()?;
         let Ok((Message::Challenge(number), _)) = postcard::take_from_bytes(packet.messages) else { return None };
         let messages = &[Message::Proof(number)];
-        Some(self.datagram(from, Said { swim: &[], messages, noise: &[] }))
+        Some(self.datagram(from, Contents { swim: &[], messages, noise: &[] }))
     }
 }
 
