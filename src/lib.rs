@@ -44,7 +44,7 @@
 //! | *node* | One `Node` in one process, with one port for both UDP and TCP. A *member* is a node as the other nodes know it. |
 //! | *scope* | A name under which supervisors cooperate. A node can join many scopes. |
 //! | *child* | A task with a user-chosen id that is unique in its scope. |
-//! | *kind* | The name of the code that runs a child. A spec carries a kind and serialized arguments, and only nodes that registered the kind run the child. |
+//! | *kind* | The name of a child's code. A spec holds a kind and serialized arguments. Only nodes that registered the kind can run it. |
 //! | *owner* | The node to which placement assigns a child. |
 //! | *run* | One execution of a child. Each restart, move or update begins a new run. |
 //! | *epoch* | The number of a run. It is higher than that of every known earlier run of the child. |
@@ -76,7 +76,7 @@
 //! | `Restarted` | It ended on this node, with the given outcome. | Whatever its code leaves behind in that case. |
 //! | `Moved` | It was on another node, which released the child. | Finished work, if the child cleans up on the stop signal. |
 //! | `Updated` | It had a different spec, and has ended. | The same as for `Moved`. |
-//! | `TakenOver` | Its node crashed or stopped responding. | Unfinished work. If the node is only unresponsive, the run may still be active there. |
+//! | `TakenOver` | Its node crashed or stopped responding. | Unfinished work. On an unresponsive node, the run may still be active. |
 //! | `Unknown` | There was one, but nothing more is known. | Unfinished work. |
 //!
 //! `ChildContext::stop_reason` reports why the child must stop, and `ChildContext::time_left` how long it has until it is aborted:
@@ -99,8 +99,8 @@
 //!
 //! | event | what happens |
 //! |---|---|
-//! | `Node::leave` is called | The node moves its children to other nodes, then leaves the cluster. A child with [`Shutdown::Infinity`] delays this until it ends. |
-//! | The last handle (`Node`, `Supervisor`) is dropped | The node leaves in the same way, in the background. Handles held by a child or by the closure of a kind also count. |
+//! | `Node::leave` | The node moves its children away, then leaves. A child with [`Shutdown::Infinity`] delays this until it ends. |
+//! | The last `Node` or `Supervisor` is dropped | The same, in the background. Handles held by a child or a kind's closure also count. |
 //! | The children's tokio runtime is shut down | The children are dropped with it, and the node leaves immediately. |
 //! | The process dies | The other nodes detect it, usually within 0.1 s in one data centre, and take over its children. |
 //!
@@ -111,7 +111,7 @@
 //! | what blocks | effect while it blocks |
 //! |---|---|
 //! | A borrow of the `watch` from `Supervisor::members` or `Node::standing`, even across an await | That value is not updated. |
-//! | The log, for example on a full pipe | Lines are queued, then [some are dropped](operations#a-log-that-is-blocked). Events arrive up to a second late. |
+//! | The log, as on a full pipe | Lines queue up, then [some are dropped](operations#a-log-that-is-blocked). Events are up to 1 s late. |
 //! | The recorder of the `metrics` feature | No metrics are published. The latest values are published afterwards. |
 //! | The thread of a child | Other tasks on that thread wait; see [Children](#children). |
 //! | `Drop` of a value captured by the closure of a kind (`kind_fn`, `kind_with`) | None. |
@@ -133,6 +133,7 @@
 //! - `docs/failure-detection.md`: how quickly a failed node is detected; firewalls, NAT and proxies.
 //! - `docs/upgrading.md`: running a cluster with nodes of different haulout versions.
 //! - `docs/performance.md`: benchmark results.
+//! - `docs/glossary.md`: the terms that these pages use.
 //! - `SECURITY.md`: the trust model, and what attackers can and cannot do.
 //!
 //! These pages are in the repository and in the packaged crate.

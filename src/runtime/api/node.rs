@@ -361,7 +361,7 @@ impl Node {
         read: impl FnOnce(&proto::Node) -> T + Send + 'static,
     ) -> Result<T, Unavailable> {
         let (reply, answer) = oneshot::channel();
-        // Fails only if the caller has gone.
+        // Sending the reply fails only if the caller has stopped waiting.
         self.send(LoopRequest::Read(Box::new(move |node| drop(reply.send(read(node))))));
         answer.await.map_err(|_| Unavailable::NodeGone)
     }
