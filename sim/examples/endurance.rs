@@ -1,12 +1,12 @@
-//! What long lives leave behind: a million children that were started and terminated, and a year of daily deploys.
+//! Measures what a long-lived cluster accumulates: after a million started and terminated children, or a year of daily deployments.
 //!
 //! ```text
 //! cargo run --release -p haulout-sim --example endurance -- cycles [COUNT] [NODES]
 //! cargo run --release -p haulout-sim --example endurance -- year [NODES] [MINUTES_PER_DAY]
 //! ```
 //!
-//! The size of a node's state is measured: the bytes that the allocator gets back when its process ends. That of an
-//! exchange is measured on the streams, between nodes that are otherwise at rest.
+//! The size of a node's state is the number of bytes that the allocator gets back when its process ends. The size of an exchange is
+//! measured on the connections between otherwise idle nodes.
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -19,15 +19,15 @@ use peak_alloc::PeakAlloc;
 #[global_allocator]
 static ALLOCATOR: PeakAlloc = PeakAlloc;
 
-/// Children that run all the while: what memory is compared with.
+/// Children that run the whole time. They are the baseline for memory.
 const STANDING: usize = 1_000;
-/// Cycles that go on at once.
+/// The number of concurrent cycles.
 const AT_ONCE: usize = 500;
-/// How often the table gets a row.
+/// The number of rows in the table.
 const ROWS: usize = 20;
-/// Memory has returned to its base line if it is not further from it than this.
+/// Memory has returned to its baseline if it is within this fraction of it.
 const TOLERANCE: f64 = 0.05;
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 fn main() -> ExitCode {
     let args: Vec<String> = std::env::args().skip(1).collect();
@@ -37,13 +37,13 @@ fn main() -> ExitCode {
         Some("year") => year(number(1, 5), number(2, 10)),
         Some("--quick") | None => cycles(20_000, 3),
         Some(other) => {
-            eprintln!("{other}: cycles or year");
+            eprintln!("{other}: expected cycles or year");
             ExitCode::from(64)
         }
     }
 }
 
-/// Starts and terminates so many children of distinct ids, and restarts a node at every row.
+/// Starts and terminates `count` children with distinct ids, and restarts a node at every row.
 fn cycles(count: usize, nodes: usize) -> ExitCode {
     let mut cluster = cluster(nodes);
     println!("{HEAD}");
@@ -54,7 +54,7 @@ fn cycles(count: usize, nodes: usize) -> ExitCode {
         let measured = measure(&mut cluster, node);
         println!("| {from} {measured}");
         last = measured.state_bytes as f64;
-        // The first life of a node has not yet seen what every later one does: growing tables, a full exchange.
+        // Unlike later instances, the first one of a node has not yet grown its tables or done a full exchange.
         base = base.or((row >= nodes).then_some(last));
         let to = if row < ROWS { count * (row + 1) / ROWS } else { from };
         for first in (from..to).step_by(AT_ONCE) {
@@ -63,7 +63,7 @@ fn cycles(count: usize, nodes: usize) -> ExitCode {
     }
     let base = base.unwrap_or(last);
     let off = (last - base) / base;
-    println!("state of a node: {base:.0} B after {nodes} rows, {last:.0} B in the end: {:+.1} %", off * 100.0);
+    println!("state of a node: {base:.0} B after {nodes} rows, {last:.0} B at the end: {:+.1} %", off * 100.0);
     if off.abs() <= TOLERANCE { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
@@ -78,7 +78,7 @@ fn cycle(cluster: &mut Cluster, ids: std::ops::Range<usize>, nodes: usize) {
     cluster.run_for(Duration::from_millis(50));
 }
 
-/// Every node restarts every day, one after the other. A day has less than 24 hours here: nothing happens in the rest of it.
+/// Restarts every node once a day, one after another. Days are shortened, because nothing happens in the rest of them.
 fn year(nodes: usize, minutes: usize) -> ExitCode {
     let mut cluster = cluster(nodes);
     println!("{HEAD}");
@@ -101,20 +101,20 @@ fn year(nodes: usize, minutes: usize) -> ExitCode {
 
 fn deploy(cluster: &mut Cluster, node: NodeIdx) {
     let _ = cluster.leave(node);
-    cluster.expect(PATIENCE, "to leave", |cluster| cluster.state(node) == NodeState::Down);
+    cluster.expect(TIMEOUT, "to leave", |cluster| cluster.state(node) == NodeState::Down);
     cluster.run_for(Duration::from_secs(1));
     cluster.restart(node);
-    cluster.converge(PATIENCE);
+    cluster.converge(TIMEOUT);
 }
 
-/// A converged cluster with its standing children. Now and then nodes that agree compare states all the same.
+/// Returns a converged cluster with its permanent children. Its nodes occasionally compare states even if they agree.
 fn cluster(nodes: usize) -> Cluster {
     let fault_sites = FaultSites::seeded(1).with(Site::NeedlessPull, 0.02);
     let mut cluster = Cluster::new(Options { fault_sites, ..Options::seeded(1) });
     for node in 0..nodes {
         cluster.add_node(&format!("node-{node}"));
     }
-    cluster.converge(PATIENCE);
+    cluster.converge(TIMEOUT);
     for child in 0..STANDING {
         let _ = cluster.start(NodeIdx(child % nodes), spec(&format!("standing-{child}")));
     }
@@ -153,10 +153,10 @@ impl std::fmt::Display for Measured {
     }
 }
 
-/// Measures a cluster at rest. The node whose state is weighed restarts.
+/// Measures an idle cluster. This restarts the node whose state is measured.
 fn measure(cluster: &mut Cluster, node: NodeIdx) -> Measured {
-    let children = cluster.converge(PATIENCE);
-    assert_eq!(children.len(), STANDING, "what was terminated is gone, and what was not is there");
+    let children = cluster.converge(TIMEOUT);
+    assert_eq!(children.len(), STANDING, "exactly the children that were not terminated exist");
     cluster.run_for(Duration::from_secs(15));
     let equal_bytes = bytes_per_pull(cluster, |cluster| cluster.run_for(Duration::from_secs(120)));
     let one_more_bytes = differ(cluster);
@@ -167,7 +167,7 @@ fn measure(cluster: &mut Cluster, node: NodeIdx) -> Measured {
     let state_bytes = before.saturating_sub(ALLOCATOR.current_usage());
     cluster.run_for(Duration::from_secs(5));
     cluster.restart(node);
-    cluster.converge(PATIENCE);
+    cluster.converge(TIMEOUT);
     Measured {
         records: size("records"),
         writers: size("writers seen"),
@@ -178,20 +178,20 @@ fn measure(cluster: &mut Cluster, node: NodeIdx) -> Measured {
     }
 }
 
-/// One node writes a record that no datagram tells of, so that the others have to find it.
+/// Writes a record on one node while datagrams are cut, so that the others have to find it by exchange.
 fn differ(cluster: &mut Cluster) -> f64 {
     let nodes: Vec<NodeIdx> = cluster.nodes().collect();
     let pairs = || nodes.iter().flat_map(|&from| nodes.iter().map(move |&to| (from, to))).filter(|(a, b)| a != b);
     pairs().for_each(|(from, to)| cluster.cut_class(from, to, PacketClass::Datagrams));
     let unwanted = ChildSpec::raw("unwanted", "of no node", Vec::new()).expect("a short id");
     let _ = cluster.start(NodeIdx(0), unwanted);
-    // Longer than rumours are repeated, and shorter than it takes to suspect anybody to death.
+    // Longer than gossip is retransmitted, and shorter than it takes to declare a member down.
     cluster.run_for(Duration::from_millis(1_500));
     pairs().for_each(|(from, to)| cluster.mend_class(from, to, PacketClass::Datagrams));
     let scope = cluster.scope();
     let bytes = bytes_per_pull(cluster, |cluster| {
         let root = |cluster: &Cluster, node: NodeIdx| cluster.node(node).and_then(|node| node.root(scope));
-        cluster.expect(PATIENCE, "equal states", |cluster| {
+        cluster.expect(TIMEOUT, "equal states", |cluster| {
             nodes.iter().all(|&node| root(cluster, node) == root(cluster, nodes[0]))
         });
     });

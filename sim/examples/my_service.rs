@@ -1,11 +1,11 @@
-//! How a service asks the simulator about itself: its own configuration, the times that its children take, a machine
-//! that dies and a network that splits, over many seeds.
+//! Simulates a service with its own configuration and the start and stop times of its children. A machine dies and the network
+//! splits, over many seeds.
 //!
 //! ```sh
 //! cargo run --release -p haulout-sim --example my_service
 //! ```
 //!
-//! The same as a test is in `tests/usage/embedding.rs`.
+//! `tests/usage/embedding.rs` does the same as a test.
 
 use std::time::Duration;
 
@@ -23,7 +23,7 @@ fn main() {
         let (mut nowhere, mut twice) = (Vec::new(), Vec::new());
         for seed in 1..=SEEDS {
             let ran = bad_day(seed, &config).run();
-            // Whatever happened, no promise was broken.
+            // All invariants must hold, whatever happened.
             ran.assert_passed();
             nowhere.extend(ran.tally.orphans);
             twice.extend(ran.tally.duplicates);

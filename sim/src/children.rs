@@ -1,4 +1,4 @@
-//! How children behave: how long they take to start and to stop, whether they fail, when they end.
+//! Simulated children: how long they take to start and stop, whether they fail, and when they end.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,19 +10,18 @@ use haulout::{Outcome, Shutdown, Spec};
 use crate::NodeIdx;
 use crate::base::random::{Random, Range};
 
-/// How a run of a child goes.
+/// The behaviour of one run of a child.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Plan {
     /// How long its `init` takes.
     pub start_delay: Range,
     /// How its `init` ends.
     pub start: Start,
-    /// When and how it ends by itself; `None`: never.
+    /// When and how it ends by itself. `None` means never.
     pub end: Option<(Range, Outcome)>,
-    /// How long it takes to end once signalled. Longer than the patience of its shutdown: it ignores the signal until
-    /// it is aborted, for ever if it is never.
+    /// How long it takes to end after the stop signal. If this exceeds its shutdown timeout, it ignores the signal until it is aborted.
     pub stop_delay: Range,
-    /// How long it goes on after an abort (code that never yields).
+    /// How long it keeps running after an abort, like code that never yields.
     pub abort_delay: Duration,
 }
 
@@ -40,7 +39,7 @@ pub enum Start {
 }
 
 impl Default for Plan {
-    /// Starts at once, runs for ever, stops within 2 ms.
+    /// Starts at once, runs forever and stops within 2 ms.
     fn default() -> Self {
         Plan {
             start_delay: Range::fixed(Duration::from_micros(20)),
@@ -69,13 +68,14 @@ impl Plan {
     }
 }
 
-/// What a node says of arguments that it does not know.
+/// The error for arguments that a node can't decode.
 const MISREAD: &str = "arguments of another version do not decode";
 
-/// What a run says of a state that it can't decode.
+/// The error for state that a run can't decode.
 const MISREAD_STATE: &str = "the state of another version does not decode";
 
-/// The state of the run at a place of the journal: that place, then a value for each KiB, so that a misplaced chunk shows.
+/// Returns the state of the run at a journal index: the index, then a different value for each KiB, so that a misplaced chunk is
+/// noticed.
 pub(crate) fn state(entry: usize, bytes: usize) -> Vec<u8> {
     let place = (entry as u64).to_le_bytes();
     let mut state = vec![0; bytes.max(place.len())];
@@ -84,26 +84,26 @@ pub(crate) fn state(entry: usize, bytes: usize) -> Vec<u8> {
     state
 }
 
-/// A function that plans runs, for what tables can't say; `None` leaves it to the tables.
+/// A function that chooses the plan of a run. If it returns `None`, the plans by arguments and by kind apply.
 pub type Planner = Box<dyn FnMut(NodeIdx, &StartChild, &mut Random) -> Option<Plan>>;
 
-/// The plans of all children: by function, else by argument bytes, else by kind, else the default.
+/// The plans of all children. They are looked up by function, then by arguments, then by kind, and otherwise the default applies.
 pub struct Children {
     random: Random,
     planner: Option<Planner>,
     by_args: BTreeMap<Vec<u8>, Plan>,
-    /// Each run draws one, as likely as its number says.
+    /// Each run picks one plan at random, by weight.
     by_kind: BTreeMap<String, Vec<(u32, Plan)>>,
     default: Plan,
-    /// Nodes on which no child can start now.
+    /// Nodes on which every start currently fails.
     lacking: BTreeSet<NodeIdx>,
     /// Arguments that do not decode on a node.
     misread: BTreeSet<(NodeIdx, Vec<u8>)>,
-    /// The longest that any run so far may go on after an abort.
+    /// The longest abort delay of any run so far.
     abort_delay_max: Duration,
-    /// Whether runs leave a state to the next ones.
+    /// Whether runs hand over state.
     hand_over: bool,
-    /// The size of every state; `None`: several sizes.
+    /// The size of every state. With `None`, sizes vary.
     state_bytes: Option<usize>,
     /// Nodes on which `init` fails if it is given a state.
     misreading_states: BTreeSet<NodeIdx>,
@@ -126,22 +126,22 @@ impl Children {
         }
     }
 
-    /// From now on, each run that was up leaves a state to the next one of its child when it ends.
+    /// Makes every run that has started hand over state when it ends, from now on.
     pub fn hand_over(&mut self) {
         self.hand_over = true;
     }
 
-    /// As [`hand_over`](Self::hand_over), and every state has this many bytes, at least 8.
+    /// Like [`hand_over`](Self::hand_over), with states of this size, at least 8 bytes.
     pub fn hand_over_bytes(&mut self, bytes: usize) {
         (self.hand_over, self.state_bytes) = (true, Some(bytes));
     }
 
-    /// States do not decode on a node: an `init` that is given one fails there.
+    /// Makes state undecodable on a node: an `init` that receives state fails there.
     pub fn misread_states(&mut self, node: NodeIdx) {
         self.misreading_states.insert(node);
     }
 
-    /// What a run reports of the state that it was given, before `event`.
+    /// Returns what a run reports about its state before `event`, if anything.
     pub(crate) fn state_report(&self, event: &ChildEvent) -> Option<ChildEvent> {
         match event {
             ChildEvent::Started if self.hand_over => Some(ChildEvent::UsesState),
@@ -153,7 +153,8 @@ impl Children {
         }
     }
 
-    /// What the run at this place of the journal leaves. By default one in five leaves several chunks, and one in 25 several windows.
+    /// Returns the state that the run at this journal index hands over. By default, one in five takes several chunks, and one in 25
+    /// several windows.
     pub(crate) fn state_of(&self, entry: usize) -> Option<Vec<u8>> {
         let bytes = self.state_bytes.unwrap_or(match entry % 25 {
             15 => 300_000,
@@ -163,38 +164,37 @@ impl Children {
         self.hand_over.then(|| state(entry, bytes))
     }
 
-    /// The longest that any run so far may go on after an abort.
+    /// Returns the longest abort delay of any run so far.
     pub fn abort_delay_max(&self) -> Duration {
         self.abort_delay_max
     }
 
-    /// Plans runs from now on that nothing else plans.
+    /// Sets the default plan for future runs.
     pub fn plan(&mut self, plan: Plan) {
         self.default = plan;
     }
 
-    /// Plans runs of a kind from now on.
+    /// Sets the plan for future runs of a kind.
     pub fn plan_kind(&mut self, kind: &str, plan: Plan) {
         self.plan_kind_among(kind, vec![(1, plan)]);
     }
 
-    /// Plans runs of a kind from now on: each draws one of these plans, as likely as its number says relative to the
-    /// others. Without plans, runs of this kind go as those that nothing plans.
+    /// Sets weighted plans for future runs of a kind. Each run picks one at random. With an empty list, the default plan applies.
     pub fn plan_kind_among(&mut self, kind: &str, plans: Vec<(u32, Plan)>) {
         self.by_kind.insert(kind.into(), plans);
     }
 
-    /// Plans runs with these arguments from now on.
+    /// Sets the plan for future runs with these arguments.
     pub fn plan_args(&mut self, args: &[u8], plan: Plan) {
         self.by_args.insert(args.into(), plan);
     }
 
-    /// Plans runs by a function from now on.
+    /// Sets a function that chooses the plans of future runs.
     pub fn plan_with(&mut self, planner: impl FnMut(NodeIdx, &StartChild, &mut Random) -> Option<Plan> + 'static) {
         self.planner = Some(Box::new(planner));
     }
 
-    /// A host lacks what children need, or has it again: no child can start on it meanwhile.
+    /// Sets whether a host lacks something that children need. While it does, every start on it fails.
     pub fn lack(&mut self, node: NodeIdx, lacks: bool) {
         if lacks {
             self.lacking.insert(node)
@@ -203,7 +203,7 @@ impl Children {
         };
     }
 
-    /// These arguments do not decode on a node: its version of the service does not know them.
+    /// Makes these arguments undecodable on a node, as if its version of the service did not know them.
     pub fn misread(&mut self, node: NodeIdx, args: &[u8]) {
         self.misread.insert((node, args.into()));
     }
@@ -212,7 +212,7 @@ impl Children {
         !self.misread.is_empty() && self.misread.contains(&(node, spec.args.to_vec()))
     }
 
-    /// What a node finds when it only reads the arguments of a child. Where runs are drawn among several plans, they decode.
+    /// Returns the result of only decoding a child's arguments on a node. They always decode if the kind has several plans.
     pub(crate) fn read(&self, node: NodeIdx, spec: &Spec) -> ChildEvent {
         let by_kind = || match &self.by_kind.get(spec.kind.as_str())?[..] {
             [(_, only)] => Some(only),
@@ -243,7 +243,7 @@ impl Children {
     }
 }
 
-/// One of several plans. A single one takes no randomness.
+/// Picks one of several weighted plans. A single plan consumes no randomness.
 fn draw<'a>(random: &mut Random, plans: &'a [(u32, Plan)]) -> Option<&'a Plan> {
     if let [(_, only)] = plans {
         return Some(only);
@@ -259,13 +259,13 @@ fn draw<'a>(random: &mut Random, plans: &'a [(u32, Plan)]) -> Option<&'a Plan> {
     drawn.map(|(_, plan)| plan)
 }
 
-/// A run under way: a plan with its times drawn.
+/// A run in progress: a plan whose times have been sampled.
 #[derive(Debug)]
 pub(crate) struct Life {
     phase: Phase,
-    /// When it gets to its next step; `None` if it just runs.
+    /// When its next step is due, or `None` if it just keeps running.
     due: Option<Time>,
-    /// While its `init` waits for a call: how long the rest of it takes.
+    /// While its `init` waits for a call, the time that `init` still needs afterwards.
     blocked: Option<Duration>,
     end: Option<(Duration, Outcome)>,
     stop_delay: Duration,
@@ -275,7 +275,7 @@ pub(crate) struct Life {
 #[derive(Debug)]
 enum Phase {
     Starting(ChildEvent),
-    /// Until it ends by itself, if it does.
+    /// Holds the outcome with which it ends by itself, if it does.
     Running(Outcome),
     Stopping(Outcome),
 }
@@ -303,7 +303,7 @@ impl Life {
         self.due
     }
 
-    /// An `init` that would succeed waits for a call first, and fails if that takes longer than this. Says whether it waits.
+    /// Makes an `init` that would succeed wait for a call first, and fail after `within`. Returns whether it waits.
     pub(crate) fn block(&mut self, now: Time, within: Duration) -> bool {
         if matches!(self.phase, Phase::Starting(ChildEvent::Started)) {
             self.blocked = self.due.replace(now + within).map(|due| due.since(now));
@@ -312,14 +312,14 @@ impl Life {
         self.blocked.is_some()
     }
 
-    /// The call has returned. When the `init` does, unless it was stopped or has failed.
+    /// Ends the wait for the call. Returns when `init` finishes, unless the run was stopped or has failed.
     pub(crate) fn unblock(&mut self, now: Time) -> Option<Time> {
         let rest = self.blocked.take().filter(|_| matches!(self.phase, Phase::Starting(_)) && self.due.is_some())?;
         (self.phase, self.due) = (Phase::Starting(ChildEvent::Started), Some(now + rest));
         self.due
     }
 
-    /// Its node stops it; a second stop can only make it end earlier.
+    /// Signals the run to stop. A second signal can only make it end earlier.
     pub(crate) fn stop(&mut self, now: Time, shutdown: Shutdown) {
         let (after, outcome) = match shutdown {
             Shutdown::Brutal => (self.abort_delay, Outcome::Aborted),
@@ -339,7 +339,7 @@ impl Life {
         }
     }
 
-    /// Takes the step that is due of a run that is only prepared: it waits as soon as it would have started.
+    /// Takes the due step of a run that is only being prepared. It pauses where it would have started.
     pub(crate) fn prepare(&mut self, now: Time) -> Option<ChildEvent> {
         if !matches!(self.phase, Phase::Starting(ChildEvent::Started)) {
             return self.step(now);
@@ -347,7 +347,7 @@ impl Life {
         self.due.take_if(|due| *due <= now).map(|_| ChildEvent::Prepared)
     }
 
-    /// A run that was prepared goes on.
+    /// Resumes a prepared run.
     pub(crate) fn permit(&mut self, now: Time) {
         self.due = Some(now);
     }

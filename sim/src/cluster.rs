@@ -1,4 +1,4 @@
-//! A cluster of real nodes under virtual time: one queue of happenings, one thread, no clock.
+//! A cluster of real nodes in virtual time, with one event queue, one thread and no real clock.
 
 mod admission;
 mod clock;
@@ -51,13 +51,13 @@ use crate::children::Children;
 use crate::network::Network;
 use crate::streams::{End, Heard, Host, Later, Step, Streams, World};
 
-/// Copies that are older than this are counted apart.
+/// Replayed datagrams older than this are counted separately.
 const HOUR: Duration = Duration::from_secs(3_600);
 
-/// A datagram larger than this does not fit an Ethernet frame; sending one is a bug.
+/// A larger datagram does not fit into an Ethernet frame, so sending one is a bug.
 const DATAGRAM_BYTES_MAX: usize = 1_472;
 
-/// A cluster of real nodes under virtual time.
+/// A cluster of real nodes in virtual time.
 ///
 /// ```no_run
 /// use haulout::{ChildSpec, Which};
@@ -83,32 +83,32 @@ pub struct Cluster {
     by_addr: BTreeMap<SocketAddr, NodeIdx>,
     /// Whether another revision was deployed after the first.
     is_mixed: bool,
-    /// The instances that ran without [`Rule::ListsAreFollowed`](haulout::proto::Rule), by which others know the first release.
+    /// The instances that ran without [`Rule::ListsAreFollowed`](haulout::proto::Rule), which is how other nodes recognise 0.1.0.
     without_lists: BTreeSet<InstanceId>,
-    /// The version of the service that starts now.
+    /// The version of the service for nodes that start now.
     version: String,
-    /// When hosts behind a firewall that lets in answers have written to whom last.
+    /// For hosts behind a stateful firewall, when they last sent a datagram to each peer.
     asked_by_datagram: BTreeMap<(NodeIdx, NodeIdx), Time>,
     children: Children,
     journal: Journal,
     history: History,
     trace: Trace,
     traffic: Traffic,
-    /// What the nodes counted that have no process any more.
+    /// The summed counters of processes that have ended.
     finished: Stats,
     contacts: Contacts,
     clogs: faults::links::Clogs,
     timing: Random,
     hook: Option<faults::Hook>,
     sieves: faults::packet_filters::Sieves,
-    /// Reads what nodes tell each other.
+    /// Decodes the packets between nodes.
     observer: Codec,
     /// Every key that a node ever had.
     keys: Vec<Key>,
     asked: pulls::Asked,
     held: Vec<faults::Held>,
     captured: Vec<Datagram>,
-    /// The answer to a look.
+    /// The reply to a `LOOK` request.
     seen: Option<Reply>,
     asks: Vec<Ask>,
     asks_heard: usize,
@@ -117,11 +117,11 @@ pub struct Cluster {
     children_reply: bool,
     /// The size of every reply, if a script has chosen one.
     reply_bytes: Option<usize>,
-    /// Asks that were ended by a reply from a member that their node had declared down.
+    /// Calls that ended with a reply from a member that the caller's node had declared down.
     pub(crate) replies_of_the_down: Vec<usize>,
 }
 
-/// The place of one node: it keeps its name and address over restarts.
+/// One node. It keeps its name and address across restarts.
 struct Slot {
     name: String,
     addr: SocketAddr,
@@ -132,12 +132,12 @@ struct Slot {
     process: Option<Process>,
     births: Random,
     lateness: Random,
-    /// By how much it hears everything late.
+    /// The delay of all its inputs, if it is slow.
     slow: Option<Range>,
     slowness: Random,
     twins: Option<Box<faults::duplicate_processes::Twins>>,
     events: Vec<(Time, ScopeId, Event)>,
-    /// Copied from the node when somebody looks.
+    /// Copied from the node on first use.
     members: BTreeMap<ScopeId, OnceCell<Vec<MemberInfo>>>,
     standing: Standing,
 }
@@ -149,16 +149,16 @@ impl Slot {
     }
 }
 
-/// What a node is doing.
+/// The state of a node's process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NodeState {
     /// It runs.
     Up,
-    /// Its process is stopped, its kernel is not.
+    /// Its process is stopped, but its kernel still runs.
     Paused,
     /// It has no process: it crashed or left.
     Down,
-    /// Its machine is gone.
+    /// Its machine is off.
     Off,
 }
 
@@ -167,25 +167,25 @@ pub enum NodeState {
 pub struct Datagram {
     /// When it was sent.
     pub sent: Time,
-    /// By whom.
+    /// The sender.
     pub from: NodeIdx,
-    /// To whom.
+    /// The recipient.
     pub to: NodeIdx,
     /// Its bytes.
     pub bytes: Vec<u8>,
 }
 
-/// Where a datagram is from, and of when.
+/// When and by which process a datagram was sent.
 #[derive(Clone, Copy, Debug)]
 struct Origin {
     sent: Time,
-    /// The life of the sender.
+    /// The boot count of the sender.
     boot: u32,
-    /// Whether its arrival shows that the two can talk: late copies and damaged ones do not.
+    /// Whether its arrival proves that the two nodes can communicate. Replayed and damaged datagrams do not.
     counts: bool,
 }
 
-/// What is planned.
+/// An event in the simulator's queue.
 enum Happening {
     Timer(NodeIdx, u32),
     Arrival {
@@ -200,14 +200,14 @@ enum Happening {
     Seeds(NodeIdx, u32),
     Late(NodeIdx, u32, Box<Input>),
     Call(NodeIdx, u32, workload::rpc::Due),
-    /// The call of an `init` begins, or (`true`) its time is up.
+    /// A call from an `init` begins or, if `true`, times out.
     InitCall(NodeIdx, u32, usize, bool),
     /// A shared processor is free.
     Turn,
 }
 
 impl Cluster {
-    /// A cluster without nodes.
+    /// Creates a cluster without nodes.
     pub fn new(options: Options) -> Self {
         let mut cluster = Cluster {
             now: Time::ZERO,
@@ -254,129 +254,129 @@ impl Cluster {
         cluster
     }
 
-    /// Virtual time since the beginning.
+    /// Returns the virtual time since the simulation began.
     pub fn now(&self) -> Time {
         self.now
     }
 
-    /// What the children could write down.
+    /// Returns the journal of all runs of children.
     pub fn journal(&self) -> &Journal {
         &self.journal
     }
 
-    /// The users' calls, the lives of the nodes, the faults.
+    /// Returns the users' commands, the process lifetimes and the faults.
     pub fn history(&self) -> &History {
         &self.history
     }
 
-    /// How children behave from now on.
+    /// Returns the plans of the children, to change how future runs behave.
     pub fn children(&mut self) -> &mut Children {
         &mut self.children
     }
 
-    /// The longest that any child so far may go on after an abort.
+    /// Returns the longest abort delay of any child so far.
     pub fn abort_delay_max(&self) -> Duration {
         self.children.abort_delay_max()
     }
 
-    /// How many millionths the clock of a node is too fast.
+    /// Returns the drift of a node's clock, in parts per million.
     pub fn drift_ppm(&self, node: NodeIdx) -> i32 {
         self.slots[node.0].options.drift_ppm
     }
 
-    /// How far the wall clock of a node is off.
+    /// Returns the offset of a node's wall clock.
     pub fn wall_offset_ms(&self, node: NodeIdx) -> i64 {
         self.slots[node.0].options.wall_offset_ms
     }
 
-    /// The trace of everything that happened.
+    /// Returns the trace of all events.
     pub fn trace(&self) -> &Trace {
         &self.trace
     }
 
-    /// The digest of everything that happened: the same for the same seed and calls, in every process and build.
+    /// Returns the digest of all events. The same seed and calls give the same digest in every process and build.
     pub fn digest(&self) -> Digest {
         self.trace.digest()
     }
 
-    /// How much was sent, and how often each fault of the links struck.
+    /// Returns the traffic counters, including how often each link fault occurred.
     pub fn traffic(&self) -> Traffic {
         Traffic { resets: self.streams.resets(), ..self.traffic }
     }
 
-    /// What the cluster was made with.
+    /// Returns the options that the cluster was created with.
     pub fn options(&self) -> &Options {
         &self.options
     }
 
-    /// Every node that was ever added.
+    /// Returns every node that was ever added.
     pub fn nodes(&self) -> impl Iterator<Item = NodeIdx> + use<> {
         (0..self.slots.len()).map(NodeIdx)
     }
 
-    /// The nodes that run.
+    /// Returns the nodes that are up.
     pub fn up(&self) -> Vec<NodeIdx> {
         self.nodes().filter(|&node| self.state(node) == NodeState::Up).collect()
     }
 
-    /// What a node is doing.
+    /// Returns the state of a node's process.
     pub fn state(&self, node: NodeIdx) -> NodeState {
         self.slots[node.0].state
     }
 
-    /// The name of a node.
+    /// Returns the name of a node.
     pub fn name(&self, node: NodeIdx) -> &str {
         &self.slots[node.0].name
     }
 
-    /// The node with this name.
+    /// Returns the node with this name.
     pub fn named(&self, name: &str) -> Option<NodeIdx> {
         self.slots.iter().position(|slot| slot.name == name).map(NodeIdx)
     }
 
-    /// The address of a node.
+    /// Returns the address of a node.
     pub fn addr(&self, node: NodeIdx) -> SocketAddr {
         self.slots[node.0].addr
     }
 
-    /// The present life of a node, if it has one.
+    /// Returns the current instance of a node, if it has a process.
     pub fn instance(&self, node: NodeIdx) -> Option<InstanceId> {
         self.slots[node.0].process.as_ref().map(|process| process.instance)
     }
 
-    /// The state machine of a node, if it lives, to look into in tests of its insides.
+    /// Returns the state machine of a node, if it has a process. This is for white-box tests.
     pub fn node(&self, node: NodeIdx) -> Option<&Node> {
         self.slots[node.0].process.as_ref().map(|process| &process.node)
     }
 
-    /// The counters of a node; zero if it is down.
+    /// Returns the counters of a node. They are zero if it is down.
     pub fn stats(&self, node: NodeIdx) -> Stats {
         self.node(node).map(|node| *node.stats()).unwrap_or_default()
     }
 
-    /// The counters of all nodes over all their lives, added up.
+    /// Returns the counters summed over all instances of all nodes.
     pub fn total_stats(&self) -> Stats {
         let mut total = self.finished;
         self.nodes().for_each(|node| total.add(&self.stats(node)));
         total
     }
 
-    /// What a node told its users, over all its lives.
+    /// Returns the events that a node emitted, over all its instances.
     pub fn events(&self, node: NodeIdx) -> &[(Time, ScopeId, Event)] {
         &self.slots[node.0].events
     }
 
-    /// How a node stands to its cluster, as it last told.
+    /// Returns the join status that a node last reported.
     pub fn standing(&self, node: NodeIdx) -> &Standing {
         &self.slots[node.0].standing
     }
 
-    /// Every datagram that was sent, if `capture` is on.
+    /// Returns every datagram that was sent, if `capture` is on.
     pub fn captured(&self) -> &[Datagram] {
         &self.captured
     }
 
-    /// Takes the next happening, if there is one.
+    /// Processes the next event. Returns `false` if there is none.
     pub fn step(&mut self) -> bool {
         let Some((at, happening)) = self.queue.pop() else { return false };
         self.now = self.now.max(at);
@@ -404,7 +404,7 @@ impl Cluster {
         self.now = until;
     }
 
-    /// Runs until the condition holds, at most this long; says whether it holds. It is looked at once per virtual
+    /// Runs until the condition holds or `within` has passed, and returns whether it holds. The condition is checked once per virtual
     /// millisecond in which something happens.
     #[must_use = "says whether the condition came to hold"]
     pub fn run_until(&mut self, within: Duration, mut condition: impl FnMut(&mut Cluster) -> bool) -> bool {
@@ -427,7 +427,7 @@ impl Cluster {
     /// Runs until the condition holds.
     ///
     /// # Panics
-    /// If it does not hold within this time.
+    /// If it does not hold in time.
     #[track_caller]
     pub fn expect(&mut self, within: Duration, what: &str, condition: impl FnMut(&mut Cluster) -> bool) {
         let from = self.now;
@@ -439,11 +439,11 @@ impl Cluster {
         );
     }
 
-    /// Hands an input to this life of a node, at once or, while the process is paused or behind, later.
+    /// Passes an input to this boot of a node: at once, or later if the process is paused or has a backlog.
     fn feed(&mut self, at: NodeIdx, boot: u32, input: Input) {
         let slot = &mut self.slots[at.0];
         let Some(process) = slot.process.as_mut().filter(|process| process.boot == boot) else { return };
-        // Behind whatever is on its way to it already.
+        // The input queues behind those that are already waiting.
         if slot.state == NodeState::Paused && process.late == 0 && !self.processor.owes(at) {
             process.keep(input, self.options.socket_buffer_bytes);
         } else if self.processor.owes(at) || process.late == 0 && self.processor.is_shared_by(at) {
@@ -455,7 +455,7 @@ impl Cluster {
         }
     }
 
-    /// Gives an input to a node and does what the node asks.
+    /// Passes an input to a node and carries out the node's outputs.
     fn take(&mut self, at: NodeIdx, boot: u32, input: Input) {
         self.processor.count(self.now, at);
         let (now, slot) = (self.now, &mut self.slots[at.0]);
@@ -509,7 +509,7 @@ impl Cluster {
             Input::Seeds => self.answer_lookups(at),
             Input::InitCall(number, is_late) => self.init_call_step(number, is_late),
             Input::Call(due) => {
-                // As the runtime does before it sends anything: a node that stood still has to notice that.
+                // The runtime does this before it sends anything, so that a node notices that it was paused.
                 if process.deadline().is_some_and(|deadline| deadline <= now) {
                     process.node.handle_timeout(local);
                 }
@@ -526,7 +526,7 @@ impl Cluster {
         self.drain(at);
     }
 
-    /// A run takes the step that is due, if one is.
+    /// Advances a run by the step that is due, if any.
     fn child_steps(&mut self, at: NodeIdx, boot: u32, run: RunId) -> Option<ChildEvent> {
         let process = self.slots[at.0].process.as_mut()?;
         let entry = process.entry_of(run);
@@ -539,7 +539,7 @@ impl Cluster {
         Some(event)
     }
 
-    /// Does everything that a node asks for, then plans its next timer.
+    /// Carries out all outputs of a node, then schedules its next timer.
     fn drain(&mut self, at: NodeIdx) {
         let mut left = false;
         loop {
@@ -716,7 +716,7 @@ impl Cluster {
         }
     }
 
-    /// Calls a node whose deadline has come; plans the next call of any other.
+    /// Wakes a node if its deadline has come, and otherwise schedules its timer.
     fn wake(&mut self, at: NodeIdx, boot: u32) {
         let Some(process) = self.slots[at.0].process.as_ref().filter(|process| process.boot == boot) else { return };
         if process.timer_is_late {

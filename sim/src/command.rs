@@ -1,4 +1,4 @@
-//! The commands, one file each. Each returns its exit code, or what is wrong with its arguments.
+//! The subcommands, one per file. Each returns its exit code, or an error about its arguments.
 
 pub(crate) mod args;
 pub(crate) mod batch;
@@ -16,5 +16,5 @@ pub(crate) mod sweep;
 /// Why a command could not be executed.
 pub(crate) type Wrong = Box<dyn std::error::Error>;
 
-/// Two runs of one seed differed.
+/// The exit code for two runs of one seed that differ.
 pub(crate) const DIFFERS: u8 = 4;

@@ -1,4 +1,4 @@
-//! Measurements that run many clusters. Each is behind the command of the same name.
+//! Measurements that run whole clusters. Each one implements the subcommand of the same name.
 
 #[cfg(feature = "cli")]
 pub mod bench;

@@ -1,9 +1,8 @@
-//! The promises, each a named function with its statement, judged from outside: from the children's journal, the users'
-//! calls and what nodes told them, and the injected faults.
+//! The invariants. Each is a named function with a statement, and is checked from outside: from the journal of runs, the users'
+//! commands and their replies, the nodes' events, and the injected faults.
 //!
-//! Each scope is judged by itself, as if there were no other; what concerns nodes and no scope is judged once, in the scope
-//! that every node joins. One file per family. No invariant looks into a node's books, but for what is there to be looked
-//! at from outside: the hash of its state, whether it waits for something, its counters and the sizes of its tables.
+//! Each scope is checked in isolation. Invariants about nodes are checked once, in the main scope. No invariant reads the internal
+//! state of a node, except for its state hash, whether it is waiting for something, its counters and the sizes of its tables.
 
 mod awareness;
 mod cases;
@@ -36,59 +35,59 @@ use crate::cluster::Cluster;
 use crate::results::describe;
 use crate::{NodeIdx, NodeState};
 
-/// What an invariant may look at.
+/// The data that an invariant may use.
 pub struct Evidence<'a> {
-    /// The journal, the history, events and members of one scope: never the insides of a node.
+    /// The journal, history, events and members of one scope. It never shows the internals of a node.
     pub view: &'a View<'a>,
-    /// The times that follow from the configuration.
+    /// The time bounds that follow from the configuration.
     pub bounds: &'a Bounds,
-    /// The children that every node starts with.
+    /// The start-up children of every node.
     pub startup: &'a [ChildId],
-    /// The nodes that must have converged: all of the scope that are up, unless some stay cut off for ever.
+    /// The nodes that must have converged: all nodes of the scope that are up, except those that stay cut off forever.
     pub core: &'a [NodeIdx],
-    /// The listing that all of the core agreed on at the end, after which the cluster rested for
-    /// [`Bounds::rest`]; `None` if it was not asked for.
+    /// The listing that the core agreed on at the end, after which the cluster was idle for [`Bounds::rest`]. `None` if no listing was
+    /// requested.
     pub converged: Option<&'a [ChildInfo]>,
 }
 
 /// The cases of an invariant that held, or its first violation.
 type Checked = Result<Cases, Violation>;
 
-/// A promise.
+/// A property that every run must have.
 pub struct Invariant {
     /// Its name.
     pub name: &'static str,
-    /// What it is about.
+    /// The area that it belongs to.
     pub family: &'static str,
-    /// What kind of promise it is.
+    /// Safety or liveness.
     pub class: Class,
-    /// What is promised, in words.
+    /// The property in words.
     pub statement: &'static str,
-    /// Whether it concerns nodes and no scope, and so is judged once, in the scope that every node joins.
+    /// Whether it concerns nodes rather than a scope. It is then checked once, in the main scope.
     pub of_nodes: bool,
-    /// Finds the first time that it was broken.
+    /// Returns the first violation.
     pub check: fn(&Evidence<'_>) -> Result<(), Violation>,
 }
 
-/// A promise that is judged while the cluster goes on, not from evidence.
+/// An invariant that is checked while the cluster runs, not from evidence afterwards.
 pub struct Judged {
     /// Its name.
     pub name: &'static str,
-    /// What it is about.
+    /// The area that it belongs to.
     pub family: &'static str,
-    /// What kind of promise it is.
+    /// Safety or liveness.
     pub class: Class,
-    /// What is promised, in words.
+    /// The property in words.
     pub statement: &'static str,
 }
 
-/// The promises that [`judge`] and whoever drives a cluster look after themselves.
+/// The invariants that [`judge`] and the driver of a cluster check themselves.
 pub const JUDGED: &[Judged] = &[
     Judged {
         name: "converges",
         family: "healing",
         class: Liveness,
-        statement: "within a computed bound after healing, begun anew with each progress, all of the core agree",
+        statement: "after healing, all connected nodes agree within a computed bound, which restarts whenever there is progress",
     },
     Judged {
         name: "minimum-moves",
@@ -100,12 +99,12 @@ pub const JUDGED: &[Judged] = &[
         name: "no-panic",
         family: "resources",
         class: Safety,
-        statement: "no node panics, answers a call twice, or takes inputs for ever within a millisecond",
+        statement: "no node panics, answers a command twice, or livelocks",
     },
 ];
 
-/// Every promise that was broken, scope by scope, each in the order of [`ALL`]. Of a cluster that was not asked for its
-/// listings, without what they would show.
+/// Returns all violations, scope by scope and in the order of [`ALL`]. Without `converged`, checks that need the final listings are
+/// skipped.
 pub fn broken(
     cluster: &Cluster,
     bounds: &Bounds,
@@ -116,7 +115,7 @@ pub fn broken(
     check_all(cluster, bounds, startup, core, converged, &mut CaseCounts::default())
 }
 
-/// As [`broken`], and adds the cases of the invariants that held to `counts`.
+/// Like [`broken`], but also adds the cases of the invariants that held to `counts`.
 pub(crate) fn check_all(
     cluster: &Cluster,
     bounds: &Bounds,
@@ -140,10 +139,10 @@ pub(crate) fn check_all(
     broken
 }
 
-/// Checks the safety invariants of a run as far as it has come, for tests that drive a cluster themselves.
+/// Checks the safety invariants of the run so far. This is for tests that drive a cluster themselves.
 ///
 /// # Errors
-/// The first that was broken.
+/// Returns the first violation.
 pub fn check_safety(cluster: &Cluster) -> Result<(), Violation> {
     let options = cluster.options();
     let bounds = Bounds::new(&options.config, cluster.nodes().count(), options.link);
@@ -151,21 +150,22 @@ pub fn check_safety(cluster: &Cluster) -> Result<(), Violation> {
     broken.into_iter().find(|violation| violation.class == Class::Safety).map_or(Ok(()), Err)
 }
 
-/// What the end of a run was like.
+/// The state at the end of a run.
 #[derive(Clone, Debug)]
 pub struct Ending {
     /// The listings that the core agreed on.
     pub children: Listings,
-    /// How long it took until it first agreed.
+    /// How long the core took to agree for the first time.
     pub converged_in: std::time::Duration,
-    /// The overlaps that there were, by what excused them.
+    /// The number of overlaps, by excuse.
     pub excuses: Excuses,
 }
 
-/// Lets a healed cluster converge and rest, then checks every invariant.
+/// Lets a healed cluster converge and idle, then checks every invariant.
 ///
 /// # Errors
-/// The first that was broken; `converges` if the core did not agree in time.
+/// Returns the first violation, or `converges` if the core did not agree in time.
+#[doc(alias = "check")]
 pub fn judge(
     cluster: &mut Cluster,
     bounds: &Bounds,
@@ -173,7 +173,7 @@ pub fn judge(
     core: &[NodeIdx],
 ) -> Result<Ending, Violation> {
     let from = cluster.now();
-    // Who was leaving when the faults ended goes its way; it need not agree any more.
+    // A node that was leaving when the faults ended need not converge.
     let staying = |cluster: &Cluster| -> Vec<NodeIdx> {
         core.iter().copied().filter(|&node| cluster.state(node) == NodeState::Up).collect()
     };
@@ -184,10 +184,10 @@ pub fn judge(
         })
     };
     let converged = converge(cluster);
-    // What was broken on the way says more than that it never came to rest.
+    // A violation along the way is more informative than the failure to converge.
     let converged_in = cluster.now().since(from);
     let settled = converged.and_then(|_| {
-        // Jobs may end and nodes may leave yet: what counts is the state that lasts.
+        // Jobs may still end and nodes may still leave. Only the lasting state counts.
         cluster.run_for(bounds.aftermath);
         converge(cluster)
     });

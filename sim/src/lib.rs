@@ -1,13 +1,14 @@
-//! Real haulout nodes under virtual time: a cluster in one thread, without sockets, clocks or tasks, in which every
-//! run can be repeated from its seed.
+//! A deterministic simulator for haulout. It runs a cluster of real nodes in virtual time, in one thread and without sockets, clocks or
+//! tasks. Every run can be repeated from its seed.
 //!
 //! # Runs
 //!
-//! A [`Scenario`] says everything about a run: the nodes and their configuration, the links, how children behave, which
-//! faults and calls happen when, what is expected. It is built in code, read from a file, or drawn from a seed by a
-//! [`Draw`](scenario::Draw). [`Scenario::run`] runs it: faults and calls go on for its duration, then everything heals,
-//! must converge, rest, and stand a planned change. What came of it is [`Ran`]: the [`Verdict`], the figures, and the
-//! [`Cluster`] as it was in the end.
+//! A [`Scenario`] describes a run completely: the nodes and their configuration, the links, how children behave, which faults and
+//! commands happen when, and what is expected. You can build it in code, read it from a file, or generate it from a seed with a
+//! [`Draw`](scenario::Draw).
+//!
+//! [`Scenario::run`] applies the faults and commands for the scenario's duration. Then all faults heal, and the cluster must converge,
+//! handle a planned change and become idle. The result is a [`Ran`], with the [`Verdict`], the metrics and the final [`Cluster`].
 //!
 //! ```
 //! use std::time::Duration;
@@ -27,22 +28,22 @@
 //! });
 //! ```
 //!
-//! # What is judged
+//! # What is checked
 //!
-//! The [`invariants`] judge from the [`journal`] of the children and from the [`history`] of calls and faults, never
-//! from the books of a node. Children are plans here: how long they take to start and to stop, when and how they fail.
+//! The [`invariants`] use the [`journal`] of the children's runs and the [`history`] of commands and faults, never the internal state
+//! of a node. Simulated children are plans: how long they take to start and stop, and when and how they fail.
 //!
 //! # Step by step
 //!
-//! What no scenario can say is done on a [`Cluster`]: it holds nodes (the same state machine as in production), a
-//! [`network`] with its faults, [`streams`] and [`children`]. Users call nodes and wait in virtual time; single packets
-//! can be held, dropped and replayed.
+//! For anything that a scenario can't express, drive a [`Cluster`] directly. It holds the nodes (the same state machine as in
+//! production), a [`network`] with its faults, TCP connections ([`streams`]) and [`children`]. You can send commands to nodes, wait in
+//! virtual time, and hold, drop or replay single packets.
 //!
-//! The README has a quick start of the binary, and SCENARIOS.md beside it every key of scenario files.
+//! The README has a quick start for the binary, and SCENARIOS.md describes every key of scenario files.
 //!
 //! # Features
 //!
-//! `cli` (default): the binary, reports as JSON and HTML, and the bench. Tests that embed the simulator do without it.
+//! `cli` (default) enables the binary, JSON and HTML reports, and the benchmarks. Tests that embed the simulator do not need it.
 
 mod base;
 mod checker;
@@ -59,7 +60,7 @@ pub mod streams;
 
 use std::fmt;
 
-// These modules are public at the top of the crate, some under an older name.
+// The released paths of these modules are at the top of the crate, and some use an older name.
 pub use base::{event_queue as queue, parallel as crew, percentiles as figures, random, trace, wall_clock as wall};
 pub use checker::{
     availability as measures, convergence as converge, history, journal, knowledge, minimise,
@@ -85,7 +86,7 @@ pub use results::recording::Recording;
 pub use run::{Ran, Settings, run, run_with_cases};
 pub use scenario::{Scenario, ScenarioError};
 
-/// A node of a simulated cluster, by the order in which they were added.
+/// The index of a node in a simulated cluster. Nodes are numbered in the order in which they were added.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct NodeIdx(pub usize);
 
@@ -95,7 +96,7 @@ impl fmt::Display for NodeIdx {
     }
 }
 
-/// The examples of the manual are tested.
+/// Runs the examples of the README as doctests.
 #[cfg(doctest)]
 #[doc = include_str!("../README.md")]
 struct Manual;

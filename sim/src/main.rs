@@ -7,11 +7,10 @@ use std::process::ExitCode;
 use clap::{Parser, Subcommand};
 use haulout::Key;
 
-/// Runs real haulout nodes under virtual time and injected faults, and checks what haulout promises.
+/// Runs real haulout nodes in virtual time with injected faults, and checks haulout's invariants.
 ///
-/// Every run can be repeated from its seed. Exit codes: 0 every promise was kept, 1 something bad happened, 2 something
-/// good did not happen in time, 3 there was nothing to judge by, 4 two runs of one seed differed, 64 the command line or
-/// a file is wrong.
+/// Every run can be repeated from its seed. Exit codes: 0 all invariants held, 1 safety violation, 2 liveness violation, 3
+/// inconclusive, 4 two runs of one seed differed, 64 invalid command line or file.
 #[derive(Parser)]
 #[command(version, max_term_width = 100)]
 struct Cli {
@@ -23,31 +22,31 @@ struct Cli {
 enum Command {
     /// Runs one seed or one scenario, and shows what happened.
     Run(command::run::Run),
-    /// Runs many seeds, or as many as a time allows, on all cores.
+    /// Runs many seeds, or as many as fit into a time budget, on all cores.
     Batch(command::batch::Batch),
-    /// Runs a run directory, a scenario file or a seed again, and compares it with what was recorded.
+    /// Repeats the run of a directory, a scenario file or a seed, and compares it with the recorded one.
     Replay(command::run::Replay),
-    /// Shrinks a failing run for as long as it fails for the same reason.
+    /// Shrinks a failing run while it still violates the same invariant.
     Minimise(command::minimise::Minimise),
-    /// Tells the story of one child or of one node.
+    /// Describes what happened to one child or node.
     Explain(command::explain::Explain),
-    /// Runs many seeds with each rule of the protocols taken out, and shows which promises that breaks.
+    /// Disables each protocol rule in turn, runs many seeds, and shows which invariants are violated.
     Mutants(command::mutants::Mutants),
-    /// Measures how fast the simulator is, beside bare foca.
+    /// Measures the speed of the simulator, compared with bare foca.
     Bench(command::bench::Bench),
-    /// Measures what `sync_interval`, size and loss do to convergence, failover, duplicates and traffic.
+    /// Measures how `sync_interval`, size and loss affect convergence, failover, duplicates and traffic.
     Sweep(command::sweep::Sweep),
-    /// Measures how soon a silent node is noticed, and how often a healthy one is taken for dead.
+    /// Measures how soon a silent node is detected, and how often a healthy one is declared down.
     Detection(command::detection::Detection),
     /// Measures how many children of a group move when a child starts, or when a node joins or leaves.
     Groups(command::groups::Groups),
     /// Measures how often children move while a service is deployed.
     Deploys(command::deploys::Deploys),
-    /// Lists scenarios, faults, invariants, rules or profiles.
+    /// Lists scenarios, faults, invariants or rules.
     List(command::list::List),
 }
 
-/// The command line or a file is wrong (EX_USAGE).
+/// The exit code for an invalid command line or file (EX_USAGE).
 const USAGE: u8 = 64;
 
 fn main() -> ExitCode {
@@ -76,14 +75,14 @@ fn main() -> ExitCode {
     match ended {
         Ok(code) => ExitCode::from(code),
         Err(error) => {
-            // It may quote a file in which a service's keys are.
+            // The error may quote a file that contains a service's keys.
             eprintln!("error: {}", Key::hide_in(&error.to_string()));
             ExitCode::from(USAGE)
         }
     }
 }
 
-/// `haulout-sim … | head` closes our output early: that is the reader's wish, no failure.
+/// Exits successfully if the reader closes our output early, as in `haulout-sim … | head`.
 fn leave_quietly_when_nobody_reads() {
     let hook = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {

@@ -1,6 +1,6 @@
-//! The links between nodes: what becomes of a datagram, and how long a segment of a stream takes.
+//! The links between nodes: the fate of each datagram, and the delay of each TCP segment.
 //!
-//! Knows nothing of nodes but their numbers.
+//! This module knows nodes only by their index.
 
 mod link;
 mod rare_faults;
@@ -15,7 +15,7 @@ use crate::base::random::Random;
 pub use link::{Link, Severity};
 use rare_faults::Trouble;
 
-/// What of the traffic between two nodes a cut concerns.
+/// The class of traffic that a cut affects.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Class {
@@ -24,7 +24,7 @@ pub enum Class {
     All,
     /// Datagrams only.
     Datagrams,
-    /// Streams only.
+    /// TCP connections only.
     Streams,
 }
 
@@ -50,7 +50,7 @@ impl Class {
     }
 }
 
-/// What becomes of one datagram.
+/// The fate of one datagram.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Fate {
     /// It does not arrive.
@@ -59,43 +59,43 @@ pub enum Fate {
     Arrives(Arrival),
 }
 
-/// What a datagram was lost to.
+/// The reason why a datagram was lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LostTo {
     /// The link is cut.
     Cut,
-    /// Chance, or a bad period.
+    /// Random loss, or a burst of loss.
     Noise,
-    /// It is larger than the link takes.
+    /// It exceeds the link's MTU.
     Mtu,
-    /// There is no room for it in the link's queue.
+    /// The link's queue is full.
     Queue,
 }
 
 /// When and how a datagram arrives.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Arrival {
-    /// After how long.
+    /// Its delay.
     pub after: Duration,
-    /// When a second copy arrives, if one does.
+    /// The delay of a duplicate, if there is one.
     pub again: Option<Duration>,
-    /// When a copy arrives long after it, if one does.
+    /// The delay of a much later replay, if there is one.
     pub replay: Option<Duration>,
-    /// What happens to the first copy on its way.
+    /// The damage to the first copy, if any.
     pub damage: Option<Damage>,
 }
 
-/// What happens to a datagram on its way.
+/// Damage to a datagram in transit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Damage {
     /// One to three of its bits flip.
     Corrupted(Random),
-    /// It loses its end.
+    /// Its end is cut off.
     Truncated(Random),
 }
 
 impl Damage {
-    /// Does it.
+    /// Applies the damage to the bytes.
     pub fn apply(&self, bytes: &mut Vec<u8>) {
         match self.clone() {
             Damage::Corrupted(mut random) => {
@@ -111,18 +111,18 @@ impl Damage {
     }
 }
 
-/// How long after its first try a lost segment of a stream is sent again (the lower bound of Linux); it doubles.
+/// The first retransmission timeout of a lost TCP segment, which is Linux's minimum. It doubles with each attempt.
 const RETRANSMIT: Duration = Duration::from_millis(200);
 const RETRANSMITS_MAX: u32 = 5;
 
-/// All links, each with its own randomness.
+/// All links, each with its own random stream.
 #[derive(Debug)]
 pub struct Network {
     seed: u64,
     default: Link,
     /// By sender, then by receiver.
     links: Vec<Vec<State>>,
-    /// Where each node lives that shares the machine, and so the links, of another.
+    /// The machine of each node. Twins share the machine, and so the links, of another node.
     machines: Vec<NodeIdx>,
 }
 
@@ -132,45 +132,45 @@ struct State {
     /// The classes that are cut, as bits.
     cut: u8,
     clogged: bool,
-    /// Whether a firewall refuses streams.
+    /// Whether a firewall refuses connections.
     rejects: bool,
-    /// Where the link differs from the default.
+    /// Overrides the default behaviour.
     own: Option<Box<Link>>,
-    /// Of links that are or were more than plain.
+    /// The state of the rare faults, if the link ever had any.
     trouble: Option<Box<Trouble>>,
 }
 
-/// One link with how it behaves at present.
+/// One link and its current behaviour.
 struct Open<'a> {
     random: &'a mut Random,
     cut: u8,
     link: &'a Link,
-    /// `None` if it is plain.
+    /// `None` if the link has no rare faults.
     trouble: Option<&'a mut Trouble>,
 }
 
 impl Network {
-    /// A network whose links all behave like this one.
+    /// Creates a network whose links all behave like `default`.
     pub fn new(seed: u64, default: Link) -> Self {
         Network { seed, default, links: Vec::new(), machines: Vec::new() }
     }
 
-    /// How links behave that have no behaviour of their own.
+    /// Returns the behaviour of links without an override.
     pub fn default_link(&self) -> Link {
         self.default
     }
 
-    /// Changes how links behave that have no behaviour of their own.
+    /// Sets the behaviour of links without an override.
     pub fn set_default(&mut self, link: Link) {
         self.default = link;
     }
 
-    /// Gives the link in this direction a behaviour of its own, or takes it away.
+    /// Sets or removes the override for the link in this direction.
     pub fn set_link(&mut self, from: NodeIdx, to: NodeIdx, link: Option<Link>) {
         self.state(from, to).own = link.map(Box::new);
     }
 
-    /// From now on this node shares the links of another: its process is on the same machine.
+    /// Puts a node on the machine of another, so that they share their links.
     pub fn share_machine(&mut self, node: NodeIdx, with: NodeIdx) {
         let machine = self.machine(with);
         let known = self.machines.len();
@@ -178,80 +178,79 @@ impl Network {
         self.machines[node.0] = machine;
     }
 
-    /// On whose machine a node lives; mostly its own.
+    /// Returns the node whose machine this node is on. That is usually the node itself.
     pub fn machine(&self, node: NodeIdx) -> NodeIdx {
         self.machines.get(node.0).copied().unwrap_or(node)
     }
 
-    /// Cuts a class of the traffic in this direction, beside what is cut already. Returns whether that changed anything.
+    /// Cuts a class of traffic in this direction, in addition to existing cuts. Returns whether that changed anything.
     pub fn cut(&mut self, from: NodeIdx, to: NodeIdx, class: Class) -> bool {
         let cut = &mut self.state(from, to).cut;
         let more = *cut | class.bits();
         std::mem::replace(cut, more) != more
     }
 
-    /// Mends a class of the traffic in this direction. Returns whether that changed anything.
+    /// Restores a class of traffic in this direction. Returns whether that changed anything.
     pub fn mend(&mut self, from: NodeIdx, to: NodeIdx, class: Class) -> bool {
         let cut = &mut self.state(from, to).cut;
         let less = *cut & !class.bits();
         std::mem::replace(cut, less) != less
     }
 
-    /// What is cut in this direction, if anything is.
+    /// Returns the class that is cut in this direction, if any.
     pub fn cut_between(&self, from: NodeIdx, to: NodeIdx) -> Option<Class> {
         self.known(from, to).and_then(|state| Class::from_bits(state.cut))
     }
 
-    /// Whether nothing of this class gets through in this direction because of a cut; of [`Class::All`], whether
-    /// something does not.
+    /// Whether this class is cut in this direction. For [`Class::All`], whether any class is.
     pub fn is_cut(&self, from: NodeIdx, to: NodeIdx, class: Class) -> bool {
         self.known(from, to).is_some_and(|state| state.cut & class.bits() != 0)
     }
 
-    /// Every direction in which something is cut, and what.
+    /// Returns every direction with a cut, and its class.
     pub fn cuts(&self) -> Vec<(NodeIdx, NodeIdx, Class)> {
         self.pairs().filter_map(|(from, to, state)| Some((from, to, Class::from_bits(state.cut)?))).collect()
     }
 
-    /// Clogs the link in this direction, or not. Returns whether that changed anything.
+    /// Clogs or unclogs the link in this direction. Returns whether that changed anything.
     pub fn set_clogged(&mut self, from: NodeIdx, to: NodeIdx, clogged: bool) -> bool {
         std::mem::replace(&mut self.state(from, to).clogged, clogged) != clogged
     }
 
-    /// Whether what is sent in this direction waits until that is over.
+    /// Whether the link in this direction is clogged, so that its traffic waits.
     pub fn is_clogged(&self, from: NodeIdx, to: NodeIdx) -> bool {
         self.known(from, to).is_some_and(|state| state.clogged)
     }
 
-    /// Every direction that is clogged.
+    /// Returns every direction that is clogged.
     pub fn clogs(&self) -> Vec<(NodeIdx, NodeIdx)> {
         self.pairs().filter(|(.., state)| state.clogged).map(|(from, to, _)| (from, to)).collect()
     }
 
-    /// Lets a firewall refuse streams that are dialled in this direction, or not. Returns whether that changed anything.
+    /// Sets whether a firewall refuses connections in this direction. Returns whether that changed anything.
     pub fn set_rejects(&mut self, from: NodeIdx, to: NodeIdx, rejects: bool) -> bool {
         std::mem::replace(&mut self.state(from, to).rejects, rejects) != rejects
     }
 
-    /// Whether a firewall refuses streams that are dialled in this direction.
+    /// Whether a firewall refuses connections in this direction.
     pub fn rejects(&self, from: NodeIdx, to: NodeIdx) -> bool {
         self.known(from, to).is_some_and(|state| state.rejects)
     }
 
-    /// Every direction in which a firewall refuses streams.
+    /// Returns every direction in which a firewall refuses connections.
     pub fn rejections(&self) -> Vec<(NodeIdx, NodeIdx)> {
         self.pairs().filter(|(.., state)| state.rejects).map(|(from, to, _)| (from, to)).collect()
     }
 
-    /// Whether streams get nothing through in this direction, for whatever reason.
+    /// Whether a cut or a clog stops connections in this direction.
     pub fn stops_streams(&self, from: NodeIdx, to: NodeIdx) -> bool {
         self.known(from, to).is_some_and(|state| state.clogged || state.cut & Class::STREAMS != 0)
     }
 
-    /// Decides what becomes of a datagram.
+    /// Decides the fate of a datagram.
     pub fn datagram(&mut self, now: Time, from: NodeIdx, to: NodeIdx, bytes: usize) -> Fate {
         let Open { random, cut, link, trouble } = self.open(from, to);
-        // Every number is drawn for every datagram, so that changing one fault leaves the others where they were.
+        // Consume every random number for every datagram, so that changing one fault does not shift the others.
         let lost = random.chance(link.loss);
         let twice = random.chance(link.duplicate);
         let after = random.duration(link.delay);
@@ -267,7 +266,7 @@ impl Network {
         }
     }
 
-    /// How long a segment of a stream travels, lost copies and their repetition included.
+    /// Returns the delay of a TCP segment, including retransmissions.
     pub fn segment(&mut self, now: Time, from: NodeIdx, to: NodeIdx, bytes: usize) -> Duration {
         let Open { random, link, trouble, .. } = self.open(from, to);
         let delay = random.duration(link.delay);
@@ -276,8 +275,8 @@ impl Network {
         delay + repeated + more.unwrap_or_default()
     }
 
-    /// Decides whether a stream is reset on the way of a frame; then says after how long either side, the sender
-    /// first, hears of it.
+    /// Decides whether a connection is reset while it carries a frame. If so, returns how long each side takes to notice, the sender
+    /// first.
     pub fn reset(&mut self, from: NodeIdx, to: NodeIdx) -> Option<[Duration; 2]> {
         let Open { link, trouble, .. } = self.open(from, to);
         trouble?.reset(link)
@@ -328,12 +327,12 @@ fn state_in(links: &mut Vec<Vec<State>>, seed: u64, from: NodeIdx, to: NodeIdx) 
     &mut row[to.0]
 }
 
-/// The number of a link's streams of random numbers.
+/// Returns the number of a link's random streams.
 fn number(from: NodeIdx, to: NodeIdx) -> u64 {
     (from.0 as u64) << 32 | to.0 as u64
 }
 
-/// After how long in all each further copy of a segment is sent.
+/// Returns the time of each retransmission of a segment, counted from the first attempt.
 fn retransmissions() -> impl Iterator<Item = Duration> {
     (0..RETRANSMITS_MAX).map(|attempt| RETRANSMIT * (2u32.pow(attempt + 1) - 1))
 }

@@ -1,4 +1,4 @@
-//! What people look at: a run in the terminal, and as a page.
+//! Reports of a run, for the terminal and as HTML.
 
 #[cfg(feature = "cli")]
 pub mod html;

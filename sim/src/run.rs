@@ -1,4 +1,4 @@
-//! Runs a scenario: unrest, healing, convergence, rest, a planned change, and the judgement.
+//! Runs a scenario through its phases: faults, healing, convergence, a planned change, idling, and the checks.
 
 mod asserts;
 mod client_sessions;
@@ -30,43 +30,44 @@ use crate::scenario::{Act, NodePlan, Scenario};
 use crate::{NodeIdx, children};
 use steps::Steps;
 
-/// How a scenario is run: what costs something and changes nothing.
+/// Options that cost time but do not change the outcome of a run.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Settings {
-    /// What becomes of the text of the trace.
+    /// What to do with the text of the trace.
     pub trace: TraceText,
 }
 
-/// What came of a run.
+/// The result of a run.
+#[doc(alias = "result")]
 pub struct Ran {
-    /// What was run.
+    /// The scenario that was run.
     pub scenario: Scenario,
-    /// Whether every promise was kept.
+    /// Whether all invariants held.
     pub verdict: Verdict,
-    /// Every promise that was broken, the earliest first; the verdict names the first.
+    /// All violations, safety before liveness and then by time. The verdict names the first.
     pub violations: Vec<Violation>,
-    /// The figures of the run.
+    /// The metrics of the run.
     pub tally: Tally,
-    /// When everything healed, if it did.
+    /// When the faults healed, if they did.
     pub healed: Option<Time>,
-    /// The cluster as it was in the end, with its journal and history.
+    /// The final cluster, with its journal and history.
     pub cluster: Cluster,
 }
 
-/// Runs a scenario to its end and judges it.
+/// Runs a scenario to its end and checks the invariants.
 ///
-/// A node that panics breaks the invariant `no-panic`; the panic hook still prints its message.
+/// A node that panics violates the invariant `no-panic`. The panic hook still prints its message.
 ///
 /// # Panics
-/// If the scenario does not pass its own [`check`](Scenario::check).
+/// If the scenario fails its own [`check`](Scenario::check).
 pub fn run(scenario: &Scenario, settings: Settings) -> Ran {
     run_with_cases(scenario, settings).0
 }
 
-/// As [`run`], and also returns how many cases each invariant judged and excused. [`CaseCounts`] has an example.
+/// Like [`run`], but also returns how many cases each invariant judged and excused. [`CaseCounts`] has an example.
 ///
 /// # Panics
-/// If the scenario does not pass its own [`check`](Scenario::check).
+/// If the scenario fails its own [`check`](Scenario::check).
 pub fn run_with_cases(scenario: &Scenario, settings: Settings) -> (Ran, CaseCounts) {
     let began = Stopwatch::start();
     let mut runner = Runner::new(scenario, settings);
@@ -81,11 +82,11 @@ pub fn run_with_cases(scenario: &Scenario, settings: Settings) -> (Ran, CaseCoun
     let verdict = match violations.first() {
         Some(violation) => runner.expected(violation),
         None if runner.core.is_empty() && scenario.end.heal => {
-            Verdict::Inconclusive("no node was left to judge by".into())
+            Verdict::Inconclusive("no node was left to check".into())
         }
         None => match &scenario.expect.broken {
             Some(name) => {
-                let why = format!("{name} holds, but should not");
+                let why = format!("{name} was expected to be violated, but holds");
                 Verdict::Failed(Violation::safety("expectation", runner.cluster.now(), why))
             }
             None => Verdict::Passed,
@@ -97,7 +98,7 @@ pub fn run_with_cases(scenario: &Scenario, settings: Settings) -> (Ran, CaseCoun
 }
 
 impl Ran {
-    /// The run as the reports show it, with its options by name and the command that runs it again.
+    /// Returns the recording for the reports, with the given options and the command that reproduces the run.
     pub fn recording(&self, options: Vec<(String, String)>, reproduce: &str) -> Recording {
         let summary = Summary {
             verdict: self.headline(),
@@ -111,7 +112,7 @@ impl Ran {
         Recording::of(&self.cluster, &self.violations, &summary)
     }
 
-    /// How it ended, in one line.
+    /// Returns the verdict as one line.
     pub fn headline(&self) -> String {
         let name = |violation: &Violation| {
             let node = violation.node.map(|node| format!(" node={}", self.cluster.name(node))).unwrap_or_default();
@@ -128,7 +129,7 @@ impl Ran {
     }
 }
 
-/// A run under way.
+/// A run in progress.
 struct Runner<'a> {
     scenario: &'a Scenario,
     cluster: Cluster,
@@ -146,10 +147,10 @@ struct Runner<'a> {
 impl<'a> Runner<'a> {
     fn new(scenario: &'a Scenario, settings: Settings) -> Self {
         if let Err(error) = scenario.check() {
-            panic!("a scenario that can't be run: {error}");
+            panic!("invalid scenario: {error}");
         }
         let cluster = Cluster::new(steps::options(scenario, settings.trace));
-        // Those that every version lists which may be there in the end.
+        // Only the start-up children that every deployed version lists must exist at the end.
         let versions = scenario.events.iter().filter_map(|timed| match timed.act {
             Act::List { version } => Some(version),
             _ => None,
@@ -193,13 +194,13 @@ impl<'a> Runner<'a> {
         let from = self.cluster.now();
         self.converge()?;
         self.converged_in = Some(self.cluster.now().since(from));
-        // Jobs may end and nodes may leave yet: what counts is the state that lasts.
+        // Jobs may still end and nodes may still leave. Only the lasting state counts.
         self.cluster.run_for(self.bounds.aftermath);
         self.core.retain(|&node| self.cluster.state(node) == NodeState::Up);
         let children = self.converge()?;
         let changed = self.cluster.now();
         let mut children = self.planned_change(children)?;
-        // The change may have begun a Temporary run whose place another one had held, and which ends by itself.
+        // The change may have started a Temporary run that another one had blocked, and that ends by itself.
         let may_end = |run: &Run| run.began > changed && run.spec.restart != Restart::Permanent;
         if self.cluster.journal().runs().iter().any(may_end) {
             self.cluster.run_for(self.bounds.aftermath);
@@ -209,8 +210,8 @@ impl<'a> Runner<'a> {
         Ok(())
     }
 
-    /// Lets the converged cluster rest. A replayed datagram of a former process may still arrive meanwhile. That is a fault, so the
-    /// cluster has to converge and rest again.
+    /// Lets the converged cluster idle. A replayed datagram from a former process may still arrive. That is a fault, so the cluster
+    /// then has to converge and idle again.
     fn rest(&mut self, mut children: Listings) -> Result<Listings, Violation> {
         loop {
             let from = self.cluster.now();
@@ -218,7 +219,7 @@ impl<'a> Runner<'a> {
             let is_replay = |fault: &Fault| matches!(fault.kind, FaultKind::Ghost(_)) && fault.from > from;
             let has_stirred =
                 self.cluster.journal().runs().iter().any(|run| run.began > from || run.ended > Some(from));
-            // Healed links replay nothing more, so this ends.
+            // Healed links produce no new replays, so this loop ends.
             if !has_stirred || !self.cluster.history().faults.iter().any(is_replay) {
                 return Ok(children);
             }
@@ -226,7 +227,7 @@ impl<'a> Runner<'a> {
         }
     }
 
-    /// Ends every fault; what is down comes back, unless it is to stay down.
+    /// Ends every fault and restarts the nodes that are down, unless they are to stay down.
     fn heal(&mut self) {
         let end = &self.scenario.end;
         self.steps.end_all(&mut self.cluster);
@@ -237,7 +238,7 @@ impl<'a> Runner<'a> {
         }
         self.bring_back();
         self.let_leavers_leave();
-        // Where everybody was leaving, as in a rolling restart, nobody would be left.
+        // If all nodes were leaving, as in a rolling restart, none would be left.
         self.bring_back();
         let is_cut_off = |node: &NodeIdx| end.cut_off.iter().any(|name| name == self.cluster.name(*node));
         let (alone, core): (Vec<_>, Vec<_>) = self.cluster.up().into_iter().partition(is_cut_off);
@@ -245,7 +246,7 @@ impl<'a> Runner<'a> {
         self.core = core;
     }
 
-    /// Whoever is paused or down is to run, unless it is to stay down.
+    /// Resumes or restarts every node that is paused or down, unless it is to stay down.
     fn bring_back(&mut self) {
         for node in self.cluster.nodes() {
             let stays_down = self.scenario.end.stay_down.iter().any(|name| name == self.cluster.name(node));
@@ -258,7 +259,7 @@ impl<'a> Runner<'a> {
         }
     }
 
-    /// A life that was told to leave is no part of what must converge, unless it does not manage to.
+    /// Waits for leaving instances to exit. They need not converge, unless they fail to leave.
     fn let_leavers_leave(&mut self) {
         let calls = self.cluster.history().calls.iter();
         let told = calls.filter(|call| matches!(call.command, Command::Leave { .. })).filter_map(|call| call.instance);
@@ -269,7 +270,7 @@ impl<'a> Runner<'a> {
         });
     }
 
-    /// Whether services are deployed with other start-up children.
+    /// Whether the scenario deploys other start-up children.
     fn has_lists(&self) -> bool {
         self.scenario.events.iter().any(|timed| matches!(timed.act, Act::List { .. }))
     }
@@ -279,7 +280,7 @@ impl<'a> Runner<'a> {
         let from = self.cluster.now();
         if self.has_lists() {
             self.cluster.run_for(invariants::FOLLOWED_WITHIN);
-            // Whoever came with another version may wait for an older node to leave, and takes its share later.
+            // A node of a new version may wait for an older node to leave, and takes its share later.
             let waits = |cluster: &Cluster| {
                 let mut members = View::all(cluster)
                     .flat_map(|view| cluster.up().into_iter().flat_map(move |node| view.members(node)));
@@ -294,16 +295,16 @@ impl<'a> Runner<'a> {
         })
     }
 
-    /// A node joins or leaves a cluster at rest: only what must move moves.
+    /// Makes a node join or leave the idle cluster, and checks that only the necessary children move.
     fn planned_change(&mut self, children: Listings) -> Result<Listings, Violation> {
         let end = &self.scenario.end;
-        // Where members list different start-up children, those change with who is there.
+        // If members list different start-up children, those change with the membership.
         if self.has_lists() {
             return Ok(children);
         }
         let leaver = end.leave.as_ref().and_then(|name| self.cluster.named(name));
         let leaver = leaver.filter(|node| self.core.contains(node) && self.core.len() > 2);
-        // Without a seed nobody finds the cluster.
+        // A new node can't find the cluster without a seed.
         let is_reachable = self.cluster.nodes().take(self.scenario.cluster.seeds).any(|seed| self.core.contains(&seed));
         let newcomer = end.join.as_ref().filter(|_| is_reachable);
         if newcomer.is_none() && leaver.is_none() {
@@ -342,7 +343,7 @@ impl<'a> Runner<'a> {
         Ok(children)
     }
 
-    /// What every scope looks like now that it has converged.
+    /// Takes a snapshot of every converged scope.
     fn snapshots(&self, children: &Listings) -> BTreeMap<ScopeId, Snapshot> {
         let of = |view: View<'_>| {
             let core = self.cluster.taking_part(&self.core, view.scope);
@@ -351,7 +352,7 @@ impl<'a> Runner<'a> {
         View::all(&self.cluster).map(of).collect()
     }
 
-    /// Every invariant, and what the scenario expects beside them.
+    /// Checks every invariant and the expectations of the scenario.
     fn judge(&mut self) -> Vec<Violation> {
         let Runner { cluster, bounds, startup, core, converged, cases, .. } = self;
         cases.note("no-panic", Cases::judged(cluster.history().lives.len()));
@@ -361,7 +362,7 @@ impl<'a> Runner<'a> {
     }
 
     fn expectations(&self) -> Option<Violation> {
-        // Without convergence there is no listing to compare, and the run has failed already.
+        // Without convergence there is no listing to compare, and the run has already failed.
         if self.healed.is_some() && !self.core.is_empty() && self.converged.is_none() {
             return None;
         }
@@ -372,13 +373,13 @@ impl<'a> Runner<'a> {
         let (duplicate, orphan) = (duplicate_time(&self.cluster), orphan_time(&self.cluster));
         let longer = |limit: Option<Duration>, is: Duration| limit.is_some_and(|limit| is > limit);
         let unmet = if expect.children.as_ref().is_some_and(|wanted| ids != wanted.iter().cloned().collect()) {
-            format!("{ids:?} run in the end instead of {:?}", expect.children.clone().unwrap_or_default())
+            format!("{ids:?} run at the end instead of {:?}", expect.children.clone().unwrap_or_default())
         } else if expect.count.is_some_and(|count| count != ids.len()) {
-            format!("{} children run in the end", ids.len())
+            format!("{} children run at the end", ids.len())
         } else if longer(expect.duplicate_max, duplicate) {
-            format!("children ran twice for {:?} in all", duplicate)
+            format!("children ran twice for {:?} in total", duplicate)
         } else if longer(expect.orphan_max, orphan) {
-            format!("children ran nowhere for {:?} in all", orphan)
+            format!("children ran nowhere for {:?} in total", orphan)
         } else if longer(expect.converge_max, self.converged_in.unwrap_or_default()) {
             format!("it took {:?} to converge", self.converged_in.unwrap_or_default())
         } else {
@@ -387,7 +388,7 @@ impl<'a> Runner<'a> {
         Some(Violation::safety("expectation", self.cluster.now(), unmet))
     }
 
-    /// A scenario may be there to show that something breaks.
+    /// Returns the verdict for a violation, which the scenario may expect.
     fn expected(&self, violation: &Violation) -> Verdict {
         match &self.scenario.expect.broken {
             Some(name) if name == violation.invariant => Verdict::Passed,
@@ -397,17 +398,17 @@ impl<'a> Runner<'a> {
 
     fn panicked(&self, panic: &(dyn std::any::Any + Send)) -> Violation {
         let text = panic.downcast_ref::<String>().map(String::as_str);
-        let text = text.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("a panic without words");
+        let text = text.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("a panic without a message");
         Violation::safety("no-panic", self.cluster.now(), text)
     }
 }
 
-/// For how long children ran twice, all together.
+/// Returns the total time for which children ran twice.
 fn duplicate_time(cluster: &Cluster) -> Duration {
     availability::duplicates(cluster.journal(), cluster.history(), cluster.now()).iter().sum()
 }
 
-/// For how long children ran nowhere, all together.
+/// Returns the total time for which children ran nowhere.
 fn orphan_time(cluster: &Cluster) -> Duration {
     availability::orphans(cluster.journal(), cluster.history()).iter().sum()
 }
@@ -416,7 +417,7 @@ fn ids_of(scenario: &Scenario, version: usize) -> Vec<ChildId> {
     startup(scenario, version).map(|spec| spec.id().clone()).collect()
 }
 
-/// The start-up children of a version of the service: 0 is the first. See [`Act::List`].
+/// Returns the start-up children of a version of the service, counted from 0. See [`Act::List`].
 fn startup(scenario: &Scenario, version: usize) -> impl Iterator<Item = ChildSpec> {
     let count = scenario.cluster.startup;
     let is_listed = move |number: &usize| version == 0 || *number != version % count.max(1);

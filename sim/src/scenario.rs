@@ -1,8 +1,8 @@
-//! A scenario: everything about a run, in one TOML file.
+//! Scenarios: the complete description of a run, as one TOML file.
 //!
-//! The cluster, its configuration, network and children, what happens when, how it ends, and what is expected. A
-//! random run writes the scenario that its seed was expanded to, so that a failing seed stays reproducible when the
-//! drawing of random scenarios changes: copy the file into `scenarios/`, and it is a regression test.
+//! A scenario has the cluster, its configuration, network and children, the events, the ending and the expectations. A random run can
+//! write out the scenario that its seed generated. That keeps a failure reproducible when the generator changes: copy the file into
+//! `regressions/`, and it is a regression test.
 
 mod act;
 mod build;
@@ -28,10 +28,10 @@ use crate::children::{Plan, Start};
 use crate::cluster::{FIRST_RELEASE, Options, Resume};
 use crate::network::Link;
 
-/// A scenario with more nodes is a mistake in writing: it would take the memory of the machine before anything runs.
+/// More nodes must be a typo. They would exhaust the machine's memory before anything runs.
 const NODES_MAX: usize = 10_000;
 
-/// Everything about a run.
+/// The complete description of a run.
 ///
 /// ```
 /// use haulout_sim::Scenario;
@@ -61,35 +61,35 @@ const NODES_MAX: usize = 10_000;
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Scenario {
-    /// What it is about, for people.
+    /// A description for readers.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub about: String,
-    /// Where all randomness that is left comes from: delays, losses, identities.
+    /// The source of all remaining randomness: delays, losses and identities.
     #[serde(default)]
     pub seed: u64,
-    /// How long faults and calls go on, from the beginning.
+    /// How long faults and commands go on, from the start.
     #[serde(with = "span")]
     pub duration: Duration,
     /// The nodes.
     #[serde(default)]
     pub cluster: ClusterPlan,
-    /// The configuration of every node, in the words of a service's own configuration file; name, addresses, seeds and
-    /// security are filled in.
+    /// The configuration of every node, with the keys of a service's own configuration file. The simulator fills in name, addresses,
+    /// seeds and security.
     #[serde(default = "config")]
     pub config: Config,
     /// How links behave when no event says otherwise.
     #[serde(default)]
     pub network: Link,
-    /// How children behave, by kind. Kinds that are not listed start at once, run for ever and stop quickly.
+    /// How children behave, by kind. Kinds that are not listed start at once, run forever and stop quickly.
     #[serde(default)]
     pub kinds: BTreeMap<String, KindPlan>,
-    /// What happens when the time is over.
+    /// What happens after `duration`.
     #[serde(default)]
     pub end: EndPlan,
-    /// What must hold beside the invariants.
+    /// What must hold in addition to the invariants.
     #[serde(default)]
     pub expect: Expect,
-    /// What happens when.
+    /// The faults and commands, with their times.
     #[serde(default)]
     pub events: Vec<Timed>,
 }
@@ -98,26 +98,26 @@ pub struct Scenario {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct ClusterPlan {
-    /// So many nodes `node-0`, `node-1` and so on are there beside those that are listed. Default: 3.
+    /// The number of nodes named `node-0`, `node-1` and so on, in addition to the listed ones. Default: 3.
     pub count: usize,
-    /// So many of the first nodes are everybody's seeds. Default: 2.
+    /// How many of the first nodes are the seeds of all nodes. Default: 2.
     pub seeds: usize,
-    /// So many children `startup-0` and so on are every node's start-up children, in every scope. Default: none.
+    /// The number of start-up children, named `startup-0` and so on, of every node in every scope. Default: none.
     pub startup: usize,
-    /// The scopes that nodes join beside the one that all join. Default: none.
+    /// The scopes that nodes join in addition to the main scope. Default: none.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub scopes: Vec<String>,
-    /// Up to so many other members are told of every change directly; in larger clusters it spreads by gossip, and more is
-    /// done otherwise. Default: that of the library.
+    /// Up to this many other members receive every change directly. Larger clusters use gossip, and differ in other ways too. Default:
+    /// that of the library.
     pub fanout: usize,
     /// How late timers fire.
     pub timer_lateness: Range,
-    /// What a process sees first when it is continued, unless the event says.
+    /// What a resumed process handles first, unless the event says otherwise.
     pub resume: Resume,
-    /// Rules of the protocols that are taken out, to see what they are for.
+    /// The protocol rules that are disabled, to see what they are for.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub without: Vec<String>,
-    /// How likely each fault site inside the nodes does something, by name.
+    /// The probability that each fault site inside the nodes fires, by name.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub sites: BTreeMap<String, f64>,
     /// The nodes that differ from the default.
@@ -150,11 +150,10 @@ pub struct NodePlan {
     /// When it starts for the first time.
     #[serde(with = "span", default)]
     pub at: Duration,
-    /// The kinds that it can run; none listed: every kind that the scenario names.
+    /// The kinds that it can run. An empty list means every kind that the scenario names.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub kinds: Vec<String>,
-    /// Which of the further scopes it joins, and its weight in each. Default: all of them, with the weight that it has in the
-    /// first.
+    /// The additional scopes that it joins, with its weight in each. Default: all of them, with its weight in the main scope.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scopes: Option<BTreeMap<String, u16>>,
     /// Its labels.
@@ -163,19 +162,19 @@ pub struct NodePlan {
     /// Its share of children.
     #[serde(default = "weight")]
     pub weight: u16,
-    /// How far its monotonic clock is ahead; drawn from the seed if it is not given.
+    /// How far its monotonic clock is ahead. Default: random.
     #[serde(default, with = "span::option", skip_serializing_if = "Option::is_none")]
     pub clock_ahead: Option<Duration>,
-    /// How many millionths its monotonic clock is too fast.
+    /// The drift of its monotonic clock, in parts per million.
     #[serde(default)]
     pub drift_ppm: i32,
-    /// How far its wall clock is off.
+    /// The offset of its wall clock.
     #[serde(default)]
     pub wall_offset_ms: i64,
 }
 
 impl NodePlan {
-    /// A node like any other.
+    /// Creates a node with default settings.
     pub fn named(name: impl Into<String>) -> Self {
         NodePlan {
             name: name.into(),
@@ -195,37 +194,36 @@ const fn weight() -> u16 {
     100
 }
 
-/// How the runs of a kind go: each draws one of these.
+/// The behaviour of a kind of child. Each run picks one of its plans at random.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct KindPlan {
-    /// Whether its runs go on like this when everything else heals; otherwise they behave from then on.
+    /// Whether the plans still apply after the faults heal. Otherwise runs follow the default plan from then on.
     #[serde(default)]
     pub for_ever: bool,
-    /// What runs draw from.
+    /// The plans that runs pick from.
     #[serde(default)]
     pub runs: Vec<RunPlan>,
 }
 
-/// How a run goes.
+/// The behaviour of one run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct RunPlan {
-    /// How likely it is, relative to the others.
+    /// The weight of this plan, relative to the others.
     pub odds: u32,
     /// How long its `init` takes.
     pub start_delay: Range,
     /// How its `init` ends.
     pub start: StartPlan,
-    /// When it ends by itself; never, if this is not given.
+    /// When it ends by itself. `None` means never.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ends_after: Option<Range>,
     /// How it ends by itself.
     pub outcome: OutcomePlan,
-    /// How long it takes to stop once it is told to. Longer than its shutdown timeout: it ignores the request, and is
-    /// aborted.
+    /// How long it takes to stop after the signal. If this exceeds its shutdown timeout, it ignores the signal and is aborted.
     pub stop_delay: Range,
-    /// How long it goes on after it was aborted: code that never yields.
+    /// How long it keeps running after an abort, like code that never yields.
     #[serde(with = "span")]
     pub abort_delay: Duration,
 }
@@ -274,7 +272,7 @@ pub enum OutcomePlan {
 }
 
 impl RunPlan {
-    /// As the model of children takes it.
+    /// Converts it to a [`Plan`].
     pub fn plan(&self) -> Plan {
         let start = match self.start {
             StartPlan::Succeeds => Start::Succeeds,
@@ -297,23 +295,23 @@ impl RunPlan {
     }
 }
 
-/// What happens when the time of a scenario is over.
+/// What happens after the duration of a scenario.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct EndPlan {
-    /// Whether faults end, children behave and nodes come back, and everything must then converge. Otherwise the run
-    /// just ends. Default: yes.
+    /// Whether faults end, children behave normally and nodes come back, after which the cluster must converge. Otherwise the run just
+    /// ends. Default: yes.
     pub heal: bool,
-    /// Nodes that stay down if they are.
+    /// Nodes that are not restarted if they are down.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub stay_down: Vec<String>,
-    /// Nodes that are cut off from all others for ever; the others must converge without them.
+    /// Nodes that are permanently cut off from all others. The others must converge without them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub cut_off: Vec<String>,
-    /// A node that joins when everything has converged, to see what moves.
+    /// A node that joins after convergence, to check which children move.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub join: Option<String>,
-    /// A node that leaves when everything has converged, to see what moves.
+    /// A node that leaves after convergence, to check which children move.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub leave: Option<String>,
 }
@@ -324,32 +322,32 @@ impl Default for EndPlan {
     }
 }
 
-/// What must hold beside the invariants.
+/// What must hold in addition to the invariants.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Expect {
-    /// Exactly these children run in the end.
+    /// Exactly these children run at the end.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub children: Option<Vec<String>>,
-    /// So many children run in the end.
+    /// This many children run at the end.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub count: Option<usize>,
-    /// Children run twice for no longer than this, added up.
+    /// The limit on the total time for which children run twice.
     #[serde(with = "span::option", skip_serializing_if = "Option::is_none")]
     pub duplicate_max: Option<Duration>,
-    /// Children run nowhere for no longer than this, added up.
+    /// The limit on the total time for which children run nowhere.
     #[serde(with = "span::option", skip_serializing_if = "Option::is_none")]
     pub orphan_max: Option<Duration>,
-    /// It converges within this time of healing.
+    /// The limit on the time from healing to convergence.
     #[serde(with = "span::option", skip_serializing_if = "Option::is_none")]
     pub converge_max: Option<Duration>,
-    /// This invariant is broken: for scenarios that show what a rule is for. The run passes if it is.
+    /// The invariant that must be violated for the run to pass. This is for scenarios that show what a rule is for.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub broken: Option<String>,
 }
 
 impl Scenario {
-    /// An empty scenario: a healthy cluster of three nodes without children, for a minute.
+    /// Creates an empty scenario: a healthy cluster of three nodes without children, for a minute.
     pub fn new(seed: u64) -> Self {
         Scenario {
             about: String::new(),
@@ -365,8 +363,7 @@ impl Scenario {
         }
     }
 
-    /// Every node: first those that are only counted, then those that are listed; one that is listed under the name of
-    /// a counted one takes its place.
+    /// Returns all nodes: first the numbered ones, then the listed ones. A listed node with the name of a numbered one replaces it.
     pub fn nodes(&self) -> Vec<NodePlan> {
         let listed = |name: &str| self.cluster.nodes.iter().find(|node| node.name == name);
         let counted: Vec<String> = (0..self.cluster.count).map(|number| format!("node-{number}")).collect();
@@ -375,12 +372,12 @@ impl Scenario {
         first.chain(more).collect()
     }
 
-    /// The rules that are taken out.
+    /// Returns the rules that are disabled.
     pub fn sabotage(&self) -> Rules {
         self.beside(Rules::default())
     }
 
-    /// The same at the beginning: until a later revision is deployed, if that happens, nodes are of the first release.
+    /// Returns the rules that are disabled at the start. If the scenario has a `deploy` event, nodes behave like 0.1.0 until then.
     pub(crate) fn sabotage_at_first(&self) -> Rules {
         let is_later = self.events.iter().any(|timed| matches!(timed.act, Act::Deploy {}));
         self.beside(if is_later { FIRST_RELEASE } else { Rules::default() })
@@ -390,15 +387,15 @@ impl Scenario {
         self.rules().fold(rules, |sabotage, rule| rule.map_or(sabotage, |rule| sabotage.and(rule)))
     }
 
-    /// The fault sites inside nodes, and how likely each does something.
+    /// Returns the fault sites inside nodes, with their probabilities.
     pub fn sites(&self) -> Vec<(Site, f64)> {
         self.cluster.sites.iter().filter_map(|(name, chance)| Some((site_named(name).ok()?, *chance))).collect()
     }
 
-    /// Says whether it can be run: names that are used exist, times lie within its duration, values make sense.
+    /// Validates the scenario: all names must exist, times must lie within its duration, and values must make sense.
     ///
     /// # Errors
-    /// The first thing that is wrong.
+    /// Returns the first problem.
     pub fn check(&self) -> Result<(), ScenarioError> {
         let count = self.cluster.count.saturating_add(self.cluster.nodes.len());
         if count > NODES_MAX {
@@ -410,7 +407,7 @@ impl Scenario {
         }
         let mut names = BTreeSet::new();
         if let Some(twice) = nodes.iter().find(|node| !names.insert(&node.name)) {
-            return Err(ScenarioError(format!("there are two nodes {}", twice.name)));
+            return Err(ScenarioError(format!("duplicate node {}", twice.name)));
         }
         let known = |name: &str| match nodes.iter().any(|node| node.name == name) {
             true => Ok(()),
@@ -418,7 +415,7 @@ impl Scenario {
         };
         for (name, at) in nodes.iter().map(|node| (&node.name, node.at)) {
             if at > self.duration {
-                return Err(ScenarioError(format!("{name} starts behind the end")));
+                return Err(ScenarioError(format!("{name} starts after the end of the scenario")));
             }
         }
         self.check_scopes(&nodes)?;
@@ -433,15 +430,18 @@ impl Scenario {
             if let Act::Readdress { node, .. } = &timed.act
                 && nodes.iter().take(self.cluster.seeds).any(|seed| seed.name == *node)
             {
-                return Err(ScenarioError("seeds keep their address, or nobody would find them".into()).at(timed));
+                return Err(ScenarioError(
+                    "seeds keep their address, because other nodes could not find them otherwise".into(),
+                )
+                .at(timed));
             }
             if let Act::Names { missing, .. } = &timed.act
                 && let Some(other) = missing.iter().find(|name| self.place_of_seed(name).is_none())
             {
-                return Err(ScenarioError(format!("{other} is no seed, so nobody looks for its name")).at(timed));
+                return Err(ScenarioError(format!("{other} is not a seed, so no node resolves its name")).at(timed));
             }
             if timed.at > self.duration {
-                return Err(ScenarioError("it lies behind the end".into()).at(timed));
+                return Err(ScenarioError("it is after the end of the scenario".into()).at(timed));
             }
         }
         let ends = [&self.end.stay_down, &self.end.cut_off];
@@ -463,7 +463,7 @@ impl Scenario {
         self.config.check().map_err(|error| ScenarioError(error.to_string()))
     }
 
-    /// Which of the seeds has this name, if one has.
+    /// Returns the index of the seed with this name, if any.
     pub(crate) fn place_of_seed(&self, name: &str) -> Option<usize> {
         self.nodes().iter().take(self.cluster.seeds).position(|seed| seed.name == name)
     }
@@ -471,7 +471,7 @@ impl Scenario {
     fn check_scopes(&self, nodes: &[NodePlan]) -> Result<(), ScenarioError> {
         let mut names = BTreeSet::from([Options::default().scope]);
         if let Some(twice) = self.cluster.scopes.iter().find(|name| !names.insert((*name).clone())) {
-            return Err(ScenarioError(format!("there are two scopes {twice}")));
+            return Err(ScenarioError(format!("duplicate scope {twice}")));
         }
         let known = |name: &String| match self.cluster.scopes.contains(name) {
             true => Ok(()),
@@ -482,7 +482,7 @@ impl Scenario {
         scoped.into_iter().try_for_each(|timed| known(&timed.scope).map_err(|error| error.at(timed)))
     }
 
-    /// Kinds need not be listed, but one that looks like a listed one is that with a slip.
+    /// Rejects a kind that looks like a misspelling of a listed one. Other kinds need not be listed.
     fn check_kinds(&self, nodes: &[NodePlan]) -> Result<(), ScenarioError> {
         let usual = SpecPlan::default().kind;
         let listed = self.kinds.keys().chain(nodes.iter().flat_map(|node| &node.kinds)).chain([&usual]);
@@ -493,10 +493,10 @@ impl Scenario {
             let Some(SpecPlan { kind, .. }) = act.spec_mut() else { continue };
             if !listed.contains(kind.as_str())
                 && let Some(meant) = nearest(kind, listed.iter().copied())
-                // `job-1` and `job-2` are two.
+                // `job-1` and `job-2` are different kinds.
                 && letters(meant) != letters(kind)
             {
-                return Err(ScenarioError(format!("no kind is called {kind}: did you mean {meant}?")).at(timed));
+                return Err(ScenarioError(format!("unknown kind {kind}: did you mean {meant}?")).at(timed));
             }
         }
         Ok(())
@@ -507,12 +507,12 @@ impl Scenario {
     }
 }
 
-/// The default configuration of simulated nodes: that of the library, but open to addresses that are not loopback.
+/// Returns the default configuration of simulated nodes: that of the library, with plaintext allowed beyond loopback.
 fn config() -> Config {
     Config { security: Security::Plaintext { allow_beyond_loopback: true }, ..Config::default() }
 }
 
-/// A scenario can't be read or run.
+/// A scenario can't be read or is invalid.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ScenarioError(pub String);
 
@@ -530,15 +530,15 @@ impl fmt::Display for ScenarioError {
 
 impl std::error::Error for ScenarioError {}
 
-/// The rule with this name, in any of the usual spellings: `AskAll`, `ask-all`, `ask_all`.
+/// Returns the rule with this name, in any usual spelling: `AskAll`, `ask-all` or `ask_all`.
 ///
 /// # Errors
-/// All names there are.
+/// If there is no such rule. The message lists all names.
 pub fn rule_named(text: &str) -> Result<Rule, String> {
     let named = |rule: &&Rule| plain(&format!("{rule:?}")) == plain(text);
     Rule::ALL.iter().find(named).copied().ok_or_else(|| {
         let all: Vec<String> = Rule::ALL.iter().map(|rule| format!("{rule:?}")).collect();
-        format!("no rule is called {text}; there are {}", all.join(", "))
+        format!("unknown rule {text}; expected one of {}", all.join(", "))
     })
 }
 
@@ -546,7 +546,7 @@ fn site_named(text: &str) -> Result<Site, ScenarioError> {
     let named = |site: &&Site| plain(&site.to_string()) == plain(text);
     Site::ALL.iter().find(named).copied().ok_or_else(|| {
         let all: Vec<String> = Site::ALL.iter().map(Site::to_string).collect();
-        ScenarioError(format!("no fault site is called {text}; there are {}", all.join(", ")))
+        ScenarioError(format!("unknown fault site {text}; expected one of {}", all.join(", ")))
     })
 }
 

@@ -1,7 +1,8 @@
-//! Streams between nodes, as TCP behaves: in order, delayed, refused where nobody listens, silent where the process is
-//! paused, stalled by a cut and broken when it lasts.
+//! Simulated TCP connections. They deliver in order and with delay, are refused where no process listens, are silent while a process is
+//! paused, stall under a cut, and break if the cut lasts.
 //!
-//! Pure like [`Network`]: each call says what is to happen later ([`Later`]), a step says what an end hears.
+//! Like [`Network`], this module is pure. Each call returns the steps to schedule ([`Later`]), and each step returns what the ends
+//! receive.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
@@ -12,44 +13,44 @@ use haulout::proto::{ConnId, Time};
 use crate::NodeIdx;
 use crate::network::Network;
 
-/// One end of a stream: which life of which node, and its name there.
+/// One end of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct End {
-    /// Which node.
+    /// The node.
     pub node: NodeIdx,
-    /// Which life of it.
+    /// The boot count of its process.
     pub boot: u32,
-    /// The stream's name there.
+    /// The id of the connection on that node.
     pub conn: ConnId,
 }
 
-/// What the machine of a node answers to a packet for a stream.
+/// How the machine of a node responds to a TCP packet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Host {
-    /// A process of this life listens, running or paused.
+    /// The process with this boot count listens, whether running or paused.
     Listening(u32),
-    /// No process: the kernel refuses. Or a firewall does, whoever is there.
+    /// The kernel refuses because there is no process, or a firewall refuses.
     Refusing,
-    /// No machine.
+    /// The machine does not respond.
     Silent,
 }
 
-/// What an end hears.
+/// An event at one end of a connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Heard {
-    /// The stream that it dialled is open.
+    /// The outbound connection is open.
     Connected,
-    /// Somebody dialled.
+    /// An inbound connection was accepted.
     Accepted(SocketAddr),
     /// A frame.
     Frame(Vec<u8>),
-    /// Nobody listens where it was dialled to.
+    /// No process listens at the dialled address.
     Refused,
-    /// The end.
+    /// The connection has ended.
     Closed,
 }
 
-/// A step of a stream that is due at some time.
+/// A scheduled step of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Step {
     pipe: u64,
@@ -58,27 +59,27 @@ pub struct Step {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum StepKind {
-    /// The request reaches the other side.
+    /// The SYN reaches the other side.
     Syn,
-    /// The acceptance reaches the dialler.
+    /// The SYN-ACK reaches the dialler.
     SynAck,
     /// The refusal reaches the dialler.
     Refused,
     /// What this side sent arrives.
     Arrive(usize),
-    /// This side gives up: nothing was acknowledged for too long, or the other side is gone.
+    /// This side gives up, because nothing was acknowledged for too long or the other side is gone.
     Break(usize),
 }
 
-/// Steps to be taken later.
+/// Steps to schedule, with their times.
 pub type Later = Vec<(Time, Step)>;
 
-/// How streams behave beyond what their links do.
+/// The timeouts of connections.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StreamOptions {
-    /// A dial that gets no answer for so long has failed.
+    /// A dial fails if it gets no response for this long.
     pub connect_timeout: Duration,
-    /// A stream on which a cut stops the traffic for so long breaks; the silent side notices as much later.
+    /// A connection breaks if a cut stalls it for this long. The idle side notices after the same time again.
     pub break_after: Duration,
 }
 
@@ -88,13 +89,14 @@ impl Default for StreamOptions {
     }
 }
 
-/// How often a stalled stream tries again.
+/// The retry interval of a stalled connection.
 const RETRY: Duration = Duration::from_millis(200);
-/// How many bytes a segment without any content has: its headers.
+/// The size of an empty segment, which is that of its headers.
 const HEADER_BYTES: usize = 60;
 
-/// All streams.
+/// All connections.
 #[derive(Debug, Default)]
+#[doc(alias = "connections")]
 pub struct Streams {
     options: StreamOptions,
     pipes: BTreeMap<u64, Pipe>,
@@ -108,13 +110,13 @@ struct Pipe {
     nodes: [NodeIdx; 2],
     source: SocketAddr,
     dialled: Time,
-    /// Set for the second side when the request has been accepted.
+    /// The second end is set when the connection is accepted.
     ends: [Option<End>; 2],
-    /// Whether this side still wants to hear.
+    /// Whether each side still receives.
     listens: [bool; 2],
     /// Whether the dialler knows that it is connected.
     connected: bool,
-    /// Whether it was reset on its way: nothing gets through any more, though the ends do not know it yet.
+    /// Whether it was reset in transit. Nothing gets through any more, although the ends do not know that yet.
     broken: bool,
     /// What each side has sent and the other has not received.
     sent: [Sent; 2],
@@ -123,9 +125,9 @@ struct Pipe {
 #[derive(Debug, Default)]
 struct Sent {
     items: VecDeque<(Time, Item)>,
-    /// When the last item arrives; none overtakes it.
+    /// When the last item arrives. No later item overtakes it.
     last: Time,
-    /// Whether a step is planned for the first item.
+    /// Whether a step is scheduled for the first item.
     armed: bool,
     stalled: Option<Time>,
 }
@@ -145,23 +147,23 @@ impl Item {
     }
 }
 
-/// The world around the streams at one moment.
+/// The environment of the connections at one moment.
 pub struct World<'a> {
     /// The time.
     pub now: Time,
     /// The links.
     pub network: &'a mut Network,
-    /// What each machine would answer.
+    /// Returns how a node's machine responds.
     pub host: &'a dyn Fn(NodeIdx) -> Host,
 }
 
 impl Streams {
-    /// No streams yet.
+    /// Creates an empty set of connections.
     pub fn new(options: StreamOptions) -> Self {
         Streams { options, ..Streams::default() }
     }
 
-    /// How many streams there are, half-open ones included.
+    /// Returns the number of connections, including half-open ones.
     pub fn len(&self) -> usize {
         self.pipes.len()
     }
@@ -171,18 +173,18 @@ impl Streams {
         self.pipes.is_empty()
     }
 
-    /// The node at the other side of a stream, if the stream is still there.
+    /// Returns the node at the other end of a connection, if the connection still exists.
     pub fn peer(&self, end: End) -> Option<NodeIdx> {
         let &(pipe, side) = self.ends.get(&end)?;
         Some(self.pipes[&pipe].nodes[1 - side])
     }
 
-    /// How many streams the links have reset.
+    /// Returns how many connections the links have reset.
     pub fn resets(&self) -> u64 {
         self.resets
     }
 
-    /// The end that sent what arrives in a step, if something does.
+    /// Returns the end that sent the data arriving in a step, if any arrives.
     pub fn sender(&self, step: Step) -> Option<End> {
         match step.kind {
             StepKind::Arrive(side) => self.pipes.get(&step.pipe)?.ends[side],
@@ -190,7 +192,7 @@ impl Streams {
         }
     }
 
-    /// What waits for a link that is no longer clogged gets through now.
+    /// Delivers the data that waited for a link that is no longer clogged.
     pub fn unclogged(&mut self, world: &mut World<'_>, from: NodeIdx, to: NodeIdx) -> Later {
         let machines = [from, to].map(|node| world.network.machine(node));
         let mut later = Later::new();
@@ -205,7 +207,7 @@ impl Streams {
         later
     }
 
-    /// Dials. `to` is `None` where no node has the address.
+    /// Opens a connection. `to` is `None` if no node has the address.
     pub fn dial(&mut self, world: &mut World<'_>, end: End, source: SocketAddr, to: Option<NodeIdx>) -> Later {
         self.opened += 1;
         let pipe = self.opened;
@@ -216,7 +218,7 @@ impl Streams {
             pipe,
             Pipe {
                 nodes: [end.node, target],
-                // Like an ephemeral port: nobody may take it for the address of a member.
+                // Use an ephemeral port, which no node may mistake for the address of a member.
                 source: SocketAddr::new(source.ip(), 32_768 + (pipe % 28_000) as u16),
                 dialled: world.now,
                 ends: [Some(end), None],
@@ -230,7 +232,7 @@ impl Streams {
         vec![(world.now + delay, Step { pipe, kind })]
     }
 
-    /// A firewall that rejects came up between two nodes: their streams in either direction break, and both ends hear it.
+    /// Breaks all connections between two nodes, as when a rejecting firewall comes up. Both ends are notified.
     pub fn rejected(&mut self, world: &mut World<'_>, one: NodeIdx, other: NodeIdx) -> Later {
         let machines = [one, other].map(|node| world.network.machine(node));
         let mut later = Later::new();
@@ -243,7 +245,7 @@ impl Streams {
         later
     }
 
-    /// Sends a frame. Does nothing on a stream that is gone.
+    /// Sends a frame. Does nothing if the connection is gone.
     pub fn send(&mut self, world: &mut World<'_>, end: End, extra_delay: Duration, frame: Vec<u8>) -> Later {
         match self.reset_on_its_way(world, end) {
             Some(later) => later,
@@ -251,7 +253,7 @@ impl Streams {
         }
     }
 
-    /// Breaks a stream if its link decides so: what is on its way is lost, and either end hears of it at its time.
+    /// Resets a connection if its link decides so. Data in flight is lost, and each end is notified after its own delay.
     fn reset_on_its_way(&mut self, world: &mut World<'_>, end: End) -> Option<Later> {
         let &(id, side) = self.ends.get(&end)?;
         let pipe = self.pipes.get_mut(&id).filter(|pipe| !pipe.broken)?;
@@ -262,7 +264,7 @@ impl Streams {
         Some(vec![hears(own, side), hears(others, 1 - side)])
     }
 
-    /// Closes a stream behind what was sent on it; this end hears nothing more.
+    /// Closes a connection after the data already sent. This end receives nothing more.
     pub fn close(&mut self, world: &mut World<'_>, end: End) -> Later {
         let later = self.push(world, end, Duration::ZERO, Item::Fin);
         if let Some((pipe, side)) = self.ends.remove(&end)
@@ -273,13 +275,13 @@ impl Streams {
         later
     }
 
-    /// Breaks a stream: both ends hear that it has ended, what was on its way is lost.
+    /// Resets a connection. Both ends are notified, and data in flight is lost.
     pub fn reset(&mut self, now: Time, end: End) -> Later {
         let Some(&(pipe, _)) = self.ends.get(&end) else { return Vec::new() };
         [0, 1].map(|side| (now, Step { pipe, kind: StepKind::Break(side) })).to_vec()
     }
 
-    /// The process of this life has ended. Its kernel closes its streams, unless the machine is gone too.
+    /// Handles the end of a process. Its kernel closes its connections, unless the machine is gone too.
     pub fn process_ended(&mut self, world: &mut World<'_>, node: NodeIdx, boot: u32, machine_gone: bool) -> Later {
         let first = End { node, boot, conn: ConnId(0) };
         let last = End { node, boot, conn: ConnId(u64::MAX) };
@@ -298,7 +300,7 @@ impl Streams {
         later
     }
 
-    /// Takes a step that is due. Returns what ends hear, in order.
+    /// Takes a step that is due. Returns the events at the ends in order, and the next steps.
     pub fn step(&mut self, world: &mut World<'_>, step: Step) -> (Vec<(End, Heard)>, Later) {
         let (mut told, mut later) = (Vec::new(), Later::new());
         match step.kind {
@@ -328,13 +330,13 @@ impl Streams {
     fn request_arrives(&mut self, world: &mut World<'_>, id: u64, told: &mut Vec<(End, Heard)>, later: &mut Later) {
         let Some(pipe) = self.pipes.get_mut(&id).filter(|pipe| !pipe.broken) else { return };
         if !pipe.listens[0] {
-            // The dialler went away before anybody heard of it.
+            // The dialler went away before its SYN arrived.
             self.remove(id);
             return;
         }
         let [from, to] = pipe.nodes;
         let host = match &*world.network {
-            // A firewall on its own side answers however the line is.
+            // A firewall on the dialler's side responds regardless of the link.
             network if network.rejects(from, to) => Host::Refusing,
             network if network.stops_streams(from, to) => Host::Silent,
             _ => (world.host)(to),
@@ -408,7 +410,7 @@ impl Streams {
         let refuses = !pipe.listens[1 - side] && pipe.sent[1 - side].items.is_empty();
         let sent = &mut pipe.sent[side];
         if refuses {
-            // Nobody is there any more, nor is a farewell on its way: the kernel answers with a reset.
+            // The receiver is gone and no FIN is in flight, so its kernel responds with a reset.
             later.push((
                 world.now + world.network.segment(world.now, to, from, HEADER_BYTES),
                 Step { pipe: id, kind: StepKind::Break(side) },
@@ -432,7 +434,7 @@ impl Streams {
         later.extend(sent.items.front().map(|&(ready, _)| (ready, again)));
     }
 
-    /// This side hears that the stream has ended, if it still listens.
+    /// Notifies one side that the connection has ended, if it still receives.
     fn end_side(&mut self, id: u64, side: usize, how: Heard, told: &mut Vec<(End, Heard)>) {
         let Some(pipe) = self.pipes.get_mut(&id) else { return };
         let listens = std::mem::replace(&mut pipe.listens[side], false);

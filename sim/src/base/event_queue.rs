@@ -1,21 +1,21 @@
-//! What is going to happen, in order of time; what happens at one moment keeps the order in which it was planned.
+//! The event queue. Events come in order of time, and events at the same time in the order in which they were pushed.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
 use haulout::proto::Time;
 
-/// Planned happenings by (time, order of planning).
+/// A priority queue of events, ordered by time and then by insertion.
 #[derive(Debug)]
 pub struct Queue<T> {
-    /// What is moved about while the heap is kept in order is small; what happens stays in its place.
+    /// The heap holds only small entries, so sifting never moves the events themselves.
     heap: BinaryHeap<Reverse<Entry>>,
     places: Vec<Option<T>>,
     free: Vec<u32>,
     planned: u64,
 }
 
-/// Ordered by its fields: the order of planning never repeats, so the place decides nothing.
+/// Ordered by its fields. `order` is unique, so `place` never breaks a tie.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Entry {
     at: Time,
@@ -30,10 +30,10 @@ impl<T> Default for Queue<T> {
 }
 
 impl<T> Queue<T> {
-    /// Plans something.
+    /// Schedules an event.
     ///
     /// # Panics
-    /// If more than 2^32 things are planned at once.
+    /// If more than 2^32 events are scheduled at once.
     pub fn push(&mut self, at: Time, what: T) {
         self.planned += 1;
         let place = match self.free.pop() {
@@ -43,30 +43,30 @@ impl<T> Queue<T> {
             }
             None => {
                 self.places.push(Some(what));
-                u32::try_from(self.places.len() - 1).expect("fewer than 2^32 things are planned")
+                u32::try_from(self.places.len() - 1).expect("fewer than 2^32 events are scheduled")
             }
         };
         self.heap.push(Reverse(Entry { at, order: self.planned, place }));
     }
 
-    /// When the next thing happens.
+    /// Returns the time of the next event.
     pub fn next_at(&self) -> Option<Time> {
         self.heap.peek().map(|Reverse(entry)| entry.at)
     }
 
-    /// Takes the next thing.
+    /// Removes and returns the next event.
     pub fn pop(&mut self) -> Option<(Time, T)> {
         let Reverse(entry) = self.heap.pop()?;
         self.free.push(entry.place);
         self.places[entry.place as usize].take().map(|what| (entry.at, what))
     }
 
-    /// How much is planned.
+    /// Returns the number of scheduled events.
     pub fn len(&self) -> usize {
         self.heap.len()
     }
 
-    /// Whether nothing is planned.
+    /// Whether the queue is empty.
     pub fn is_empty(&self) -> bool {
         self.heap.is_empty()
     }

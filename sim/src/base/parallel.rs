@@ -1,4 +1,4 @@
-//! Many runs on all cores.
+//! Runs many seeds in parallel.
 
 use std::any::Any;
 use std::collections::BTreeMap;
@@ -14,25 +14,25 @@ use crate::results::metrics::Tally;
 use crate::run::{Settings, run_with_cases};
 use crate::scenario::Scenario;
 
-/// What came of one of many runs.
+/// The result of one run of a batch.
 pub struct Ended {
-    /// What was run.
+    /// The scenario that was run.
     pub scenario: Scenario,
-    /// Whether every promise was kept.
+    /// Whether all invariants held.
     pub verdict: Verdict,
-    /// The line that says so.
+    /// The verdict as one line of text.
     pub headline: String,
-    /// Its figures.
+    /// The metrics of the run.
     pub tally: Tally,
 }
 
-/// How many runs at once keep this machine busy.
+/// Returns the number of parallel runs that keeps this machine busy.
 pub fn cores() -> usize {
     thread::available_parallelism().map_or(1, usize::from)
 }
 
-/// Does the same work for each of these numbers, `jobs` at once, and hands each result to `take` in the order in which
-/// they end, until `take` says that it is enough (`false`). Numbers are handed out in order.
+/// Calls `work` for each number on `jobs` threads, and passes the results to `take` in order of completion. Numbers are handed out in
+/// order, until `take` returns `false`.
 pub fn each<T: Send>(
     jobs: usize,
     numbers: Range<u64>,
@@ -41,7 +41,7 @@ pub fn each<T: Send>(
 ) {
     let next = AtomicU64::new(numbers.start);
     let enough = AtomicBool::new(false);
-    // Bounded, so that results never pile up behind a slow taker.
+    // Bounded, so that results never pile up behind a slow `take`.
     let (send, receive) = mpsc::sync_channel(jobs * 4);
     thread::scope(|scope| {
         for _ in 0..jobs.max(1) {
@@ -64,11 +64,11 @@ pub fn each<T: Send>(
     });
 }
 
-/// Runs the scenarios of these seeds, `jobs` at once, and hands each result to `take` in the order in which they end,
-/// until `take` says that it is enough (`false`).
+/// Runs the scenario of each seed on `jobs` threads, and passes the results to `take` in order of completion, until `take` returns
+/// `false`.
 ///
 /// # Errors
-/// The first scenario that can't be made.
+/// Returns the first error from `scenario`.
 pub fn run_all<E: Send>(
     jobs: usize,
     seeds: Range<u64>,
@@ -78,10 +78,10 @@ pub fn run_all<E: Send>(
     run_all_with_cases(jobs, seeds, scenario, |seed, ended, _| take(seed, ended))
 }
 
-/// As [`run_all`], and also hands over how many cases each invariant judged and excused in that run.
+/// Like [`run_all`], but also passes the number of cases that each invariant judged and excused in the run.
 ///
 /// # Errors
-/// The first scenario that can't be made.
+/// Returns the first error from `scenario`.
 pub fn run_all_with_cases<E: Send>(
     jobs: usize,
     seeds: Range<u64>,
@@ -105,7 +105,7 @@ pub fn run_all_with_cases<E: Send>(
     result
 }
 
-/// Runs a test for each of these seeds, on all cores.
+/// Runs a test for each seed, on all cores.
 ///
 /// ```
 /// use haulout_sim::{Scenario, for_each_seed};
@@ -116,19 +116,19 @@ pub fn run_all_with_cases<E: Send>(
 /// ```
 ///
 /// # Panics
-/// If the test panics for one of them, with the message of the lowest.
+/// If the test panics for any seed. The message is that of the lowest failing seed.
 #[track_caller]
 pub fn for_each_seed(seeds: RangeInclusive<u64>, test: impl Fn(u64) + Sync) {
     let mut failed: BTreeMap<u64, Box<dyn Any + Send>> = BTreeMap::new();
     let work = |seed| catch_unwind(AssertUnwindSafe(|| test(seed)));
-    // What is below a seed that failed was handed out before it, so the lowest that fails is always among those run.
+    // Seeds are handed out in order, so the lowest failing seed is always among those that ran.
     each(cores(), *seeds.start()..seeds.end().saturating_add(1), work, |seed, result| {
         failed.extend(result.err().map(|panic| (seed, panic)));
         failed.is_empty()
     });
     if let Some((seed, panic)) = failed.pop_first() {
         let text = panic.downcast_ref::<String>().map(String::as_str);
-        let text = text.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("a panic without words");
+        let text = text.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("a panic without a message");
         panic!("seed {seed} of {seeds:?}: {text}");
     }
 }
@@ -147,7 +147,7 @@ mod tests {
         panic.downcast_ref::<String>().expect("a message").clone()
     }
 
-    /// Goal: a test with seeds names the same seed each time. Method: later seeds fail sooner than earlier ones.
+    /// Goal: a test over seeds always reports the same seed. Method: later seeds fail sooner than earlier ones.
     #[test]
     fn of_several_seeds_that_fail_the_lowest_is_named() {
         let slowly = |seed: u64| (0..(40 - seed) * 1_000).fold(seed, |sum, next| std::hint::black_box(sum ^ next));

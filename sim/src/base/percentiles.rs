@@ -1,31 +1,32 @@
-//! Durations in figures: how many, how long together, and how long at p50, p99 and most.
+//! Summary statistics of durations: count, total, p50, p99 and maximum.
 
 use std::fmt;
 use std::time::Duration;
 
 use serde::{Serialize, Serializer};
 
-/// How a set of durations is spread.
+/// The distribution of a set of durations.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[doc(alias = "percentiles")]
 pub struct Spread {
-    /// How many there are.
+    /// The number of durations.
     pub count: usize,
-    /// How long they are together.
+    /// Their sum.
     #[serde(serialize_with = "micros")]
     pub total: Duration,
-    /// Half of them are not longer.
+    /// The median.
     #[serde(serialize_with = "micros")]
     pub p50: Duration,
-    /// 99 of 100 are not longer.
+    /// The 99th percentile.
     #[serde(serialize_with = "micros")]
     pub p99: Duration,
-    /// None is longer.
+    /// The maximum.
     #[serde(serialize_with = "micros")]
     pub max: Duration,
 }
 
 impl Spread {
-    /// The spread of these durations; all zero if there are none.
+    /// Summarises the durations. All fields are zero if there are none.
     pub fn of(durations: impl IntoIterator<Item = Duration>) -> Self {
         let mut sorted: Vec<Duration> = durations.into_iter().collect();
         sorted.sort_unstable();
@@ -45,17 +46,17 @@ impl fmt::Display for Spread {
             return f.write_str("none");
         }
         let [total, p50, p99, max] = [self.total, self.p50, self.p99, self.max].map(short);
-        write!(f, "{}, together {total}, p50 {p50}, p99 {p99}, max {max}", self.count)
+        write!(f, "{}, total {total}, p50 {p50}, p99 {p99}, max {max}", self.count)
     }
 }
 
-/// The smallest element that `percent` of all are not greater than (nearest rank); zero if there are none.
+/// Returns a percentile by the nearest-rank method, or zero for an empty slice.
 pub fn percentile(sorted: &[Duration], percent: usize) -> Duration {
     let rank = (sorted.len() * percent).div_ceil(100);
     sorted.get(rank.saturating_sub(1)).copied().unwrap_or_default()
 }
 
-/// A duration as people read it, with three or four significant digits: `20 us`, `1.25 ms`, `4.10 s`.
+/// Formats a duration with three or four significant digits: `20 us`, `1.25 ms`, `4.10 s`.
 pub fn short(duration: Duration) -> String {
     let micros = duration.as_micros();
     match micros {
@@ -99,7 +100,7 @@ mod tests {
     #[test]
     fn a_spread_takes_durations_in_any_order() {
         let spread = Spread::of(millis([9, 1, 2]));
-        assert_eq!(spread.to_string(), "3, together 12.0 ms, p50 2.00 ms, p99 9.00 ms, max 9.00 ms");
+        assert_eq!(spread.to_string(), "3, total 12.0 ms, p50 2.00 ms, p99 9.00 ms, max 9.00 ms");
         assert_eq!(Spread::of([]).to_string(), "none");
     }
 

@@ -1,4 +1,4 @@
-//! Randomness from the seed: one named stream per purpose, so that taking out one fault does not shift the others.
+//! Seeded randomness. Each purpose has its own named stream, so removing one fault does not shift the others.
 
 use std::fmt;
 use std::str::FromStr;
@@ -14,60 +14,60 @@ pub struct Random {
 }
 
 impl Random {
-    /// The stream with this name under this seed.
+    /// Returns the stream with this name for a seed.
     pub fn stream(seed: u64, name: &str) -> Self {
         let state = name.bytes().fold(mix(seed), |state, byte| mix(state ^ u64::from(byte)));
         Random { state }
     }
 
-    /// The stream with this name and this number, for instance one per link.
+    /// Returns the stream with this name and number, for example one per link.
     pub fn numbered(seed: u64, name: &str, number: u64) -> Self {
         let mut stream = Random::stream(seed, name);
         stream.state = mix(stream.state ^ mix(number));
         stream
     }
 
-    /// A stream that one number of this one decides: whatever is taken from it, this one goes on as if nothing were.
+    /// Derives a new stream. It consumes exactly one number of this stream, however much the new one is used.
     pub fn fork(&mut self) -> Self {
         Random { state: self.bits() }
     }
 
-    /// The next 64 bits.
+    /// Returns the next 64 bits.
     pub fn bits(&mut self) -> u64 {
         self.state = self.state.wrapping_add(GOLDEN);
         mix(self.state)
     }
 
-    /// A number below `n`; 0 if `n` is 0.
+    /// Returns a number below `n`, or 0 if `n` is 0.
     pub fn below(&mut self, n: usize) -> usize {
         ((u128::from(self.bits()) * n as u128) >> 64) as usize
     }
 
-    /// A number from `low` up to `high`, both included.
+    /// Returns a number from `low` to `high`, inclusive.
     pub fn between(&mut self, low: usize, high: usize) -> usize {
         low + self.below(high.saturating_sub(low) + 1)
     }
 
-    /// True with this probability. Always takes one number, so that a probability of zero shifts nothing.
+    /// Returns `true` with this probability. It always consumes one number, so a probability of zero does not shift the stream.
     pub fn chance(&mut self, probability: f64) -> bool {
         let unit = (self.bits() >> 11) as f64 / (1u64 << 53) as f64;
         unit < probability
     }
 
-    /// A duration of this range.
+    /// Returns a duration in this range.
     pub fn duration(&mut self, range: Range) -> Duration {
         let span = range.max.saturating_sub(range.min).as_nanos() as u64;
         let part = (u128::from(self.bits()) * (u128::from(span) + 1)) >> 64;
         range.min + Duration::from_nanos(part as u64)
     }
 
-    /// One of these, if there are any.
+    /// Picks one item, or `None` if there are none.
     pub fn pick<'a, T>(&mut self, items: &'a [T]) -> Option<&'a T> {
         let index = self.below(items.len());
         items.get(index)
     }
 
-    /// 32 random bytes, the seed of a node.
+    /// Returns 32 random bytes to seed a node.
     pub fn seed(&mut self) -> [u8; 32] {
         let mut bytes = [0; 32];
         for chunk in bytes.chunks_exact_mut(8) {
@@ -77,12 +77,12 @@ impl Random {
     }
 }
 
-/// A range of durations, both ends included. As text: `300us..60ms`, or `1ms` where both ends are the same.
+/// An inclusive range of durations. Written as `300us..60ms`, or as `1ms` if both ends are equal.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Range {
-    /// The shortest.
+    /// The lower bound.
     pub min: Duration,
-    /// The longest.
+    /// The upper bound.
     pub max: Duration,
 }
 
@@ -90,7 +90,7 @@ impl Range {
     /// Always zero.
     pub const ZERO: Range = Range::fixed(Duration::ZERO);
 
-    /// Always this long.
+    /// A range of exactly one duration.
     pub const fn fixed(duration: Duration) -> Self {
         Range { min: duration, max: duration }
     }

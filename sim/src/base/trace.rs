@@ -1,5 +1,5 @@
-//! A running digest of everything that happens, so that two runs of one seed can be compared across processes and
-//! builds, and an optional text of it, so that the first difference can be found.
+//! A running digest of all events, to compare two runs of a seed across processes and builds. An optional text trace shows where they
+//! first differ.
 
 use std::fmt::{self, Debug, Write};
 
@@ -14,18 +14,18 @@ use crate::base::random::mix;
 pub struct Digest(u64);
 
 impl Digest {
-    /// Takes in a number.
+    /// Adds a number.
     pub fn word(&mut self, word: u64) {
         self.0 = mix(self.0.rotate_left(7) ^ word).wrapping_add(1);
     }
 
-    /// Takes in bytes.
+    /// Adds bytes.
     pub fn bytes(&mut self, bytes: &[u8]) {
         self.word(bytes.len() as u64);
         self.word(XxHash3_64::oneshot(bytes));
     }
 
-    /// The digest of everything so far.
+    /// Returns the current value of the digest.
     pub fn value(self) -> u64 {
         self.0
     }
@@ -44,15 +44,15 @@ impl fmt::Display for Digest {
     }
 }
 
-/// What becomes of the text of a trace.
+/// What to do with the text of a trace.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum TraceText {
-    /// There is none; the digest costs little. The default.
+    /// No text is produced. The digest alone is cheap. This is the default.
     #[default]
     Off,
-    /// Kept, for comparing two runs.
+    /// The text is kept, for comparing two runs.
     Keep,
-    /// Printed to standard error as it happens.
+    /// Each line is printed to standard error at once.
     Print,
 }
 
@@ -66,22 +66,22 @@ pub struct Trace {
 }
 
 impl Trace {
-    /// A trace of nothing yet.
+    /// Creates an empty trace.
     pub fn new(text: TraceText) -> Self {
         Trace { text, ..Trace::default() }
     }
 
-    /// The digest of everything so far.
+    /// Returns the digest of all events so far.
     pub fn digest(&self) -> Digest {
         self.digest
     }
 
-    /// How much has happened.
+    /// Returns the number of events so far.
     pub fn events(&self) -> u64 {
         self.events
     }
 
-    /// The text, if it was kept.
+    /// Returns the text, if it was kept.
     pub fn lines(&self) -> &[String] {
         &self.lines
     }
@@ -97,7 +97,7 @@ impl Trace {
 
     pub(crate) fn show(&mut self, now: Time, node: NodeIdx, what: &'static str, shown: &dyn Debug) {
         self.stamp(now, node, what);
-        // A digest takes any text; its Write never fails.
+        // Writing to a digest never fails.
         let _ = write!(self.digest, "{shown:?}");
         if self.text != TraceText::Off {
             let line = format!("{} {node} {what} {shown:?}", At(now));
@@ -121,7 +121,7 @@ impl Trace {
     }
 }
 
-/// A point in virtual time, as people read it.
+/// Formats a point in virtual time.
 pub struct At(pub Time);
 
 impl fmt::Display for At {

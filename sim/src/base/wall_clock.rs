@@ -1,28 +1,28 @@
-//! The wall clock. It decides nothing in a run: it shows how long one took, ends a search when its time is up, and makes
-//! a seed where none was given.
+//! The wall clock. It never affects a run. It only times runs, ends searches that have a time budget, and supplies a seed if none was
+//! given.
 
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-/// How long something takes.
+/// Measures elapsed wall time.
 #[derive(Clone, Copy, Debug)]
 pub struct Stopwatch {
     began: Instant,
 }
 
-#[allow(clippy::disallowed_methods, reason = "only shown, or given as a budget; no node sees it")]
+#[allow(clippy::disallowed_methods, reason = "only displayed or used as a budget; no node sees it")]
 impl Stopwatch {
-    /// From now on.
+    /// Starts measuring.
     pub fn start() -> Self {
         Stopwatch { began: Instant::now() }
     }
 
-    /// How long it has been.
+    /// Returns the time since the start.
     pub fn elapsed(&self) -> Duration {
         self.began.elapsed()
     }
 }
 
-/// A seed that nobody chose, small enough to be typed again.
+/// Returns an arbitrary seed that is short enough to type.
 #[allow(clippy::disallowed_methods, reason = "it is printed, and the run depends on nothing but what is printed")]
 pub fn any_seed() -> u64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();

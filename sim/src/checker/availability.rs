@@ -1,4 +1,4 @@
-//! What is measured and no violation: for how long children ran twice, for how long nowhere.
+//! Availability metrics: how long children ran twice, and how long they ran nowhere. Neither is a violation in itself.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,8 +9,7 @@ use haulout::proto::{Command, ScopeId, Time};
 use crate::checker::history::{FaultKind, History};
 use crate::checker::journal::{Journal, Overlap, Run};
 
-/// For how long each child that did ran twice, counted per pair of runs, without the time in which one of them was
-/// paused.
+/// Returns how long each affected child ran twice. Each pair of runs counts, except while one of their nodes was paused.
 pub fn duplicates(journal: &Journal, history: &History, now: Time) -> Vec<Duration> {
     let paused: Vec<_> =
         history.faults.iter().filter(|fault| matches!(fault.kind, FaultKind::Paused(_))).copied().collect();
@@ -29,7 +28,7 @@ pub fn duplicates(journal: &Journal, history: &History, now: Time) -> Vec<Durati
     by_child.into_values().filter(|time| !time.is_zero()).collect()
 }
 
-/// For how long each child that did ran nowhere between two of its runs, though it was neither terminated nor done.
+/// Returns how long each affected child ran nowhere between two runs, although it was neither terminated nor done.
 pub fn orphans(journal: &Journal, history: &History) -> Vec<Duration> {
     let mut terminated: BTreeMap<(ScopeId, &ChildId), Vec<Time>> = BTreeMap::new();
     for call in &history.calls {
@@ -59,7 +58,7 @@ pub fn orphans(journal: &Journal, history: &History) -> Vec<Duration> {
     by_child.into_values().filter(|time| !time.is_zero()).collect()
 }
 
-/// Later than everything.
+/// A time later than any other.
 const END: Time = Time::from_nanos(u64::MAX);
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! When a cluster has converged, what is pending where it has not, and how long it may take.
+//! Convergence: whether a cluster has converged, what is still pending, and how long to wait.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -13,23 +13,23 @@ use crate::cluster::Cluster;
 use crate::results::describe;
 use crate::{NodeIdx, NodeState};
 
-/// How often a cluster that is to converge is looked at.
+/// The interval between checks for convergence.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
-/// Where roots are equal the listings are too, but for what a node adds of its own; so many nodes are asked for theirs.
+/// At most this many nodes are asked for listings. Equal root hashes imply equal listings, except for what a node adds locally.
 const LISTINGS_COMPARED_MAX: usize = 16;
 
-/// The children that all agree on, by scope.
+/// The children that all nodes agree on, by scope.
 pub type Listings = BTreeMap<ScopeId, Vec<ChildInfo>>;
 
-/// What keeps a cluster from having converged.
+/// What keeps a cluster from converging.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Pending {
-    /// How far the cluster is: members agree before states do, and those before runs.
+    /// How far convergence has come. Membership converges first, then replicated state, then runs.
     stage: Stage,
-    /// How much is wrong there.
+    /// The number of discrepancies at that stage.
     amount: usize,
-    /// The first thing of it, in words.
+    /// A description of the first one.
     what: String,
 }
 
@@ -47,17 +47,17 @@ impl Pending {
         Pending { stage, amount, what }
     }
 
-    /// In which scope it is, where that does not go without saying.
+    /// Appends the name of the scope, unless it is the main one.
     fn within(self, scope: ScopeId, cluster: &Cluster) -> Self {
         Pending { what: self.what + &describe::in_scope(cluster, scope), ..self }
     }
 
-    /// Both, told by the first.
+    /// Adds up two results and keeps the description of the first.
     fn and(self, other: Self) -> Self {
         Pending { amount: self.amount + other.amount, ..self }
     }
 
-    /// Less is better.
+    /// Returns a measure of what remains. Lower is better.
     fn left(&self) -> (Stage, usize) {
         (self.stage, self.amount)
     }
@@ -71,17 +71,15 @@ impl fmt::Display for Pending {
 }
 
 impl Cluster {
-    /// Whether every desired child of every scope runs exactly once, nothing else runs, and all nodes that are up agree on
-    /// it.
+    /// Whether every desired child of every scope runs exactly once, nothing else runs, and all nodes that are up agree on that.
     pub fn converged(&mut self) -> bool {
         self.settled_children().is_ok()
     }
 
-    /// Runs until the cluster has [`converged`](Self::converged); returns the listing that all agree on, of the scope that
-    /// every node joins.
+    /// Runs until the cluster has [`converged`](Self::converged), and returns the agreed listing of the main scope.
     ///
     /// # Panics
-    /// If it does not within this time, saying what was still pending.
+    /// If the cluster does not converge in time. The message says what was still pending.
     #[track_caller]
     pub fn converge(&mut self, within: Duration) -> Vec<ChildInfo> {
         match self.try_converge(within) {
@@ -90,7 +88,7 @@ impl Cluster {
         }
     }
 
-    /// As [`converge`](Self::converge), but says what was still pending instead of panicking.
+    /// Like [`converge`](Self::converge), but returns what was still pending instead of panicking.
     pub fn try_converge(&mut self, within: Duration) -> Result<Vec<ChildInfo>, String> {
         let deadline = self.now() + within;
         loop {
@@ -101,14 +99,14 @@ impl Cluster {
         }
     }
 
-    /// Runs until the nodes of the core have converged, for as long as there is progress: the time that
-    /// [`Bounds::healing`] allows begins anew whenever less is pending than ever before, up to
-    /// [`Bounds::healing_max`] in all. A node that is silent because another process has its address is waited for.
+    /// Runs until the nodes in `core` have converged, as long as they make progress. The limit [`Bounds::healing`] restarts whenever
+    /// less is pending than ever before, up to [`Bounds::healing_max`] in total. A node that is silent because of an address conflict
+    /// is waited for.
     ///
-    /// Nodes of the core that leave meanwhile are not waited for.
+    /// Nodes that leave in the meantime are not waited for.
     ///
     /// # Errors
-    /// What was still pending.
+    /// Returns what was still pending.
     pub fn converge_core(&mut self, core: &[NodeIdx], bounds: &Bounds) -> Result<Listings, Pending> {
         let from = self.now();
         let (mut best, mut progressed) = (None, from);
@@ -134,35 +132,33 @@ impl Cluster {
         }
     }
 
-    /// When everybody in the core speaks again: whoever finds another process at its address is silent for a while, and
-    /// healing begins only then.
+    /// Returns when the last address conflict in the core stops silencing its node. Healing begins only then.
     fn silence_ends(&self, core: &[NodeIdx]) -> Time {
         let events = core.iter().flat_map(|&node| self.events(node));
         let conflicts = events.filter(|(.., event)| matches!(event, Event::AddressConflict)).map(|(at, ..)| *at);
         conflicts.max().map_or(Time::ZERO, |at| at + CONFLICT_PAUSE)
     }
 
-    /// The listing that all nodes agree on, of the scope that every node joins, if the cluster has converged; otherwise, in
-    /// words, what is pending.
+    /// Returns the agreed listing of the main scope if the cluster has converged, or else a description of what is pending.
     pub fn settled_children(&mut self) -> Result<Vec<ChildInfo>, String> {
         let up = self.up();
         if up.len() > LISTINGS_COMPARED_MAX {
-            // Every node's members compared with every other's is the square of their number: not while the states differ.
+            // Comparing all member lists takes quadratic time, so skip it while the states differ.
             self.in_all_scopes(&up, Cluster::roots_agree).map_err(|pending| pending.to_string())?;
         }
         let listings = self.settled_core(&up).map_err(|pending| pending.to_string())?;
         Ok(listings.get(&self.scope()).cloned().unwrap_or_default())
     }
 
-    /// The listings that the nodes of the core agree on, if they have converged among themselves; otherwise what is
-    /// pending.
+    /// Returns the agreed listings if the nodes in `core` have converged among themselves, or else what is pending.
     pub fn settled_core(&mut self, core: &[NodeIdx]) -> Result<Listings, Pending> {
         self.in_all_scopes(core, Cluster::members_agree)?;
-        // A runner that placement has passed by looks settled in every listing until its successor's Ask arrives.
+        // A node that runs a child it no longer owns looks settled in every listing until the new owner's Ask arrives.
         let busy = |node: &NodeIdx| self.node(*node).is_some_and(|node| !node.is_quiet());
         let busy: Vec<NodeIdx> = core.iter().copied().filter(busy).collect();
         if let Some(&first) = busy.first() {
-            let what = format!("{} is starting, stopping or asking", self.name(first));
+            let what =
+                format!("{} is starting or stopping a child, or waiting for a start permission", self.name(first));
             return Err(Pending::new(Stage::Busy, busy.len(), what));
         }
         self.in_all_scopes(core, Cluster::roots_agree)?;
@@ -175,7 +171,7 @@ impl Cluster {
         Ok(listings)
     }
 
-    /// What is pending in all scopes together, for those of the core that take part in each.
+    /// Runs a check in every scope, on the nodes of the core that take part in it, and adds up what is pending.
     fn in_all_scopes(
         &self,
         core: &[NodeIdx],
@@ -188,10 +184,10 @@ impl Cluster {
         pending.reduce(Pending::and).map_or(Ok(()), Err)
     }
 
-    /// Asserts that the cluster has converged to exactly these children.
+    /// Asserts that the cluster converges to exactly these children.
     ///
     /// # Panics
-    /// If it does not within this time.
+    /// If it does not converge to them in time.
     #[track_caller]
     pub fn converge_to(&mut self, within: Duration, ids: &[&str]) -> Vec<ChildInfo> {
         let expected: BTreeSet<String> = ids.iter().map(|id| (*id).to_owned()).collect();
@@ -231,13 +227,13 @@ impl Cluster {
         Ok(listing.map(|(_, children)| children).unwrap_or_default())
     }
 
-    /// Whether each of the core sees exactly the core in a scope, all of it settled and none of it leaving.
+    /// Checks that each node of the core sees exactly the core as members of a scope, all settled and none leaving.
     pub(crate) fn members_agree(&self, core: &[NodeIdx], scope: ScopeId) -> Result<(), Pending> {
         let expected: BTreeSet<(&str, InstanceId)> =
             core.iter().filter_map(|&node| Some((self.name(node), self.instance(node)?))).collect();
         let (mut wrong, mut what) = (0, None);
         for &node in core {
-            // Both are ordered by name, and nearly always equal: sets of all by all are built only to tell what differs.
+            // Both are ordered by name and nearly always equal. Build sets only to report a difference.
             let listed = self.members_in(node, scope).iter().map(|member| (&*member.name, member.instance));
             if listed.clone().eq(expected.iter().copied()) {
                 continue;
@@ -253,13 +249,13 @@ impl Cluster {
             for member in self.members_in(node, scope).iter().filter(|member| !member.settled || member.draining) {
                 wrong += 1;
                 let state = if member.draining { "leaving" } else { "not settled" };
-                what.get_or_insert_with(|| format!("{} sees {} {state}", self.name(node), member.name));
+                what.get_or_insert_with(|| format!("{} sees {} as {state}", self.name(node), member.name));
             }
         }
         what.map_or(Ok(()), |what| Err(Pending::new(Stage::Members, wrong, what)))
     }
 
-    /// Whether the replicated states that the core has of a scope are equal.
+    /// Checks that the nodes of the core have equal replicated state for a scope.
     pub(crate) fn roots_agree(&self, core: &[NodeIdx], scope: ScopeId) -> Result<(), Pending> {
         let root = |node: NodeIdx| self.node(node).and_then(|machine| machine.root(scope));
         let Some(&first) = core.first() else { return Ok(()) };
@@ -274,7 +270,7 @@ impl Cluster {
         }
     }
 
-    /// Whether the children of a scope's listing run in the core, each once where it is listed, and nothing else does.
+    /// Checks that each listed child runs exactly once in the core, on the listed node, and that nothing else runs.
     pub(crate) fn runs_agree(&self, core: &[NodeIdx], scope: ScopeId, children: &[ChildInfo]) -> Result<(), Pending> {
         let core: BTreeSet<NodeIdx> = core.iter().copied().collect();
         let mut alive: BTreeMap<&ChildId, Vec<&Run>> = BTreeMap::new();
@@ -294,7 +290,7 @@ impl Cluster {
         for (id, runs) in alive {
             wrong += 1;
             let name = self.name(runs[0].node);
-            what.get_or_insert_with(|| format!("{id} runs on {name}, though nobody lists it"));
+            what.get_or_insert_with(|| format!("{id} runs on {name}, although no node lists it"));
         }
         what.map_or(Ok(()), |what| Err(Pending::new(Stage::Runs, wrong, what)))
     }
@@ -317,8 +313,7 @@ fn same_listing(one: &str, expected: &[ChildInfo], other: &str, children: &[Chil
     if expected == children {
         return Ok(());
     }
-    // Both are ordered by id, so the first place where they differ shows a child that only one of them has, or that
-    // they see differently.
+    // Both are ordered by id, so the first mismatch is a child that only one of them lists, or that they list differently.
     let at = expected.iter().zip(children).take_while(|(left, right)| left == right).count();
     let (left, right) = (expected.get(at), children.get(at));
     let first = left.into_iter().chain(right).map(|child| &child.id).min();

@@ -1,4 +1,4 @@
-//! What was done to the cluster from outside: the users' calls with their answers, the lives of the nodes, the faults.
+//! The external inputs of a run: users' commands with their replies, process lifetimes, and faults.
 
 use std::time::Duration;
 
@@ -7,103 +7,105 @@ use haulout::proto::{Command, InstanceId, Reply, RequestId, ScopeId, Time};
 use crate::NodeIdx;
 use crate::network::{Class, Severity};
 
-/// How long a node that found another process at its address takes no part.
+/// How long a node stays silent after it has found another process at its address.
 pub(crate) const CONFLICT_PAUSE: Duration = Duration::from_secs(60);
 
-/// A call of a user.
+/// A command from a user.
 #[derive(Clone, Debug)]
+#[doc(alias = "command")]
 pub struct Call {
-    /// Its name.
+    /// Its request id.
     pub request: RequestId,
-    /// On which node.
+    /// The node that it was sent to.
     pub node: NodeIdx,
-    /// In which life of it; `None` if it was down.
+    /// The instance of that node, or `None` if the node was down.
     pub instance: Option<InstanceId>,
-    /// What was asked.
+    /// The command.
     pub command: Command,
-    /// When.
+    /// When it was sent.
     pub called: Time,
-    /// When it was answered, and how; a call that died with its process never is.
+    /// The time and content of the reply. A command whose process died first has none.
     pub answer: Option<(Time, Reply)>,
     /// Whether the user stopped waiting.
     pub cancelled: bool,
 }
 
-/// One life of a node.
+/// The lifetime of one instance of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[doc(alias = "instance")]
 pub struct Life {
-    /// Which node.
+    /// The node.
     pub node: NodeIdx,
     /// Its instance.
     pub instance: InstanceId,
-    /// From when.
+    /// When it started.
     pub from: Time,
-    /// How much the node had told its users before: in the moment in which one life ends another one may begin.
+    /// How many events the node had emitted before. Times are ambiguous, because one instance may start at the moment another ends.
     pub told_before: usize,
-    /// Since when its cluster has let it in, as it told itself, or it has had one of its own; `None` if neither ever was.
+    /// When it reported that it was admitted to a cluster or had formed its own. `None` if neither happened.
     pub entered: Option<Time>,
-    /// Until when; `None` if it still lives.
+    /// When it ended, or `None` if it is still alive.
     pub to: Option<Time>,
     /// How it ended.
     pub end: Option<LifeEnd>,
 }
 
-/// How a life of a node ended.
+/// How an instance of a node ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LifeEnd {
-    /// Its process was killed; its kernel closed its streams.
+    /// Its process was killed, and the kernel closed its connections.
     Crashed,
-    /// Its machine went away without a word.
+    /// Its machine lost power and fell silent.
     PowerLost,
     /// It left.
     Left,
 }
 
-/// A fault that lasts.
+/// A fault and its duration.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Fault {
-    /// What.
+    /// The kind of fault.
     pub kind: FaultKind,
-    /// From when.
+    /// When it began.
     pub from: Time,
-    /// Until when; `None` if it still lasts.
+    /// When it ended, or `None` if it is still active.
     pub to: Option<Time>,
 }
 
-/// What kind of fault.
+/// A kind of fault.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum FaultKind {
-    /// Nothing of this class gets from the first to the second.
+    /// No traffic of this class gets from the first node to the second.
     Cut(NodeIdx, NodeIdx, Class),
-    /// A firewall refuses streams from the first to the second; datagrams pass.
+    /// A firewall refuses connections from the first node to the second. Datagrams pass.
     Rejects(NodeIdx, NodeIdx),
-    /// What the first sends to the second waits.
+    /// Traffic from the first node to the second is held up.
     Clogged(NodeIdx, NodeIdx),
-    /// What the first sends to the second is treated worse than what others send.
+    /// The link from the first node to the second is worse than the other links.
     Degraded(NodeIdx, NodeIdx),
-    /// Some of what the first tells the second is lost or late, chosen by what it says.
+    /// Packets from the first node to the second are lost or delayed, depending on their content.
     Sifted(NodeIdx, NodeIdx),
-    /// The process does not run.
+    /// The process is paused.
     Paused(NodeIdx),
-    /// The process hears everything late.
+    /// All inputs reach the process late.
     Slow(NodeIdx),
-    /// The second is another process on the address of the first.
+    /// The second node is another process at the address of the first.
     Twin(NodeIdx, NodeIdx),
-    /// The clock of the process goes forward at once: a moment.
+    /// The clock of the process jumps forward. This fault has no duration.
     ClockJump(NodeIdx),
-    /// Something from before the node was restarted is heard again: a moment. Where everybody who knew the end of its
-    /// former life is gone too, that one may pass for the newer.
+    /// A packet from before the node's restart arrives again. This fault has no duration. If every node that knew of the old instance's
+    /// end is gone too, the old instance may be taken for the newer one.
     Ghost(NodeIdx),
-    /// The name service does not tell the process where all of its seeds are. It disturbs nobody who has found them.
+    /// The name service does not resolve all seeds of the process. Nodes that have already found their seeds are unaffected.
     Nameless(NodeIdx),
     /// Links lose datagrams.
     Loss(f64),
-    /// All links are worse, beyond mere loss, than those of a good local network.
+    /// All links are worse than a good local network in some way other than plain loss.
     Weather(Severity),
 }
 
 impl FaultKind {
-    /// The two nodes on whose way to each other it lies, if it does not touch a node as a whole.
+    /// Returns the two ends of the affected link, or `None` if the fault is not about one link.
     pub fn link(self) -> Option<[NodeIdx; 2]> {
         match self {
             FaultKind::Cut(from, to, _)
@@ -116,38 +118,38 @@ impl FaultKind {
     }
 }
 
-/// A pull that somebody completed, as the network and its counters show: it knows since then what the other one knew.
+/// A completed pull, as observed from packets and counters. Afterwards the puller knows what its peer knew.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Pull {
-    /// Of which scope.
+    /// The scope.
     pub scope: ScopeId,
-    /// Whose state it was.
+    /// The instance whose state was pulled.
     pub from: InstanceId,
-    /// Of when.
+    /// The earliest time at which that instance can have taken its snapshot.
     pub knew: Time,
-    /// Who has pulled it.
+    /// The instance that pulled.
     pub to: InstanceId,
-    /// When it was through.
+    /// When the pull completed.
     pub at: Time,
 }
 
-/// Everything that was done to the cluster from outside.
+/// All external inputs of a run.
 #[derive(Clone, Debug, Default)]
 pub struct History {
-    /// The calls; the request id is the place, unless only those of one scope are here.
+    /// The commands, indexed by request id unless the history was filtered by scope.
     pub calls: Vec<Call>,
-    /// The lives of all nodes, in the order in which they began.
+    /// All instances of all nodes, in order of their start.
     pub lives: Vec<Life>,
     /// The faults, in the order in which they began.
     pub faults: Vec<Fault>,
-    /// When instances took new identities, in order.
+    /// When instances renewed their identity, in order.
     pub renewals: Vec<(Time, InstanceId)>,
-    /// The pulls that were seen to be completed, in order; not necessarily all.
+    /// The completed pulls that were observed, in order. Some may be missing.
     pub pulls: Vec<Pull>,
 }
 
 impl History {
-    /// What of it concerns a scope that these nodes take part in, and what concerns all.
+    /// Returns the part of the history that concerns one scope and its nodes, or all scopes.
     pub(crate) fn within(&self, scope: ScopeId, takes_part: impl Fn(NodeIdx) -> bool) -> Self {
         let concerns = |call: &&Call| scope_of(&call.command).is_none_or(|of| of == scope);
         History {
@@ -163,7 +165,7 @@ impl History {
         self.faults.push(Fault { kind, from: now, to: None });
     }
 
-    /// A fault that is over at once.
+    /// Records a fault without duration.
     pub(crate) fn note_moment(&mut self, kind: FaultKind, now: Time) {
         self.faults.push(Fault { kind, from: now, to: Some(now) });
     }
@@ -181,13 +183,13 @@ impl History {
         }
     }
 
-    /// The faults that lasted at some moment from `from` to `to`.
+    /// Returns the faults that were active at any time from `from` to `to`.
     pub fn faults_between(&self, from: Time, to: Time) -> impl Iterator<Item = &Fault> {
         self.faults.iter().filter(move |fault| fault.from <= to && fault.to.is_none_or(|end| end >= from))
     }
 }
 
-/// The scope that a call is about; `None` if it is about the node.
+/// Returns the scope of a command, or `None` if the command concerns the node.
 pub(crate) fn scope_of(command: &Command) -> Option<ScopeId> {
     match command {
         Command::Start { scope, .. }
@@ -205,18 +207,17 @@ pub(crate) fn scope_of(command: &Command) -> Option<ScopeId> {
     }
 }
 
-/// A node that has found nobody for half a minute begins a cluster of its own, whatever the name service has not said yet. Clocks
-/// that run fast make it a little less.
+/// A node that finds no seed for 30 s forms its own cluster, even if names are still unresolved. Fast clocks shorten that a little.
 const NAMELESS_TOO_LONG: Duration = Duration::from_secs(29);
 
 impl Fault {
-    /// Whether it may disturb anybody. A node waits for the names of its seeds, if that does not take too long.
+    /// Whether the fault can disturb any node. Unresolved seed names do not, unless they outlast the time that a node waits for them.
     pub fn disturbs(&self) -> bool {
         let is_long = || self.to.is_none_or(|to| to.since(self.from) >= NAMELESS_TOO_LONG);
         !matches!(self.kind, FaultKind::Nameless(_)) || is_long()
     }
 
-    /// Whether it keeps this node from working or from talking.
+    /// Whether the fault keeps this node from working or communicating.
     pub fn touches(&self, node: NodeIdx) -> bool {
         match self.kind {
             FaultKind::Cut(from, to, _)

@@ -1,5 +1,5 @@
-//! What the children themselves could write down: when each run began and ended, and where. The checks judge from
-//! this, from the users' calls and from the faults, never from the books of a node.
+//! The journal of runs: when and where each run of a child began and ended, as the children themselves could record it. The checker
+//! uses this, the users' commands and the faults, never the internal state of a node.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,53 +13,52 @@ use crate::NodeIdx;
 /// How a run ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Ending {
-    /// By itself or because its node stopped it.
+    /// It ended by itself, or its node stopped it.
     Exited(Outcome),
-    /// Its arguments did not decode: no code of the child ran.
+    /// Its arguments did not decode, so no code of the child ran.
     Declined,
-    /// With its process.
+    /// It died with its process.
     Killed,
 }
 
 /// One run of a child.
 #[derive(Clone, Debug)]
 pub struct Run {
-    /// Where.
+    /// The node.
     pub node: NodeIdx,
-    /// In which life of the node.
+    /// The instance of that node.
     pub instance: InstanceId,
-    /// In which scope.
+    /// The scope.
     pub scope: ScopeId,
-    /// Which child.
+    /// The child.
     pub id: ChildId,
-    /// The number that it was given.
+    /// The epoch that it was given.
     pub epoch: Epoch,
-    /// What it was given.
+    /// The spec that it was given.
     pub spec: Arc<Spec>,
-    /// What it was told of the run before.
+    /// The start reason that it was given.
     pub reason: StartReason,
-    /// When its `init` began: from here on code of the child runs.
+    /// When its `init` began, which is when the child's code starts to run.
     pub began: Time,
-    /// When its `init` had returned.
+    /// When its `init` returned.
     pub started: Option<Time>,
-    /// When its node told it to stop, if it did. Of several times the one that gave it the least time, counted to the
-    /// end of its patience.
+    /// When its node signalled it to stop. Of several signals, this is the one with the earliest deadline.
     pub signalled: Option<Time>,
-    /// How it was told then.
+    /// The shutdown mode of that signal.
     pub shutdown: Option<Shutdown>,
-    /// When its last code had run.
+    /// When its code stopped running.
     pub ended: Option<Time>,
     /// How it ended.
     pub ending: Option<Ending>,
 }
 
 impl Run {
-    /// Whether code of it runs.
+    /// Whether its code is running.
     pub fn is_alive(&self) -> bool {
         self.ended.is_none()
     }
 
-    /// Whether it is past its `init`.
+    /// Whether it is alive and past its `init`.
     pub fn is_running(&self) -> bool {
         self.is_alive() && self.started.is_some()
     }
@@ -75,7 +74,7 @@ impl Run {
         has_failed && self.started.is_none()
     }
 
-    /// Whether it ended in a way after which its restart policy starts it nowhere again.
+    /// Whether it ended in a way that its restart policy never restarts, on any node.
     pub fn is_done(&self) -> bool {
         match (self.spec.restart, &self.ending) {
             (Restart::Transient, _) => self.succeeded(),
@@ -93,106 +92,106 @@ impl Run {
 #[derive(Clone, Debug, Default)]
 pub struct Journal {
     runs: Vec<Run>,
-    /// The places of runs that have left a state to the next one.
+    /// The indices of runs that handed over state.
     left: BTreeSet<usize>,
-    /// Whose state a run was given, by their places.
+    /// For each run that received state, the run that it came from. Both are indices.
     inherited: BTreeMap<usize, usize>,
-    /// What runs were told of the state before them, by their places, unless that there was none.
+    /// The state status of each run, by index, unless it was `NoState`.
     state_statuses: BTreeMap<usize, StateStatus>,
-    /// Kinds of which a child could not be prepared on a node, where it never ran.
+    /// The kinds for which an instance failed to prepare a child that never ran there.
     unprepared: BTreeSet<(InstanceId, Kind)>,
-    /// When runs were told to stop because their node leaves, by their places.
+    /// When runs were stopped because their node was leaving, by index.
     given_away: BTreeMap<usize, Time>,
 }
 
-/// A child on two nodes, or twice on one, at the same time.
+/// Two runs of one child at the same time, on two nodes or on one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Overlap {
-    /// In which scope.
+    /// The scope.
     pub scope: ScopeId,
-    /// Which child.
+    /// The child.
     pub id: ChildId,
-    /// Where the run that began earlier was.
+    /// The node of the run that began first.
     pub earlier: NodeIdx,
-    /// Where the run that began later was.
+    /// The node of the run that began second.
     pub later: NodeIdx,
-    /// The places of both runs in the journal, the earlier one first.
+    /// The indices of both runs in the journal, the earlier one first.
     pub runs: (usize, usize),
-    /// From when on both ran.
+    /// When the overlap began.
     pub from: Time,
-    /// Until when; `None` if they still do.
+    /// When it ended, or `None` if both runs are still alive.
     pub to: Option<Time>,
 }
 
 impl Overlap {
-    /// How long it lasted, or has lasted at `now`.
+    /// Returns the length of the overlap, up to `now` if it has not ended.
     pub fn lasted(&self, now: Time) -> Duration {
         self.to.unwrap_or(now).since(self.from)
     }
 }
 
 impl Journal {
-    /// All runs, in the order in which they began.
+    /// Returns all runs, in the order in which they began.
     pub fn runs(&self) -> &[Run] {
         &self.runs
     }
 
-    /// The runs of one child.
+    /// Returns the runs of one child.
     pub fn of<'a>(&'a self, id: &'a ChildId) -> impl Iterator<Item = &'a Run> {
         self.runs.iter().filter(move |run| run.id == *id)
     }
 
-    /// The runs in one scope on these nodes.
+    /// Returns the runs of one scope on the selected nodes.
     pub(crate) fn within(&self, scope: ScopeId, counts: impl Fn(NodeIdx) -> bool) -> Self {
         let runs = self.runs.iter().filter(|run| run.scope == scope && counts(run.node)).cloned().collect();
         Journal { runs, unprepared: self.unprepared.clone(), ..Journal::default() }
     }
 
-    /// The runs that have not ended.
+    /// Returns the runs that have not ended.
     pub fn alive(&self) -> impl Iterator<Item = &Run> {
         self.runs.iter().filter(|run| run.is_alive())
     }
 
-    /// Adds a run; returns its place.
+    /// Adds a run and returns its index.
     pub fn begin(&mut self, run: Run) -> usize {
         self.runs.push(run);
         self.runs.len() - 1
     }
 
-    /// A child could not be prepared, which runs elsewhere.
+    /// Records a failure to prepare a child that runs elsewhere.
     pub(crate) fn note_unprepared(&mut self, by: InstanceId, kind: Kind) {
         self.unprepared.insert((by, kind));
     }
 
-    /// The members on which starts have failed, with the kinds of these children.
+    /// Returns the instances on which starts have failed, with the kinds of those children.
     pub(crate) fn failing(&self) -> BTreeSet<(InstanceId, &Kind)> {
         let runs = self.runs.iter().filter(|run| run.failed_to_start()).map(|run| (run.instance, &run.spec.kind));
         runs.chain(self.unprepared.iter().map(|(by, kind)| (*by, kind))).collect()
     }
 
-    /// A run leaves a state to the next one.
+    /// Records that a run handed over state.
     pub(crate) fn leave(&mut self, entry: usize) {
         self.left.insert(entry);
     }
 
-    /// A run was given the state of an earlier one.
+    /// Records that a run received the state of an earlier one.
     pub(crate) fn inherit(&mut self, entry: usize, from: usize) {
         self.inherited.insert(entry, from);
     }
 
-    /// A run is told what became of the state before it.
+    /// Records the state status that a run was given.
     pub(crate) fn note_state_status(&mut self, entry: usize, status: StateStatus) {
         if status != StateStatus::NoState {
             self.state_statuses.insert(entry, status);
         }
     }
 
-    /// What the run at this place was told of the state before it.
+    /// Returns the state status that the run at this index was given.
     pub fn state_status(&self, entry: usize) -> StateStatus {
         self.state_statuses.get(&entry).copied().unwrap_or(StateStatus::NoState)
     }
 
-    /// Whether runs leave states to the next ones.
+    /// Whether any run has handed over state.
     pub(crate) fn hands_over(&self) -> bool {
         !self.left.is_empty()
     }
@@ -201,17 +200,17 @@ impl Journal {
         self.left.contains(&entry)
     }
 
-    /// The place of the run whose state the run at this place was given.
+    /// Returns the index of the run whose state the run at this index received.
     pub fn inherited(&self, entry: usize) -> Option<usize> {
         self.inherited.get(&entry).copied()
     }
 
-    /// A run is told to stop because its node leaves.
+    /// Records that a run was stopped because its node is leaving.
     pub(crate) fn give_away(&mut self, entry: usize, now: Time) {
         self.given_away.entry(entry).or_insert(now);
     }
 
-    /// The runs that were told so, and when.
+    /// Returns the runs that were stopped because their node was leaving, with the time of the signal.
     pub(crate) fn given_away(&self) -> impl Iterator<Item = (&Run, Time)> {
         self.given_away.iter().map(|(entry, at)| (&self.runs[*entry], *at))
     }
@@ -237,14 +236,15 @@ impl Journal {
         }
     }
 
-    /// Notes the end of a run.
+    /// Records the end of a run.
     pub fn end(&mut self, entry: usize, now: Time, ending: Ending) {
         let run = &mut self.runs[entry];
         run.ended = Some(now);
         run.ending = Some(ending);
     }
 
-    /// Every pair of runs of one child that were alive at the same time, by when it began. Touching is no overlap.
+    /// Returns every pair of runs of one child that were alive at the same time, ordered by the start of the overlap. A run that begins
+    /// at the moment another ends does not overlap it.
     pub fn overlaps(&self) -> Vec<Overlap> {
         let mut order: Vec<(usize, &Run)> = self.runs.iter().enumerate().filter(|(_, run)| run.ran_code()).collect();
         order.sort_by(|(_, a), (_, b)| (a.scope, &a.id, a.began).cmp(&(b.scope, &b.id, b.began)));
@@ -263,7 +263,7 @@ impl Journal {
     }
 }
 
-/// Until when a run that was told to stop may take its time.
+/// Returns the deadline of a run that was signalled to stop.
 fn patience_until(signalled: Time, shutdown: Shutdown) -> Time {
     match shutdown {
         Shutdown::Brutal => signalled,
@@ -277,7 +277,7 @@ fn overlap((first, earlier): (usize, &Run), (second, later): (usize, &Run)) -> O
         (Some(one), Some(other)) => Some(one.min(other)),
         (one, other) => one.or(other),
     };
-    // A run that ended in the moment in which it began ran beside nobody.
+    // A run of zero length overlaps nothing.
     (to != Some(later.began)).then(|| Overlap {
         scope: later.scope,
         id: later.id.clone(),
@@ -294,7 +294,7 @@ mod tests {
     use super::*;
     use haulout::ChildSpec;
 
-    /// One run per entry: child, node, from, to (in seconds; 0 for "still").
+    /// One run per entry: child, node, from, to. Times are in seconds, and 0 means still running.
     fn journal(runs: &[(&str, usize, u64, u64)]) -> Journal {
         let mut journal = Journal::default();
         for &(id, node, from, to) in runs {

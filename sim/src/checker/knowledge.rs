@@ -1,8 +1,7 @@
-//! Who must have heard of a write: a lower bound from the faults and from the pulls that were seen to be completed.
+//! Which instances must know of a write: a lower bound, derived from the faults and the observed pulls.
 //!
-//! A write is acknowledged by one instance. Another must have it once the two were both up, not paused and not cut off
-//! from each other for a whole `window`. What every instance of this kind took to its grave may be lost (STATE.md,
-//! "What it gives"); everything else may not.
+//! One instance acknowledges a write. Another must have it once both have been up, not paused and connected for a whole `window`. A
+//! write may be lost only if every instance that must know it has died.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -14,38 +13,38 @@ use haulout::proto::{InstanceId, Time};
 use crate::NodeIdx;
 use crate::checker::history::{CONFLICT_PAUSE, FaultKind, History, Life, Pull};
 
-/// Since when each instance must know something.
+/// The time from which each instance must know a write.
 pub type Knowers = Rc<BTreeMap<InstanceId, Time>>;
 
-/// Who must know what at the end of a run. Each question is answered once.
+/// Computes which instances must know what at the end of a run. Results are cached.
 #[derive(Debug)]
 pub struct Knowledge<'a> {
     lives: &'a [Life],
-    /// The place of each life.
+    /// The index of each instance in `lives`.
     places: BTreeMap<InstanceId, usize>,
     now: Time,
     window: Duration,
-    /// When a node stood still, was late or shared its address, in the order in which that began.
+    /// When each node was paused, slow or in an address conflict, ordered by start.
     pauses: BTreeMap<NodeIdx, Vec<Span>>,
-    /// When a link between two nodes was cut, jammed or bad, in the order in which that began.
+    /// When the link between two nodes was cut, clogged or degraded, ordered by start.
     cuts: BTreeMap<Pair, Vec<Span>>,
-    /// When all links were so bad that nobody may have heard of anything in time.
+    /// When all links were so bad that nothing need have arrived in time.
     weather: Vec<Span>,
-    /// When one of two instances first counted the other among the members, if that is known of all.
+    /// When one instance of each pair first saw the other as a member, if that is known for all pairs.
     met: Option<Meetings>,
-    /// The pulls that were seen, by whose state was pulled.
+    /// The observed pulls, by the instance that was pulled from.
     pulls: BTreeMap<InstanceId, Vec<Pull>>,
     disturbances: RefCell<BTreeMap<Pair, Rc<[Span]>>>,
     answered: RefCell<BTreeMap<(InstanceId, Time), Knowers>>,
 }
 
-/// When two instances met, the lower one first.
+/// When two instances first met. The lower id comes first in the key.
 pub type Meetings = BTreeMap<(InstanceId, InstanceId), Time>;
 
 /// Two nodes, the lower one first.
 type Pair = (NodeIdx, NodeIdx);
 
-/// From when until when a fault lasted.
+/// The start and end of a fault.
 #[derive(Clone, Copy, Debug)]
 struct Span {
     from: Time,
@@ -53,15 +52,14 @@ struct Span {
 }
 
 impl<'a> Knowledge<'a> {
-    /// What follows from the history by `now`; two nodes that can talk tell each other everything within `window`.
+    /// Analyses the history up to `now`. Two connected nodes are assumed to exchange everything within `window`.
     pub fn new(history: &'a History, now: Time, window: Duration) -> Self {
         let (mut pauses, mut cuts) = (BTreeMap::<_, Vec<_>>::new(), BTreeMap::<_, Vec<_>>::new());
         let mut weather = Vec::new();
         for fault in &history.faults {
             let span = Span { from: fault.from, to: fault.to };
             match fault.kind {
-                // Streams carry what gossip does not, and the other way round: of two that lack either, no window is
-                // quiet.
+                // Connections carry what gossip does not, and vice versa, so losing either one disturbs the window.
                 FaultKind::Cut(a, b, _)
                 | FaultKind::Rejects(a, b)
                 | FaultKind::Clogged(a, b)
@@ -76,7 +74,7 @@ impl<'a> Knowledge<'a> {
                     pauses.entry(node).or_default().push(span);
                 }
                 FaultKind::Twin(one, other) => {
-                    // Whoever found another process at its address is heard by nobody for that long.
+                    // A node that finds another process at its address stays silent for this long.
                     let span = Span { to: span.to.map(|to| to + CONFLICT_PAUSE), ..span };
                     [one, other].into_iter().for_each(|node| pauses.entry(node).or_default().push(span));
                 }
@@ -102,13 +100,13 @@ impl<'a> Knowledge<'a> {
         }
     }
 
-    /// Two who never met tell each other nothing, however well they could: a newcomer that finds none of its seeds has a cluster
-    /// of its own beside the one that it is not cut off from.
+    /// Restricts the spread of writes to instances that have met. A new node that finds none of its seeds forms its own cluster, and
+    /// exchanges nothing with the other one even though the network works.
     pub fn among(self, met: Meetings) -> Self {
         Knowledge { met: Some(met), ..self }
     }
 
-    /// The instances that must know by now what `source` knew at `at`, and from when on.
+    /// Returns the instances that must know by now what `source` knew at `at`, and since when.
     pub fn knowers(&self, source: InstanceId, at: Time) -> Knowers {
         let known = self.answered.borrow().get(&(source, at)).cloned();
         known.unwrap_or_else(|| {
@@ -118,7 +116,7 @@ impl<'a> Knowledge<'a> {
         })
     }
 
-    /// Whether an instance that lives now must know what `source` knew at `at`.
+    /// Whether any live instance must know what `source` knew at `at`.
     pub fn survives(&self, source: InstanceId, at: Time) -> bool {
         self.knowers(source, at).keys().any(|&instance| self.life(instance).is_some_and(|life| life.to.is_none()))
     }
@@ -127,7 +125,7 @@ impl<'a> Knowledge<'a> {
         self.places.get(&instance).map(|&place| &self.lives[place])
     }
 
-    /// Dijkstra's shortest paths: who hears it first passes it on first.
+    /// Dijkstra's algorithm: the instance that learns of the write first passes it on first.
     fn spread(&self, source: InstanceId, at: Time) -> BTreeMap<InstanceId, Time> {
         let mut open = BTreeMap::from([(source, at)]);
         let mut known = BTreeMap::new();
@@ -142,7 +140,7 @@ impl<'a> Knowledge<'a> {
                 }
             }
             let Some(teller) = self.life(instance) else { continue };
-            // Nobody hears of it sooner than a window later.
+            // No instance learns of it sooner than one window later.
             let is_news = |open: &BTreeMap<_, Time>, life: &Life| {
                 !known.contains_key(&life.instance)
                     && open.get(&life.instance).is_none_or(|&heard| heard > since + self.window)
@@ -159,14 +157,14 @@ impl<'a> Knowledge<'a> {
         known
     }
 
-    /// When the first quiet window between the two is over.
+    /// Returns the end of the first undisturbed window between the two.
     fn heard(&self, teller: &Life, hearer: &Life, since: Time) -> Option<Time> {
         let pair = (teller.instance.min(hearer.instance), teller.instance.max(hearer.instance));
         let met = self.met.as_ref().map_or(Some(since), |met| met.get(&pair).copied());
-        // Whoever is not let in is told nothing.
+        // A node that is not admitted receives nothing.
         let mut from = since.max(hearer.entered?).max(met?);
         let end = teller.to.unwrap_or(self.now).min(hearer.to.unwrap_or(self.now));
-        // In order of their beginning, so one pass pushes the window behind each that reaches into it.
+        // The spans are ordered by start, so one pass moves the window past each span that overlaps it.
         for span in self.disturbances(teller.node, hearer.node).iter() {
             if span.from > from + self.window || from + self.window > end {
                 break;
@@ -178,7 +176,7 @@ impl<'a> Knowledge<'a> {
         (from + self.window <= end).then(|| from + self.window)
     }
 
-    /// Whatever kept two nodes from talking, in the order in which it began.
+    /// Returns the faults that kept two nodes from communicating, ordered by start.
     fn disturbances(&self, a: NodeIdx, b: NodeIdx) -> Rc<[Span]> {
         let pair = (a.min(b), a.max(b));
         let known = self.disturbances.borrow().get(&pair).cloned();
@@ -298,7 +296,7 @@ mod tests {
             history.begin_fault(kind, at(5));
             history.end_faults(at(7), |_| true);
             let heard = knowledge(&history).knowers(instance(0), at(3))[&instance(1)];
-            // The third node is no way round: it tells what it knows, too late to be noticed here, at 23 s at best.
+            // The route through the third node takes until 23 s at best, too late to matter here.
             assert_eq!(heard, at(expected), "{kind:?}");
         }
     }

@@ -1,5 +1,4 @@
-//! Shrinks a scenario for as long as it does what it did: delta debugging over its events, then over everything else
-//! that is not as simple as it could be.
+//! Shrinks a failing scenario by delta debugging: first its events, then every other setting that could be simpler.
 
 use std::time::Duration;
 
@@ -7,8 +6,7 @@ use crate::base::random::Range;
 use crate::network::Link;
 use crate::scenario::{ClusterPlan, EndPlan, NodePlan, Scenario};
 
-/// Shrinks a scenario. `fails` says whether a smaller one still does what the first one did; `more` whether there is
-/// time to go on.
+/// Shrinks a scenario. `fails` returns whether a smaller scenario still fails in the same way, and `more` whether there is time left.
 pub fn minimise(scenario: &Scenario, fails: impl FnMut(&Scenario) -> bool, more: impl FnMut() -> bool) -> Scenario {
     let mut search = Search { best: scenario.clone(), fails, more };
     loop {
@@ -24,7 +22,7 @@ pub fn minimise(scenario: &Scenario, fails: impl FnMut(&Scenario) -> bool, more:
 }
 
 impl Scenario {
-    /// Nobody joins a scope any more.
+    /// Removes a scope from all nodes.
     fn leave_out(&mut self, scope: &str) {
         self.cluster.scopes.retain(|name| name != scope);
         self.cluster.nodes.iter_mut().filter_map(|node| node.scopes.as_mut()).for_each(|scopes| {
@@ -40,7 +38,7 @@ struct Search<F, M> {
 }
 
 impl<F: FnMut(&Scenario) -> bool, M: FnMut() -> bool> Search<F, M> {
-    /// Takes a smaller scenario if it can be run and still fails.
+    /// Keeps a change if the scenario is still valid and still fails.
     fn try_change(&mut self, change: impl FnOnce(&mut Scenario)) -> bool {
         if !(self.more)() {
             return false;
@@ -54,7 +52,7 @@ impl<F: FnMut(&Scenario) -> bool, M: FnMut() -> bool> Search<F, M> {
         better
     }
 
-    /// Takes out runs of events, long ones first.
+    /// Removes ranges of events, long ranges first.
     fn fewer_events(&mut self) {
         let mut size = self.best.events.len().div_ceil(2);
         while size > 0 {
@@ -84,7 +82,7 @@ impl<F: FnMut(&Scenario) -> bool, M: FnMut() -> bool> Search<F, M> {
         }
     }
 
-    /// Puts everything that can be at its default there, all at once or one by one.
+    /// Resets settings to their defaults, all at once or one by one.
     fn simpler(&mut self) {
         self.try_change(|scenario| scenario.network = Link::default());
         let zero: [fn(&mut Link); 10] = [
@@ -140,7 +138,7 @@ impl<F: FnMut(&Scenario) -> bool, M: FnMut() -> bool> Search<F, M> {
         }
     }
 
-    /// Halves how long faults last, and ends soon after the last event.
+    /// Halves the durations of faults, and ends the scenario soon after its last event.
     fn shorter(&mut self) {
         for number in 0..self.best.events.len() {
             let halve = |scenario: &mut Scenario| {
@@ -161,8 +159,8 @@ mod tests {
     use super::*;
     use crate::scenario::{Act, Draw, Profile};
 
-    /// Goal: what matters stays, everything else goes. Method: a failure that needs one crash and one start of one
-    /// child, in a scenario with hundreds of events.
+    /// Goal: only what the failure needs remains. Method: a failure that needs one crash and one start, in a scenario with hundreds of
+    /// events.
     #[test]
     fn only_what_the_failure_needs_is_left() {
         let scenario = Draw { profile: Profile::Storm, nodes: Some(6), ..Draw::seeded(2) }.scenario();

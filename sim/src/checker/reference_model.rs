@@ -1,30 +1,30 @@
-//! A naive reading of the rules of desired state: explicit sets of dots instead of ranges, one list of records instead
-//! of a trie, nothing shared. Driven with the same random operations as the real replica, aborted pulls included, it
-//! must hold the same after each.
+//! A naive model of the rules of desired state. It uses explicit sets of dots instead of ranges and one list of records instead of a
+//! trie, and shares no code with the real replica. Tests apply the same random operations to both, including aborted pulls, and compare
+//! them after each.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use haulout::proto::{Dot, InstanceId};
 
-/// One write that is live.
+/// A live write.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Held {
     /// Its serial number.
     pub dot: Dot,
-    /// Its birth.
+    /// Its logical clock.
     pub birth: u64,
     /// The write that it replaced.
     pub over: Option<Dot>,
 }
 
-/// The state of one instance, as the rules have it.
+/// The state of one instance, according to the rules.
 #[derive(Clone, Debug)]
 pub struct Reference {
     me: InstanceId,
     next: u64,
-    /// The highest birth ever heard of.
+    /// The highest logical clock seen so far.
     pub top: u64,
-    /// Every dot ever held, or known to be removed.
+    /// Every dot that was ever held or is known to be removed.
     pub seen: BTreeSet<Dot>,
     /// The records, by key.
     pub store: BTreeMap<u64, Held>,
@@ -32,12 +32,12 @@ pub struct Reference {
 }
 
 impl Reference {
-    /// An instance that has heard of nothing.
+    /// Creates an instance with empty state.
     pub fn new(me: InstanceId) -> Self {
         Reference { me, next: 1, top: 0, seen: BTreeSet::new(), store: BTreeMap::new(), pull: None }
     }
 
-    /// R1 and R1': a write of one's own, over what is held.
+    /// R1 and R1': writes locally, replacing the held record.
     pub fn write(&mut self, key: u64) -> Held {
         let dot = Dot { writer: self.me, n: self.next };
         self.next += 1;
@@ -48,12 +48,12 @@ impl Reference {
         held
     }
 
-    /// R2: removes what is held; its dot stays seen.
+    /// R2: removes the held record. Its dot remains seen.
     pub fn remove(&mut self, key: u64) -> Option<Held> {
         self.store.remove(&key)
     }
 
-    /// R3: a record arrives as a datagram.
+    /// R3: merges a record that arrived in a datagram.
     pub fn put(&mut self, key: u64, record: &Held) {
         let is_told_by_pull = self.pull.as_ref().is_some_and(|(snapshot, _)| snapshot.contains(&record.dot));
         if !is_told_by_pull {
@@ -78,7 +78,7 @@ impl Reference {
         }
     }
 
-    /// R4: a record was removed somewhere.
+    /// R4: applies a removal from another instance.
     pub fn delete(&mut self, key: u64, dot: Dot, birth: u64) {
         self.seen.insert(dot);
         self.top = self.top.max(birth);
@@ -87,12 +87,12 @@ impl Reference {
         }
     }
 
-    /// R5, step 1: the snapshot of the peer arrives.
+    /// R5, step 1: receives the peer's snapshot.
     pub fn open_pull(&mut self, seen: BTreeSet<Dot>, top: u64) {
         self.pull = Some((seen, top));
     }
 
-    /// R5, steps 3 and 4: the peer lists what it holds under these keys, with the bodies of what was never seen here.
+    /// R5, steps 3 and 4: applies the peer's listing of these keys, which includes the bodies of records not yet seen here.
     pub fn take(&mut self, keys: impl Fn(u64) -> bool, listed: &BTreeMap<u64, Held>) {
         let Some((snapshot, _)) = &self.pull else { return };
         let is_gone = |key: u64, held: &Held| {
@@ -107,7 +107,7 @@ impl Reference {
         }
     }
 
-    /// R5, step 5: only now what the peer had seen is seen here.
+    /// R5, step 5: marks everything that the peer had seen as seen here. This must not happen earlier.
     pub fn finish_pull(&mut self) {
         if let Some((seen, top)) = self.pull.take() {
             self.seen.extend(seen);
@@ -115,7 +115,7 @@ impl Reference {
         }
     }
 
-    /// The pull broke off: what was applied stays.
+    /// Aborts the pull. Changes already applied remain.
     pub fn abort_pull(&mut self) {
         self.pull = None;
     }

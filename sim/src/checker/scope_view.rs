@@ -1,5 +1,5 @@
-//! One scope of a run, as if there were no other. Scopes have nothing to do with each other but the nodes, their network and
-//! their budgets, so each is judged and told of by itself: what leaks from one into another is there without a cause.
+//! One scope of a run, in isolation. Scopes share only the nodes, the network and the budgets, so each is checked and explained on its
+//! own. Anything that leaks from one scope into another shows up as an effect without a cause.
 
 use std::borrow::Cow;
 
@@ -11,20 +11,20 @@ use crate::checker::history::{History, scope_of};
 use crate::checker::journal::Journal;
 use crate::cluster::Cluster;
 
-/// One scope of a run, as if there were no other.
+/// One scope of a run, in isolation.
 pub struct View<'a> {
-    /// Everything there is, for what concerns no scope: nodes, names, times.
+    /// The whole cluster, for data outside any scope: nodes, names and times.
     pub cluster: &'a Cluster,
-    /// Which scope.
+    /// The scope.
     pub scope: ScopeId,
-    /// The runs in it, but for those of strangers.
+    /// The runs in the scope, except those on strangers.
     pub journal: Cow<'a, Journal>,
-    /// The calls about it and about nodes, the lives of those that take part in it, the pulls of its state, and all faults.
+    /// The commands for the scope and for nodes, the instances that take part in it, the pulls of its state, and all faults.
     pub history: Cow<'a, History>,
 }
 
 impl<'a> View<'a> {
-    /// What there is of a scope.
+    /// Returns the view of one scope.
     pub fn of(cluster: &'a Cluster, scope: ScopeId) -> Self {
         let (journal, history) = (cluster.journal(), cluster.history());
         let takes_part = |node| cluster.takes_part(node, scope);
@@ -36,26 +36,26 @@ impl<'a> View<'a> {
             false => View {
                 cluster,
                 scope,
-                // A stranger that has a cluster of its own runs other children of the same names.
+                // A stranger that forms its own cluster runs different children under the same ids.
                 journal: Cow::Owned(journal.within(scope, |node| !cluster.is_stranger(node))),
                 history: Cow::Owned(history.within(scope, takes_part)),
             },
         }
     }
 
-    /// What there is of every scope that nodes join by themselves: first of the one that all join.
+    /// Returns a view of every scope that nodes join automatically, the main scope first.
     pub fn all(cluster: &'a Cluster) -> impl Iterator<Item = Self> {
         cluster.scopes().into_iter().map(|scope| View::of(cluster, scope))
     }
 
-    /// What a node told its users of the scope, and how much it had told before, of this and of all others.
+    /// Returns the events that a node emitted for the scope, each with its index among the node's events of all scopes.
     pub fn events(&self, node: NodeIdx) -> impl Iterator<Item = (usize, Time, &'a Event)> + use<'a> {
         let scope = self.scope;
         let all = self.cluster.events(node).iter().enumerate();
         all.filter(move |(_, (_, of, _))| *of == scope).map(|(before, (at, _, event))| (before, *at, event))
     }
 
-    /// The members of the scope, as a node last told them.
+    /// Returns the members of the scope, as a node last reported them.
     pub fn members(&self, node: NodeIdx) -> &'a [MemberInfo] {
         self.cluster.members_in(node, self.scope)
     }

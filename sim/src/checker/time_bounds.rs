@@ -1,5 +1,4 @@
-//! Every bound in time that a run is judged by, computed from the configuration in this one place, each with its
-//! reason.
+//! All time bounds that the checker uses, derived from the configuration, each with its reason.
 
 use std::time::Duration;
 
@@ -7,60 +6,58 @@ use haulout::Config;
 
 use crate::network::Link;
 
-/// Those who believe each other down try again every 5 s in clusters of up to 32, every 15 s in larger ones (the
-/// periodic announcement to members that are down), and each try is a draw among those that are down.
+/// Nodes announce themselves to members they consider down every 5 s in clusters of up to 32 nodes, and every 15 s in larger ones. Each
+/// attempt picks one of those members at random.
 const DOWN_RETRY_SMALL: Duration = Duration::from_secs(5);
 const DOWN_RETRY_LARGE: Duration = Duration::from_secs(15);
 const SMALL_NODES_MAX: usize = 32;
 
-/// A process that finds another one at its address stays silent for so long, before it tries again.
+/// How long a process stays silent after it has found another one at its address.
 pub(crate) const CONFLICT_PAUSE: Duration = Duration::from_secs(60);
 
-/// The bounds in time that follow from a configuration, a size and the links.
+/// The time bounds that follow from a configuration, a cluster size and the links.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Bounds {
-    /// How long a fault may have consequences after its end: a suspicion that it caused may still end in a Down after
-    /// it, twice where the news of the refutation is late, and those who then believe each other down try again only
-    /// now and then.
+    /// How long a fault can have effects after it ends. A suspicion that it caused may still end in Down, twice if the refutation
+    /// spreads late, and nodes that consider each other down retry only periodically.
     pub reach: Duration,
-    /// How long two nodes that can talk may take to tell each other everything: they first have to hold each other as
-    /// members again, then a few rounds of the safety net find what still differs.
+    /// How long two connected nodes may take to exchange everything. They must first become members to each other again, and then a few
+    /// rounds of anti-entropy find the remaining differences.
     pub telling: Duration,
-    /// How long a duplicate may last from the first packet between the two on: until they hold each other as members
-    /// and know each other's claims. The time that the child takes to stop comes on top.
+    /// How long a duplicate may last after the first packet between its two nodes: until they are members to each other and know each
+    /// other's claims. The child's stop time is added to this.
     pub resolving: Duration,
-    /// How long a healed cluster may go without progress: every way of finding out about each other once, one after
-    /// the other, with room.
+    /// How long a healed cluster may go without progress: every discovery mechanism once, in sequence, plus a margin.
     pub healing: Duration,
-    /// How long it may take in all, whatever the progress.
+    /// How long healing may take in total, even with progress.
     pub healing_max: Duration,
-    /// How long a converged cluster is watched to see that it rests: several rounds of the safety net.
+    /// How long a converged cluster is observed to verify that it is idle: several rounds of anti-entropy.
     pub rest: Duration,
-    /// How long after convergence jobs may still end and leaving nodes still go.
+    /// How long after convergence jobs may still end and leaving nodes may still exit.
     pub aftermath: Duration,
-    /// How long a newcomer may take to learn what others know: it waits that long for somebody who has settled.
+    /// How long a new node may take to learn what the others know. It waits this long for a settled member.
     pub settling: Duration,
-    /// How long a look at a member that may have crashed may take: twelve pauses, none longer than SWIM gives an answer.
+    /// How long a crash check of a member may take: twelve intervals, none longer than SWIM's probe timeout.
     pub look: Duration,
-    /// How long a permission to start may be used after it was given: its life, and what clocks may differ by in it.
+    /// How long a start permission may be used after it was granted: its lifetime plus the possible clock drift.
     pub permission: Duration,
-    /// The shortest first pause of a child that fails too often: jitter takes up to a quarter.
+    /// The shortest first backoff of a child that fails too often. Jitter subtracts up to a quarter.
     pub backoff_min: Duration,
-    /// Whether so few children may start at once that a restart may have to wait for its turn.
+    /// Whether the limit on concurrent starts is so low that a restart may have to wait.
     pub are_starts_held: bool,
-    /// The pause that doubling ends at, without its jitter.
+    /// The longest backoff, without jitter.
     pub backoff_max: Duration,
 }
 
 impl Bounds {
-    /// The bounds for so many nodes with this configuration, on these links.
+    /// Computes the bounds for a cluster of `nodes` nodes with this configuration and these links.
     pub fn new(config: &Config, nodes: usize, link: Link) -> Self {
         let profile = config.profile;
-        // SWIM gives a suspect more time in larger clusters, by the logarithm of their size.
+        // SWIM scales the suspicion timeout with the logarithm of the cluster size.
         let log10 = f64::max(1.0, (nodes.max(1) as f64).log10().ceil());
         let suspicion = profile.suspect_to_down_after().mul_f64(log10) + profile.probe_period();
         let down_retry = if nodes <= SMALL_NODES_MAX { DOWN_RETRY_SMALL } else { DOWN_RETRY_LARGE };
-        // A round trip of a slow link comes on top of every step; ten steps are more than any chain has.
+        // Every step takes one more round trip on a slow link, and no chain has more than ten steps.
         let travel = link.delay.max * 20;
         let reach = suspicion * 2 + down_retry * 2 + config.sync_interval + travel;
         let telling = reach + config.sync_interval * 4;
@@ -69,7 +66,7 @@ impl Bounds {
             + config.leave_timeout
             + config.backoff_max.mul_f64(1.25)
             + confirm;
-        // Probing goes round: a silent member is noticed when its turn comes.
+        // Probing is round-robin, so a silent member is noticed when its turn comes.
         let probing = profile.probe_period() * 2 * (nodes as u32 + 4);
         let healing = reach * 2 + probing + timeouts + config.sync_interval * 8;
         Bounds {
@@ -99,7 +96,7 @@ mod tests {
         Bounds::new(config, nodes, Link::default())
     }
 
-    /// Goal: bounds follow what they are made of. Method: each ingredient is raised on its own.
+    /// Goal: the bounds grow with their inputs. Method: each input is raised on its own.
     #[test]
     fn a_slower_configuration_or_a_larger_cluster_has_longer_bounds() {
         let config = Config { profile: Profile::Local, ..Config::default() };

@@ -1,4 +1,4 @@
-//! What a run comes to: every promise kept, one broken, or nothing to judge by.
+//! The outcome of a run: passed, failed with a violation, or inconclusive.
 
 use std::fmt;
 
@@ -7,7 +7,7 @@ use haulout::proto::{ScopeId, Time};
 
 use crate::NodeIdx;
 
-/// What kind of promise an invariant guards.
+/// The kind of property that an invariant states.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Class {
     /// Nothing bad happens.
@@ -16,69 +16,69 @@ pub enum Class {
     Liveness,
 }
 
-/// A promise that was broken: what, when, where.
+/// A violation of an invariant.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
     /// The name of the invariant.
     pub invariant: &'static str,
     /// Its class.
     pub class: Class,
-    /// When it happened, not when it was looked for.
+    /// When it happened, not when it was detected.
     pub at: Time,
-    /// On which node, if on one.
+    /// The node concerned, if any.
     pub node: Option<NodeIdx>,
-    /// To which child, if to one.
+    /// The child concerned, if any.
     pub child: Option<ChildId>,
-    /// In which scope, if it was judged by one.
+    /// The scope in which it was found, if any.
     pub scope: Option<ScopeId>,
-    /// In words.
+    /// A description.
     pub detail: String,
 }
 
 impl Violation {
-    /// Something bad that happened.
+    /// Creates a safety violation.
     pub fn safety(invariant: &'static str, at: Time, detail: impl Into<String>) -> Self {
         let detail = detail.into();
         Violation { invariant, class: Class::Safety, at, node: None, child: None, scope: None, detail }
     }
 
-    /// Something good that has not happened.
+    /// Creates a liveness violation.
     pub fn liveness(invariant: &'static str, at: Time, detail: impl Into<String>) -> Self {
         Violation { class: Class::Liveness, ..Violation::safety(invariant, at, detail) }
     }
 
-    /// Where it was.
+    /// Sets the node.
     #[must_use]
     pub fn on(self, node: NodeIdx) -> Self {
         Violation { node: Some(node), ..self }
     }
 
-    /// To which child.
+    /// Sets the child.
     #[must_use]
     pub fn of(self, child: &ChildId) -> Self {
         Violation { child: Some(child.clone()), ..self }
     }
 
-    /// In which scope, and what to add in words.
+    /// Sets the scope, and appends `words` to the description.
     #[must_use]
     pub fn within(self, scope: ScopeId, words: &str) -> Self {
         Violation { scope: Some(scope), detail: self.detail + words, ..self }
     }
 }
 
-/// Whether every promise was kept.
+/// The outcome of a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// Every one.
+    /// All invariants held.
     Passed,
-    /// This one was not.
+    /// An invariant was violated.
     Failed(Violation),
-    /// There was nothing to judge by, and why.
+    /// There was nothing to check, for the given reason.
     Inconclusive(String),
 }
 
 impl Verdict {
-    /// The exit code of the command line: 0 passed, 1 safety, 2 liveness, 3 inconclusive.
+    /// Returns the exit code of the command line: 0 passed, 1 safety, 2 liveness, 3 inconclusive.
     pub fn exit_code(&self) -> u8 {
         match self {
             Verdict::Passed => 0,
@@ -88,7 +88,7 @@ impl Verdict {
         }
     }
 
-    /// The name of the invariant that was broken, if one was.
+    /// Returns the name of the violated invariant, if any.
     pub fn broken(&self) -> Option<&'static str> {
         match self {
             Verdict::Failed(violation) => Some(violation.invariant),

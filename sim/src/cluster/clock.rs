@@ -1,4 +1,4 @@
-//! The monotonic clock of one process: ahead of the simulation, and a little too fast or too slow.
+//! The monotonic clock of one process. It is ahead of the simulation and drifts a little.
 
 use std::time::Duration;
 
@@ -8,10 +8,10 @@ const MILLION: i128 = 1_000_000;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Clock {
-    /// How far it was ahead when the process was born, with what it has jumped since.
+    /// The offset at the start of the process, plus all jumps since.
     ahead: Duration,
     born: Time,
-    /// How many millionths it is too fast.
+    /// The drift, in parts per million.
     drift_ppm: i32,
 }
 
@@ -20,7 +20,7 @@ impl Clock {
         Clock { ahead, born, drift_ppm }
     }
 
-    /// What it shows.
+    /// Converts simulation time to local time.
     pub(super) fn local(&self, now: Time) -> Time {
         if self.drift_ppm == 0 {
             return now + self.ahead;
@@ -28,7 +28,7 @@ impl Clock {
         self.born + self.ahead + scaled(now.since(self.born), self.rate(), MILLION, 0)
     }
 
-    /// When in the simulation it first shows this.
+    /// Returns the simulation time at which the clock first shows `local`.
     pub(super) fn when(&self, local: Time) -> Time {
         if self.drift_ppm == 0 {
             return local - self.ahead;
@@ -37,12 +37,12 @@ impl Clock {
         self.born + scaled((local - self.ahead).since(self.born), MILLION, rate, rate - 1)
     }
 
-    /// It goes forward by so much at once.
+    /// Moves the clock forward.
     pub(super) fn jump(&mut self, by: Duration) {
         self.ahead += by;
     }
 
-    /// How many millionths of a second it counts in one; it never stands still.
+    /// Returns the microseconds that the clock counts per second, at least 1.
     fn rate(&self) -> i128 {
         (MILLION + i128::from(self.drift_ppm)).max(1)
     }

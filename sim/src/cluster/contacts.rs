@@ -1,4 +1,4 @@
-//! When packets got from node to node.
+//! Records when packets arrived between nodes.
 
 use std::time::Duration;
 
@@ -7,10 +7,10 @@ use haulout::proto::Time;
 use super::{Cluster, NodeState};
 use crate::NodeIdx;
 
-/// Contacts that follow each other faster than this are noted once.
+/// Contacts closer together than this are recorded once.
 const CONTACTS_APART: Duration = Duration::from_millis(100);
 
-/// When packets got from node to node: by sender, then by receiver, in order.
+/// The arrival times of packets, by sender and then by receiver, in order.
 #[derive(Debug, Default)]
 pub(super) struct Contacts(Vec<Vec<Vec<Time>>>);
 
@@ -36,16 +36,15 @@ impl Contacts {
 }
 
 impl Cluster {
-    /// When a packet first got from one node to another at or after `since`, to within 100 ms (never too early), if
-    /// [`Options::contacts`](super::Options::contacts) is on.
+    /// Returns when a packet first got from one node to another at or after `since`, to within 100 ms and never too early. Requires
+    /// [`Options::contacts`](super::Options::contacts).
     ///
-    /// What was damaged, comes from an earlier life of its sender or is a late copy does not count, nor does what
-    /// waits for a paused process.
+    /// Packets do not count if they were damaged, replayed, sent by an earlier instance, or queued for a paused process.
     pub fn contacts(&self, from: NodeIdx, to: NodeIdx, since: Time) -> Option<Time> {
         self.contacts.first(from, to, since)
     }
 
-    /// Notes that something that this life of a node sent has arrived.
+    /// Records the arrival of a packet from this boot of a node.
     pub(super) fn note_contact(&mut self, from: NodeIdx, boot: u32, to: NodeIdx) {
         let counts = self.slots[from.0].boots == boot && self.slots[to.0].state == NodeState::Up;
         if self.options.contacts && counts {

@@ -1,4 +1,4 @@
-//! Datagrams on their way: what the links make of each, and who gets it.
+//! Datagrams in transit: what the links do to them, and which process receives them.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -75,7 +75,7 @@ impl Cluster {
     }
 
     pub(super) fn arrive(&mut self, from: NodeIdx, to: NodeIdx, origin: Origin, bytes: Vec<u8>) {
-        // A cut made while it was on its way stops it too, or a scripted cut would leak.
+        // A cut also stops datagrams that are already in flight. Otherwise a scripted cut would leak.
         if self.network.is_cut(from, to, Class::Datagrams) {
             return self.traffic.lost(LostTo::Cut);
         }
@@ -91,7 +91,7 @@ impl Cluster {
         self.deliver(self.source(from), recipient, bytes);
     }
 
-    /// Something is heard again that was sent so long ago: it may tell of lives that are over.
+    /// Records the replay of a packet from time `sent`, which may mention instances that have since ended.
     pub(super) fn note_ghosts(&mut self, sent: Time) {
         let later = self.history.lives.iter().rev().take_while(|life| life.from > sent);
         let restarted: BTreeSet<NodeIdx> =

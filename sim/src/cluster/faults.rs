@@ -1,4 +1,4 @@
-//! What can be done to nodes and packets: nodes come, crash, pause and leave; packets are held, lost and replayed.
+//! Fault injection for nodes and packets. Nodes start, crash, pause and leave. Packets are held, dropped and replayed.
 
 pub(super) mod cpu_contention;
 pub(super) mod duplicate_processes;
@@ -25,49 +25,49 @@ use crate::streams::End;
 /// The wall clock at the beginning of every simulation: 2025-01-01.
 const WALL_MS_AT_ZERO: u64 = 1_735_689_600_000;
 
-/// Where the numbers of hosts that were given another address begin: there are fewer hosts than that.
+/// Exceeds the number of hosts. The addresses of readdressed hosts are numbered from here.
 const HOSTS_MAX: usize = 1 << 16;
 
-/// Something that a node sends, shown to the hook of [`Cluster::on_packet`] before the network sees it.
+/// A packet that a node sends, as the hook of [`Cluster::on_packet`] sees it before it reaches the network.
 #[derive(Clone, Copy, Debug)]
 pub struct Packet<'a> {
-    /// Who sends it.
+    /// The sender.
     pub from: NodeIdx,
-    /// To whom.
+    /// The recipient.
     pub to: NodeIdx,
-    /// Whether it is a frame of a stream, not a datagram.
+    /// Whether it is a frame on a connection rather than a datagram.
     pub is_stream: bool,
     /// Its bytes.
     pub bytes: &'a [u8],
 }
 
-/// What becomes of a packet.
+/// What to do with a packet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Treatment {
-    /// The network treats it as any other.
+    /// The network handles it as usual.
     Pass,
-    /// It is lost. A stream can't lose a frame: it breaks.
+    /// It is lost. A connection can't lose a frame, so it breaks instead.
     Drop,
-    /// It waits for [`Cluster::release`]. On a stream everything behind it waits too.
+    /// It waits for [`Cluster::release`]. On a connection, all later frames wait too.
     Hold,
-    /// It takes so much longer.
+    /// It is delayed by this much.
     Delay(Duration),
-    /// So many copies of it are sent besides. A stream sends it once.
+    /// This many extra copies are sent. A connection sends it only once.
     Duplicate(usize),
-    /// It arrives, and so does a copy that much later. A stream sends it once.
+    /// It arrives, and a copy arrives this much later. A connection sends it only once.
     Again(Duration),
 }
 
 pub(super) type Hook = Box<dyn FnMut(Packet<'_>) -> Treatment>;
 
-/// What waits for its release.
+/// A packet that waits to be released.
 pub(super) enum Held {
     Datagram { from: NodeIdx, to: NodeIdx, origin: Origin, bytes: Vec<u8> },
     Frame(End, Vec<u8>),
     Close(End),
 }
 
-/// A node's share of children where nothing is said about it.
+/// The default weight of a node.
 const WEIGHT: u16 = 100;
 
 impl Held {
@@ -77,18 +77,17 @@ impl Held {
 }
 
 impl Cluster {
-    /// Adds a node and starts it; it joins its scopes.
+    /// Adds a node and starts it. The node joins its scopes.
     ///
     /// # Panics
-    /// If its configuration can't be used.
+    /// If its configuration is invalid.
     #[track_caller]
     pub fn add_node(&mut self, name: &str) -> NodeIdx {
         let options = self.node_options();
         self.add_node_with(name, options)
     }
 
-    /// What a node is like that nothing more is said about, to be changed and given to
-    /// [`add_node_with`](Self::add_node_with).
+    /// Returns the default options of a node, to modify and pass to [`add_node_with`](Self::add_node_with).
     pub fn node_options(&self) -> NodeOptions {
         NodeOptions {
             kinds: self.options.kinds.clone(),
@@ -109,16 +108,16 @@ impl Cluster {
         }
     }
 
-    /// Adds a node like this and starts it.
+    /// Adds a node with these options and starts it.
     ///
     /// # Panics
-    /// If its configuration can't be used.
+    /// If its configuration is invalid.
     #[track_caller]
     pub fn add_node_with(&mut self, name: &str, options: NodeOptions) -> NodeIdx {
         self.add_node_within(Surroundings::default(), name, options)
     }
 
-    /// The same, with these surroundings.
+    /// Like `add_node_with`, with a given name service and firewall.
     #[track_caller]
     pub(crate) fn add_node_within(
         &mut self,
@@ -165,15 +164,15 @@ impl Cluster {
         node
     }
 
-    /// How a node takes part from its next start on.
+    /// Returns the options of a node. Changes take effect at its next start.
     pub fn node_options_mut(&mut self, node: NodeIdx) -> &mut NodeOptions {
         &mut self.slots[node.0].options
     }
 
-    /// Gives the host of a node that is down another address. Seeds keep theirs, or nobody would find them.
+    /// Gives the host of a node that is down a new address. Seeds must keep theirs, or other nodes could not find them.
     ///
     /// # Panics
-    /// If the node is not down, or is everybody's seed.
+    /// If the node is not down, or is a seed.
     #[track_caller]
     pub fn readdress(&mut self, node: NodeIdx) {
         assert!(self.slots[node.0].process.is_none(), "{} runs", self.name(node));
@@ -186,15 +185,15 @@ impl Cluster {
         self.by_addr.insert(addr, node);
     }
 
-    /// Has a node list these start-up children from its next start on, as when a service is deployed anew.
+    /// Sets the start-up children of a node from its next start on, as a new deployment would.
     pub fn relist(&mut self, node: NodeIdx, children: Vec<ChildSpec>) {
         self.slots[node.0].options.children = children;
     }
 
-    /// Starts a node that is down: same name, same address, a new instance.
+    /// Starts a node that is down, with the same name and address and a new instance.
     ///
     /// # Panics
-    /// If it is not down, if it is a [twin](Self::add_twin), or if its configuration can't be used.
+    /// If it is not down, if it is a [twin](Self::add_twin), or if its configuration is invalid.
     #[track_caller]
     pub fn restart(&mut self, node: NodeIdx) {
         assert!(self.twin_of(node).is_none(), "{} is a twin; add another", self.name(node));
@@ -245,12 +244,12 @@ impl Cluster {
         }
     }
 
-    /// Kills the process of a node (SIGKILL): its kernel closes its streams and refuses new ones.
+    /// Kills the process of a node (SIGKILL). Its kernel closes its connections and refuses new ones.
     pub fn crash(&mut self, node: NodeIdx) {
         self.end_process(node, NodeState::Down, LifeEnd::Crashed);
     }
 
-    /// Takes the machine of a node away, with its twins: nobody hears anything of it.
+    /// Powers off the machine of a node, including its twins. The machine falls silent.
     pub fn lose_power(&mut self, node: NodeIdx) {
         for node in self.on_machine(node) {
             self.end_process(node, NodeState::Off, LifeEnd::PowerLost);
@@ -265,7 +264,7 @@ impl Cluster {
         let now = self.now;
         let scopes = self.scopes();
         let slot = &mut self.slots[node.0];
-        // What it told last is what it is remembered by.
+        // Keep the members that it last reported.
         for scope in scopes {
             slot.members(scope);
         }
@@ -281,7 +280,7 @@ impl Cluster {
         self.with_streams(|streams, world| streams.process_ended(world, node, boot, state == NodeState::Off));
     }
 
-    /// Stops the process of a node (SIGSTOP): what is sent to it waits, its timers and its children stand still.
+    /// Stops the process of a node (SIGSTOP). Its inputs queue up, and its timers and children are frozen.
     pub fn pause(&mut self, node: NodeIdx) {
         let slot = &mut self.slots[node.0];
         if slot.state == NodeState::Up {
@@ -296,7 +295,7 @@ impl Cluster {
         self.resume_with(node, self.options.resume);
     }
 
-    /// Continues a paused process and chooses what it sees first.
+    /// Continues a paused process and chooses what it handles first.
     pub fn resume_with(&mut self, node: NodeIdx, resume: Resume) {
         let slot = &mut self.slots[node.0];
         if slot.state != NodeState::Paused {
@@ -307,7 +306,7 @@ impl Cluster {
         self.history.end_faults(self.now, |kind| kind == FaultKind::Paused(node));
         let Some(process) = slot.process.as_mut() else { return };
         let (boot, waiting) = (process.boot, process.take_inbox());
-        // What is on its way to a slow process came later than what waited for it.
+        // Inputs that are still delayed for a slow process are newer than those queued during the pause.
         let has_later = process.late > 0 || self.processor.owes(node);
         if resume == Resume::TimersFirst {
             self.drain(node);
@@ -324,16 +323,16 @@ impl Cluster {
         }
     }
 
-    /// Changes the wall clock of a node's machine, by up to years. It takes effect at the node's next start: a running
-    /// node has read it once and counts on with its monotonic clock.
+    /// Steps the wall clock of a node's machine, by up to years. This takes effect at the node's next start, because a running node
+    /// reads the wall clock once and then follows its monotonic clock.
     pub fn step_wall_clock(&mut self, node: NodeIdx, by_ms: i64) {
         let offset = &mut self.slots[node.0].options.wall_offset_ms;
         *offset = offset.saturating_add(by_ms);
         self.trace.show(self.now, node, "wall clock", &by_ms);
     }
 
-    /// Lets the monotonic clock of a node's process go forward at once, as on a machine that was suspended for an
-    /// instant of the simulation but for this long by its own clock.
+    /// Moves the monotonic clock of a node's process forward at once, as if its machine had been suspended for that long in zero
+    /// simulated time.
     pub fn jump_clock(&mut self, node: NodeIdx, by: Duration) {
         let slot = &mut self.slots[node.0];
         let Some(process) = slot.process.as_mut() else { return };
@@ -346,33 +345,33 @@ impl Cluster {
         }
     }
 
-    /// Chooses what resumed processes see first from now on.
+    /// Sets what resumed processes handle first from now on.
     pub fn set_resume(&mut self, resume: Resume) {
         self.options.resume = resume;
     }
 
-    /// Shows every packet to `hook` from now on, which decides what becomes of it. The history knows nothing of it, so
-    /// it excuses nothing.
+    /// Passes every packet from now on to `hook`, which decides its fate. The history does not record this as a fault, so it excuses
+    /// nothing.
     pub fn on_packet(&mut self, hook: impl FnMut(Packet<'_>) -> Treatment + 'static) {
         self.hook = Some(Box::new(hook));
     }
 
-    /// Drops every packet from now on for which this holds.
+    /// Drops every packet from now on that matches the predicate.
     pub fn drop_if(&mut self, mut predicate: impl FnMut(Packet<'_>) -> bool + 'static) {
         self.on_packet(move |packet| if predicate(packet) { Treatment::Drop } else { Treatment::Pass });
     }
 
-    /// Takes the hook away. What it held stays held.
+    /// Removes the hook. Packets that it held stay held.
     pub fn no_hook(&mut self) {
         self.hook = None;
     }
 
-    /// How many packets are held.
+    /// Returns the number of held packets.
     pub fn held(&self) -> usize {
         self.held.len()
     }
 
-    /// Sends everything that is held on its way, in the order in which it was sent.
+    /// Releases all held packets, in the order in which they were sent.
     pub fn release(&mut self) {
         for held in std::mem::take(&mut self.held) {
             match held {
@@ -385,7 +384,7 @@ impl Cluster {
         }
     }
 
-    /// Drops everything that is held; streams with held frames break.
+    /// Drops all held packets. Connections with held frames break.
     pub fn drop_held(&mut self) {
         for held in std::mem::take(&mut self.held) {
             if let Held::Frame(end, _) | Held::Close(end) = held {
@@ -394,7 +393,7 @@ impl Cluster {
         }
     }
 
-    /// A node receives this datagram now, as if `from` had sent it: for forgeries and replays. Cuts do not stop it.
+    /// Delivers a datagram to a node now, as if `from` had sent it, regardless of cuts. This is for forgeries and replays.
     pub fn inject(&mut self, from: NodeIdx, to: NodeIdx, bytes: &[u8]) {
         self.deliver(self.slots[from.0].addr, to, bytes.to_vec());
     }

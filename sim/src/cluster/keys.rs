@@ -1,4 +1,4 @@
-//! The keys of the nodes, and what an operator does with them.
+//! The keyrings of the nodes, and key rotation.
 
 use haulout::proto::Command;
 use haulout::{Key, Security};
@@ -7,20 +7,20 @@ use super::{Cluster, Request};
 use crate::NodeIdx;
 
 impl Cluster {
-    /// The keyring that nodes are started with from now on.
+    /// Sets the keyring of nodes that are added from now on.
     pub fn set_keyring_of_newcomers(&mut self, keys: &[Key]) {
         self.options.config.security = keyring(keys);
         self.note_keys(keys);
     }
 
-    /// Gives a node another keyring, now and for its later starts.
+    /// Gives a node a new keyring, now and for its later starts.
     pub fn set_keyring(&mut self, node: NodeIdx, keys: &[Key]) -> Request {
         self.slots[node.0].options.config.security = keyring(keys);
         self.note_keys(keys);
         self.send(node, Command::SetKeyring { keys: keys.to_vec() })
     }
 
-    /// What was ever a key is one that the simulation can read.
+    /// Remembers every key, so that the simulator can decrypt all packets.
     pub(super) fn note_keys(&mut self, keys: &[Key]) {
         let news: Vec<_> = keys.iter().filter(|key| !self.keys.contains(key)).cloned().collect();
         if !news.is_empty() {

@@ -1,4 +1,4 @@
-//! What a simulated cluster is like.
+//! The options of a simulated cluster and of its nodes.
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -16,61 +16,61 @@ use crate::base::trace::TraceText;
 use crate::network::Link;
 use crate::streams::StreamOptions;
 
-/// What a simulated cluster is like. Every field has a default.
+/// The options of a simulated cluster. Every field has a default.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// Where all randomness comes from.
+    /// The source of all randomness.
     pub seed: u64,
-    /// The configuration of every node; name, addresses and seeds are filled in. Plaintext is allowed.
+    /// The configuration of every node. The simulator fills in name, addresses and seeds, and allows plaintext.
     pub config: Config,
-    /// The scope that every node joins.
+    /// The main scope, which every node joins.
     pub scope: String,
-    /// The scopes that nodes join beside it. Default: none.
+    /// Additional scopes that nodes join. Default: none.
     pub scopes: Vec<String>,
     /// The kinds that every node can run.
     pub kinds: Vec<String>,
-    /// So many of the first nodes are everybody's seeds. Default: 2.
+    /// How many of the first nodes are the seeds of all nodes. Default: 2.
     pub seed_nodes: usize,
     /// How links behave.
     pub link: Link,
-    /// How streams behave.
+    /// How connections behave.
     pub streams: StreamOptions,
     /// How long it takes to resolve the seeds.
     pub resolve_delay: Range,
     /// How late timers fire. Default: not at all.
     pub timer_lateness: Range,
-    /// How far the clock of a node is ahead of the simulation at most: nodes must not compare clocks.
+    /// The largest offset of a node's clock from simulation time. Offsets ensure that nodes do not compare clocks.
     pub clock_ahead_max: Duration,
-    /// How many bytes of datagrams wait for a paused process; as Linux counts them, each costs 768 besides.
+    /// The size of the buffer in which datagrams wait for a paused process. As in Linux, each costs 768 bytes of overhead.
     pub socket_buffer_bytes: usize,
-    /// How many streams a paused process's kernel accepts for it; whoever dials then hears nothing.
+    /// How many connections the kernel accepts for a paused process. Further attempts get no response.
     pub listen_backlog: usize,
-    /// What a resumed process sees first.
+    /// What a resumed process handles first.
     pub resume: Resume,
     /// A node that takes more inputs than this within a virtual millisecond is in a livelock.
     pub inputs_per_ms_max: u32,
     /// Whether every datagram is kept, for replay.
     pub capture: bool,
-    /// Whether it is noted when nodes heard of each other, for [`Cluster::contacts`](super::Cluster::contacts).
+    /// Whether to record when packets arrive between nodes, for [`Cluster::contacts`](super::Cluster::contacts).
     pub contacts: bool,
-    /// What becomes of the text of the trace.
+    /// What to do with the text of the trace.
     pub trace: TraceText,
-    /// Rules that are taken out.
+    /// The protocol rules that are disabled.
     pub sabotage: Rules,
     /// Fault sites inside the nodes that fire now and then. Default: none.
     pub fault_sites: FaultSites,
-    /// From which size on the nodes take a cluster for large. Default: that of the library.
+    /// The size from which nodes treat the cluster as large. Default: that of the library.
     pub fanout: Fanout,
 }
 
-/// What a process sees first when it is resumed.
+/// What a process handles first when it is resumed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Resume {
-    /// What has arrived, as the real runtime does it. The default.
+    /// The packets that have arrived, as the real runtime does. This is the default.
     #[default]
     PacketsFirst,
-    /// Its overdue timers, after the rest of the turn in which it was stopped.
+    /// Its overdue timers, after it finishes the loop iteration in which it was stopped.
     TimersFirst,
 }
 
@@ -103,12 +103,12 @@ impl Default for Options {
 }
 
 impl Options {
-    /// The defaults with this seed.
+    /// Returns the default options with this seed.
     pub fn seeded(seed: u64) -> Self {
         Options { seed, ..Options::default() }
     }
 
-    /// How the nodes protect their packets: as configured, and in plaintext beyond loopback too.
+    /// Returns the configured security, with plaintext allowed beyond loopback.
     pub(super) fn security(&self) -> Security {
         match &self.config.security {
             Security::Plaintext { .. } => Security::Plaintext { allow_beyond_loopback: true },
@@ -117,7 +117,7 @@ impl Options {
     }
 }
 
-/// How one node takes part; kept over its restarts.
+/// The options of one node. They persist across restarts.
 #[derive(Clone, Debug)]
 pub struct NodeOptions {
     /// The kinds that it can run.
@@ -128,34 +128,34 @@ pub struct NodeOptions {
     pub weight: u16,
     /// Its start-up children.
     pub children: Vec<ChildSpec>,
-    /// Whether it joins scopes by itself as soon as it starts.
+    /// Whether it joins its scopes automatically when it starts.
     pub joins: bool,
-    /// Those that it joins beside the one that all join, and its weight in each; with the same kinds, labels and start-up
-    /// children.
+    /// The additional scopes that it joins, with its weight in each. Kinds, labels and start-up children are the same as in the main
+    /// scope.
     pub scopes: BTreeMap<String, u16>,
     /// Its configuration.
     pub config: Config,
-    /// Its instance at every start, to see why that is wrong. Default (`None`): a new one each time.
+    /// A fixed instance id for every start, to show why that is wrong. Default (`None`): a new one each time.
     pub instance: Option<InstanceId>,
-    /// How far its monotonic clock is ahead of the simulation when it starts. Default (`None`): drawn at every start,
-    /// up to [`Options::clock_ahead_max`].
+    /// How far its monotonic clock is ahead of the simulation when it starts. Default (`None`): random at every start, up to
+    /// [`Options::clock_ahead_max`].
     pub clock_ahead: Option<Duration>,
-    /// How many millionths of a second its monotonic clock counts too many in each, or too few.
+    /// The drift of its monotonic clock, in parts per million. Positive is fast.
     pub drift_ppm: i32,
-    /// How far its wall clock is from the right time when it starts, seconds to years.
+    /// The offset of its wall clock when it starts, from seconds to years.
     pub wall_offset_ms: i64,
 }
 
-/// What lies on the way from a node to the others, on its side. Holds over restarts.
+/// The network environment of a host. It persists across restarts.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Surroundings {
     /// How the names of its seeds resolve.
     pub(crate) names: NameService,
-    /// Which of its datagrams are lost. Default: none.
+    /// Which of its datagrams are dropped. Default: none.
     pub(crate) firewall: Firewall,
 }
 
-/// The address of a node in virtual space.
+/// Returns the simulated address of a node.
 pub(crate) fn address(node: NodeIdx) -> SocketAddr {
     let number = node.0 as u32 + 1;
     SocketAddr::from((Ipv4Addr::from(u32::from(Ipv4Addr::new(10, 0, 0, 0)) + number), 7946))

@@ -1,4 +1,4 @@
-//! One life of a node: its state machine, its clock, its children, and what waits for it while it is paused.
+//! One process of a node: its state machine, clock and children, and the inputs that queue up while it is paused.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
@@ -24,51 +24,51 @@ pub(super) enum Input {
         bytes: Vec<u8>,
     },
     Stream(ConnId, Heard),
-    /// A run may have got to its next step.
+    /// The next step of a run may be due.
     Child(RunId),
-    /// A run has got there a while ago.
+    /// The delayed report of a step that a run has already taken.
     Report(RunId, ChildEvent),
     Seeds,
-    /// Something that concerns calls to children.
+    /// A step in calls to children.
     Call(Due),
-    /// The call of an `init` begins, or (`true`) its time is up.
+    /// A call from an `init` begins or, if `true`, times out.
     InitCall(usize, bool),
     Command(RequestId, Box<Command>),
     Cancel(RequestId),
 }
 
-/// What Linux charges a small datagram in a socket's buffer beside its bytes.
+/// The overhead that Linux charges for a small datagram in a socket buffer.
 const DATAGRAM_OVERHEAD: usize = 768;
 
 pub(super) struct Process {
     pub(super) node: Node,
     pub(super) instance: InstanceId,
-    /// What it was last seen to be known by.
+    /// Its identity when last checked.
     identity: Identity,
     pub(super) boot: u32,
     pub(super) clock: Clock,
     runs: BTreeMap<RunId, (usize, Life)>,
-    /// Runs that are prepared, and wait for their permission.
+    /// Prepared runs that wait for their start permission.
     early: BTreeMap<RunId, (Kind, Life)>,
-    /// What runs have left that have ended, until the node hears of that.
+    /// The state that ended runs have handed over, until the node learns of their end.
     left: BTreeMap<RunId, Vec<u8>>,
     inbox: VecDeque<Input>,
     inbox_bytes: usize,
-    /// Streams among what waits that the kernel has accepted for it.
+    /// The number of queued connections that the kernel has accepted for it.
     inbox_streams: usize,
-    /// Whether the name service has told it of all seeds together.
+    /// Whether the name service has given it all seeds in one list.
     pub(super) knows_seeds: bool,
-    /// The earliest timer that is planned.
+    /// The earliest scheduled timer.
     pub(super) timer: Option<Time>,
-    /// How many inputs wait because it is slow, or was.
+    /// The number of inputs that are delayed because it is or was slow.
     pub(super) late: u32,
-    /// The last of them, until when.
+    /// When the last of them is due.
     pub(super) late_until: Time,
     /// Whether a timer is among them.
     pub(super) timer_is_late: bool,
     millisecond: u64,
     inputs: u32,
-    /// Its part in calls to children, if they reply.
+    /// Its state for calls to children, if children reply.
     pub(super) desk: Option<Box<Desk>>,
 }
 
@@ -97,23 +97,23 @@ impl Process {
         }
     }
 
-    /// Its instance, if it has taken another identity since this was last asked.
+    /// Returns its instance if it has renewed its identity since the last call.
     pub(super) fn take_renewal(&mut self) -> Option<InstanceId> {
         let identity = self.node.identity();
         (std::mem::replace(&mut self.identity, identity) != identity).then_some(self.instance)
     }
 
-    /// The time of its clock.
+    /// Returns its local time.
     pub(super) fn local(&self, now: Time) -> Time {
         self.clock.local(now)
     }
 
-    /// When it wants to be called, in the time of the simulation.
+    /// Returns its next deadline, in simulation time.
     pub(super) fn deadline(&self) -> Option<Time> {
         self.node.poll_timeout().map(|(deadline, _)| self.clock.when(deadline))
     }
 
-    /// Keeps an input for when the process is resumed; what the socket's buffer has no room for is lost.
+    /// Queues an input until the process is resumed. Datagrams that do not fit into the socket buffer are lost.
     pub(super) fn keep(&mut self, input: Input, buffer_bytes: usize) {
         if let Input::Datagram { bytes, .. } = &input {
             let cost = bytes.len() + DATAGRAM_OVERHEAD;
@@ -126,7 +126,7 @@ impl Process {
         self.inbox.push_back(input);
     }
 
-    /// How many streams wait to be accepted by it.
+    /// Returns the number of connections that wait to be accepted.
     pub(super) fn unaccepted(&self) -> usize {
         self.inbox_streams
     }
@@ -136,7 +136,7 @@ impl Process {
         std::mem::take(&mut self.inbox)
     }
 
-    /// Notices a node that never comes to rest.
+    /// Panics if the node is in a livelock.
     pub(super) fn guard(&mut self, now: Time, at: NodeIdx, name: &str, inputs_max: u32) {
         let millisecond = now.as_nanos() / 1_000_000;
         if std::mem::replace(&mut self.millisecond, millisecond) != millisecond {
@@ -182,7 +182,7 @@ impl Process {
         self.early.insert(run, (kind, life));
     }
 
-    /// A run that was prepared goes on.
+    /// Resumes a prepared run.
     pub(super) fn permit_child(&mut self, now: Time, at: NodeIdx, start: StartChild, journal: &mut Journal) {
         if let Some((_, mut life)) = self.early.remove(&start.run) {
             life.permit(now);
@@ -190,7 +190,7 @@ impl Process {
         }
     }
 
-    /// Stops a run; returns when it ends then.
+    /// Stops a run and returns when it will end.
     pub(super) fn stop_child(
         &mut self,
         now: Time,
@@ -208,7 +208,7 @@ impl Process {
         life.due()
     }
 
-    /// Takes the step of a run that is due, if it is; a stop may have moved it.
+    /// Takes the next step of a run if it is due. A stop may have rescheduled it.
     pub(super) fn child_step(
         &mut self,
         now: Time,
@@ -245,27 +245,27 @@ impl Process {
         Some(event)
     }
 
-    /// What a run has left of whose end the node hears now.
+    /// Takes the state that a run handed over, when the node learns of its end.
     pub(super) fn take_left(&mut self, run: RunId) -> Option<Vec<u8>> {
         self.left.remove(&run)
     }
 
-    /// A run, whether it is only prepared or not.
+    /// Returns a run, including one that is only prepared.
     pub(super) fn life_mut(&mut self, run: RunId) -> Option<&mut Life> {
         self.runs.get_mut(&run).map(|(_, life)| life).or(self.early.get_mut(&run).map(|(_, life)| life))
     }
 
-    /// The place of a run in the journal.
+    /// Returns the index of a run in the journal.
     pub(super) fn entry_of(&self, run: RunId) -> Option<usize> {
         self.runs.get(&run).map(|(entry, _)| *entry)
     }
 
-    /// When a run gets to its next step.
+    /// Returns when the next step of a run is due.
     pub(super) fn child_due(&self, run: RunId) -> Option<Time> {
         self.runs.get(&run).and_then(|(_, life)| life.due())
     }
 
-    /// The process has ended, and every run with it.
+    /// Ends the process and all its runs.
     pub(super) fn end(self, now: Time, journal: &mut Journal) {
         for (entry, _) in self.runs.into_values() {
             journal.end(entry, now, Ending::Killed);
@@ -279,8 +279,8 @@ mod tests {
 
     use crate::{Cluster, Options};
 
-    /// Goal: a process that stands still for long is not owed more streams than its kernel accepts for it. Method: a seed
-    /// stands still while the other node dials it for ten minutes; then it goes on, and both are members again.
+    /// Goal: a process that is paused for long queues no more connections than its listen backlog allows. Method: a seed is paused
+    /// while the other node dials it for ten minutes. Then it resumes, and both are members again.
     #[test]
     fn a_paused_process_is_owed_no_more_streams_than_its_backlog_has() {
         let mut cluster = Cluster::new(Options { listen_backlog: 3, ..Options::seeded(1) });

@@ -1,5 +1,5 @@
-//! Which pulls were completed, as far as the network and the counters of the nodes show it. A node that has pulled
-//! another one's state knows what that one knew when it took its snapshot.
+//! Observes completed pulls from packets and node counters. A node that has pulled another node's state knows what that node knew when
+//! it took its snapshot.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,15 +12,15 @@ use crate::NodeIdx;
 use crate::checker::history::Pull;
 use crate::streams::End;
 
-/// When each node was last asked for its state of a scope by each other one, and in which life. Its snapshot was taken then
-/// or later.
+/// When each node last received a pull request for a scope from each other node, and in which instance. It took its snapshot then or
+/// later.
 pub(super) type Asked = BTreeMap<(NodeIdx, NodeIdx, ScopeId), (InstanceId, Time)>;
 
-/// Larger frames carry records. A question that is passed over makes only for an older one, so that less is known.
+/// Larger frames carry records. Missing a request only leaves an older time on record, so the checker assumes less.
 const QUESTION_BYTES_MAX: usize = 4 * 1024;
 
 impl Cluster {
-    /// Notes that a frame arrives which asks for the state of its receiver.
+    /// Records the arrival of a frame that requests the receiver's state.
     pub(super) fn note_asked(&mut self, by: NodeIdx, of: NodeIdx, frame: &[u8]) {
         if !self.options.contacts || frame.len() > QUESTION_BYTES_MAX {
             return;
@@ -31,12 +31,12 @@ impl Cluster {
         }
     }
 
-    /// How many pulls the process of a node has completed.
+    /// Returns how many pulls the process of a node has completed.
     pub(super) fn pulls_completed(&self, node: NodeIdx) -> u64 {
         self.slots[node.0].process.as_ref().map_or(0, |process| process.node.stats().pulls_completed)
     }
 
-    /// This frame of this sender has completed a pull.
+    /// Records that this frame completed a pull.
     pub(super) fn note_pull(&mut self, sender: End, to: NodeIdx, frame: &[u8]) {
         let Some(instance) = self.instance(to).filter(|_| self.options.contacts) else { return };
         for scope in scopes_with(&self.observer, frame, |step| matches!(step, Exchange::Spans { last: true, .. })) {
@@ -47,7 +47,7 @@ impl Cluster {
     }
 }
 
-/// The scopes in which a frame has such a step of an exchange.
+/// Returns the scopes for which a frame contains a matching exchange step.
 fn scopes_with(codec: &Codec, frame: &[u8], is_wanted: impl Fn(&Exchange) -> bool) -> BTreeSet<ScopeId> {
     let mut opened = Vec::new();
     let mut rest = codec.peek(frame, &mut opened).map_or(&[][..], |packet| packet.messages);
@@ -69,7 +69,7 @@ mod tests {
 
     use crate::{Cluster, Options};
 
-    /// Goal: a newcomer's first pull is seen, with a snapshot that was taken before it was through.
+    /// Goal: the first pull of a new node is observed, with a snapshot time before its completion.
     #[test]
     fn a_completed_pull_is_on_record() {
         let mut cluster = Cluster::new(Options { contacts: true, ..Options::seeded(4) });

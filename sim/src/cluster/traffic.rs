@@ -1,44 +1,44 @@
-//! How much was sent, and what the links did to it.
+//! Traffic counters.
 
 use crate::network::LostTo;
 
-/// How much was sent, and how often each fault of the links struck.
+/// How much was sent, and how often each link fault occurred.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Traffic {
     /// Datagrams that were sent.
     pub datagrams: u64,
     /// Their bytes.
     pub datagram_bytes: u64,
-    /// Of them, those that never arrived.
+    /// Datagrams that never arrived.
     pub datagrams_lost: u64,
-    /// Frames that were sent on streams.
+    /// Frames that were sent on connections.
     pub frames: u64,
     /// Their bytes.
     pub frame_bytes: u64,
-    /// Datagrams lost by chance and in bad periods.
+    /// Datagrams lost at random or in bursts.
     pub lost_to_noise: u64,
     /// Datagrams lost to cuts.
     pub lost_to_cuts: u64,
     /// Datagrams that were too large for their link.
     pub lost_to_mtu: u64,
-    /// Datagrams for which a narrow or clogged link had no room.
+    /// Datagrams lost because the queue of a slow or clogged link was full.
     pub lost_to_queues: u64,
     /// Datagrams that arrived twice.
     pub duplicated: u64,
-    /// Datagrams of which a copy came long after.
+    /// Datagrams that were replayed much later.
     pub replayed: u64,
-    /// Of them, those whose copy came an hour later or more.
+    /// Replayed datagrams whose copy came at least an hour later.
     pub replayed_after_hours: u64,
-    /// Datagrams of which bits flipped.
+    /// Datagrams with flipped bits.
     pub corrupted: u64,
-    /// Datagrams that lost their end.
+    /// Datagrams that were truncated.
     pub truncated: u64,
-    /// Streams that their link reset.
+    /// Connections that their link reset.
     pub resets: u64,
 }
 
 impl Traffic {
-    /// How often each fault of the links struck, by name.
+    /// Returns how often each link fault occurred, by name.
     pub fn injected(&self) -> [(&'static str, u64); 10] {
         [
             ("links_lost_to_noise", self.lost_to_noise),

@@ -1,4 +1,4 @@
-//! What a run is: the options that all commands share.
+//! The options that describe a run, shared by all subcommands.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -11,44 +11,44 @@ use haulout_sim::wall::any_seed;
 
 use super::Wrong;
 
-/// What is given about a run; what is not is drawn from the seed.
+/// The options of a run. Anything not given is generated from the seed.
 #[derive(Args, Clone)]
 pub(crate) struct Given {
-    /// A scenario file; without one, the scenario is drawn from the seed.
+    /// A scenario file. Without one, the scenario is generated from the seed.
     #[arg(long, value_name = "FILE")]
     pub(crate) scenario: Option<PathBuf>,
-    /// How many nodes there are at first [default: drawn].
+    /// The initial number of nodes [default: random].
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..=2_000), conflicts_with = "scenario")]
     nodes: Option<u16>,
-    /// How many ids of children are in use [default: drawn].
+    /// The number of child ids in use [default: random].
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=1_000_000), conflicts_with = "scenario")]
     children: Option<u32>,
-    /// How many scopes nodes join, 1 or 2 [default: drawn].
+    /// The number of scopes that nodes join, 1 or 2 [default: random].
     #[arg(long, value_parser = clap::value_parser!(u8).range(1..=2), conflicts_with = "scenario")]
     scopes: Option<u8>,
-    /// How long faults and calls go on, in virtual time [default: 1m, or the scenario's].
+    /// How long faults and commands go on, in virtual time [default: 1m, or the scenario's].
     #[arg(long, value_parser = span::parse)]
     duration: Option<Duration>,
-    /// What is drawn from: swarm (at least three kinds of fault), gentle (planned changes and mild loss), storm (most
-    /// faults, often) or rest (only faults that are given) [default: swarm].
+    /// The mix of faults: swarm (at least three kinds of fault), gentle (planned changes and mild loss), storm (most faults, often) or
+    /// rest (only those given with `--fault`) [default: swarm].
     #[arg(long, value_parser = profile_named, conflicts_with = "scenario")]
     profile: Option<Profile>,
-    /// The timings of failure detection: local, lan or wan [default: drawn, or the scenario's].
+    /// The timings of failure detection: local, lan or wan [default: random, or the scenario's].
     #[arg(long, value_parser = timings_named)]
     timings: Option<haulout::Profile>,
-    /// The `sync_interval` of every node [default: drawn, or the scenario's].
+    /// The `sync_interval` of every node [default: random, or the scenario's].
     #[arg(long, value_parser = span::parse)]
     sync_interval: Option<Duration>,
-    /// Gives a fault its number, 0 to take it out; may be repeated. `list faults` says what the numbers mean.
+    /// Sets the intensity of a fault, or disables it with 0. May be repeated. `list faults` explains the numbers.
     #[arg(long, value_name = "NAME=NUMBER", value_parser = fault_given, conflicts_with = "scenario")]
     fault: Vec<(String, f64)>,
-    /// Takes out a rule of the protocols, to see what it is for; may be repeated. `list rules` names them.
+    /// Disables a protocol rule, to see what it is for. May be repeated. `list rules` names the rules.
     #[arg(long, value_name = "RULE", value_parser = rule_named)]
     pub(crate) without: Vec<Rule>,
 }
 
 impl Given {
-    /// The scenario for a seed.
+    /// Returns the scenario for a seed.
     pub(crate) fn scenario(&self, seed: Option<u64>) -> Result<Scenario, Wrong> {
         let mut scenario = match &self.scenario {
             Some(path) => {
@@ -66,7 +66,7 @@ impl Given {
         Ok(scenario)
     }
 
-    /// How a seed is drawn.
+    /// Returns the generator settings for a seed.
     pub(crate) fn draw(&self, seed: u64) -> Draw {
         let defaults = Draw::seeded(seed);
         Draw {
@@ -82,7 +82,7 @@ impl Given {
         }
     }
 
-    /// Every option by name, given or derived.
+    /// Returns every option by name, given or derived.
     pub(crate) fn named(&self, seed: u64) -> Vec<(String, String)> {
         match &self.scenario {
             Some(path) => vec![("scenario".into(), path.display().to_string())],
@@ -90,7 +90,7 @@ impl Given {
         }
     }
 
-    /// The options of the command that runs a seed again.
+    /// Returns the command-line options that reproduce a run.
     pub(crate) fn options(&self) -> String {
         let mut options = String::new();
         let mut add = |name: &str, value: Option<String>| {
@@ -110,10 +110,10 @@ impl Given {
     }
 }
 
-/// Which run a command is about.
+/// Selects the run that a subcommand works on.
 #[derive(Args)]
 pub(crate) struct Which {
-    /// Where all randomness comes from [default: the scenario's, or one that nobody chose].
+    /// The source of all randomness [default: the scenario's, or an arbitrary one].
     #[arg(long)]
     seed: Option<u64>,
     /// A run directory, instead of options.
@@ -124,7 +124,7 @@ pub(crate) struct Which {
 }
 
 impl Which {
-    /// The scenario of the run.
+    /// Returns the scenario of the run.
     pub(crate) fn scenario(&self) -> Result<Scenario, Wrong> {
         match &self.dir {
             Some(dir) => read(dir),
@@ -132,7 +132,7 @@ impl Which {
         }
     }
 
-    /// The command that runs it again.
+    /// Returns the command that reproduces the run.
     pub(crate) fn reproduce(&self, scenario: &Scenario) -> String {
         match &self.dir {
             Some(dir) => format!("cargo run --release -p haulout-sim -- replay {}", dir.display()),
@@ -141,7 +141,7 @@ impl Which {
     }
 }
 
-/// The command that runs a seed again, as it can be pasted.
+/// Returns the command line that reproduces a seed.
 pub(crate) fn reproduce(command: &str, seed: u64, given: &Given) -> String {
     format!("cargo run --release -p haulout-sim -- {command} --seed {seed}{}", given.options())
 }
@@ -153,7 +153,7 @@ pub(crate) fn read(path: &Path) -> Result<Scenario, Wrong> {
 
 fn profile_named(text: &str) -> Result<Profile, String> {
     let named = Profile::ALL.into_iter().find(|profile| profile.to_string() == text);
-    named.ok_or_else(|| format!("there are {}", Profile::ALL.map(|profile| profile.to_string()).join(", ")))
+    named.ok_or_else(|| format!("expected one of {}", Profile::ALL.map(|profile| profile.to_string()).join(", ")))
 }
 
 pub(crate) fn timings_named(text: &str) -> Result<haulout::Profile, String> {
@@ -161,25 +161,25 @@ pub(crate) fn timings_named(text: &str) -> Result<haulout::Profile, String> {
         "local" => Ok(haulout::Profile::Local),
         "lan" => Ok(haulout::Profile::Lan),
         "wan" => Ok(haulout::Profile::Wan),
-        _ => Err("there are local, lan and wan".into()),
+        _ => Err("expected local, lan or wan".into()),
     }
 }
 
 pub(crate) fn probability(text: &str) -> Result<f64, String> {
     match text.parse::<f64>() {
         Ok(number) if (0.0..1.0).contains(&number) => Ok(number),
-        _ => Err("a probability is a number from 0 up to 1".into()),
+        _ => Err("expected a probability of at least 0 and below 1".into()),
     }
 }
 
 fn fault_given(text: &str) -> Result<(String, f64), String> {
-    let (name, number) = text.split_once('=').ok_or("write name=number, for instance loss=0.1")?;
+    let (name, number) = text.split_once('=').ok_or("expected name=number, for example loss=0.1")?;
     let sites: Vec<String> = Site::ALL.iter().map(Site::to_string).collect();
     let fault = faults::named(name);
     if fault.is_none() && !sites.iter().any(|site| site == name) {
         let names = faults::ALL.iter().map(|fault| fault.name).chain(sites.iter().map(String::as_str));
         let meant = nearest(name, names).map(|meant| format!("did you mean {meant}? ")).unwrap_or_default();
-        return Err(format!("no fault is called {name}; {meant}`list faults` names them"));
+        return Err(format!("unknown fault {name}; {meant}see `list faults`"));
     }
     let is_probability = fault.is_none_or(FaultKind::is_probability);
     match number.parse::<f64>() {
@@ -187,6 +187,6 @@ fn fault_given(text: &str) -> Result<(String, f64), String> {
             Err(format!("{name} is a probability, from 0 to 1: for {number} % write {name}={}", number / 100.0))
         }
         Ok(number) if number.is_finite() && number >= 0.0 => Ok((name.into(), number)),
-        _ => Err(format!("{number} is no number from 0 on")),
+        _ => Err(format!("{number} is not a non-negative number")),
     }
 }

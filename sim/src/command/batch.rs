@@ -23,10 +23,10 @@ pub(crate) struct Batch {
     /// The first seed.
     #[arg(long, default_value_t = 1)]
     from: u64,
-    /// How many seeds.
+    /// The number of seeds.
     #[arg(long, default_value_t = 1_000, value_parser = clap::value_parser!(u64).range(1..))]
     seeds: u64,
-    /// As many seeds as this wall time allows, instead of a number.
+    /// Runs as many seeds as fit into this wall time, instead of a fixed number.
     #[arg(long, value_parser = span::parse, conflicts_with = "seeds")]
     budget: Option<Duration>,
     #[command(flatten)]
@@ -37,10 +37,10 @@ pub(crate) struct Batch {
     /// Writes the scenario of every seed that did not pass, or left a case undecided, into this directory.
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
-    /// Events that happened less often than this are reported as missing from the test.
+    /// Reports events that occurred less often than this as not tested.
     #[arg(long, default_value_t = 1)]
     at_least: u64,
-    /// How many run at once [default: all cores].
+    /// The number of parallel runs [default: all cores].
     #[arg(long)]
     jobs: Option<usize>,
 }
@@ -53,7 +53,7 @@ impl Batch {
         let mut results = Results::default();
         let seeds = self.from..self.from + if self.budget.is_some() { u64::MAX / 2 } else { self.seeds };
         let jobs = self.jobs.unwrap_or_else(crew::cores);
-        // A node that panics is found and counted; hundreds of backtraces would hide it.
+        // Panics of nodes are caught and counted. Hundreds of backtraces would hide the report.
         std::panic::set_hook(Box::new(|_| {}));
         let scenario = |seed| self.given.scenario(Some(seed)).map_err(|error| error.to_string());
         crew::run_all_with_cases(jobs, seeds, scenario, |seed, ended, cases| {
@@ -105,7 +105,7 @@ impl Batch {
         let Results { total, cases, broken, inconclusive, .. } = results;
         println!("{total}");
         let missing: Vec<String> = total.coverage.below(self.at_least);
-        println!("events that happened:");
+        println!("events that occurred:");
         for (name, count) in total.coverage.0.iter().filter(|(_, count)| **count > 0) {
             println!("  {name:<28} {count}");
         }
@@ -118,7 +118,7 @@ impl Batch {
             println!("NOT JUDGED: no case of: {}", never_judged.join(", "));
         }
         for (invariant, (seeds, first)) in broken {
-            println!("broken: {invariant} in {seeds} seeds, first {first}");
+            println!("violated: {invariant} in {seeds} seeds, first {first}");
         }
         let failed: u64 = broken.values().map(|(seeds, _)| seeds).sum();
         let last = self.from + total.runs.saturating_sub(1);
@@ -141,7 +141,7 @@ impl Batch {
 struct Results {
     total: Total,
     cases: CaseCounts,
-    /// For each broken invariant, the number of seeds and the lowest one.
+    /// For each violated invariant, the number of seeds and the lowest one.
     broken: BTreeMap<&'static str, (u64, u64)>,
     inconclusive: u64,
     exit_code: u8,
@@ -160,7 +160,7 @@ impl Results {
     }
 }
 
-/// Of two exit codes the one that says more: safety before liveness before inconclusive.
+/// Returns the more severe of two exit codes: safety, then liveness, then inconclusive.
 fn worse(one: u8, other: u8) -> u8 {
     match (one, other) {
         (0, code) | (code, 0) => code,

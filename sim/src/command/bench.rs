@@ -12,25 +12,25 @@ use super::Wrong;
 #[derive(Args)]
 #[command(group(ArgGroup::new("clusters").args(["nodes", "table"])))]
 pub(crate) struct Bench {
-    /// How many nodes there are [default: three sizes, one after the other].
+    /// The number of nodes [default: three sizes in turn].
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..=1_000))]
     nodes: Option<u16>,
-    /// How many children they run, or each of the table's clusters [default: 100, or by `--children-per-node`]. Memory grows
-    /// with nodes times children: 300 nodes with 100,000 take some 10 GB.
+    /// The number of children in each cluster [default: 100, or by `--children-per-node`]. Memory grows with nodes times children: 300
+    /// nodes with 100,000 children take about 10 GB.
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=1_000_000), requires = "clusters", conflicts_with = "children_per_node")]
     children: Option<u32>,
     /// How much virtual time is measured.
     #[arg(long, default_value = "1m", value_parser = span::parse, requires = "nodes")]
     duration: Duration,
-    /// Measures how a cluster's own figures grow with its size instead, up to this one, and prints them as a table.
+    /// Instead, measures how a cluster's metrics grow with its size, up to this many nodes, and prints a table.
     #[arg(long, value_name = "NODES", num_args = 0..=1, default_missing_value = "1000")]
     table: Option<usize>,
-    /// How many children the table's clusters run for each node. Memory grows with it: a thousand nodes with ten each take
-    /// 7 GB, mostly for the packets that are on their way while all start.
+    /// The number of children per node for `--table`. A thousand nodes with ten each take 7 GB of memory, mostly for packets in flight
+    /// while all children start.
     #[arg(long, default_value_t = 10, requires = "table", value_parser = clap::value_parser!(u16).range(1..=1_000))]
     children_per_node: u16,
-    /// Measures what it costs a cluster of this size that starts ask every member instead: beside a silent one, and when
-    /// many children fail over at once.
+    /// Instead, measures the cost of start rounds in a cluster of this size: with one silent member, and when many children fail over
+    /// at once.
     #[arg(long, value_name = "NODES", value_parser = clap::value_parser!(u16).range(30..=1_000), conflicts_with_all = ["nodes", "table"])]
     asking: Option<u16>,
 }
@@ -61,7 +61,7 @@ impl Bench {
     }
 }
 
-/// Rows are printed as they come: the last ones take minutes.
+/// Prints each row as soon as it is ready, because the last ones take minutes.
 fn table(nodes_max: usize, children: impl Fn(usize) -> usize) {
     println!("{}", growth::Row::HEAD);
     for nodes in growth::SIZES.into_iter().filter(|nodes| *nodes <= nodes_max) {

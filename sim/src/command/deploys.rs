@@ -8,25 +8,25 @@ use haulout_sim::deploys::{Deploy, measure, measure_waiting};
 
 use super::Wrong;
 
-/// How long children wait for their nodes, where they do: longer than a restart takes.
+/// How long children wait for their node in the rows where they wait. This is longer than a restart takes.
 const WAIT: Duration = Duration::from_secs(60);
 
 /// The arguments of `deploys`.
 #[derive(Args)]
 pub(crate) struct Deploys {
-    /// How many nodes there are.
+    /// The number of nodes.
     #[arg(long, value_parser = clap::value_parser!(u16).range(2..=100), default_value_t = 10)]
     nodes: u16,
-    /// How many of them are replaced at once.
+    /// How many nodes are replaced at once.
     #[arg(long, value_delimiter = ',', value_parser = clap::value_parser!(u16).range(1..=99), default_value = "1,3")]
     at_once: Vec<u16>,
-    /// How many children run.
+    /// The number of children.
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..=10_000), default_value_t = 100)]
     children: u16,
-    /// Over how many clusters each figure is a mean.
+    /// The number of clusters that each result is averaged over.
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..=10_000), default_value_t = 20)]
     clusters: u64,
-    /// How many clusters run at once [default: all cores].
+    /// The number of parallel runs [default: all cores].
     #[arg(long)]
     jobs: Option<usize>,
 }
@@ -34,7 +34,7 @@ pub(crate) struct Deploys {
 impl Deploys {
     pub(crate) fn execute(&self) -> Result<u8, Wrong> {
         println!(
-            "| {} nodes are replaced | names | version is told | moves of a child (most) | moved again |",
+            "| {} nodes are replaced | names | version declared | moves per child (max) | moved again |",
             self.nodes
         );
         println!("|---|---|---|---:|---:|");
@@ -51,9 +51,9 @@ impl Deploys {
                 println!(
                     "| {at_once} at once | {} | {} | {:.2} ({}) | {:.0} % |",
                     match (keeps_names, waits) {
-                        (true, true) => "come back, and children wait for them",
-                        (true, false) => "come back",
-                        (false, _) => "are new",
+                        (true, true) => "reused, children wait",
+                        (true, false) => "reused",
+                        (false, _) => "new",
                     },
                     if has_version { "yes" } else { "no" },
                     moves.mean,

@@ -1,4 +1,4 @@
-//! `detection`: how soon silence is noticed, and how often health is taken for death.
+//! `detection`: how soon a silent node is detected, and how often a healthy one is declared down.
 
 use clap::Args;
 use haulout_sim::crew;
@@ -12,32 +12,32 @@ use super::sweep::bar;
 /// The arguments of `detection`.
 #[derive(Args)]
 pub(crate) struct Detection {
-    /// The sizes of the cluster.
+    /// The cluster sizes.
     #[arg(long, value_delimiter = ',', value_parser = clap::value_parser!(u16).range(2..=2_000), default_value = "3,10,100")]
     nodes: Vec<u16>,
-    /// How likely a datagram is lost.
+    /// The probabilities of datagram loss.
     #[arg(long, value_delimiter = ',', value_parser = probability, default_value = "0,0.1,0.25,0.4")]
     loss: Vec<f64>,
-    /// What nodes are like besides: none, pauses (each stands still for up to 1 s now and then) or slow (one of five hears
-    /// everything 50 to 300 ms late).
+    /// Additional node faults: none, pauses (each node occasionally pauses for up to 1 s) or slow (one node in five receives everything
+    /// 50 to 300 ms late).
     #[arg(long, value_delimiter = ',', value_parser = trouble_named, default_value = "none,pauses,slow")]
     trouble: Vec<Trouble>,
-    /// For how many hours of one node each combination is watched while nobody dies (with 100 nodes for a tenth of that).
+    /// For how many node-hours each combination runs without deaths (a tenth of that with 100 nodes).
     #[arg(long, value_parser = hours, default_value = "10")]
     node_hours: f64,
-    /// How many nodes fall silent in each combination (with 100 nodes a tenth of that, but one in each cluster).
+    /// How many nodes fall silent in each combination (a tenth of that with 100 nodes, but at least one per cluster).
     #[arg(long, value_parser = clap::value_parser!(u64).range(0..=100_000), default_value_t = 40)]
     deaths: u64,
-    /// Over how many clusters both are spread.
+    /// The number of clusters that the hours and deaths are spread over.
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..=10_000), default_value_t = 4)]
     clusters: u64,
     /// The timings of failure detection: local, lan or wan.
     #[arg(long, value_parser = timings_named, default_value = "lan")]
     timings: haulout::Profile,
-    /// Prints the figures as JSON instead of text.
+    /// Prints the results as JSON instead of text.
     #[arg(long)]
     json: bool,
-    /// How many clusters run at once [default: all cores].
+    /// The number of parallel runs [default: all cores].
     #[arg(long)]
     jobs: Option<usize>,
 }
@@ -64,7 +64,7 @@ impl Detection {
         Ok(0)
     }
 
-    /// The command that comes to the same figures.
+    /// Returns the command that reproduces the results.
     fn command(&self) -> String {
         let list = |values: Vec<String>| values.join(",");
         format!(
@@ -100,12 +100,12 @@ fn figures(rows: &[Row], command: &str) -> serde_json::Value {
 
 fn trouble_named(text: &str) -> Result<Trouble, String> {
     let named = Trouble::ALL.into_iter().find(|trouble| trouble.to_string() == text);
-    named.ok_or_else(|| format!("there are {}", Trouble::ALL.map(|trouble| trouble.to_string()).join(", ")))
+    named.ok_or_else(|| format!("expected one of {}", Trouble::ALL.map(|trouble| trouble.to_string()).join(", ")))
 }
 
 fn hours(text: &str) -> Result<f64, String> {
     match text.parse::<f64>() {
         Ok(hours) if (0.0..=1e6).contains(&hours) => Ok(hours),
-        _ => Err("hours are a number from 0 on".into()),
+        _ => Err("expected a number of hours from 0 to 1,000,000".into()),
     }
 }

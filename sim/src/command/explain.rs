@@ -1,4 +1,4 @@
-//! `explain`: the story of one child or one node.
+//! `explain`: the history of one child or node, in prose.
 
 use clap::Args;
 use haulout::ChildId;
@@ -33,7 +33,7 @@ impl Explain {
         match (node, child) {
             (Some(node), _) => println!("{}", explain::node(&ran.cluster, node)),
             (None, Some(child)) => println!("{}", explain::child(&ran.cluster, &child, &ran.violations)),
-            (None, None) => return Err("nothing is broken: name a child or a node".into()),
+            (None, None) => return Err("no invariant was violated: name a child or a node".into()),
         }
         print_verdict(&ran, &self.which.reproduce(&scenario));
         Ok(ran.verdict.exit_code())

@@ -9,16 +9,16 @@ use super::Wrong;
 /// The arguments of `groups`.
 #[derive(Args)]
 pub(crate) struct Groups {
-    /// How many children the group has.
+    /// The numbers of children in the group.
     #[arg(long, value_delimiter = ',', value_parser = clap::value_parser!(u16).range(1..=256), default_value = "3,12,30")]
     children: Vec<u16>,
-    /// How many nodes there are before one joins.
+    /// The numbers of nodes before one joins.
     #[arg(long, value_delimiter = ',', value_parser = clap::value_parser!(u16).range(2..=100), default_value = "3,9,24")]
     nodes: Vec<u16>,
-    /// Over how many clusters each figure is a mean.
+    /// The number of clusters that each result is averaged over.
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..=10_000), default_value_t = 100)]
     clusters: u64,
-    /// How many clusters run at once [default: all cores].
+    /// The number of parallel runs [default: all cores].
     #[arg(long)]
     jobs: Option<usize>,
 }
@@ -26,13 +26,13 @@ pub(crate) struct Groups {
 impl Groups {
     pub(crate) fn execute(&self) -> Result<u8, Wrong> {
         println!(
-            "| children | nodes | a child starts: others move (most) | a node joins: move (its share) | one leaves: move (had) |"
+            "| children | nodes | moves when a child starts (max) | when a node joins (its share) | when a node leaves (its share) |"
         );
         println!("|---:|---:|---:|---:|---:|");
         let nodes = |children| self.nodes.iter().map(move |&nodes| (children, usize::from(nodes)));
         for (children, nodes) in self.children.iter().flat_map(|&children| nodes(usize::from(children))) {
             let moves = measure(children, nodes, self.clusters, self.jobs.unwrap_or_else(crew::cores));
-            // One has joined by the time that one leaves.
+            // One node has joined by the time one leaves.
             let share = children as f64 / (nodes + 1) as f64;
             println!(
                 "| {children} | {nodes} | {:.1} ({}) | {:.1} ({share:.1}) | {:.1} ({share:.1}) |",

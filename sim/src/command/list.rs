@@ -1,4 +1,4 @@
-//! `list`: what there is to choose from.
+//! `list`: the available scenarios, faults, invariants and rules.
 
 use std::fs;
 use std::path::PathBuf;
@@ -16,20 +16,20 @@ use super::args::read;
 pub(crate) struct List {
     /// What to list.
     what: What,
-    /// Where scenario files are.
+    /// The directory of scenario files.
     #[arg(long, default_value = "sim/scenarios")]
     dir: PathBuf,
 }
 
 #[derive(Clone, Copy, ValueEnum)]
 enum What {
-    /// Scenario files, with what they are about.
+    /// Scenario files, with their descriptions.
     Scenarios,
-    /// Faults that random scenarios draw, and what their numbers mean.
+    /// The faults of random scenarios, and what their numbers mean.
     Faults,
-    /// What every run is checked for.
+    /// The invariants that every run is checked against.
     Invariants,
-    /// Rules of the protocols that can be taken out.
+    /// The protocol rules that can be disabled.
     Rules,
 }
 

@@ -29,10 +29,10 @@ impl Minimise {
     pub(crate) fn execute(&self) -> Result<u8, Wrong> {
         let scenario = self.which.scenario()?;
         let Some(invariant) = run(&scenario, Settings::default()).verdict.broken() else {
-            return Err("this run breaks nothing, so there is nothing to minimise".into());
+            return Err("this run violates no invariant, so there is nothing to minimise".into());
         };
-        println!("breaks {invariant} with {} events; shrinking", scenario.events.len());
-        // Shrinking panicking runs panics often.
+        println!("violates {invariant} with {} events; shrinking", scenario.events.len());
+        // Shrinking a run that panics causes many panics.
         std::panic::set_hook(Box::new(|_| {}));
         let (began, mut runs) = (Stopwatch::start(), 0);
         let fails = |smaller: &_| {

@@ -1,4 +1,4 @@
-//! `mutants`: the test of the tester. Each rule of the protocols is taken out, and the invariants alone must notice.
+//! `mutants`: mutation testing of the checker. Each protocol rule is disabled in turn, and the invariants alone must detect it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -16,19 +16,19 @@ use super::args::Given;
 /// The arguments of `mutants`.
 #[derive(Args)]
 pub(crate) struct Mutants {
-    /// How many seeds are tried on each rule.
+    /// The number of seeds to try on each rule.
     #[arg(long, default_value_t = 300, value_parser = clap::value_parser!(u64).range(1..))]
     seeds: u64,
     /// The first seed.
     #[arg(long, default_value_t = 1)]
     from: u64,
-    /// Goes on to the next rule as soon as a seed has found one.
+    /// Moves on to the next rule as soon as one seed has detected the mutant.
     #[arg(long)]
     first: bool,
-    /// Only rules that are found within few seeds: a short form, which shows that failures are seen at all.
+    /// Only rules that few seeds suffice to detect: a quick test that failures are seen at all.
     #[arg(long)]
     only_quick: bool,
-    /// Only rules that few seeds depend on, each of which has a scenario of its own.
+    /// Only rules that random runs rarely depend on. Each has its own scenario.
     #[arg(long, conflicts_with = "only_quick")]
     only_rare: bool,
     /// Only the rules given with `--without`, each on its own.
@@ -36,156 +36,139 @@ pub(crate) struct Mutants {
     given: Given,
 }
 
-/// Rules without which no promise is broken, and why.
+/// Rules whose absence violates no invariant, with the reason.
 const HARMLESS: &[(Rule, &str)] = &[
-    (
-        Rule::LastRunLeaves,
-        "it takes a child that moves to a node of the first release and back before the next sync, which few runs have",
-    ),
-    (
-        Rule::EndsAreAsked,
-        "a watcher is told that a child is gone and not how it has ended, as when its last node is lost",
-    ),
+    (Rule::LastRunLeaves, "needs a child that moves to a 0.1.0 node and back before the next sync, which is rare"),
+    (Rule::EndsAreAsked, "a watcher learns that a child is gone but not how it ended, as when its last node is lost"),
     (
         Rule::NewLifeEndsOutcome,
-        "a watcher is told the outcome of an earlier life, with its epoch, as by a member that was cut off",
+        "a watcher receives the outcome and epoch of an earlier version, as it could from a cut-off member",
     ),
     (
         Rule::LatenessDelaysExcuses,
-        "a child runs twice for a moment on nodes that are slower than confirm_timeout, which is a fault",
+        "a child briefly runs twice on nodes that are slower than confirm_timeout, which is a fault",
     ),
     (Rule::CallsAwaitLaterRun, "a call is answered by a run that is about to yield, as in any partition"),
-    (Rule::PauseHoldsRequests, "the same after a pause, for callers that have not declared the node down"),
+    (
+        Rule::PauseHoldsRequests,
+        "after a pause, a run that is about to yield answers callers that have not declared its node down",
+    ),
     (Rule::BacklogHoldsRequests, "replies pile up in memory"),
     (Rule::LeaveDrainsCalls, "calls in flight end as in doubt, which is true"),
     (Rule::DownEndsCalls, "few runs have a member that replies within a second of being declared down"),
-    (Rule::BusyAreAskedOnce, "a bulk of starts on a scarce processor takes longer"),
-    (Rule::LateAnswersTeach, "the same"),
-    (Rule::LatenessThinsAsks, "the same for a bulk of moves"),
-    (Rule::ParcelsAreRepeated, "children of a set that were lost on their way start after the next exchange"),
-    (Rule::SequelsOnlyToReaders, "a node of the first release refuses them, which is as if they were lost"),
-    (Rule::StopOnlyWhenAsked, "a child that moves stops before its successor may start: it runs nowhere for longer"),
-    (
-        Rule::ClaimsAreHints,
-        "a release that was lost blocks the start until the next exchange: the child runs nowhere for longer",
-    ),
+    (Rule::BusyAreAskedOnce, "a batch of starts takes longer under CPU contention"),
+    (Rule::LateAnswersTeach, "a batch of starts takes longer under CPU contention"),
+    (Rule::LatenessThinsAsks, "a batch of moves takes longer under CPU contention"),
+    (Rule::ParcelsAreRepeated, "children of a set whose records were lost start after the next exchange"),
+    (Rule::SequelsOnlyToReaders, "a 0.1.0 node rejects deltas, which is equivalent to losing them"),
+    (Rule::StopOnlyWhenAsked, "a child that moves stops before its successor may start, so it is down for longer"),
+    (Rule::ClaimsAreHints, "a lost release blocks the start until the next exchange, so the child is down for longer"),
     (
         Rule::ExchangeTable,
-        "a death that a member missed is found by its own probes: members agree later, within the bound for healing",
+        "a member's own probes find a death that it missed, so members agree later, but within the healing bound",
     ),
     (
         Rule::ReplacedIsNotGone,
-        "of two starts of one id either may win; both are lost only if the node with the winner dies right then",
+        "either of two starts of one id may win; both are lost only if the winner's node dies at that moment",
     ),
     (
         Rule::BuddyMessages,
-        "a suspect that is not told may be given up under loss though it lives: a false death, which only a fault leads \
-         to, and which the rules for rejoining heal",
+        "a live suspect that is not notified may be declared down under loss; this needs a fault, and rejoining heals it",
     ),
     (
         Rule::ReplayWindow,
-        "every rule holds when any packet arrives again at any time; what counts once is only cheaper and says less",
+        "every rule tolerates any replay at any time; dropping replays only saves work and reveals less",
     ),
     (
         Rule::LivesProveThemselves,
-        "a former life that is taken for a member is given up a few seconds later, and nothing runs on it",
+        "an old instance that is mistaken for a member is declared down a few seconds later, and nothing runs on it",
     ),
     (
         Rule::DeafAccusesNobody,
-        "healthy members take new identities because of a node that hears nobody: false deaths, which only a fault leads to, \
-         and which the rules for rejoining heal",
+        "a node that receives nothing makes healthy members renew their identity; this needs a fault, and rejoining heals it",
     ),
     (
         Rule::SilenceIsConfirmed,
-        "a node that hears nothing itself gives healthy members up sooner: false deaths, which only a fault leads to, and \
-         which the rules for rejoining heal",
+        "a node that receives nothing declares healthy members down sooner; this needs a fault, and rejoining heals it",
     ),
     (
         Rule::PauseRenewsSuspicions,
-        "a node that was cut off and then stood still gives up the only other one too soon: a false death, which only a \
-         fault leads to, and which the rules for rejoining heal",
+        "a node that was cut off and then paused declares its only peer down too soon; this needs a fault, and rejoining heals it",
     ),
     (
         Rule::PauseAsks,
-        "a node that was given up while it stood still hears of it from whoever it talks to next, up to some seconds later",
+        "a node that was declared down while paused learns of it from its next peer, up to a few seconds later",
     ),
-    (Rule::PauseRestartsDoubts, "as without PauseRenewsSuspicions, some questions later"),
+    (Rule::PauseRestartsDoubts, "as without PauseRenewsSuspicions, but a few probes later"),
     (
         Rule::PauseRestartsWait,
-        "a newcomer that stood still before it heard of anybody runs its start-up children beside others until it does: \
-         strangers whom a fault kept apart",
+        "a new node that pauses before it finds a peer duplicates start-up children until it does, which the fault excuses",
     ),
     (
         Rule::PauseEndsLooks,
-        "a member that was cut off from two others is taken for crashed although it is back: a false death, which only a \
-         fault leads to, and which the rules for rejoining heal",
+        "a member that was cut off from two others is declared crashed after its return; this needs a fault, and rejoining heals it",
     ),
     (
         Rule::DatagramsBeforeJoin,
-        "a newcomer that nobody hears is asked before every start until it is given up: children start late",
+        "every start round waits for an unreachable new node until it is declared down, so children start late",
     ),
-    (Rule::DiallersAreHeard, "the same; besides, whoever visits its seeds first needs it not"),
-    (Rule::FewAreTried, "a host that can start no child interrupts more of them when it joins, each for a moment"),
+    (Rule::DiallersAreHeard, "as without DatagramsBeforeJoin; a node that visits its seeds first does not need it"),
+    (Rule::FewAreTried, "a host that can start no child briefly interrupts more of them when it joins"),
     (
         Rule::TroubleStays,
-        "a child that can't start anywhere is tried on one node after the other: it runs nowhere either way",
+        "a child that can't start anywhere is tried on one node after another, and is down either way",
     ),
     (
         Rule::AbsencesAreTold,
-        "of two nodes that are restarted at once, the first that is back may start a child of the other one: it moves once more",
+        "of two nodes that are restarted at once, the first to return may start a child of the other, which costs one more move",
     ),
-    (
-        Rule::DependenciesGoFirst,
-        "it takes more called children at once than the reserve holds, which no random run has",
-    ),
+    (Rule::DependenciesGoFirst, "needs more called children at once than the reserve holds, which no random run has"),
     (Rule::RetriesYield, "a new child waits longer for a start slot"),
     (Rule::SuccessorsAreOfAnotherVersion, "children move more often in a rollback"),
-    (Rule::OneLateMemberIsNoOverload, "a second pause is noticed later, within the bound for healing"),
-    (Rule::HeartbeatsAreExpectedSoon, "the same"),
-    (Rule::UnusableSeedsAreAwaited, "it takes a seed with an IPv6 address, which no random run has"),
-    (Rule::RestartsRaiseNoAlarm, "a new process logs a warning that is not true"),
-    (Rule::StateIsChunked, "nodes act as those of 0.1.1, and no random run has a state above 1 MiB"),
-    (Rule::StateHasWindow, "it takes megabytes of state to delay a heartbeat, which no random run has"),
+    (Rule::OneLateMemberIsNoOverload, "a second pause is detected later, but within the healing bound"),
+    (Rule::HeartbeatsAreExpectedSoon, "as without OneLateMemberIsNoOverload"),
+    (Rule::UnusableSeedsAreAwaited, "needs a seed with an IPv6 address, which no random run has"),
+    (Rule::RestartsRaiseNoAlarm, "a new process logs a false warning"),
+    (Rule::StateIsChunked, "nodes behave like 0.1.1, and no random run has a state above 1 MiB"),
+    (Rule::StateHasWindow, "needs megabytes of state to delay a heartbeat, which no random run has"),
     (Rule::ProgressResetsStateTimeout, "no transfer of a random run takes as long as state_timeout"),
     (Rule::StopsArePaced, "children that move are down for longer"),
-    (Rule::AsksArePaced, "more asks are sent"),
-    (Rule::StateIsAnnounced, "it takes a leave that times out in a transfer without a fault, which few runs have"),
+    (Rule::AsksArePaced, "more start permission requests are sent"),
+    (Rule::StateIsAnnounced, "needs a leave that times out during a transfer without a fault, which is rare"),
     (Rule::StateSenderIsAwaited, "a state is lost to a pause, which is a fault"),
-    (Rule::StateTimeoutNeedsAsks, "the same"),
-    (Rule::StateIsOfferedAgain, "it takes a move that is called off and then a failed start, which few runs have"),
+    (Rule::StateTimeoutNeedsAsks, "a state is lost to a pause, which is a fault"),
+    (Rule::StateIsOfferedAgain, "needs a cancelled move followed by a failed start, which is rare"),
     (Rule::UnreadableStateIsDropped, "no random run has a state that does not decode"),
     (
         Rule::StateFollowsRecord,
-        "it takes a rollback of a list or two equal starts at once, which few runs with states have",
+        "needs a rollback of a list or two equal concurrent starts, which is rare in runs with state",
     ),
-    (Rule::SurvivorHasNewestState, "it takes a duplicate that never comes up, which few runs have"),
-    (Rule::MembersAreAwaited, "the first nodes run everything until the others have come, and nothing runs twice"),
+    (Rule::SurvivorHasNewestState, "needs a duplicate that never finishes starting, which is rare"),
+    (Rule::MembersAreAwaited, "the first nodes run everything until the others join, and nothing runs twice"),
     (
         Rule::MostLiveToReplace,
-        "a few that share a broken network take more of the others for crashed before they would give them up anyway: false \
-         deaths, which only a fault leads to, and which the rules for rejoining heal",
+        "a few nodes with a broken network declare more of the others crashed, ahead of SWIM; this needs a fault, and rejoining heals it",
     ),
 ];
 
-/// Rules of which either keeps a promise alone, and why. Both taken out together must be missed.
+/// Pairs of redundant rules, with the reason. Either one upholds the invariant alone, but disabling both must be detected.
 const TOGETHER: &[(Rule, Rule, &str)] = &[
     (
         Rule::FreeExpires,
         Rule::PauseVoidsRounds,
-        "whoever stood still forgets its permissions; whoever is cut off can talk to nobody, so that its run is a \
-         duplicate of a partition",
+        "a paused node discards its permissions, and a run on a cut-off node is a duplicate that the partition excuses",
     ),
-    (Rule::PauseVoidsRounds, Rule::FreeExpires, "permissions expire before anybody may take over"),
+    (Rule::PauseVoidsRounds, Rule::FreeExpires, "permissions expire before any node may take over"),
     (
         Rule::RejoinVoidsRounds,
         Rule::FreeExpires,
-        "whoever was declared down was silent for longer than its permissions live",
+        "a node that was declared down was silent for longer than its permissions last",
     ),
-    (Rule::Challenge, Rule::YieldToLaterRun, "of two runs the earlier one yields as soon as it hears of the other"),
-    (Rule::YieldToLaterRun, Rule::Challenge, "the owner asks whoever else runs its child to stop"),
+    (Rule::Challenge, Rule::YieldToLaterRun, "the earlier of two runs yields as soon as its node learns of the other"),
+    (Rule::YieldToLaterRun, Rule::Challenge, "the owner asks any other node that runs its child to stop it"),
 ];
 
-/// Rules that few random runs depend on, each with a scenario that does. It is tried if no seed finds the rule.
+/// Rules that few random runs depend on, each with a scenario that does. The scenario is tried if no seed detects the mutant.
 const RARE: &[(Rule, &str)] = &[
     (Rule::KnownSeedsAreVisited, include_str!("../../regressions/name-service-falls-silent.toml")),
     (Rule::WhoSpeaksIsProbed, include_str!("../../regressions/heard-at-the-end-of-a-crash-check.toml")),
@@ -196,7 +179,7 @@ const RARE: &[(Rule, &str)] = &[
     (Rule::CalledChildrenStart, include_str!("../../regressions/init-calls-a-sibling.toml")),
 ];
 
-/// Rules that a few seeds find.
+/// Rules whose absence is detected within a few seeds.
 const QUICK: &[Rule] = &[
     Rule::Ask,
     Rule::AskAll,
@@ -217,7 +200,7 @@ const QUICK: &[Rule] = &[
     Rule::ScopesAreNamed,
 ];
 
-/// In how many seeds which invariant was broken.
+/// How many seeds violated each invariant.
 #[derive(Default)]
 struct Findings {
     by: BTreeMap<&'static str, u64>,
@@ -227,11 +210,11 @@ struct Findings {
 }
 
 impl Mutants {
-    /// Fails if the seeds are not clean with every rule in place, or if a rule that keeps a promise was not missed.
+    /// Fails if a seed fails with all rules enabled, or if the absence of a necessary rule goes undetected.
     pub(crate) fn execute(&self) -> Result<u8, Wrong> {
-        // A mutant that panics is counted; hundreds of backtraces would hide the table.
+        // Panics of mutants are counted. Hundreds of backtraces would hide the table.
         std::panic::set_hook(Box::new(|_| {}));
-        println!("{:<34}  {:>5}  {:>5}  {:>5}  {:>7}  broken", "taken out", "found", "tried", "first", "wall");
+        println!("{:<34}  {:>5}  {:>5}  {:>5}  {:>7}  violated", "disabled", "found", "tried", "first", "wall");
         let clean = self.findings(&[], &Findings::default())?;
         println!("{:<34}  {clean}", "nothing");
         let mut missed = Vec::new();
@@ -244,14 +227,14 @@ impl Mutants {
             }
         }
         if missed.is_empty() && clean.seeds.is_empty() {
-            println!("PASSED every rule that keeps a promise was missed");
+            println!("PASSED the absence of every necessary rule was detected");
             return Ok(0);
         }
-        println!("FAILED not found: {missed:?}; found with every rule in place: {}", clean.seeds.len());
+        println!("FAILED undetected: {missed:?}; seeds that fail with all rules enabled: {}", clean.seeds.len());
         Ok(1)
     }
 
-    /// Every rule on its own, then those together of which one would do.
+    /// Returns every rule on its own, then the pairs of redundant rules.
     fn mutants(&self) -> Vec<Vec<Rule>> {
         if !self.given.without.is_empty() {
             return self.given.without.iter().map(|&rule| vec![rule]).collect();
@@ -270,24 +253,24 @@ impl Mutants {
         alone.chain(together.map(|&(rule, other, _)| vec![rule, other])).collect()
     }
 
-    /// Whether it was to be expected that nothing is broken; says why.
+    /// Whether this mutant is expected to go undetected. Prints the reason.
     fn excused(&self, mutant: &[Rule]) -> bool {
         let [rule] = mutant else { return false };
         let harmless = HARMLESS.iter().filter(|(harmless, _)| harmless == rule);
         let why: Vec<String> = harmless
-            .map(|(_, why)| format!("breaks no promise: {why}"))
+            .map(|(_, why)| format!("violates no invariant: {why}"))
             .chain(
                 TOGETHER
                     .iter()
                     .filter(|(one, ..)| one == rule)
-                    .map(|(_, other, why)| format!("{other:?} keeps the promise too: {why}")),
+                    .map(|(_, other, why)| format!("{other:?} upholds the invariant too: {why}")),
             )
             .collect();
         why.iter().for_each(|why| println!("    {why}"));
         !why.is_empty()
     }
 
-    /// What comes of the seeds without these rules. What is broken with every rule in place says nothing.
+    /// Runs the seeds without these rules. Invariants that also fail with all rules enabled are ignored.
     fn findings(&self, without: &[Rule], clean: &Findings) -> Result<Findings, Wrong> {
         let began = Stopwatch::start();
         let mut given = self.given.clone();

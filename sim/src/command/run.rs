@@ -1,4 +1,4 @@
-//! `run` and `replay`: one run, shown.
+//! `run` and `replay`: one run and its report.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -18,28 +18,28 @@ use super::{DIFFERS, Wrong};
 /// The arguments of `run`.
 #[derive(Args)]
 pub(crate) struct Run {
-    /// Where all randomness comes from [default: the scenario's, or one that nobody chose].
+    /// The source of all randomness [default: the scenario's, or an arbitrary one].
     #[arg(long)]
     seed: Option<u64>,
     #[command(flatten)]
     given: Given,
     #[command(flatten)]
     show: Show,
-    /// Runs it again, here and in a process of its own, and compares.
+    /// Repeats the run, in this process and in a new one, and compares the digests.
     #[arg(long)]
     check_determinism: bool,
 }
 
-/// What of a run is shown or kept.
+/// The output options of a run.
 #[derive(Args, Clone, Default)]
 struct Show {
-    /// Prints everything that happens to standard error.
+    /// Prints every event to standard error.
     #[arg(long)]
     trace: bool,
-    /// Writes a directory with the scenario, the summary, the journal, the calls, the faults and the report.
+    /// Writes a directory with the scenario, the summary, the journal, the commands, the faults and the report.
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
-    /// Writes a report that a browser shows, in one file.
+    /// Writes a self-contained HTML report.
     #[arg(long, value_name = "FILE")]
     html: Option<PathBuf>,
     /// Prints the result as JSON instead of text.
@@ -63,7 +63,7 @@ impl Run {
     }
 }
 
-/// The seed and every option, given or derived.
+/// Prints the seed and every option, given or derived.
 fn head(scenario: &Scenario, given: &Given) {
     print!("seed={} ", scenario.seed);
     match &given.scenario {
@@ -74,7 +74,7 @@ fn head(scenario: &Scenario, given: &Given) {
     }
 }
 
-/// Runs a scenario and shows it; returns the exit code.
+/// Runs a scenario, prints the report and returns the exit code.
 fn show(scenario: &Scenario, show: &Show, options: Vec<(String, String)>, again: &str) -> Result<u8, Wrong> {
     let trace = if show.trace { TraceText::Print } else { TraceText::Off };
     let (ran, cases) = run_with_cases(scenario, Settings { trace });
@@ -96,7 +96,7 @@ fn show(scenario: &Scenario, show: &Show, options: Vec<(String, String)>, again:
     Ok(ran.verdict.exit_code())
 }
 
-/// A line for each invariant whose check gave up.
+/// Returns a line for each invariant whose check gave up.
 pub(super) fn undecided(cases: &CaseCounts) -> Vec<String> {
     let undecided = cases.iter().filter(|(_, cases)| cases.undecided > 0);
     undecided
@@ -104,10 +104,10 @@ pub(super) fn undecided(cases: &CaseCounts) -> Vec<String> {
         .collect()
 }
 
-/// The last lines: what broke, and how to see it again.
+/// Prints the last lines: the violations, the verdict and the command to reproduce it.
 pub(super) fn print_verdict(ran: &Ran, again: &str) {
     for violation in ran.violations.iter().skip(1) {
-        println!("also broken: {} t={}: {}", violation.invariant, At(violation.at), violation.detail);
+        println!("also violated: {} t={}: {}", violation.invariant, At(violation.at), violation.detail);
     }
     if let Verdict::Failed(violation) = &ran.verdict {
         println!("{}", violation.detail);
@@ -118,7 +118,7 @@ pub(super) fn print_verdict(ran: &Ran, again: &str) {
     }
 }
 
-/// A run again: after an unrelated one in this process, and in a process of its own.
+/// Repeats a run, after an unrelated one in this process and in a new process. Returns an exit code if the digests differ.
 fn differs(scenario: &Scenario, given: &Given) -> Result<Option<u8>, Wrong> {
     let first = run(scenario, Settings { trace: TraceText::Keep });
     let unrelated = Scenario { seed: scenario.seed ^ 1, ..Scenario::new(0) };
@@ -135,16 +135,16 @@ fn differs(scenario: &Scenario, given: &Given) -> Result<Option<u8>, Wrong> {
     let output = Command::new(std::env::current_exe()?).args(&options).output()?;
     let other: serde_json::Value = serde_json::from_slice(&output.stdout)?;
     if other["digest"] != first.tally.digest.to_string() {
-        println!("NOT DETERMINISTIC: another process came to {} instead of {}", other["digest"], first.tally.digest);
+        println!("NOT DETERMINISTIC: another process produced {} instead of {}", other["digest"], first.tally.digest);
         return Ok(Some(DIFFERS));
     }
-    println!("deterministic: three runs, one of them in another process, came to {}", first.tally.digest);
+    println!("deterministic: three runs, one of them in another process, produced {}", first.tally.digest);
     Ok(None)
 }
 
-/// The directory of a run: what it was, what happened, what came of it.
+/// Writes the directory of a run.
 fn write_directory(dir: &Path, ran: &Ran, cases: &CaseCounts, recording: &Recording) -> Result<(), Wrong> {
-    fs::create_dir_all(dir).map_err(|error| format!("can't make {}: {error}", dir.display()))?;
+    fs::create_dir_all(dir).map_err(|error| format!("can't create {}: {error}", dir.display()))?;
     write(&dir.join("scenario.toml"), &ran.scenario.to_string())?;
     write(&dir.join("summary.json"), &summary(ran, cases, &recording.reproduce).to_string())?;
     write(
@@ -161,7 +161,7 @@ fn write(file: &Path, text: &str) -> Result<(), Wrong> {
     fs::write(file, text).map_err(|error| format!("can't write {}: {error}", file.display()).into())
 }
 
-/// A run in figures, for other programs.
+/// Returns the metrics of a run as JSON.
 fn summary(ran: &Ran, cases: &CaseCounts, again: &str) -> serde_json::Value {
     let tally = &ran.tally;
     let seconds = |durations: &[std::time::Duration]| durations.iter().sum::<std::time::Duration>().as_secs_f64();
@@ -226,7 +226,7 @@ impl Replay {
             return Ok(code);
         }
         println!(
-            "NOT THE SAME as recorded: {digest} instead of {}; another version made it, or a bug",
+            "NOT THE SAME as recorded: {digest} instead of {}; another version recorded it, or this is a bug",
             recorded["digest"]
         );
         Ok(DIFFERS)

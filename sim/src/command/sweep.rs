@@ -1,4 +1,4 @@
-//! `sweep`: what `sync_interval`, size and loss do, in figures.
+//! `sweep`: the effects of `sync_interval`, cluster size and loss.
 
 use std::io::IsTerminal;
 use std::path::PathBuf;
@@ -20,28 +20,28 @@ pub(crate) struct Sweep {
     /// The values of `sync_interval`.
     #[arg(long, value_delimiter = ',', value_parser = interval, default_value = "1s,5s,30s")]
     sync_interval: Vec<Duration>,
-    /// The sizes of the cluster.
+    /// The cluster sizes.
     #[arg(long, value_delimiter = ',', value_parser = clap::value_parser!(u16).range(2..=2_000), default_value = "3,10,50")]
     nodes: Vec<u16>,
-    /// How likely a datagram is lost.
+    /// The probabilities of datagram loss.
     #[arg(long, value_delimiter = ',', value_parser = probability, default_value = "0,0.05,0.2")]
     loss: Vec<f64>,
-    /// How many children there are.
+    /// The number of children.
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=1_000_000), default_value_t = 100)]
     children: u32,
-    /// How many clusters each figure is the median of.
+    /// The number of clusters that each result is the median of.
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..=1_000), default_value_t = 5)]
     seeds: u64,
     /// The timings of failure detection: local, lan or wan.
     #[arg(long, value_parser = timings_named, default_value = "lan")]
     timings: haulout::Profile,
-    /// Prints the figures as JSON instead of text.
+    /// Prints the results as JSON instead of text.
     #[arg(long)]
     json: bool,
-    /// Writes plots that a browser shows, in one file.
+    /// Writes a self-contained HTML page with plots.
     #[arg(long, value_name = "FILE")]
     html: Option<PathBuf>,
-    /// How many clusters run at once [default: all cores].
+    /// The number of parallel runs [default: all cores].
     #[arg(long)]
     jobs: Option<usize>,
 }
@@ -72,7 +72,7 @@ impl Sweep {
         Ok(0)
     }
 
-    /// The command that comes to the same figures.
+    /// Returns the command that reproduces the results.
     fn command(&self) -> String {
         let list = |values: Vec<String>| values.join(",");
         format!(
@@ -87,7 +87,7 @@ impl Sweep {
     }
 }
 
-/// How far a measurement is that takes so many clusters.
+/// Returns a progress bar for a measurement of this many clusters.
 pub(crate) fn bar(clusters: u64) -> ProgressBar {
     if !std::io::stderr().is_terminal() {
         return ProgressBar::hidden();
@@ -116,7 +116,7 @@ fn figures(grid: &Grid, rows: &[Row], command: &str) -> serde_json::Value {
     })
 }
 
-/// As `Config` allows it.
+/// Parses a `sync_interval` that `Config` accepts.
 fn interval(text: &str) -> Result<Duration, String> {
     let interval = span::parse(text)?;
     let config = haulout::Config { sync_interval: interval, ..haulout::Config::default() };

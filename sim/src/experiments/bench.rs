@@ -1,6 +1,6 @@
-//! How fast the simulator is: simulated seconds per wall second of a cluster that forms, starts its children, rests, is
-//! under a light load and loses a tenth of its nodes, and of bare foca in a cluster of the same size, since the periods
-//! of its probes decide what a simulated second costs.
+//! The speed of the simulator, in simulated seconds per wall second. A cluster forms, starts its children, idles, runs under light load
+//! and loses a tenth of its nodes. Bare foca in a cluster of the same size is the baseline, because its probe periods determine the
+//! cost of a simulated second.
 
 pub mod asking;
 pub mod growth;
@@ -18,46 +18,45 @@ use crate::checker::time_bounds::Bounds;
 use crate::cluster::{Cluster, NodeState, Options};
 use crate::{Link, NodeIdx, invariants};
 
-/// What is measured: a cluster of a size, for so long.
+/// The size and duration of one benchmark.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Case {
-    /// How many nodes there are.
+    /// The number of nodes.
     pub nodes: usize,
-    /// How many children they run together.
+    /// The total number of children.
     pub children: usize,
-    /// How much virtual time is measured, once at rest and once under load.
+    /// How much virtual time is measured, once idle and once under load.
     pub duration: Duration,
 }
 
-/// The sizes that are measured if nothing else is asked for, each for a few seconds of wall time.
+/// The default cases. Each takes a few seconds of wall time.
 pub const CASES: [Case; 3] = [
     Case { nodes: 10, children: 100, duration: Duration::from_secs(3_600) },
     Case { nodes: 100, children: 10_000, duration: Duration::from_secs(240) },
     Case { nodes: 1_000, children: 1_000, duration: Duration::from_secs(10) },
 ];
 
-/// Calls that users make under load, per simulated second: half of them start a child, half terminate one.
+/// Commands per simulated second under load. Half start a child, and half terminate one.
 const CALLS_PER_SECOND: u32 = 4;
-/// Under load one node crashes per this time, and is back after half of it.
+/// Under load, one node crashes per interval and restarts after half of it.
 const CRASH_INTERVAL: Duration = Duration::from_secs(60);
-/// How long a cluster may take to form and to converge; far longer than any does.
+/// How long a cluster may take to form and converge. This is far longer than any needs.
 const PATIENCE: Duration = Duration::from_secs(600);
 
-/// What one part of a case took.
+/// The measurements of one phase of a case.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Pace {
     /// Virtual time.
     pub simulated: Duration,
     /// Wall time.
     pub wall: Duration,
-    /// Time on a core, where the system tells: on a busy machine that is what can be compared.
+    /// CPU time, if the system reports it. On a busy machine, compare this instead of wall time.
     pub cpu: Option<Duration>,
-    /// What happened in it, as the trace counts it.
+    /// The number of events in the trace.
     pub events: u64,
     /// Datagrams that were sent.
     pub datagrams: u64,
-    /// How much of the wall time went into judging what had happened. It does not grow with the virtual time, and makes a
-    /// short phase look slow.
+    /// The wall time spent checking invariants. It does not grow with virtual time, so it makes a short phase look slow.
     pub judging: Duration,
 }
 
@@ -68,7 +67,7 @@ impl fmt::Display for Case {
 }
 
 impl Pace {
-    /// Simulated seconds per wall second.
+    /// Returns simulated seconds per wall second.
     pub fn speed(&self) -> f64 {
         self.simulated.as_secs_f64() / self.wall.as_secs_f64().max(f64::MIN_POSITIVE)
     }
@@ -88,35 +87,35 @@ impl fmt::Display for Pace {
         write!(f, "  {:>8.1} datagrams per simulated s", self.datagrams as f64 / simulated)?;
         write!(f, "  {simulated:.1} s in {wall:.1} s")?;
         if !self.judging.is_zero() {
-            write!(f, ", {:.1} s of it judging", self.judging.as_secs_f64())?;
+            write!(f, ", {:.1} s of it checking invariants", self.judging.as_secs_f64())?;
         }
         Ok(())
     }
 }
 
-/// The figures of one case.
+/// The results of one case.
 #[derive(Clone, Copy, Debug)]
 pub struct Figures {
     /// What was measured.
     pub case: Case,
     /// From nothing to a converged cluster without children.
     pub form: Pace,
-    /// From there to one in which all children run.
+    /// From there until all children run.
     pub start: Pace,
-    /// At rest.
+    /// Idle.
     pub rest: Pace,
-    /// With a few calls per second and a crash per minute.
+    /// With a few commands per second and a crash per minute.
     pub load: Pace,
     /// From the crash of a tenth of the nodes at once until their children run elsewhere.
     pub loss: Pace,
-    /// Bare foca with as many nodes, at rest.
+    /// Bare foca with as many nodes, idle.
     pub swim: Pace,
-    /// The most memory that the process ever had, where the system tells.
+    /// The peak memory of the process, if the system reports it.
     pub peak_rss_bytes: Option<u64>,
 }
 
 impl Figures {
-    /// How fast the cluster at rest is relative to bare foca, 0 to 1.
+    /// Returns the speed of the idle cluster relative to bare foca, from 0 to 1.
     pub fn share(&self) -> f64 {
         let cost = |pace: &Pace| pace.cpu.unwrap_or(pace.wall).as_secs_f64() / pace.simulated.as_secs_f64();
         cost(&self.swim) / cost(&self.rest)
@@ -125,7 +124,7 @@ impl Figures {
 
 impl fmt::Display for Figures {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "at rest {:.1} % of foca's speed", self.share() * 100.0)?;
+        write!(f, "idle: {:.1} % of foca's speed", self.share() * 100.0)?;
         match self.peak_rss_bytes {
             Some(bytes) => write!(f, ", peak memory {} MB", bytes >> 20),
             None => Ok(()),
@@ -133,10 +132,10 @@ impl fmt::Display for Figures {
     }
 }
 
-/// Measures a case, with the profile and everything else at their defaults. Each part is reported when it is over.
+/// Measures a case with the default configuration. Calls `report` after each phase.
 ///
 /// # Panics
-/// If the cluster does not form or does not converge, or if an invariant is broken: that is a bug.
+/// If the cluster does not form or converge, or if an invariant is violated. Any of these is a bug.
 pub fn measure(case: Case, mut report: impl FnMut(&str, &Pace)) -> Figures {
     let mut cluster = Cluster::new(Options::seeded(1));
     let mut measured = |name: &str, part: fn(&mut Cluster, Case) -> Duration| {
@@ -165,7 +164,7 @@ pub fn measure(case: Case, mut report: impl FnMut(&str, &Pace)) -> Figures {
     Figures { case, form, start, rest, load, loss, swim, peak_rss_bytes }
 }
 
-/// Measures from its start on.
+/// Measures wall time and CPU time.
 struct Stopwatch {
     wall: Instant,
     cpu: Option<Duration>,
@@ -177,7 +176,7 @@ impl Stopwatch {
         Stopwatch { wall: Instant::now(), cpu: cpu_time() }
     }
 
-    /// Wall time and time on a core since the start.
+    /// Returns the wall time and CPU time since the start.
     fn read(&self) -> (Duration, Option<Duration>) {
         let now = Stopwatch::start();
         let cpu = now.cpu.zip(self.cpu).map(|(to, from)| to.saturating_sub(from));
@@ -185,13 +184,13 @@ impl Stopwatch {
     }
 }
 
-/// How long this thread has been on a core.
+/// Returns the CPU time of this thread.
 fn cpu_time() -> Option<Duration> {
     let statistics = std::fs::read_to_string("/proc/thread-self/schedstat").ok()?;
     statistics.split_whitespace().next()?.parse().ok().map(Duration::from_nanos)
 }
 
-/// Runs a part of a case, which says for how long it judged.
+/// Measures one phase. `run` returns the time that it spent checking invariants.
 fn pace(cluster: &mut Cluster, run: impl FnOnce(&mut Cluster) -> Duration) -> Pace {
     let (now, events, datagrams) = (cluster.now(), cluster.trace().events(), cluster.traffic().datagrams);
     let watch = Stopwatch::start();
@@ -207,7 +206,7 @@ fn pace(cluster: &mut Cluster, run: impl FnOnce(&mut Cluster) -> Duration) -> Pa
     }
 }
 
-/// A converged cluster without children.
+/// Forms a converged cluster without children.
 fn form(cluster: &mut Cluster, case: Case) -> Duration {
     for node in 0..case.nodes {
         cluster.add_node(&format!("node-{node}"));
@@ -216,7 +215,7 @@ fn form(cluster: &mut Cluster, case: Case) -> Duration {
     Duration::ZERO
 }
 
-/// All children at once, spread over the nodes.
+/// Starts all children at once, spread over the nodes.
 fn start(cluster: &mut Cluster, case: Case) -> Duration {
     for child in 0..case.children {
         let _ = cluster.start(NodeIdx(child % case.nodes), spec(child));
@@ -226,8 +225,8 @@ fn start(cluster: &mut Cluster, case: Case) -> Duration {
     Duration::ZERO
 }
 
-/// What a run is judged by is part of what it costs: convergence, and every invariant over everything so far. Returns for
-/// how long the invariants were looked at.
+/// Waits for convergence and checks every invariant, because checking is part of the cost of a run. Returns the time spent on the
+/// invariants.
 fn judge(cluster: &mut Cluster) -> Duration {
     let converged = Listings::from([(cluster.scope(), cluster.converge(PATIENCE))]);
     let core = cluster.up();
@@ -240,7 +239,7 @@ fn judge(cluster: &mut Cluster) -> Duration {
     watch.read().0
 }
 
-/// A few calls per second, a crash and a restart per minute.
+/// Applies a few commands per second, and a crash and a restart per minute.
 fn work(cluster: &mut Cluster, case: Case) {
     let mut random = Random::stream(cluster.options().seed, "load");
     let mut live: VecDeque<usize> = (0..case.children).collect();

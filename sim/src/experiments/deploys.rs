@@ -1,7 +1,7 @@
-//! How often children move while a service is deployed, in figures.
+//! Measures how often children move while a service is deployed.
 //!
-//! Each measurement is one cluster at rest of which every node is replaced, in an order that the seed draws. The same seeds give the same
-//! figures.
+//! Each sample is one idle cluster whose nodes are all replaced, in an order that depends on the seed. The same seeds give the same
+//! results.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use crate::base::parallel;
 use crate::base::random::Random;
 use crate::cluster::{Cluster, Options};
 
-/// Longer than anything takes that is planned, and far shorter than a newcomer waits for an older node to leave.
+/// Longer than any planned change takes, and than a new node waits for an older one to leave.
 const REST: Duration = Duration::from_secs(60);
 /// How long an orchestrator takes to stop an old process after the new one is ready.
 const STOPS_AFTER: Duration = Duration::from_secs(2);
@@ -21,36 +21,37 @@ const STOPS_AFTER: Duration = Duration::from_secs(2);
 /// How a service is deployed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Deploy {
-    /// How many nodes there are.
+    /// The number of nodes.
     pub nodes: usize,
-    /// How many of them are replaced at once.
+    /// How many nodes are replaced at once.
     pub at_once: usize,
-    /// Whether an old node is stopped first, and its successor has its name. Otherwise a new node with a name of its own comes first.
+    /// Whether the old node stops first and its successor reuses its name. Otherwise a node with a new name starts first.
     pub keeps_names: bool,
-    /// Whether nodes say of which version they are.
+    /// Whether nodes declare their version.
     pub has_version: bool,
 }
 
 /// How often children moved, over all clusters.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Moves {
-    /// Of each child, on average.
+    /// The mean number of moves per child.
     pub mean: f64,
-    /// Of the one that moved most.
+    /// The most moves of one child.
     pub max: usize,
-    /// How many of a hundred children moved more than once.
+    /// The percentage of children that moved more than once.
     pub again_percent: f64,
 }
 
-/// Measures so many deploys of so many children.
+/// Measures `clusters` deployments with this many children each.
 pub fn measure(deploy: Deploy, children: usize, clusters: u64, jobs: usize) -> Moves {
     measure_of(deploy, None, children, clusters, jobs)
 }
 
-/// The same with children that wait for their node for so long. One that starts there again has moved once, as it was interrupted.
+/// Like [`measure`], with children that wait this long for their node. A restart on that node counts as one move, because the child was
+/// interrupted.
 ///
 /// # Panics
-/// If a child can't wait for so long.
+/// If `wait` is not a valid time to wait for a node.
 pub fn measure_waiting(deploy: Deploy, wait: Duration, children: usize, clusters: u64, jobs: usize) -> Moves {
     measure_of(deploy, Some(wait), children, clusters, jobs)
 }
@@ -74,9 +75,9 @@ fn measure_of(deploy: Deploy, wait: Option<Duration>, children: usize, clusters:
     }
 }
 
-/// How often each child moved.
+/// Returns how often each child moved.
 fn sample(seed: u64, deploy: Deploy, wait: Option<Duration>, children: usize) -> Vec<usize> {
-    // As an orchestrator's name service: whoever is there is found.
+    // Every node is a seed, as with an orchestrator's name service.
     let mut cluster = Cluster::new(Options { seed_nodes: deploy.nodes, ..Options::seeded(seed) });
     for node in 0..deploy.nodes {
         cluster.add_node(&format!("old-{node}"));
@@ -110,7 +111,7 @@ fn sample(seed: u64, deploy: Deploy, wait: Option<Duration>, children: usize) ->
             cluster.run_for(STOPS_AFTER);
         }
     }
-    // Beyond the time for which a newcomer waits.
+    // Outlast the time that a new node waits.
     cluster.run_for(REST);
     let mut runs: BTreeMap<_, usize> = BTreeMap::new();
     cluster.journal().runs().iter().for_each(|run| *runs.entry(run.id.clone()).or_default() += 1);

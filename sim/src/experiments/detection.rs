@@ -1,9 +1,8 @@
-//! How soon a silent node is noticed, how often a healthy one is taken for dead, and what that costs at rest, in figures.
+//! Measures how soon a silent node is detected, how often a healthy one is declared down, and the idle traffic that this costs.
 //!
-//! Each measurement is one cluster with children, on links that lose datagrams, with nodes that stand still now and then
-//! or are slow. For a while nobody dies: whoever is held for down then is so wrongly. After that one node after the other
-//! falls silent, by turns because its machine lost power and because its process was stopped, and it is timed how long it
-//! takes until all its children run elsewhere. The same seeds give the same figures.
+//! Each sample is one cluster with children, on lossy links, whose nodes may be slow or pause now and then. At first no node dies, so
+//! every Down is false. Then one node after another falls silent, alternately by power loss and by a stopped process, and the time
+//! until all its children run elsewhere is measured. The same seeds give the same results.
 
 pub mod text;
 
@@ -21,41 +20,41 @@ use crate::checker::time_bounds::Bounds;
 use crate::cluster::{Cluster, NodeState, Options};
 use crate::network::Link;
 
-/// For how long a node stands still that does so now and then.
+/// The length of an occasional pause.
 pub const PAUSE: Range = Range::new(Duration::from_millis(50), Duration::from_secs(1));
-/// How long it runs between two of them.
+/// The time between two pauses of a node.
 pub const BETWEEN_PAUSES: Range = Range::new(Duration::from_secs(1), Duration::from_secs(20));
-/// How late everything reaches a slow node: what comes from the network, and its timers.
+/// The delay of all inputs of a slow node, both packets and timers.
 pub const SLOWNESS: Range = Range::new(Duration::from_millis(50), Duration::from_millis(300));
-/// One of so many nodes is slow, but at least one.
+/// One in this many nodes is slow, and at least one.
 pub const SLOW_SHARE: usize = 5;
-/// Clusters of more nodes are measured for less time.
+/// Larger clusters are measured for less time.
 const SMALL_NODES_MAX: f64 = 10.0;
-/// How many children there are for each node.
+/// The number of children per node.
 const CHILDREN: usize = 3;
-/// How long the trouble goes on before anything is counted.
+/// How long the faults run before counting begins.
 const BEFORE: Duration = Duration::from_secs(10);
-/// How long it goes on between two deaths.
+/// The time between two deaths.
 const BETWEEN_DEATHS: Range = Range::new(Duration::from_secs(2), Duration::from_secs(5));
-/// A silence whose children do not run elsewhere by then counts as never noticed.
+/// A silent node counts as never detected if its children do not run elsewhere within this time.
 const NOTICED_WITHIN_MAX: Duration = Duration::from_secs(60);
-/// How often it is looked whether the children run elsewhere.
+/// The polling interval for children running elsewhere.
 const LOOK: Duration = Duration::from_millis(1);
 
-/// What nodes are like besides.
+/// An additional fault of the nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Trouble {
-    /// All of them run all the time.
+    /// All nodes run all the time.
     None,
-    /// Each stands still now and then.
+    /// Each node pauses now and then.
     Pauses,
-    /// Some are slow.
+    /// Some nodes are slow.
     Slow,
 }
 
 impl Trouble {
-    /// Every one.
+    /// All variants.
     pub const ALL: [Trouble; 3] = [Trouble::None, Trouble::Pauses, Trouble::Slow];
 }
 
@@ -69,49 +68,49 @@ impl fmt::Display for Trouble {
     }
 }
 
-/// One combination.
+/// One combination of parameters.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub struct Case {
-    /// How many nodes there are.
+    /// The number of nodes.
     pub nodes: usize,
-    /// How likely a datagram is lost.
+    /// The probability of datagram loss.
     pub loss: f64,
-    /// What nodes are like besides.
+    /// The additional fault of the nodes.
     pub trouble: Trouble,
 }
 
-/// What is varied, and what is not.
+/// The parameters of the measurement.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Grid {
-    /// The sizes of the cluster.
+    /// The cluster sizes.
     pub nodes: Vec<usize>,
-    /// How likely a datagram is lost.
+    /// The probabilities of datagram loss.
     pub losses: Vec<f64>,
-    /// What nodes are like besides.
+    /// The additional faults of the nodes.
     pub troubles: Vec<Trouble>,
-    /// For how many hours of one node each combination is watched while nobody dies. Larger clusters, which cost more, are
-    /// watched for so much less as they have more than ten nodes.
+    /// For how many node-hours each combination runs without deaths. Above ten nodes this shrinks in proportion to the size, because
+    /// larger clusters cost more.
     pub node_hours: f64,
-    /// How many nodes fall silent in each combination, at least; in larger clusters so much fewer, but one in each.
+    /// The minimum number of nodes that fall silent in each combination. It shrinks likewise, down to one per cluster.
     pub deaths: u64,
-    /// Over how many clusters both are spread.
+    /// The number of clusters that the hours and deaths are spread over.
     pub clusters: u64,
     /// The timings of failure detection.
     pub timings: Profile,
 }
 
-/// What came of one cluster, or of all of a combination.
+/// The results of one cluster, or of all clusters of a combination.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Sample {
-    /// For how many hours of one node it was watched.
+    /// The node-hours that were observed without deaths.
     pub node_hours: f64,
-    /// How often meanwhile a node held another one for down, though it lived.
+    /// How often a node declared a live member down in that time.
     pub false_downs: u64,
-    /// How many bytes were sent meanwhile.
+    /// The bytes sent in that time.
     pub bytes: u64,
-    /// How long it took after each silence until the children ran elsewhere.
+    /// For each silent node, the time until its children ran elsewhere.
     pub noticed: Vec<Duration>,
-    /// How often it never came to that.
+    /// The number of silent nodes whose children never did.
     pub never: u64,
 }
 
@@ -125,12 +124,13 @@ impl Sample {
         self.never += other.never;
     }
 
-    /// Bytes that a node sends per second while nobody dies.
+    /// Returns the bytes that a node sends per second while no node dies.
     pub fn traffic(&self) -> f64 {
         if self.node_hours > 0.0 { self.bytes as f64 / (self.node_hours * 3_600.0) } else { 0.0 }
     }
 
-    /// How long it took in so many of a hundred silences, at most; `None` if there were none or some never came to it.
+    /// Returns a percentile of the detection time. Returns `None` if there were no silent nodes, or if it falls on one that was never
+    /// detected.
     pub fn noticed_within(&self, percent: usize) -> Option<Duration> {
         let mut all = self.noticed.clone();
         all.extend((0..self.never).map(|_| Duration::MAX));
@@ -138,17 +138,17 @@ impl Sample {
     }
 }
 
-/// A combination with its figures.
+/// A combination and its results.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Row {
     /// The combination.
     pub case: Case,
-    /// Its figures.
+    /// Its results.
     pub sample: Sample,
 }
 
 impl Grid {
-    /// All combinations: the trouble varies fastest, the number of nodes slowest.
+    /// Returns all combinations. The node fault varies fastest, and the number of nodes slowest.
     pub fn cases(&self) -> Vec<Case> {
         let mut cases = Vec::new();
         for &nodes in &self.nodes {
@@ -159,7 +159,7 @@ impl Grid {
         cases
     }
 
-    /// How many clusters are measured.
+    /// Returns the number of clusters to measure.
     pub fn measured(&self) -> u64 {
         self.cases().len() as u64 * self.clusters
     }
@@ -168,7 +168,7 @@ impl Grid {
     pub fn run(&self, jobs: usize, mut progress: impl FnMut()) -> Vec<Row> {
         let cases = self.cases();
         let mut rows: Vec<Row> = cases.iter().map(|&case| Row { case, sample: Sample::default() }).collect();
-        // The largest clusters come last in the list and take longest: they begin first.
+        // The largest clusters are last in the list and take longest, so start them first.
         let place = |number: u64| {
             let number = self.measured() - 1 - number;
             ((number / self.clusters) as usize, number % self.clusters)
@@ -200,16 +200,16 @@ impl Grid {
     }
 }
 
-/// A cluster on its way through the course.
+/// One cluster under measurement.
 struct Course {
     cluster: Cluster,
     case: Case,
-    /// After which a cluster that does not get somewhere is left.
+    /// The time after which a cluster that does not converge is abandoned.
     patience: Duration,
     random: Random,
-    /// When each node stands still or goes on next.
+    /// When each node next pauses or resumes.
     troubles: Vec<(haulout::proto::Time, NodeIdx)>,
-    /// The node that is silent at present: it is not continued.
+    /// The node that is currently silent. It is not resumed.
     victim: Option<NodeIdx>,
     sample: Sample,
 }
@@ -220,7 +220,7 @@ impl Course {
             self.cluster.add_node(&format!("node-{node}"));
         }
         for child in 0..self.case.nodes * CHILDREN {
-            // Short ids and no arguments: every spec can be made.
+            // A spec with a short id and no arguments is always valid.
             if let Ok(spec) = ChildSpec::raw(format!("child-{child}"), "kind", Vec::new()) {
                 let _ = self.cluster.start(NodeIdx(child % self.case.nodes), spec);
             }
@@ -243,7 +243,7 @@ impl Course {
         }
     }
 
-    /// Nobody dies: whoever is held for down is so wrongly.
+    /// Runs without deaths, so every Down is false.
     fn watch(&mut self, watched: Duration) {
         let downs = |cluster: &Cluster| cluster.total_stats().members_down;
         let sent = |cluster: &Cluster| cluster.traffic().datagram_bytes + cluster.traffic().frame_bytes;
@@ -307,7 +307,7 @@ impl Course {
         }
     }
 
-    /// Goes on until this holds, and says how long that took.
+    /// Runs until the condition holds, and returns how long that took.
     fn go_on(&mut self, within: Duration, holds: impl Fn(&Cluster) -> bool) -> Option<Duration> {
         let (from, until) = (self.cluster.now(), self.cluster.now() + within);
         let is_timed = self.victim.is_some();
@@ -323,7 +323,7 @@ impl Course {
         None
     }
 
-    /// Stops and continues those whose time has come.
+    /// Pauses and resumes the nodes that are due.
     fn trouble_nodes(&mut self) {
         let now = self.cluster.now();
         for (at, node) in self.troubles.iter_mut().filter(|(at, _)| *at <= now) {
@@ -343,7 +343,7 @@ impl Course {
     }
 }
 
-/// Whether all of these run, on other nodes than this one.
+/// Whether all these children run on nodes other than `than`.
 fn run_elsewhere(cluster: &Cluster, ids: &[ChildId], than: NodeIdx) -> bool {
     let mut missing = ids.len();
     for run in cluster.journal().alive().filter(|run| run.node != than && run.is_running()) {
@@ -356,8 +356,7 @@ fn run_elsewhere(cluster: &Cluster, ids: &[ChildId], than: NodeIdx) -> bool {
 mod tests {
     use super::*;
 
-    /// Goal: figures come to what they should where nothing goes wrong, and are the same each time. Method: a small
-    /// cluster without loss and one whose nodes stand still.
+    /// Goal: the results are plausible and repeatable. Method: a small cluster without loss, and one whose nodes pause.
     #[test]
     fn silence_is_noticed_and_health_is_not_and_the_same_each_time() {
         let grid = Grid {
@@ -370,7 +369,7 @@ mod tests {
             timings: Profile::Local,
         };
         let rows = grid.run(2, || {});
-        assert_eq!(rows, grid.run(1, || {}), "neither threads nor repetition change a figure");
+        assert_eq!(rows, grid.run(1, || {}), "neither threads nor repetition change a result");
         assert_eq!(rows.len(), 2);
         for row in rows {
             assert_eq!((row.sample.noticed.len(), row.sample.never), (4, 0), "{:?}", row.case);

@@ -1,7 +1,7 @@
-//! How many children of a group move when something changes, in figures.
+//! Measures how many children of a group move when something changes.
 //!
-//! Each measurement is one cluster at rest that runs most of a group. A user starts the last children one after the other, then a node
-//! joins, and then another one leaves. Runs that begin meanwhile are counted. The same seeds give the same figures.
+//! Each sample is one idle cluster that runs most of a group. A user starts the last children one by one, then a node joins, and then
+//! another one leaves. The runs that begin in each step are counted. The same seeds give the same results.
 
 use std::time::Duration;
 
@@ -11,25 +11,25 @@ use crate::NodeIdx;
 use crate::base::parallel;
 use crate::cluster::{Cluster, Options};
 
-/// Longer than anything takes that is planned.
+/// Longer than any planned change takes.
 const REST: Duration = Duration::from_secs(60);
-/// So many children at most are started one by one.
+/// At most this many children are started one by one.
 const SINGLE_MAX: usize = 10;
 
 /// How many children moved, over all clusters.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Moves {
-    /// For one more child to start, beside itself: on average.
+    /// The mean number of other children that move when one more starts.
     pub started: f64,
-    /// The most for one of them.
+    /// The maximum of that number.
     pub started_max: usize,
-    /// For one node that joins: on average.
+    /// The mean number that move when a node joins.
     pub joined: f64,
-    /// For one node that leaves, with its own: on average.
+    /// The mean number that move when a node leaves, including that node's own.
     pub left: f64,
 }
 
-/// What came of one cluster.
+/// The results of one cluster.
 #[derive(Default)]
 struct Sample {
     started: Vec<usize>,
@@ -37,7 +37,7 @@ struct Sample {
     left: usize,
 }
 
-/// Measures a group of so many children on so many nodes, in so many clusters.
+/// Measures a group of `children` on `nodes` nodes, in `clusters` clusters.
 pub fn measure(children: usize, nodes: usize, clusters: u64, jobs: usize) -> Moves {
     let mut samples = Vec::new();
     parallel::each(
@@ -84,7 +84,7 @@ fn sample(seed: u64, children: usize, nodes: usize) -> Sample {
     Sample { started, joined, left }
 }
 
-/// How many runs begin by what is done, until the cluster rests.
+/// Returns how many runs begin between `act` and convergence.
 fn runs_begun(cluster: &mut Cluster, act: impl FnOnce(&mut Cluster)) -> usize {
     let before = cluster.journal().runs().len();
     act(cluster);

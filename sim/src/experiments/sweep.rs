@@ -1,10 +1,9 @@
-//! What a configuration costs and what it gives, in figures: the same incidents in clusters that differ in
-//! `sync_interval`, in size and in loss.
+//! Measures the costs and benefits of a configuration, by running the same incidents in clusters that differ in `sync_interval`, size
+//! and loss.
 //!
-//! Each measurement is one cluster that goes through a fixed course: children start, nothing happens for a while, single
-//! children are started, a process is killed, a machine loses power, a node leaves, the network splits in two halves and
-//! heals. Everything is measured from the children's own journal and from what was sent. The same seeds give the same
-//! figures.
+//! Each sample is one cluster that goes through a fixed sequence: children start, the cluster idles, single children start, a process
+//! is killed, a machine loses power, a node leaves, and the network splits in half and heals. All results come from the journal and the
+//! traffic. The same seeds give the same results.
 
 pub mod page;
 pub mod text;
@@ -21,23 +20,23 @@ use crate::checker::time_bounds::Bounds;
 use crate::cluster::{Cluster, NodeState, Options};
 use crate::network::Link;
 
-/// How long the two halves can't talk.
+/// How long the network is split.
 pub const SPLIT: Duration = Duration::from_secs(15);
-/// How many single starts are timed; the longest counts.
+/// The number of single starts that are timed. The longest is reported.
 const STARTS: usize = 10;
-/// Nothing happens for at least so long, to see what is sent at rest.
+/// The minimum time for which idle traffic is measured.
 const REST_MIN: Duration = Duration::from_secs(20);
-/// How often it is looked whether something has happened that is being timed.
+/// The polling interval for the events that are timed.
 const LOOK: Duration = Duration::from_millis(1);
 
-/// Something that is measured.
+/// A measured quantity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Measure {
     /// Its name, for tables and JSON.
     pub name: &'static str,
     /// Its unit.
     pub unit: &'static str,
-    /// What it is, in a sentence.
+    /// A description in one sentence.
     pub about: &'static str,
 }
 
@@ -45,19 +44,19 @@ const fn measure_of(name: &'static str, unit: &'static str, about: &'static str)
     Measure { name, unit, about }
 }
 
-/// Everything that is measured, in the order of a [`Sample`].
+/// All measured quantities, in the order of a [`Sample`].
 pub const MEASURES: [Measure; 8] = [
     measure_of("known", "s", "from a start until every node knows that the child runs; the longest of ten"),
     measure_of("killed", "s", "from SIGKILL of the node with most children until the last of them runs elsewhere"),
-    measure_of("power", "s", "the same from a loss of power, of which no closed connection tells"),
-    measure_of("gap", "s", "between two runs of a child whose node leaves as planned; the longest"),
+    measure_of("power", "s", "the same after a power loss, which closes no connections"),
+    measure_of("gap", "s", "downtime of a child whose node leaves as planned; the longest"),
     measure_of("healed", "s", "from the end of a split in two halves until every child runs once and all agree"),
-    measure_of("twice", "child-s", "time that children ran twice, added up over the whole course"),
-    measure_of("nowhere", "child-s", "time that children ran nowhere, added up over the whole course"),
-    measure_of("traffic", "B/s", "bytes of payload that a node sends per second at rest"),
+    measure_of("twice", "child-s", "time that children ran twice, added up over the whole run"),
+    measure_of("nowhere", "child-s", "time that children ran nowhere, added up over the whole run"),
+    measure_of("traffic", "B/s", "bytes of payload that a node sends per second while idle"),
 ];
 
-/// The figures of one cluster; `None` where it never came to that.
+/// The results of one cluster. `None` means that the awaited state was never reached.
 pub type Sample = [Option<f64>; MEASURES.len()];
 
 const KNOWN: usize = 0;
@@ -69,46 +68,46 @@ const TWICE: usize = 5;
 const NOWHERE: usize = 6;
 const TRAFFIC: usize = 7;
 
-/// What is varied, and what is not.
+/// The parameters of a sweep.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Grid {
     /// The values of `sync_interval`.
     pub sync_intervals: Vec<Duration>,
-    /// The sizes of the cluster.
+    /// The cluster sizes.
     pub nodes: Vec<usize>,
-    /// How likely a datagram is lost.
+    /// The probabilities of datagram loss.
     pub losses: Vec<f64>,
-    /// How many children there are.
+    /// The number of children.
     pub children: usize,
-    /// How many clusters each figure is the median of.
+    /// The number of clusters that each result is the median of.
     pub seeds: u64,
     /// The timings of failure detection.
     pub timings: Profile,
 }
 
-/// One combination.
+/// One combination of parameters.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub struct Case {
-    /// How many nodes there are.
+    /// The number of nodes.
     pub nodes: usize,
-    /// How likely a datagram is lost.
+    /// The probability of datagram loss.
     pub loss: f64,
-    /// How often the safety net runs.
+    /// The interval of reconciliation and anti-entropy.
     #[serde(rename = "sync_interval_seconds", serialize_with = "seconds")]
     pub sync_interval: Duration,
 }
 
-/// A combination with its figures: medians, and how far they spread.
+/// A combination and its results.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Row {
     /// The combination.
     pub case: Case,
-    /// The figures of each seed.
+    /// The results of each seed.
     pub samples: Vec<Sample>,
 }
 
 impl Row {
-    /// The median of a measure, by its place; `None` if at least half of the clusters never came to it.
+    /// Returns the median of the measure with this index, or `None` if at least half of the clusters have no result for it.
     pub fn median(&self, measure: usize) -> Option<f64> {
         let mut values: Vec<f64> = self.samples.iter().map(|sample| sample[measure].unwrap_or(f64::INFINITY)).collect();
         values.sort_by(f64::total_cmp);
@@ -117,7 +116,7 @@ impl Row {
 }
 
 impl Grid {
-    /// All combinations: `sync_interval` varies fastest, the number of nodes slowest.
+    /// Returns all combinations. `sync_interval` varies fastest, and the number of nodes slowest.
     pub fn cases(&self) -> Vec<Case> {
         let mut cases = Vec::new();
         for &nodes in &self.nodes {
@@ -128,7 +127,7 @@ impl Grid {
         cases
     }
 
-    /// How many clusters are measured.
+    /// Returns the number of clusters to measure.
     pub fn clusters(&self) -> u64 {
         self.cases().len() as u64 * self.seeds
     }
@@ -137,7 +136,7 @@ impl Grid {
     pub fn run(&self, jobs: usize, mut progress: impl FnMut()) -> Vec<Row> {
         let cases = self.cases();
         let mut samples = vec![vec![Sample::default(); self.seeds as usize]; cases.len()];
-        // The largest clusters come last in the list and take longest: they begin first.
+        // The largest clusters are last in the list and take longest, so start them first.
         let place = |number: u64| {
             let number = (self.clusters() - 1 - number) as usize;
             (number / self.seeds as usize, number % self.seeds as usize)
@@ -156,26 +155,26 @@ impl Grid {
     }
 }
 
-/// Takes one cluster through the course.
+/// Takes one cluster through the sequence of incidents.
 pub fn measure(case: &Case, children: usize, timings: Profile, seed: u64) -> Sample {
     let config = Config { profile: timings, sync_interval: case.sync_interval, ..Config::default() };
     let link = Link { loss: case.loss, ..Link::default() };
     let patience = Bounds::new(&config, case.nodes, link).healing_max;
     let cluster = Cluster::new(Options { config, link, ..Options::seeded(seed) });
     let mut course = Course { cluster, patience, sample: Sample::default() };
-    // A cluster that does not get somewhere is measured no further; what it has come to stays.
+    // A cluster that gets stuck is measured no further, and keeps its results so far.
     let _ = course.run(case, children);
     course.sample
 }
 
-/// A cluster on its way through the course.
+/// One cluster under measurement.
 struct Course {
     cluster: Cluster,
     patience: Duration,
     sample: Sample,
 }
 
-/// It took longer than any bound.
+/// A step exceeded every time bound.
 struct Never;
 
 impl Course {
@@ -225,7 +224,7 @@ impl Course {
         Ok(())
     }
 
-    /// The node with most children goes without a word; it comes back when its children run elsewhere.
+    /// Loses the node with the most children, and restarts it once they run elsewhere.
     fn loses_node(&mut self, measure: usize, lose: impl FnOnce(&mut Cluster, NodeIdx)) -> Result<(), Never> {
         self.converge()?;
         let (node, ids) = self.busiest();
@@ -267,13 +266,13 @@ impl Course {
     }
 
     fn start(&mut self, id: &str, on: NodeIdx) {
-        // Short ids and no arguments: every spec can be made.
+        // A spec with a short id and no arguments is always valid.
         if let Ok(spec) = ChildSpec::raw(id, "kind", Vec::new()) {
             let _ = self.cluster.start(on, spec);
         }
     }
 
-    /// The node that runs most children, and these.
+    /// Returns the node that runs the most children, and their ids.
     fn busiest(&self) -> (NodeIdx, Vec<ChildId>) {
         let on = |node: NodeIdx| {
             let runs = self.cluster.journal().alive().filter(move |run| run.node == node);
@@ -287,7 +286,7 @@ impl Course {
         self.cluster.try_converge(self.patience).map(|_| ()).map_err(|_| Never)
     }
 
-    /// How long it takes from now until this holds.
+    /// Runs until the condition holds, and returns how long that took.
     fn until(&mut self, holds: impl Fn(&Cluster) -> bool) -> Result<Duration, Never> {
         let from = self.cluster.now();
         while !holds(&self.cluster) {
@@ -300,7 +299,7 @@ impl Course {
     }
 }
 
-/// Whether all of these run, on other nodes than this one.
+/// Whether all these children run on nodes other than `than`.
 fn runs_elsewhere(cluster: &Cluster, ids: &[ChildId], than: Option<NodeIdx>) -> bool {
     let alive: Vec<_> = cluster.journal().alive().filter(|run| run.is_running() && Some(run.node) != than).collect();
     ids.iter().all(|id| alive.iter().any(|run| run.id == *id))
@@ -332,14 +331,14 @@ mod tests {
     #[test]
     fn a_sweep_measures_everything_and_the_same_each_time() {
         let rows = small().run(2, || {});
-        assert_eq!(rows, small().run(1, || {}), "neither threads nor repetition change a figure");
+        assert_eq!(rows, small().run(1, || {}), "neither threads nor repetition change a result");
         assert_eq!(rows.len(), 2);
         for (place, measure) in MEASURES.iter().enumerate() {
             let median = rows[0].median(place);
             assert!(median.is_some_and(|median| median > 0.0), "{}: {median:?}", measure.name);
         }
         assert!(rows[0].median(TRAFFIC) > rows[1].median(TRAFFIC), "a shorter interval sends more");
-        assert!(rows[0].median(GAP) < rows[0].median(KILLED), "a planned hand-over waits for nobody's death");
+        assert!(rows[0].median(GAP) < rows[0].median(KILLED), "a planned move does not wait for failure detection");
     }
 
     #[test]

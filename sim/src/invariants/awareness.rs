@@ -1,6 +1,7 @@
-//! Whether the node that begins a run must know of an earlier run of that child, or of its end.
+//! Decides whether the node that begins a run must know of an earlier run of that child, or of its end.
 //!
-//! A fault is an excuse only for what it kept from that node. A crash, for one, hides only what the crashed node had no time to send.
+//! A fault excuses only the information that it kept from that node. A crash, for example, hides only what the crashed node had no time
+//! to send.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -15,14 +16,14 @@ use super::facts::Facts;
 use crate::checker::history::Life;
 use crate::checker::journal::Run;
 
-/// See the module.
+/// What each node must have known about earlier runs.
 pub(super) struct Awareness<'a> {
     facts: &'a Facts<'a>,
     knowledge: Knowledge<'a>,
     calls: BTreeMap<&'a ChildId, Vec<Entry<'a>>>,
-    /// Runs that may be restarts in place, for which nobody is asked.
+    /// Runs that may be restarts in place, which need no start permission.
     restarts: BTreeSet<(InstanceId, &'a ChildId, Epoch)>,
-    /// When each instance got the state of the scope.
+    /// When each instance settled in the scope.
     settled: BTreeMap<InstanceId, Time>,
 }
 
@@ -40,8 +41,8 @@ impl<'a> Awareness<'a> {
         }
     }
 
-    /// Whether the node of `later` may have begun it without knowing what happened to `earlier` at `at`, or the two may be runs
-    /// of different lives.
+    /// Whether the node of `later` may have started it without knowing what happened to `earlier` at `at`, or the two runs may belong
+    /// to different versions.
     pub(super) fn may_have_missed(&self, earlier: &Run, at: Time, later: &Run) -> bool {
         let entries = self.calls.get(&later.id).map_or(&[][..], Vec::as_slice);
         let is_cut_off =
@@ -51,8 +52,8 @@ impl<'a> Awareness<'a> {
             || self.may_be_delayed_twin(entries, earlier, later)
     }
 
-    /// Whether two starts with one spec crossed, and a fault may have held one life back until the other was ended or replaced. The
-    /// two may have one birth.
+    /// Whether two concurrent starts had the same spec, and a fault may have delayed one version until the other was ended or replaced.
+    /// The two may have the same logical clock.
     fn may_be_delayed_twin(&self, entries: &[Entry<'_>], earlier: &Run, later: &Run) -> bool {
         let is_between = |entry: &Entry<'_>| entry.done() >= earlier.began && entry.call.called <= later.began;
         let may_be_over =
@@ -71,12 +72,12 @@ impl<'a> Awareness<'a> {
             && made().any(|start| is_delayed(start) && crosses(start))
     }
 
-    /// Whether a fault was between the two nodes, or touched one of them as a whole. A fault between one of them and a third
-    /// node counts only if the two were strangers, who depend on others to meet.
+    /// Whether a fault separated the two nodes or affected one of them as a whole. A fault between one of them and a third node counts
+    /// only if the two had not met, because they then depend on others to introduce them.
     fn were_separated(&self, earlier: &Run, later: &Run) -> bool {
         let facts = self.facts;
         let (nodes, instances) = ([earlier.node, later.node], [earlier.instance, later.instance]);
-        // After they have met, the two need some time to compare their states.
+        // After they meet, the two need some time to compare their states.
         let before = earlier.began - facts.bounds.reach;
         let knows = |by, of| {
             facts.had_met(by, of, before)
@@ -90,34 +91,35 @@ impl<'a> Awareness<'a> {
             || facts.were_founded_apart(instances, later.began)
     }
 
-    /// Whether the node of `later` must have heard of it from the node of `earlier`, or from a member that it asked.
+    /// Whether the node of `later` must have learnt of the event from the node of `earlier`, or from a member that it asked for
+    /// permission.
     fn has_heard(&self, earlier: &Run, at: Time, later: &Run) -> bool {
         // The oldest answer that may have permitted the start.
         let asked = later.began - self.facts.bounds.permission;
         let knew = |member: InstanceId| self.was_asked(member, later) && self.is_told(earlier, at, member, asked);
-        // Two nodes that ask each other can't both be permitted, so the answer to the later one came after the earlier run.
+        // Two nodes that ask each other can't both get permission, so the answer to the later one came after the earlier run.
         let have_asked_each_other = self.was_asked(earlier.instance, later) && self.was_asked(later.instance, earlier);
         have_asked_each_other
             || self.is_told(earlier, at, later.instance, later.began)
             || self.facts.history.lives.iter().any(|life| knew(life.instance))
     }
 
-    /// Whether `member` knows at `by` what happened to a run at `at`: it was there, or the two nodes have been in contact since for as
-    /// long as gossip takes.
+    /// Whether `member` knows at `by` what happened to a run at `at`: it ran the child itself, or the two nodes have since been in
+    /// contact for as long as gossip takes.
     fn is_told(&self, run: &Run, at: Time, member: InstanceId, by: Time) -> bool {
-        /// The spans that are tried begin this far apart, and there are so many at most.
+        /// The distance between the starts of the intervals that are tried, and their maximum number.
         const STEP: Duration = Duration::from_secs(1);
         const SPANS_MAX: u32 = 60;
         if member == run.instance {
             return at <= by;
         }
-        // A claim is passed on only while it is held; a removal always.
+        // A claim spreads only while it is held. A removal always spreads.
         let by = run.ended.filter(|ended| *ended > at).map_or(by, |ended| by.min(ended));
         let spans = (0..SPANS_MAX).map(|step| at + STEP * step).map(|from| (from, from + self.facts.gossip_time()));
         spans.take_while(|(_, to)| *to < by).any(|(from, to)| self.are_in_contact([run.instance, member], from, to))
     }
 
-    /// Whether two instances lived, had settled, counted each other as members and were undisturbed all this time.
+    /// Whether two instances were alive, settled, members to each other and undisturbed for the whole interval.
     fn are_in_contact(&self, [one, other]: [InstanceId; 2], from: Time, to: Time) -> bool {
         let facts = self.facts;
         let (Some(a), Some(b)) = (facts.life(one), facts.life(other)) else { return false };
@@ -139,8 +141,8 @@ impl<'a> Awareness<'a> {
             && !self.facts.is_unconfirmed_at_all(run.instance, &run.id, run.epoch)
     }
 
-    /// Whether there was a moment at which no process was there to remember anything: epochs begin anew after it, and
-    /// start-up children have their old life again. A process that had not settled had learnt nothing yet.
+    /// Whether at some moment no process was alive to remember anything. Epochs restart after that, and start-up children get their old
+    /// version again. A process that has not settled has learnt nothing yet.
     fn nobody_remembered_between(&self, from: Time, to: Time) -> bool {
         let (lives, settling) = (&self.facts.history.lives, self.facts.bounds.settling);
         let remembers = |life: &Life, at: Time| {

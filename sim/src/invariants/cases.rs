@@ -1,4 +1,5 @@
-//! How many cases each invariant judged and excused. An invariant that excuses everything passes too, and only these counts show it.
+//! Counts the cases that each invariant judged and excused. An invariant that excuses everything also passes, and only these counts
+//! reveal it.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -6,10 +7,10 @@ use std::ops::AddAssign;
 
 use super::{ALL, JUDGED};
 
-/// The occasions on which one invariant could have been broken: a takeover, a restart, a child at the end of a run.
+/// The occasions on which one invariant could have been violated, such as a takeover, a restart, or a child at the end of a run.
 ///
-/// Each invariant defines its own cases, so counts of different invariants are not comparable. A scope in which the invariant
-/// was broken adds nothing.
+/// Each invariant defines its own cases, so the counts of different invariants are not comparable. A scope in which the invariant was
+/// violated adds nothing.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Cases {
@@ -17,7 +18,7 @@ pub struct Cases {
     pub judged: u64,
     /// An excuse applied, such as a fault nearby, whether or not the behaviour was wrong.
     pub excused: u64,
-    /// The check reached a limit of its own before it had an answer.
+    /// The check reached one of its own limits before it had a result.
     pub undecided: u64,
 }
 
@@ -46,7 +47,7 @@ impl AddAssign for Cases {
     }
 }
 
-/// The [`Cases`] of every invariant, of one run or of many. It is displayed as a table.
+/// The [`Cases`] of every invariant, for one run or many. It is displayed as a table.
 ///
 /// ```
 /// use haulout_sim::{Scenario, Settings, run_with_cases};
@@ -61,18 +62,18 @@ impl AddAssign for Cases {
 pub struct CaseCounts(BTreeMap<&'static str, Cases>);
 
 impl CaseCounts {
-    /// The cases of the invariant with this name; all zero for an unknown name.
+    /// Returns the cases of the invariant with this name. All counts are zero for an unknown name.
     pub fn of(&self, invariant: &str) -> Cases {
         self.0.get(invariant).copied().unwrap_or_default()
     }
 
-    /// Every invariant of [`ALL`] and [`JUDGED`] with its cases, in that order.
+    /// Returns every invariant of [`ALL`] and [`JUDGED`] with its cases, in that order.
     pub fn iter(&self) -> impl Iterator<Item = (&'static str, Cases)> {
         let names = ALL.iter().map(|invariant| invariant.name).chain(JUDGED.iter().map(|judged| judged.name));
         names.map(|name| (name, self.of(name)))
     }
 
-    /// The names of the invariants that judged no case.
+    /// Returns the names of the invariants that judged no case.
     pub fn never_judged(&self) -> Vec<&'static str> {
         self.iter().filter(|(_, cases)| cases.judged == 0).map(|(name, _)| name).collect()
     }

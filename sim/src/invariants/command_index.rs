@@ -1,4 +1,4 @@
-//! The users' calls, indexed by child.
+//! The users' commands, indexed by child.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use haulout::{ChildId, Spec};
 use super::facts::END;
 use crate::checker::history::{Call, History};
 
-/// A call about one child.
+/// A command about one child.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Entry<'a> {
     pub(super) call: &'a Call,
@@ -16,7 +16,7 @@ pub(super) struct Entry<'a> {
     pub(super) what: What<'a>,
 }
 
-/// What a call asked for.
+/// What a command asked for.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum What<'a> {
     Start(&'a Spec),
@@ -35,22 +35,22 @@ impl<'a> Entry<'a> {
         call.instance.map(|instance| (id, Entry { call, instance, what }))
     }
 
-    /// When it was answered; never, if that is not known.
+    /// Returns when it was answered, or `END` if it never was.
     pub(super) fn done(&self) -> Time {
         self.call.answer.as_ref().map_or(END, |(at, _)| *at)
     }
 
-    /// Whether it was a start that found a life with this spec where it was made.
+    /// Whether it was a start that found a version with this spec on its node.
     pub(super) fn found(&self, spec: &Spec) -> bool {
         self.what == What::Start(spec) && matches!(self.reply(), Some(Reply::Started(Ok(false))))
     }
 
-    /// Whether it was answered before another one was made; calls in one instant are made one after the other.
+    /// Whether it was answered before another command was sent. Commands at the same instant are sent one after another.
     pub(super) fn precedes(&self, other: &Entry<'_>) -> bool {
         self.done() <= other.call.called && self.call.request < other.call.request
     }
 
-    /// How many other members had to have it before it was answered.
+    /// Returns how many other members had to have it before it was answered.
     pub(super) fn replicated(&self) -> usize {
         match self.call.command {
             Command::Start { replicated, .. }
@@ -64,8 +64,8 @@ impl<'a> Entry<'a> {
         self.call.answer.as_ref().map(|(_, reply)| reply)
     }
 
-    /// The spec of the life that it has made, or may have made: an answer that never came, or that says only that the
-    /// node went away, leaves that open.
+    /// Returns the spec of the version that it created or may have created. A missing reply, or one that only says the node is gone,
+    /// leaves that open.
     pub(super) fn may_have_made(&self) -> Option<&'a Spec> {
         let (What::Start(spec) | What::Update(spec)) = self.what else { return None };
         let refused =
@@ -73,24 +73,24 @@ impl<'a> Entry<'a> {
         (!refused).then_some(spec)
     }
 
-    /// Whether it was acknowledged to have made a life.
+    /// Whether it was acknowledged to have created a version.
     pub(super) fn made(&self) -> bool {
         matches!(self.reply(), Some(Reply::Started(Ok(true)) | Reply::Updated(Ok(true))))
     }
 
-    /// Whether it was acknowledged to have removed one.
+    /// Whether it was acknowledged to have removed a version.
     pub(super) fn removed(&self) -> bool {
         matches!(self.reply(), Some(Reply::Terminated(Ok(()))))
     }
 
     /// Whether it changed something, or may have.
     pub(super) fn may_have_written(&self) -> bool {
-        // A terminate that found nothing here may still have reached somebody who did.
+        // A terminate that found nothing here may still have reached a node that did.
         self.what == What::Terminate || self.may_have_made().is_some()
     }
 }
 
-/// Every call about each child, in the order in which they were made.
+/// Returns the commands about each child, in the order in which they were sent.
 pub(super) fn by_child(history: &History) -> BTreeMap<&ChildId, Vec<Entry<'_>>> {
     let mut calls: BTreeMap<&ChildId, Vec<Entry<'_>>> = BTreeMap::new();
     for (id, entry) in history.calls.iter().filter_map(Entry::of) {
@@ -99,7 +99,7 @@ pub(super) fn by_child(history: &History) -> BTreeMap<&ChildId, Vec<Entry<'_>>> 
     calls
 }
 
-/// Whether nodes have listed a start-up child in different ways, or not at all: then an operator's word may no longer hold.
+/// Whether nodes have listed a start-up child differently, or some not at all. An operator's command about it may then no longer hold.
 pub(super) fn has_entry_changed(history: &History, id: &ChildId) -> bool {
     let mut entries = history.calls.iter().filter_map(|call| match &call.command {
         Command::JoinScope(setup) => Some(setup.children.iter().find(|child| child.id() == id)),
@@ -109,7 +109,7 @@ pub(super) fn has_entry_changed(history: &History, id: &ChildId) -> bool {
     entries.any(|entry| entry != first)
 }
 
-/// The spec of every start-up child of any node.
+/// Returns the specs of all start-up children of all nodes.
 pub(super) fn startup_specs(history: &History) -> BTreeMap<&ChildId, Vec<&Spec>> {
     let mut specs: BTreeMap<&ChildId, Vec<&Spec>> = BTreeMap::new();
     for call in &history.calls {

@@ -1,5 +1,5 @@
-//! What the invariants look at, indexed once: who held whom for a member when, who renewed itself, which faults touched
-//! which node when.
+//! The data that the invariants use, indexed once: each node's view of the members over time, identity renewals, and which faults
+//! affected which node when.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -16,19 +16,19 @@ use crate::checker::time_bounds::Bounds;
 use crate::cluster::Cluster;
 use crate::network::Class;
 
-/// Loss from which on a member may fail to answer within `confirm_timeout`, retries and detours included.
+/// From this loss on, a member may fail to answer within `confirm_timeout`, despite retries and relays.
 const LOSS_THAT_EXCUSES: f64 = 0.1;
 
-/// Loss from which on a member that lives may be declared down, though it is told that it is suspected.
+/// From this loss on, a live member may be declared down, although it is notified of the suspicion.
 const LOSS_THAT_KILLS: f64 = 0.3;
 
-/// A member that answers this late, each way, may be taken for silent by who looks at it.
+/// A member whose packets are this late in each direction may look silent to a crash check.
 const SLOW_TO_ANSWER: Duration = Duration::from_millis(100);
 
-/// How long a node may put off a pull while many changes arrive.
+/// How long a node may postpone a pull while many changes arrive.
 const PULL_DELAY_MAX: Duration = Duration::from_secs(5);
 
-/// Something that a node told its users, with the life in which it did.
+/// An event, with the instance that emitted it.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Told<'a> {
     pub(super) at: Time,
@@ -37,22 +37,22 @@ pub(super) struct Told<'a> {
     pub(super) event: &'a Event,
 }
 
-/// See the module.
+/// The indexed evidence of one scope.
 pub(crate) struct Facts<'a> {
     pub(super) journal: &'a Journal,
     pub(super) history: &'a History,
     pub(super) bounds: &'a Bounds,
     pub(super) now: Time,
     pub(super) told: Vec<Told<'a>>,
-    /// When an observer saw a member come (`true`) and go.
+    /// When an observer saw a member come up (`true`) and go down.
     views: BTreeMap<(InstanceId, InstanceId), Vec<(Time, bool)>>,
-    /// When an instance took a new identity.
+    /// When each instance renewed its identity.
     renewals: BTreeMap<InstanceId, Vec<Time>>,
     /// Runs that began without the permission of silent members.
     unconfirmed: BTreeMap<(InstanceId, &'a ChildId, Epoch), &'a [SilentMember]>,
     lives: BTreeMap<InstanceId, &'a Life>,
     touched: Touched,
-    /// Knows the names of the nodes, where there is more than hand-made evidence.
+    /// Supplies the names of nodes. `None` for synthetic evidence.
     cluster: Option<&'a Cluster>,
 }
 
@@ -62,34 +62,34 @@ impl<'a> Facts<'a> {
         let told = cluster
             .nodes()
             .flat_map(|node| view.events(node).map(move |(before, at, event)| (node, before, at, event)));
-        // Whoever takes no part in the scope is a node like any other: what it knew of nodes may be lost with it.
+        // Nodes outside the scope count too, because what they knew of other nodes may be lost with them.
         let touched = Touched::new(cluster.history(), |node| cluster.is_stranger(node));
         let facts = Facts::new(&view.journal, &view.history, touched, told, bounds, cluster.now());
         Facts { cluster: Some(cluster), ..facts }
     }
 
-    /// Whether nodes may have to give up the identity under which they presented themselves to members of the first release.
+    /// Whether nodes may have to renew the identity under which they introduced themselves to members of 0.1.0.
     pub(super) fn newcomers_present_themselves(&self) -> bool {
         self.cluster.is_some_and(Cluster::is_mixed)
     }
 
-    /// Whether an instance was a node of the first release.
+    /// Whether an instance behaved like 0.1.0.
     pub(super) fn is_first_release(&self, instance: InstanceId) -> bool {
         self.cluster.is_some_and(|cluster| cluster.is_first_release(instance))
     }
 
-    /// How long a change may take to reach a member while nothing disturbs the two. Its datagram may be lost. Then the member sees
-    /// another root hash within a few probes, and pulls the state, which it may put off for [`PULL_DELAY_MAX`].
+    /// Returns how long a change may take to reach a member while no fault affects the two. Its datagram may be lost. The member then
+    /// sees a different root hash within a few probes and pulls the state, which it may postpone for [`PULL_DELAY_MAX`].
     pub(super) fn gossip_time(&self) -> Duration {
         PULL_DELAY_MAX + self.bounds.look
     }
 
-    /// What a node is called.
+    /// Returns the name of a node.
     pub(super) fn name(&self, node: NodeIdx) -> String {
         self.cluster.map_or_else(|| node.to_string(), |cluster| cluster.name(node).to_owned())
     }
 
-    /// From what each node told, in the order in which it did, and how much it had told before each.
+    /// Indexes the events of all nodes. `told` yields them in order, each with its index among its node's events.
     pub(super) fn new(
         journal: &'a Journal,
         history: &'a History,
@@ -141,13 +141,13 @@ impl<'a> Facts<'a> {
         }
     }
 
-    /// Every pair of observer and member, with what the observer saw of it.
+    /// Returns every pair of observer and member, with the changes that the observer saw.
     pub(super) fn views(&self) -> impl Iterator<Item = (InstanceId, InstanceId, &[(Time, bool)])> {
         self.views.iter().map(|(&(observer, member), seen)| (observer, member, seen.as_slice()))
     }
 
-    /// When of each two that ever met one first counted the other among the members; `None` for hand-made evidence, where all
-    /// have.
+    /// Returns, for each pair that ever met, when one first saw the other as a member. Returns `None` for synthetic evidence, where all
+    /// have met.
     pub(super) fn meetings(&self) -> Option<Meetings> {
         self.cluster?;
         let mut met = Meetings::new();
@@ -159,46 +159,46 @@ impl<'a> Facts<'a> {
         Some(met)
     }
 
-    /// What an observer last saw of a member until then; `None` if it never was one.
+    /// Returns whether an observer last saw a member as up at `at`, or `None` if it had never seen it.
     pub(super) fn view(&self, observer: InstanceId, member: InstanceId, at: Time) -> Option<bool> {
         let seen = self.views.get(&(observer, member))?;
         let until = seen.partition_point(|(when, _)| *when <= at);
         seen[..until].last().map(|(_, up)| *up)
     }
 
-    /// Whether an observer held a member for down then, if only for a part of that very moment: in one moment a member
-    /// may go, a run begin for that, and the member come back; or the run may begin just before it comes back.
+    /// Whether an observer considered a member down at `at`, even for part of that instant. Within one instant a member may go down, a
+    /// run may begin because of that, and the member may come back.
     pub(super) fn held_down(&self, observer: InstanceId, member: InstanceId, at: Time) -> bool {
         let seen = self.views.get(&(observer, member)).map_or(&[][..], Vec::as_slice);
         let before = seen[..seen.partition_point(|(when, _)| *when < at)].last();
         before.is_some_and(|(_, up)| !up) || seen.contains(&(at, false))
     }
 
-    /// Whether an observer counted a member from before `from` until after `to`, without a break.
+    /// Whether an observer saw a member as up from before `from` until after `to`, without interruption.
     pub(super) fn counts_throughout(&self, observer: InstanceId, member: InstanceId, from: Time, to: Time) -> bool {
         let seen = self.views.get(&(observer, member)).map_or(&[][..], Vec::as_slice);
         seen[..seen.partition_point(|(when, _)| *when <= to)].last().is_some_and(|(when, up)| *up && *when < from)
     }
 
-    /// Whether an observer had had a member at all before then; what it told in that very moment may have come after.
+    /// Whether an observer had seen a member before `at`. Events at that very instant do not count, because they may have come later.
     pub(super) fn had_met(&self, observer: InstanceId, member: InstanceId, at: Time) -> bool {
         self.views.get(&(observer, member)).is_some_and(|seen| seen.first().is_some_and(|(when, _)| *when < at))
     }
 
-    /// Whether an observer saw anybody come or go in this time.
+    /// Whether an observer saw any member come up or go down in this interval.
     pub(super) fn has_seen_members_change(&self, observer: InstanceId, from: Time, to: Time) -> bool {
         let seen = self.views.range((observer, InstanceId::LOWEST)..=(observer, InstanceId::new(u64::MAX)));
         let mut times = seen.flat_map(|(_, changes)| changes).map(|(at, _)| *at);
         times.any(|at| at >= from && at <= to)
     }
 
-    /// How often an instance had changed its identity until then.
+    /// Returns how often an instance had renewed its identity by `until`.
     pub(super) fn renewed(&self, instance: InstanceId, until: Time) -> usize {
         self.renewals.get(&instance).map_or(0, |all| all.partition_point(|at| *at <= until))
     }
 
-    /// Whether some other instance lived at this time that did not count this one among the members, or one that never did has
-    /// ended so lately that its messages may still be read.
+    /// Whether another instance did not count this one as a member at `at`. That includes an instance that never did, and ended so
+    /// recently that its messages may still arrive.
     pub(super) fn is_missed_by_somebody(&self, instance: InstanceId, at: Time) -> bool {
         let others = self.lives.values().filter(|life| life.instance != instance && life.from <= at);
         others.into_iter().any(|life| match life.to.filter(|to| *to < at) {
@@ -207,17 +207,17 @@ impl<'a> Facts<'a> {
         })
     }
 
-    /// Everybody who changed its identity, and when.
+    /// Returns every instance that renewed its identity, with the times.
     pub(super) fn renewals(&self) -> impl Iterator<Item = (InstanceId, &[Time])> {
         self.renewals.iter().map(|(&instance, times)| (instance, times.as_slice()))
     }
 
-    /// Whether a run began though this member had not answered.
+    /// Whether a run began although this member had not answered.
     pub(super) fn is_unconfirmed(&self, by: InstanceId, id: &'a ChildId, epoch: Epoch, silent: InstanceId) -> bool {
         self.unconfirmed.get(&(by, id, epoch)).is_some_and(|all| all.iter().any(|member| member.instance == silent))
     }
 
-    /// Whether a run began though somebody had not answered.
+    /// Whether a run began although some member had not answered.
     pub(super) fn is_unconfirmed_at_all(&self, by: InstanceId, id: &'a ChildId, epoch: Epoch) -> bool {
         self.unconfirmed.contains_key(&(by, id, epoch))
     }
@@ -230,24 +230,25 @@ impl<'a> Facts<'a> {
         self.life(instance).map(|life| life.node)
     }
 
-    /// Whether a fault touched the node in this time, or all nodes.
+    /// Whether a fault affected this node, or all nodes, in this interval.
     pub(super) fn touched(&self, node: NodeIdx, from: Time, to: Time) -> bool {
         self.touched.node(node, from, to) || self.touched.bad_weather.meets(from, to)
     }
 
-    /// Whether a fault touched the node in this time that may keep others from hearing that it lives.
+    /// Whether a fault in this interval may have kept others from hearing that this node is alive.
     pub(super) fn muted(&self, node: NodeIdx, from: Time, to: Time) -> bool {
         self.touched.node(node, from, to) || self.touched.storms.meets(from, to)
     }
 
-    /// Since when a node may have heard of something in this time: an overloaded one hears late of what was before.
+    /// Returns the earliest time of an input that a node may have processed in this interval. A slow node processes earlier inputs
+    /// late.
     pub(super) fn heard_since(&self, node: NodeIdx, from: Time, to: Time) -> Time {
         let slow = self.history.faults_between(from, to).filter(|fault| fault.kind == FaultKind::Slow(node));
         slow.map(|fault| fault.from).fold(from, Time::min)
     }
 
-    /// Whether in this time faults kept a node from opening streams to another, as if nobody listened there, and from
-    /// hearing it.
+    /// Whether, in this interval, faults made connections from `observer` to `other` look refused and also kept it from hearing
+    /// `other`.
     pub(super) fn is_lost_to(&self, observer: NodeIdx, other: NodeIdx, from: Time, to: Time) -> bool {
         let faults = || self.history.faults_between(from, to).map(|fault| fault.kind);
         let (here, there) = (self.machine(observer), self.machine(other));
@@ -269,7 +270,7 @@ impl<'a> Facts<'a> {
         is_refused && is_deaf
     }
 
-    /// Whose links a node has: those of the first process at its address.
+    /// Returns the node whose links this one uses: the first process at its address.
     fn machine(&self, node: NodeIdx) -> NodeIdx {
         let mut twins = self.history.faults.iter().filter_map(|fault| match fault.kind {
             FaultKind::Twin(one, twin) if twin == node => Some(one),
@@ -278,14 +279,14 @@ impl<'a> Facts<'a> {
         twins.next().unwrap_or(node)
     }
 
-    /// The nodes that had a process then.
+    /// Returns the nodes that had a process at `at`.
     pub(super) fn living(&self, at: Time) -> impl Iterator<Item = NodeIdx> {
         let lives = self.lives.values().filter(move |life| life.from <= at && life.to.is_none_or(|to| to >= at));
         lives.map(|life| life.node)
     }
 
-    /// Whether two instances were in two clusters that had not met by then, of which the second was begun while the founder of the first
-    /// was unwell.
+    /// Whether two instances were in separate clusters that had not met by `at`, and the second cluster formed while a fault affected
+    /// the founder of the first.
     pub(super) fn were_founded_apart(&self, [one, other]: [InstanceId; 2], at: Time) -> bool {
         let (Some(a), Some(b)) = (self.founder(one), self.founder(other)) else { return false };
         let (first, second) = if a.from <= b.from { (a, b) } else { (b, a) };
@@ -294,7 +295,7 @@ impl<'a> Facts<'a> {
         a.instance != b.instance && was_unwell && !have_met
     }
 
-    /// Where the chain of older members ends that each saw first.
+    /// Returns the founder of an instance's cluster, by following the older member that each instance saw first.
     fn founder(&self, instance: InstanceId) -> Option<&Life> {
         let life = self.life(instance)?;
         let seen = self.views.iter().filter(|((observer, member), _)| *observer == instance && *member != instance);
@@ -303,18 +304,18 @@ impl<'a> Facts<'a> {
         older.map_or(Some(life), |(_, member)| self.founder(member))
     }
 
-    /// Whether an instance began a cluster of its own for want of a seed, and had not met everybody before `at`.
+    /// Whether an instance formed its own cluster because it found no seed, and had not met all others before `at`.
     pub(super) fn is_still_alone(&self, instance: InstanceId, at: Time) -> bool {
         self.found_no_seed(instance) && !self.has_met_everybody(instance, at)
     }
 
-    /// Whether there was a moment before `at` at which an instance had met every other one that belonged to a cluster then.
+    /// Whether, at some moment before `at`, an instance had met every other one that then belonged to a cluster.
     fn has_met_everybody(&self, instance: InstanceId, at: Time) -> bool {
         let Some(entered) = self.life(instance).and_then(|life| life.entered) else { return false };
         let met = |other: &Life| {
             self.views.get(&(instance, other.instance)).and_then(|seen| seen.first()).map(|(when, _)| *when)
         };
-        // Each other instance is a stranger from when it enters a cluster until the two meet, or it ends.
+        // Another instance is a stranger from its admission to a cluster until the two meet or it ends.
         let others = self.lives.values().filter(|other| other.instance != instance);
         let mut strangers = Spans(
             others
@@ -326,7 +327,7 @@ impl<'a> Facts<'a> {
         strangers.last_end(entered, entered).is_some_and(|end| end < at)
     }
 
-    /// Whether an instance began a cluster of its own because no other seed lived then, or none that was well.
+    /// Whether an instance formed its own cluster because no other seed was alive and healthy.
     fn found_no_seed(&self, instance: InstanceId) -> bool {
         let (Some(cluster), Some(life)) = (self.cluster, self.life(instance)) else { return false };
         let Some(entered) = life.entered else { return false };
@@ -336,24 +337,24 @@ impl<'a> Facts<'a> {
         !lives.into_iter().any(|seed| seed.from <= entered && seed.to.is_none_or(|to| to >= life.from))
     }
 
-    /// Whether an observer held anybody but this one for a member then.
+    /// Whether an observer saw any member other than `than` at `at`.
     pub(super) fn sees_another(&self, observer: InstanceId, than: InstanceId, at: Time) -> bool {
         let others = self.lives.keys().filter(|&&other| other != than && other != observer);
         others.into_iter().any(|&other| self.view(observer, other, at) == Some(true))
     }
 
-    /// Whom an observer held for a member at the beginning or at the end of this time.
+    /// Returns the members that an observer saw at the start or the end of this interval.
     pub(super) fn members_of(&self, observer: InstanceId, from: Time, to: Time) -> impl Iterator<Item = &Life> + Clone {
         let holds = move |member, at| self.view(observer, member, at) == Some(true);
         self.lives.values().filter(move |life| [from, to].into_iter().any(|at| holds(life.instance, at))).copied()
     }
 
-    /// Whether there was any fault at all in this time, however small and wherever.
+    /// Whether there was any fault anywhere in this interval, however small.
     pub(super) fn disturbed(&self, from: Time, to: Time) -> bool {
         self.touched.any.meets(from, to)
     }
 
-    /// When any member came or went, by itself or in the eyes of another one, in order.
+    /// Returns the times at which any instance started or ended, or was seen to come up or go down, in order.
     pub(super) fn changes(&self) -> Vec<Time> {
         let lives = self.lives.values().flat_map(|life| [Some(life.from), life.to]).flatten();
         let mut changes: Vec<Time> = lives.chain(self.views.values().flatten().map(|(at, _)| *at)).collect();
@@ -361,26 +362,26 @@ impl<'a> Facts<'a> {
         changes
     }
 
-    /// Whether an instance said in this time that it leaves a child to others, or has left it to one that ran it too.
+    /// Whether an instance reported in this interval that it declined a child, or yielded it to a node that also ran it.
     pub(super) fn left(&self, by: InstanceId, child: &ChildId, from: Time, to: Time) -> bool {
         let mut told = self.told.iter().filter(|told| told.by == by && (from..=to).contains(&told.at));
         let resolved = told.any(|told| matches!(told.event, Event::DuplicateResolved { id, .. } if id == child));
         resolved || self.declined(by, child, from, to)
     }
 
-    /// Whether an instance said in this time that it can't run a child.
+    /// Whether an instance reported in this interval that it can't run a child.
     pub(super) fn declined(&self, by: InstanceId, child: &ChildId, from: Time, to: Time) -> bool {
         let mut told = self.told.iter().filter(|told| told.by == by && (from..=to).contains(&told.at));
         told.any(|told| matches!(told.event, Event::ChildDeclined { id, .. } if id == child))
     }
 
-    /// Whether there was a fault in this time that may have kept a member from hearing something for long.
+    /// Whether a fault in this interval may have kept information from a member for long.
     pub(super) fn harmed(&self, from: Time, to: Time) -> bool {
         self.touched.harm.meets(from, to)
     }
 
-    /// Whether a fault can explain what two nodes did apart: it touched one of them, or one of them was new and the
-    /// crash of a third may have taken away the only node that knew it.
+    /// Whether a fault can explain that two nodes acted independently: it affected one of them, or one was new and a crash may have
+    /// removed the only node that knew it.
     pub(super) fn excused(&self, nodes: [NodeIdx; 2], from: Time, to: Time) -> bool {
         let from = from - self.bounds.reach;
         let is_new = |life: &Life| nodes.contains(&life.node) && life.from >= from && life.from <= to;
@@ -388,56 +389,56 @@ impl<'a> Facts<'a> {
             || (self.touched.crashes.meets(from, to) && self.history.lives.iter().any(is_new))
     }
 
-    /// Whether a fault kept two nodes from talking: it lay between them, or touched one of them as a whole. One between one
-    /// of them and a third is none: the two can talk, whatever a third says of either.
+    /// Whether a fault kept two nodes from communicating: it was on their link, or affected one of them as a whole. A fault towards a
+    /// third node does not count, because the two can still communicate.
     pub(super) fn kept_apart(&self, nodes: [NodeIdx; 2], from: Time, to: Time) -> bool {
         self.are_apart(nodes, from - self.bounds.reach, to)
     }
 
-    /// As [`kept_apart`](Self::kept_apart), by a fault of this very time.
+    /// Like [`kept_apart`](Self::kept_apart), but ignores the after-effects of earlier faults.
     pub(super) fn are_apart(&self, nodes: [NodeIdx; 2], from: Time, to: Time) -> bool {
         nodes.iter().any(|&node| self.touched.whole(node, from, to))
             || self.touched.bad_weather.meets(from, to)
             || self.is_link_faulty(nodes, from, to)
     }
 
-    /// Whether there was a fault on the link between two nodes in this time.
+    /// Whether the link between two nodes had a fault in this interval.
     pub(super) fn is_link_faulty(&self, nodes: [NodeIdx; 2], from: Time, to: Time) -> bool {
         let lies_between = |kind: FaultKind| kind.link().is_some_and(|ends| ends.iter().all(|end| nodes.contains(end)));
         self.history.faults_between(from, to).any(|fault| lies_between(fault.kind))
     }
 
-    /// When the last fault that touched one of these nodes and had begun before `until` was over; `None` while it lasts.
+    /// Returns the end of the last fault that affected one of these nodes and began before `until`, or `None` if it is still active.
     pub(super) fn undisturbed_since(&self, nodes: [NodeIdx; 2], from: Time, until: Time) -> Option<Time> {
         let all = nodes.iter().filter_map(|node| self.touched.nodes.get(node)).chain([&self.touched.bad_weather]);
         all.map(|spans| spans.last_end(from, until)).try_fold(from, |latest, end| Some(end?.max(latest)))
     }
 }
 
-/// When a fault lasted, per node.
+/// When faults were active, per node.
 #[derive(Debug, Default)]
 pub(super) struct Touched {
     nodes: BTreeMap<NodeIdx, Spans>,
-    /// Not the faults of a link between two of them.
+    /// Excludes faults of a single link.
     whole: BTreeMap<NodeIdx, Spans>,
     bad_weather: Spans,
-    /// Weather in which even a node that lives may be given up.
+    /// Network conditions under which even a live node may be declared down.
     storms: Spans,
     crashes: Spans,
     any: Spans,
-    /// Every fault but weather in which packets are repeated until they arrive.
+    /// All faults except network conditions that retries overcome.
     harm: Spans,
 }
 
 impl Touched {
-    /// What becomes of a stranger disturbs nobody but itself.
+    /// Indexes the faults of a history. The crash of a stranger affects no other node.
     pub(super) fn new(history: &History, is_stranger: impl Fn(NodeIdx) -> bool) -> Self {
         let mut touched = Touched::default();
         let nodes: BTreeSet<NodeIdx> = history.lives.iter().map(|life| life.node).collect();
         for fault in history.faults.iter().filter(|fault| fault.disturbs()) {
             let mut span = (fault.from, fault.to.unwrap_or(END));
             if let (FaultKind::Twin(..), Some(to)) = (fault.kind, fault.to) {
-                // Whoever found another process at its address takes no part for that long.
+                // A node that finds another process at its address stays silent for this long.
                 span.1 = to + CONFLICT_PAUSE;
             }
             touched.any.0.push(span);
@@ -493,10 +494,10 @@ impl Touched {
     }
 }
 
-/// Later than everything.
+/// A time later than any other.
 pub(super) const END: Time = Time::from_nanos(u64::MAX);
 
-/// Spans of time, in order and disjoint once merged.
+/// Time intervals. They are sorted and disjoint once merged.
 #[derive(Debug, Default)]
 struct Spans(Vec<(Time, Time)>);
 
@@ -512,13 +513,13 @@ impl Spans {
         });
     }
 
-    /// Whether one of them has a moment from `from` to `to`.
+    /// Whether any interval overlaps the time from `from` to `to`.
     fn meets(&self, from: Time, to: Time) -> bool {
         let next = self.0.partition_point(|span| span.1 < from);
         self.0.get(next).is_some_and(|span| span.0 <= to)
     }
 
-    /// When the last of those that meet the time from `from` to `to` ends: `from` if none does, `None` if it has not.
+    /// Returns the end of the last interval that overlaps `from` to `to`: `from` if there is none, and `None` if it has not ended.
     fn last_end(&self, from: Time, to: Time) -> Option<Time> {
         let before = self.0.partition_point(|span| span.0 <= to);
         let end = self.0[..before].last().map_or(from, |span| span.1.max(from));
@@ -526,7 +527,7 @@ impl Spans {
     }
 }
 
-/// How much of a span lies in the spans of a fault kind, for times that do not count.
+/// Returns how long a node was paused in this interval.
 pub(super) fn paused_within(history: &History, node: NodeIdx, from: Time, to: Time) -> Duration {
     let paused = history.faults_between(from, to).filter(|fault| fault.kind == FaultKind::Paused(node));
     paused.map(|fault| fault.to.unwrap_or(to).min(to).since(fault.from.max(from))).sum()
@@ -540,8 +541,8 @@ mod tests {
         Time::ZERO + Duration::from_secs(seconds)
     }
 
-    /// Goal: a node that began without a seed is excused only until it has met the others. Method: the only seed restarts while it is
-    /// cut off from the other node; later the cut heals.
+    /// Goal: a node that started without a seed is excused only until it has met the others. Method: the only seed restarts while it is
+    /// cut off from the other node. Later the cut heals.
     #[test]
     fn a_node_that_found_no_seed_is_alone_until_it_has_met_everybody() {
         let mut cluster = Cluster::new(crate::Options { seed_nodes: 1, ..crate::Options::seeded(1) });

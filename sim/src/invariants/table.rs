@@ -1,4 +1,4 @@
-//! Every invariant that is checked from the evidence of a run: its name, its statement and its check.
+//! The table of all invariants that are checked from evidence, with their names, statements and checks.
 
 use super::children::{
     failed_starts, groups, init_calls, leave_stages, node_wait, overlap, placement, rpc, start_reasons, state_transfer,
@@ -9,14 +9,14 @@ use super::nodes::{admission, healing, membership, pauses, resources};
 use super::{Checked, Evidence, Invariant};
 use crate::checker::verdict::Class::{Liveness, Safety};
 
-/// An invariant, and the form of its check that also counts cases. [`Invariant`] is released and can't get another field.
+/// An invariant, and the form of its check that also counts cases. [`Invariant`] is released, so it can't gain a field.
 pub(super) struct Row {
     pub(super) invariant: Invariant,
     pub(super) check: fn(&Evidence<'_>) -> Checked,
 }
 
 impl Row {
-    /// Marks an invariant that concerns nodes and no scope.
+    /// Marks an invariant that concerns nodes rather than a scope.
     const fn of_nodes(mut self) -> Self {
         self.invariant.of_nodes = true;
         self
@@ -39,7 +39,7 @@ macro_rules! row {
     };
 }
 
-/// Every invariant, in the order in which they are checked: causes before what follows from them.
+/// All invariants, in the order in which they are checked: causes before their effects.
 pub const ALL: &[Invariant] = &{
     let mut all = [const { Invariant { ..ROWS[0].invariant } }; ROWS.len()];
     let mut place = 0;
@@ -56,81 +56,80 @@ pub(super) const ROWS: &[Row] = &[
         "hand-over",
         "no-overlap",
         overlap::no_overlap,
-        "a child never runs on two nodes that can talk: where two run it, one had seen the other declared down, or had \
-         asked it in vain for confirm_timeout, or neither had ever heard of the other; and a fault touched one of them",
+        "a child never runs on two nodes that can communicate: if two run it, a fault affected one of them, and one considered \
+         the other down, got no answer from it for confirm_timeout, or had never heard of it",
     ),
     row!(
         Safety,
         "hand-over",
         "stale-runs-stop",
         pauses::stale_runs_stop,
-        "a node that stood still and hears that it was given up meanwhile tells a child to stop in that moment if a member that it \
-         knew before runs it too",
+        "when a node learns that it was declared down while paused, it at once stops each child that also runs on a member it knew before",
     ),
     row!(
         Safety,
         "supervision",
         "done-stays-done",
         supervision::done_stays_done,
-        "a Transient child that succeeded and a Temporary child that ended run nowhere again in that life",
+        "a Transient child that succeeded and a Temporary child that ended never run again in that version",
     ),
     row!(
         Safety,
         "supervision",
         "epochs-rise",
         supervision::epochs_rise,
-        "each run of a life has a higher number than every earlier one, unless a fault kept its node from hearing of that one",
+        "each run of a version has a higher epoch than every earlier one, unless a fault kept its node from learning of that one",
     ),
     row!(
         Safety,
         "supervision",
         "reasons-are-true",
         start_reasons::reasons_are_true,
-        "what a child is told of the run before it is so",
+        "the start reason of a run describes the previous run correctly",
     ),
     row!(
         Safety,
         "supervision",
         "states-go-along",
         state_transfer::states_go_along,
-        "a child that moves begins with the state that its last run has left, and never with an older one, and is not \
-         told that there was none, unless a fault touched one of the two nodes",
+        "a child that moves starts with the state that its last run handed over, never with older state, and is not told that \
+         there was none, unless a fault affected one of the two nodes",
     ),
     row!(
         Safety,
         "supervision",
         "restart-intensity",
         supervision::restart_intensity,
-        "a child that fails is restarted at once at most max_restarts times per max_restart_window, and otherwise after \
-         pauses that double from backoff_min to backoff_max",
+        "a child that fails restarts immediately at most max_restarts times per max_restart_window, and otherwise after a \
+         backoff that doubles from backoff_min to backoff_max",
     ),
     row!(
         Safety,
         "supervision",
         "failing-moves-on",
         failed_starts::failing_starts_move_on,
-        "a child whose starts fail on one node is tried on another one if that runs children of its kind",
+        "a child whose starts fail on one node is tried on another node that runs children of its kind",
     ),
     row!(
         Safety,
         "supervision",
         "stop-budget",
         supervision::stop_budget,
-        "a run that is told to stop is told as its spec says, and ends within its shutdown timeout and its abort",
+        "a run is stopped as its spec says, and ends within its shutdown timeout plus the time to abort",
     ),
     row!(
         Safety,
         "supervision",
         "leaves-let-end",
         supervision::leaves_let_end,
-        "a node that leaves goes only when nothing runs on it any more",
+        "a leaving node exits only after all its children have ended",
     ),
     row!(
         Safety,
         "supervision",
         "leaves-in-stages",
         leave_stages::leaves_keep_the_order,
-        "a node that leaves gives a child away only when all of lower stages have ended there, or have had their share of the time",
+        "a leaving node drains a child only after all children of lower stages have ended there, or have used up their share of the time",
     )
     .of_nodes(),
     row!(
@@ -138,65 +137,64 @@ pub(super) const ROWS: &[Row] = &[
         "supervision",
         "temporary-stays",
         supervision::temporary_stays,
-        "a Temporary child, or one that is to stay, is stopped only if a user or a leave says so, or another run of it is there; never to be \
-         moved",
+        "a Temporary or staying child is stopped only by a command, by a leave or because of a duplicate, and never in order to move it",
     ),
     row!(
         Safety,
         "supervision",
         "nodes-are-awaited",
         node_wait::nodes_are_awaited,
-        "a child that is to wait for its node starts on another one only when that time is up",
+        "a child that waits for its node starts on another node only after that wait",
     ),
     row!(
         Safety,
         "desired state",
         "runs-are-asked-for",
         desired_state::runs_are_asked_for,
-        "whatever runs has a spec that a user asked for before",
+        "every run has a spec that a user requested earlier",
     ),
     row!(
         Safety,
         "desired state",
         "terminated-stays-terminated",
         desired_state::terminated_stays_terminated,
-        "no node that must know of a terminate begins a run of a life that the terminator must have known",
+        "no node that must know of a terminate begins a run of a version that the terminating node must have known",
     ),
     row!(
         Safety,
         "desired state",
         "read-your-writes",
         desired_state::read_your_writes,
-        "a call on a node finds what the call before it on that node has left, unless calls elsewhere crossed them",
+        "a command sees the result of the previous command on the same node, unless commands on other nodes were concurrent",
     ),
     row!(
         Safety,
         "desired state",
         "calls-keep-order",
         ordering::calls_keep_order,
-        "a call that begins after a terminate, an update or an awaited start was answered, or the end of a child told, sees \
-         what that one did, on whichever nodes the two are made, while no member is lost, cut off or new",
+        "a command on any node sees every terminate, update and awaited start that was answered, and every completion that was \
+         reported, before it began, as long as no member is lost, cut off or new",
     ),
     row!(
         Safety,
         "desired state",
         "takers-ask-anew",
         desired_state::whoever_takes_over_asks_anew,
-        "a child is not taken over from a dead runner when a member that its new node counts had seen it end before",
+        "a child is not taken over from a dead node if a member known to the new owner had already seen it terminated",
     ),
     row!(
         Safety,
         "desired state",
         "newcomers-know",
         desired_state::newcomers_know_what_is_there,
-        "a node that joins accepts no start of a child that all others had before",
+        "a joining node does not accept as new a child that all other nodes already had",
     ),
     row!(
         Safety,
         "membership",
         "down-is-final",
         membership::down_is_final,
-        "an identity that a node saw go down does not come back there within a day: the same instance only under a new one",
+        "an identity that a node saw go down does not come back there within a day; the instance can return only with a new identity",
     ),
     row!(
         Safety,
@@ -211,7 +209,7 @@ pub(super) const ROWS: &[Row] = &[
         "membership",
         "renewals-have-a-cause",
         membership::renewals_have_a_cause,
-        "nobody changes its identity without having been declared down, or more often than that",
+        "a node renews its identity only after it was declared down, and at most once each time",
     )
     .of_nodes(),
     row!(
@@ -219,15 +217,15 @@ pub(super) const ROWS: &[Row] = &[
         "membership",
         "no-false-alarm",
         membership::no_false_alarm,
-        "nobody is declared down who has neither ended nor left, unless a fault touched it or whoever says so",
+        "a node that has neither ended nor left is not declared down, unless a fault affected it or the observer",
     ),
     row!(
         Safety,
         "membership",
         "crashes-are-real",
         membership::crashes_are_real,
-        "nobody is said to have crashed whose process lives, unless firewalls refused its streams and a fault kept it from \
-         answering, and so for two members (or for the only other one), of all that were asked",
+        "a live process is not reported as crashed, unless firewalls refused its connections and a fault kept it from \
+         answering, for two of the members that were asked (or for the only other one)",
     )
     .of_nodes(),
     row!(
@@ -235,7 +233,7 @@ pub(super) const ROWS: &[Row] = &[
         "membership",
         "no-false-conflict",
         membership::no_false_conflict,
-        "nobody believes that another process lives at its address where none does",
+        "no node reports another process at its address unless there is one",
     )
     .of_nodes(),
     row!(
@@ -243,7 +241,7 @@ pub(super) const ROWS: &[Row] = &[
         "membership",
         "blocked-ways-are-real",
         membership::blocked_ways_are_told,
-        "nobody says that packets between it and a member do not arrive, unless a fault touched one of the two",
+        "no node reports that packets between it and a member do not arrive, unless a fault affected one of the two",
     ),
     row!(
         Safety,
@@ -258,7 +256,7 @@ pub(super) const ROWS: &[Row] = &[
         "healing",
         "audit-finds-nothing",
         healing::audit_finds_nothing,
-        "the safety net has nothing to put right: whatever it repairs is a bug elsewhere",
+        "the periodic audit has nothing to repair, because any repair hides a bug elsewhere",
     )
     .of_nodes(),
     row!(
@@ -266,68 +264,67 @@ pub(super) const ROWS: &[Row] = &[
         "desired state",
         "no-start-lost",
         desired_state::no_start_lost,
-        "an acknowledged start stands unless it was terminated or replaced by a node that held it, beaten by a concurrent \
-         one (of which its node tells), or all that ever held it have crashed",
+        "an acknowledged start persists, unless a node that held it terminated or replaced it, it lost to a concurrent start \
+         (which its node reports), or all nodes that ever held it have crashed",
     ),
     row!(
         Liveness,
         "desired state",
         "lists-are-followed",
         startup_lists::lists_are_followed,
-        "what a member lists as a start-up child runs; once all list the same, it runs as listed, and what they lack is gone; what \
-         users have called for is theirs",
+        "every start-up child of a member runs; once all lists agree, the children run as listed and unlisted ones are gone; \
+         children that users have sent commands about are exempt",
     ),
     row!(
         Safety,
         "desired state",
         "sets-are-exact",
         sets::sets_are_exact,
-        "of a set of children exactly those run that its highest revision lists, as listed, unless a fault may have kept members from \
-         hearing of it",
+        "exactly the children in the highest revision of a set run, as listed, unless a fault may have kept members from learning of it",
     ),
     row!(
         Safety,
         "desired state",
         "no-resurrection",
         desired_state::no_resurrection,
-        "what was terminated by a node that knew it is gone for ever once the network is healed",
+        "a child that was terminated by a node that knew it is gone for good once the network has healed",
     ),
     row!(
         Safety,
         "placement",
         "placement",
         placement::children_run_where_they_belong,
-        "in a converged cluster each child runs where the pure function over the members puts it",
+        "in a converged cluster each child runs where the placement function puts it",
     ),
     row!(
         Safety,
         "placement",
         "groups-are-even",
         groups::groups_are_even,
-        "in a converged cluster the numbers of children that two members have of a group differ by at most one, or are as their weights \
-         say, and each runs where the pure function over the group puts it",
+        "in a converged cluster each member has its weighted share of a group to within one child, and each child runs where \
+         the placement function for groups puts it",
     ),
     row!(
         Safety,
         "placement",
         "runs-where-joined",
         admission::runs_are_on_those_who_joined,
-        "nothing of a scope runs on a node that takes no part in it or that the cluster has not let in; nobody begins a cluster \
-         of its own beside a seed that it can ask, or takes one for a member that can't be let in",
+        "children run only on nodes that joined their scope and were admitted; no node forms its own cluster while it can reach \
+         a seed, or accepts a member that can't be admitted",
     ),
     row!(
         Liveness,
         "hand-over",
         "overlaps-end",
         overlap::overlaps_end,
-        "once two nodes that run one child can talk, one of them is told to stop it within a computed bound",
+        "once two nodes that run one child can communicate, one of them stops it within a computed bound",
     ),
     row!(
         Liveness,
         "healing",
         "members-agree",
         healing::members_agree,
-        "after healing each node sees exactly the members that there are",
+        "after healing each node sees exactly the members that exist",
     ),
     row!(
         Liveness,
@@ -356,7 +353,7 @@ pub(super) const ROWS: &[Row] = &[
         "healing",
         "calls-are-answered",
         healing::calls_are_answered,
-        "every call on a node that lives is answered",
+        "every command to a live node is answered",
     ),
     row!(Liveness, "healing", "rests", healing::rests, "in a converged cluster no run begins or ends"),
     row!(
@@ -364,7 +361,7 @@ pub(super) const ROWS: &[Row] = &[
         "resources",
         "nothing-left-over",
         resources::nothing_left_over,
-        "in a cluster at rest no queue holds anything that is under way",
+        "in an idle cluster no queue holds work in progress",
     )
     .of_nodes(),
     row!(
@@ -372,49 +369,49 @@ pub(super) const ROWS: &[Row] = &[
         "calls to children",
         "asked-once",
         rpc::asked_once,
-        "what is asked of a child is taken by one run at most, once",
+        "a request to a child is taken at most once, by at most one run",
     ),
     row!(
         Safety,
         "calls to children",
         "calls-tell-the-truth",
         rpc::calls_tell_the_truth,
-        "what is said not to have been delivered was taken by no run, and a reply is that of the run that took the request",
+        "a request reported as undelivered was taken by no run, and a reply comes from the run that took the request",
     ),
     row!(
         Safety,
         "calls to children",
         "calls-end",
         rpc::calls_end,
-        "a call ends within its time, unless a fault touches the node that makes it",
+        "a call ends within its timeout, unless a fault affects the caller's node",
     ),
     row!(
         Safety,
         "calls to children",
         "asks-keep-order",
         rpc::asks_keep_order,
-        "what is asked of a child through one node is taken in order, as long as the child stays where it is",
+        "requests to a child through one node are taken in order, as long as the child stays where it is",
     ),
     row!(
         Safety,
         "calls to children",
         "replies-never-go-back",
         rpc::replies_never_go_back,
-        "no reply of a child comes from an older run than one before it",
+        "a reply never comes from an older run than an earlier reply did",
     ),
     row!(
         Safety,
         "calls to children",
         "no-reply-from-the-down",
         rpc::no_reply_from_the_down,
-        "no node accepts a reply from a member that it has declared down, until that has rejoined",
+        "no node accepts a reply from a member that it has declared down, until that member has rejoined",
     ),
     row!(
         Safety,
         "calls to children",
         "watches-tell-the-truth",
         watches::watches_tell_the_truth,
-        "whoever watches a child is told only of runs and outcomes that there were, and at rest knows the present run",
+        "a watcher receives only runs and outcomes that existed, and knows the current run once the cluster is idle",
     ),
     row!(
         Safety,
@@ -422,6 +419,6 @@ pub(super) const ROWS: &[Row] = &[
         "called-children-start",
         init_calls::called_children_start,
         "a child that an init waits for begins to start within 3 s, however many others wait for a start slot, unless a fault, \
-         a backoff or its absent node holds it up",
+         a backoff or its absent node delays it",
     ),
 ];

@@ -1,4 +1,4 @@
-//! Hand-made runs of a cluster: a journal, a history and what nodes told, without any node.
+//! Synthetic evidence for tests: a journal, a history and events, without real nodes.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -29,7 +29,7 @@ pub(crate) fn spec(id: &str) -> ChildSpec {
     ChildSpec::raw(id, "kind", Vec::new()).expect("a spec")
 }
 
-/// A member as a node tells of it; only a node can make one.
+/// Returns a member as a node reports it. Only a real node can construct one.
 pub(crate) fn member(node: usize) -> MemberInfo {
     static REAL: OnceLock<MemberInfo> = OnceLock::new();
     let real = REAL.get_or_init(|| {
@@ -44,7 +44,7 @@ pub(crate) fn member(node: usize) -> MemberInfo {
     member
 }
 
-/// A run of a cluster, written by hand: nodes are up from second 0, the instance of node n is n, now is 1,000 s.
+/// A synthetic run of a cluster. Nodes are up from second 0, node n has instance n + 1, and the current time is 1,000 s.
 pub(crate) struct Hand {
     pub(crate) journal: Journal,
     pub(crate) history: History,
@@ -76,12 +76,12 @@ impl Hand {
         Facts::new(&self.journal, &self.history, touched, told, &self.bounds, at(1_000))
     }
 
-    /// A run from one second to another (0: for ever), with the number that its place gives it.
+    /// Adds a run with the next epoch, between two times in seconds. An end of 0 means that it never ends.
     pub(crate) fn run(&mut self, id: &str, node: usize, from: u64, to: u64) -> &mut Self {
         self.run_of(&spec(id), node, (1, 0), (from, to), Outcome::Stopped)
     }
 
-    /// A run of a spec with an epoch (run 0: the next), which ends like this.
+    /// Adds a run with this spec, epoch and outcome. A run number of 0 means the next one.
     pub(crate) fn run_of(
         &mut self,
         child: &ChildSpec,
@@ -115,7 +115,7 @@ impl Hand {
         self
     }
 
-    /// A node takes a new identity.
+    /// Renews the identity of a node.
     pub(crate) fn renew(&mut self, node: usize, second: u64) -> &mut Self {
         self.history.renewals.push((at(second), instance(node)));
         self
@@ -130,7 +130,7 @@ impl Hand {
         self.tell(observer, second, Event::MemberUp(member(of)))
     }
 
-    /// Every node counts every other one as a member from second 1.
+    /// Makes every node see every other as a member from second 1.
     pub(crate) fn all_meet(&mut self) -> &mut Self {
         let nodes = self.history.lives.len();
         for (observer, of) in (0..nodes).flat_map(|observer| (0..nodes).map(move |of| (observer, of))) {
@@ -160,7 +160,7 @@ impl Hand {
         self
     }
 
-    /// A call that is answered a second later, or never.
+    /// Adds a command that is answered a second later, or never.
     pub(crate) fn call(&mut self, node: usize, called: u64, command: Command, answer: Option<Reply>) -> &mut Self {
         self.history.calls.push(Call {
             request: RequestId(self.history.calls.len() as u64),
@@ -174,7 +174,7 @@ impl Hand {
         self
     }
 
-    /// A start that is acknowledged to have made a life.
+    /// Adds a start that was acknowledged to have created a version.
     pub(crate) fn start(&mut self, node: usize, id: &str, called: u64) -> &mut Self {
         self.ask_start(node, id, called, Some(Reply::Started(Ok(true))))
     }
@@ -183,7 +183,7 @@ impl Hand {
         self.call(node, called, Command::Start { scope: scope(), spec: spec(id), replicated: 0 }, answer)
     }
 
-    /// A terminate that is acknowledged to have removed a life.
+    /// Adds a terminate that was acknowledged to have removed a version.
     pub(crate) fn terminate(&mut self, node: usize, id: &str, called: u64) -> &mut Self {
         self.ask_terminate(node, id, called, Some(Reply::Terminated(Ok(()))))
     }

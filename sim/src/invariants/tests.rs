@@ -1,4 +1,4 @@
-//! The table itself, and a run judged from end to end.
+//! Tests of the table itself, and of checking a run from end to end.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -16,8 +16,8 @@ fn every_invariant_has_a_name_of_its_own_and_a_statement() {
     assert!(ALL.iter().all(|invariant| invariant.statement.len() > 20 && !invariant.family.is_empty()));
 }
 
-/// Goal: a healthy cluster passes all of it; one whose nodes stay apart is told from it, and in words.
-/// Method: two nodes, then the same with their link cut for good.
+/// Goal: a healthy cluster passes every check, and a split one fails with a useful message. Method: two nodes, then the same with their
+/// link cut permanently.
 #[test]
 fn a_healthy_cluster_passes_and_a_split_one_does_not_converge() {
     let mut cluster = Cluster::new(Options::seeded(1));

@@ -1,4 +1,4 @@
-//! How a link treats what is sent over it. Only data.
+//! The parameters of a link.
 
 use std::time::Duration;
 
@@ -6,58 +6,56 @@ use serde::{Deserialize, Deserializer, Serialize, de};
 
 use crate::base::random::Range;
 
-/// How a link treats what is sent over it. Reordering needs no switch: it follows from the range of the delay.
+/// How a link treats its traffic. Reordering needs no setting, because it follows from the range of the delay.
 ///
-/// Probabilities are from 0 to 1. Those of datagrams hold for each of them on its own.
+/// Probabilities are from 0 to 1, and apply to each datagram independently.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Link {
-    /// How long a datagram travels.
+    /// The delay of a datagram.
     pub delay: Range,
-    /// How likely a datagram, or a segment of a stream, takes `tail_delay` more.
+    /// The probability that a datagram or TCP segment takes `tail_delay` longer.
     #[serde(deserialize_with = "chance")]
     pub tail: f64,
-    /// How much more the slowest take.
+    /// The extra delay of the slowest packets.
     pub tail_delay: Range,
-    /// How likely a datagram is lost.
+    /// The probability that a datagram is lost.
     #[serde(deserialize_with = "chance")]
     pub loss: f64,
-    /// How likely a datagram is lost besides, in bad periods (Gilbert and Elliott's channel, in time).
+    /// The additional probability of loss during a burst. This is the Gilbert-Elliott model, driven by time.
     #[serde(deserialize_with = "chance")]
     pub burst_loss: f64,
-    /// How long the link is good between two bad periods.
+    /// The time between two bursts.
     pub burst_every: Range,
-    /// How long a bad period lasts.
+    /// The length of a burst.
     pub burst_length: Range,
-    /// How likely a datagram arrives twice.
+    /// The probability that a datagram arrives twice.
     #[serde(deserialize_with = "chance")]
     pub duplicate: f64,
-    /// How likely a copy of a datagram arrives once more long after it.
+    /// The probability that a copy of a datagram arrives much later.
     #[serde(deserialize_with = "chance")]
     pub replay: f64,
-    /// How long after it was sent.
+    /// The delay of that copy.
     pub replay_after: Range,
-    /// How likely one to three bits of a datagram flip. A stream knows no such thing.
+    /// The probability that one to three bits of a datagram flip. Connections are not affected.
     #[serde(deserialize_with = "chance")]
     pub corrupt: f64,
-    /// How likely a datagram loses its end. A stream knows no such thing.
+    /// The probability that a datagram is truncated. Connections are not affected.
     #[serde(deserialize_with = "chance")]
     pub truncate: f64,
-    /// How many bytes a second it carries; `None`: any number. Datagrams beyond that wait in a queue, streams are
-    /// slowed down.
+    /// The bandwidth in bytes per second, or `None` for unlimited. Excess datagrams wait in a queue, and connections slow down.
     pub bandwidth: Option<u64>,
-    /// How many bytes its queue holds; datagrams for which there is no room are lost.
+    /// The size of that queue. Datagrams that do not fit are lost.
     pub queue_bytes: u64,
-    /// Larger datagrams are lost; `None`: none is too large.
+    /// Larger datagrams are lost. `None` means no limit.
     pub mtu: Option<usize>,
-    /// How likely a frame of a stream is the one on whose way the stream is reset.
+    /// The probability, per frame, that its connection is reset.
     #[serde(deserialize_with = "chance")]
     pub reset: f64,
 }
 
 impl Default for Link {
-    /// A good local network: 0.5 to 1.5 ms, nothing lost. Ranges whose fault never happens have the values that the
-    /// fault would usually be given.
+    /// A good local network: 0.5 to 1.5 ms and no loss. The ranges of disabled faults have typical values.
     fn default() -> Self {
         Link {
             delay: Range::new(Duration::from_micros(500), Duration::from_micros(1_500)),
@@ -81,13 +79,13 @@ impl Default for Link {
 }
 
 impl Link {
-    /// Whether it does nothing but delay, lose and duplicate.
+    /// Whether it only delays, loses and duplicates packets.
     pub fn is_plain(&self) -> bool {
         let rare = [self.tail, self.burst_loss, self.replay, self.corrupt, self.truncate, self.reset];
         rare == [0.0; 6] && self.bandwidth.is_none() && self.mtu.is_none()
     }
 
-    /// How bad it is.
+    /// Returns how bad the link is.
     pub fn severity(&self) -> Severity {
         let tail = if self.tail > 0.0 { self.tail_delay.max } else { Duration::ZERO };
         Severity {
@@ -102,46 +100,46 @@ impl Link {
     }
 }
 
-/// How bad a link is, for judging what it may excuse.
+/// How bad a link is. The checker uses this to decide what the link may excuse.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Severity {
-    /// How likely a datagram is lost.
+    /// The probability that a datagram is lost.
     pub loss: f64,
-    /// How likely it is lost besides in bad periods.
+    /// The additional probability of loss during a burst.
     pub burst_loss: f64,
-    /// How likely it arrives damaged, which its receiver refuses.
+    /// The probability that a datagram arrives damaged, so that its receiver rejects it.
     pub damage: f64,
-    /// How likely a frame is the last of its stream.
+    /// The probability, per frame, that its connection is reset.
     pub reset: f64,
-    /// The longest delay, without a queue.
+    /// The longest delay, without queueing.
     pub delay_max: Duration,
-    /// How many bytes a second get through, if that is less than 10 Mbit/s. A faster link excuses nothing.
+    /// The bandwidth in bytes per second, if it is below 10 Mbit/s. A faster link excuses nothing.
     pub bandwidth: Option<u64>,
     /// The largest datagram that gets through.
     pub mtu: Option<usize>,
 }
 
-/// 10 Mbit/s, in bytes.
+/// 10 Mbit/s, in bytes per second.
 const ORDINARY_BANDWIDTH: u64 = 1_250_000;
-/// Of the tries to ask something and to hear the answer one in four succeeds.
+/// With this loss, one round trip in four succeeds.
 const HEAVY_LOSS: f64 = 0.5;
-/// A round trip takes as long as `confirm_timeout` is by default.
+/// With this delay, a round trip takes as long as the default `confirm_timeout`.
 const HEAVY_DELAY: Duration = Duration::from_millis(500);
 
 impl Severity {
-    /// How likely a datagram does not arrive whole, when the link is at its worst.
+    /// Returns the probability that a datagram does not arrive intact when the link is at its worst.
     pub fn loss_max(&self) -> f64 {
         1.0 - (1.0 - self.loss) * (1.0 - self.burst_loss) * (1.0 - self.damage)
     }
 
-    /// Whether two nodes may fail to hear of each other in time for anything, retries and detours included.
+    /// Whether two nodes may miss any deadline in communicating, despite retries and relays.
     pub fn is_heavy(&self) -> bool {
         self.loss_max() >= HEAVY_LOSS || self.delay_max >= HEAVY_DELAY || self.bandwidth.is_some() || self.mtu.is_some()
     }
 
-    /// Whether it is worse than another in something.
+    /// Whether it is worse than `other` in any respect.
     pub fn is_worse_than(&self, other: &Severity) -> bool {
-        // Nothing said means that anything gets through.
+        // `None` means unlimited.
         let room = |severity: &Severity| (severity.bandwidth.unwrap_or(u64::MAX), severity.mtu.unwrap_or(usize::MAX));
         let ((bandwidth, mtu), (other_bandwidth, other_mtu)) = (room(self), room(other));
         self.loss > other.loss
@@ -157,7 +155,7 @@ impl Severity {
 fn chance<'de, D: Deserializer<'de>>(deserializer: D) -> Result<f64, D::Error> {
     let chance = f64::deserialize(deserializer)?;
     let is_one = (0.0..=1.0).contains(&chance);
-    is_one.then_some(chance).ok_or_else(|| de::Error::custom(format!("{chance} is no probability: it is from 0 to 1")))
+    is_one.then_some(chance).ok_or_else(|| de::Error::custom(format!("{chance} is not a probability from 0 to 1")))
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
-//! The rarer faults of a link: bad periods, stragglers, late copies, damage, a narrow line, resets.
+//! The rare faults of a link: loss bursts, tail latency, replays, damage, limited bandwidth and resets.
 //!
-//! Each kind has a stream of random numbers of its own and takes the same count of them for every datagram, whatever
-//! becomes of it: adding or taking out one kind leaves the others where they were.
+//! Each kind has its own random stream, and consumes the same amount of it for every datagram regardless of its fate. So adding or
+//! removing one kind does not shift the others.
 
 use std::time::Duration;
 
@@ -10,10 +10,10 @@ use haulout::proto::Time;
 use super::{Arrival, Damage, Fate, Link, LostTo};
 use crate::base::random::{Random, Range};
 
-/// Bad and good periods are at least this long, so that a range of zero does not stop time.
+/// The minimum length of bursts and of the gaps between them, so that a range of zero does not stop time.
 const PERIOD_MIN: Duration = Duration::from_millis(1);
 
-/// What the rarer faults of one link remember.
+/// The state of the rare faults of one link.
 #[derive(Debug)]
 pub(super) struct Trouble {
     tails: Random,
@@ -46,7 +46,7 @@ impl Trouble {
         }
     }
 
-    /// What becomes of a datagram with whom the link's plain faults would deal like this.
+    /// Applies the rare faults to a datagram. `plain` is its fate under the ordinary faults.
     pub(super) fn datagram(&mut self, link: &Link, now: Time, bytes: usize, plain: Fate) -> Fate {
         let tail = late(&mut self.tails, link.tail, link.tail_delay).unwrap_or_default();
         let replay = late(&mut self.replays, link.replay, link.replay_after);
@@ -66,8 +66,8 @@ impl Trouble {
         Fate::Arrives(Arrival { replay, damage: truncation.or(corruption), ..arrival })
     }
 
-    /// How much longer a segment of a stream takes. `retransmission` says how long after its first try the copy with
-    /// this number is sent.
+    /// Returns the extra delay of a TCP segment. `retransmission` yields the time of each retransmission, counted from the first
+    /// attempt.
     pub(super) fn segment(
         &mut self,
         link: &Link,
@@ -83,16 +83,16 @@ impl Trouble {
         delay + self.line.segment(link, now, bytes)
     }
 
-    /// Whether a stream is reset on the way of a frame: how long after it was sent either side hears of it.
+    /// Decides whether a connection is reset while it carries a frame. If so, returns how long each side takes to notice.
     pub(super) fn reset(&mut self, link: &Link) -> Option<[Duration; 2]> {
         let mut times = fork(&mut self.resets, link.reset)?;
-        // Nobody says when a middlebox forgets a stream, or to which side it says so first.
+        // A middlebox may drop a connection at any time, and notify either side first.
         let apart = Range::new(Duration::ZERO, link.delay.max * 4);
         Some([times.duration(apart), times.duration(apart)])
     }
 }
 
-/// A duration of the range with this probability. A fault that never happens takes no numbers of its stream.
+/// Returns a duration in the range, with this probability. A disabled fault consumes no random numbers.
 fn late(random: &mut Random, probability: f64, range: Range) -> Option<Duration> {
     if probability == 0.0 {
         return None;
@@ -109,7 +109,7 @@ fn fork(random: &mut Random, probability: f64) -> Option<Random> {
     happens.then_some(fork)
 }
 
-/// Good and bad periods in turn, from the beginning of time on, however much is sent.
+/// Alternating good and bad periods. They depend only on time, not on the traffic.
 #[derive(Debug)]
 struct Bursts {
     periods: Random,
@@ -119,7 +119,7 @@ struct Bursts {
 }
 
 impl Bursts {
-    /// Whether a datagram is lost to a bad period.
+    /// Whether a datagram is lost in a burst.
     fn strike(&mut self, link: &Link, now: Time) -> bool {
         link.burst_loss > 0.0 && self.losses.chance(link.burst_loss) & self.is_bad(link, now)
     }
@@ -137,10 +137,10 @@ impl Bursts {
     }
 }
 
-/// A line that carries so many bytes a second, with a queue before it.
+/// A line with limited bandwidth and a queue.
 ///
-/// Datagrams are put into the queue as they come. Streams heed the congestion: what of them waits in the queue fills
-/// at most half of it, the rest waits at their sender.
+/// Datagrams enter the queue as they come. Connections react to congestion: they fill at most half of the queue, and the rest waits at
+/// the sender.
 #[derive(Debug, Default)]
 struct Line {
     datagrams_until: Time,
@@ -148,7 +148,7 @@ struct Line {
 }
 
 impl Line {
-    /// How long a datagram waits and is sent; `None` if the queue has no room for it.
+    /// Returns the queueing and transmission time of a datagram, or `None` if the queue is full.
     fn datagram(&mut self, link: &Link, now: Time, bytes: usize) -> Option<Duration> {
         let Some(rate) = link.bandwidth.map(|rate| rate.max(1)) else { return Some(Duration::ZERO) };
         let waiting = bytes_in(self.datagrams_until.since(now), rate);
@@ -165,7 +165,7 @@ impl Line {
         Some(time_of(streams, rate) + self.datagrams_until.since(now))
     }
 
-    /// How long a segment of a stream waits and is sent.
+    /// Returns the queueing and transmission time of a TCP segment.
     fn segment(&mut self, link: &Link, now: Time, bytes: usize) -> Duration {
         let Some(rate) = link.bandwidth.map(|rate| rate.max(1)) else { return Duration::ZERO };
         self.streams_until = self.streams_until.max(self.datagrams_until).max(now) + time_of(bytes as u64, rate);

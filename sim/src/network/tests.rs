@@ -1,4 +1,4 @@
-//! What becomes of thousands of datagrams on one link, fault by fault.
+//! The fates of thousands of datagrams on one link, fault by fault.
 
 use super::*;
 use crate::base::random::Range;
@@ -78,7 +78,7 @@ fn taking_out_one_fault_does_not_shift_the_others() {
         let fewer = fates_on(link, 2_000);
         let mut differing = 0;
         for (with, without) in all.iter().zip(&fewer) {
-            // What arrives with the fault arrives without it, and unless the fault struck it, in the same way.
+            // A datagram that arrives with the fault also arrives without it, and identically unless the fault hit it.
             let (Fate::Arrives(with), Fate::Arrives(without)) = (with, without) else {
                 assert!(!matches!((with, without), (Fate::Arrives(_), Fate::Lost(_))), "{name}");
                 continue;

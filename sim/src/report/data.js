@@ -1,11 +1,11 @@
 "use strict";
-// The run, and what is worked out of it once: lanes, counts over time, rows of bars.
+// The run, and the data derived from it once: lanes, counts over time and rows of bars.
 
 const run = JSON.parse(document.getElementById("data").textContent);
 const END = Math.max(run.end, 1);
 const endOf = (span) => span.to ?? END;
 
-/** The place of the first element for which `after` holds; it must hold for all behind it. */
+/** Returns the index of the first element for which `after` holds. It must hold for all later ones. */
 function firstWhere(list, after) {
   let low = 0;
   let high = list.length;
@@ -17,7 +17,7 @@ function firstWhere(list, after) {
   return low;
 }
 
-/** How many of these spans hold at any time: the times at which that changes, and the count from there on. */
+/** Counts the spans that are active over time: the times at which the count changes, and each new count. */
 function countOver(spans) {
   const changes = spans.flatMap(([from, to]) => [[from, 1], [to, -1]]).sort((a, b) => a[0] - b[0] || a[1] - b[1]);
   const steps = { times: [], counts: [], most: 0 };
@@ -40,7 +40,7 @@ function countAt(steps, at) {
   return next === 0 ? 0 : steps.counts[next - 1];
 }
 
-/** Puts runs into as few rows as they need side by side; each row is ordered by time. */
+/** Packs runs into as few rows as possible. Each row is ordered by time. */
 function packRows(runs) {
   const rows = [];
   for (const index of runs) {
@@ -70,7 +70,7 @@ for (const lane of lanes) {
 const mostRunning = Math.max(1, ...lanes.map((lane) => lane.running.most));
 const rowsOf = (lane) => (lane.rows ??= packRows(lane.runs));
 
-/** Runs that end with nobody running the child are orphans; before its first run a child only has not started yet. */
+/** A child is an orphan only after a run has ended. Before its first run it has merely not started yet. */
 const orphans = run.orphans.filter((orphan) => orphan.after !== undefined);
 for (const lane of lanes) lane.orphans = [];
 for (const orphan of orphans) lanes[run.runs[orphan.after].node].orphans.push(orphan);
@@ -83,7 +83,7 @@ const moves = run.moves.map((move) => {
   const [from, to] = [run.runs[move.from], run.runs[move.to]];
   return { ...move, child: to.child, left: Math.min(from.ended ?? END, to.began), at: to.began };
 });
-/** What the buttons go through: the broken promises, else the duplicates. */
+/** What the buttons step through: the violations, or else the duplicates. */
 const problems = (run.violations.length ? [...run.violations] : run.overlaps.map((double) => ({ at: double.from, node: double.later, child: double.child })))
   .sort((a, b) => a.at - b.at);
 
@@ -95,7 +95,7 @@ function lasting(micros) {
 
 function runInWords(bar) {
   const up = bar.started == null ? "never came up" : `up after ${lasting(bar.started - bar.began)}`;
-  const told = bar.signalled == null ? "" : `\ntold to stop ${clock(bar.signalled)}`;
+  const told = bar.signalled == null ? "" : `\nsignalled to stop ${clock(bar.signalled)}`;
   const ended = bar.ended == null ? "runs to the end" : `ended ${clock(bar.ended)} after ${lasting(bar.ended - bar.began)}: ${bar.ending}`;
   return `${run.children[bar.child]}, run ${bar.epoch} on ${run.nodes[bar.node].name}\nbegan ${clock(bar.began)}, ${up}${told}\n${ended}`;
 }
@@ -111,11 +111,11 @@ function doubleInWords(double) {
 }
 
 function orphanInWords(orphan) {
-  const what = orphan.after === undefined ? "was asked for, but has not run yet" : "runs nowhere";
+  const what = orphan.after === undefined ? "was started, but has not run yet" : "runs nowhere";
   return `${run.children[orphan.child]} ${what} from ${clock(orphan.from)} ${orphan.to == null ? "to the end" : `for ${lasting(orphan.to - orphan.from)}`}`;
 }
 
-/** Everything about one child in order of time. */
+/** Returns everything about one child, in order of time. */
 function storyOf(child) {
   const lines = [];
   const tell = (at, text, style) => lines.push({ at, text, style });

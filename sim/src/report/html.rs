@@ -1,4 +1,4 @@
-//! A run as a page: one file with everything in it, that asks the network for nothing.
+//! The report of a run as a self-contained HTML page that makes no network requests.
 
 use crate::base::trace::Digest;
 use crate::results::recording::Recording;
@@ -8,14 +8,14 @@ const STYLE: &str = include_str!("report.css");
 const DATA: &str = include_str!("data.js");
 const SCRIPT: &str = include_str!("report.js");
 
-/// The whole page.
+/// Returns the whole page.
 pub fn page(recording: &Recording) -> String {
-    // Maps have text for keys and no number is infinite, so nothing can fail to become JSON.
+    // Serialising can't fail, because all map keys are strings and all numbers are finite.
     let json = serde_json::to_string(recording).unwrap_or_else(|error| format!("{{\"verdict\":\"{error}\"}}"));
     let data = inert(&json);
     let mut digest = Digest::default();
     digest.bytes(data.as_bytes());
-    // Only what carries the nonce is run or applied; the page's policy forbids everything else.
+    // The page's content security policy allows only scripts and styles with this nonce.
     fill(
         PAGE,
         &[
@@ -27,12 +27,12 @@ pub fn page(recording: &Recording) -> String {
     )
 }
 
-/// JSON in which no character can end or open a tag: an id may be `</script>`.
+/// Escapes JSON so that it can't open or close a tag. An id may be `</script>`.
 fn inert(json: &str) -> String {
     json.replace('<', "\\u003c").replace('>', "\\u003e").replace('&', "\\u0026")
 }
 
-/// Replaces each mark. What was filled in is not looked at again, so that text like a mark stays text.
+/// Replaces each placeholder. Inserted text is not scanned again, so it may itself look like a placeholder.
 fn fill(template: &str, values: &[(&str, &str)]) -> String {
     let mut page = String::new();
     let mut rest = template;

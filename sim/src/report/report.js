@@ -1,4 +1,4 @@
-// The view: what is drawn where, and what the user does with it.
+// The view: layout, drawing and user interaction.
 
 const GUTTER = 120;
 const RULER = 20;
@@ -30,7 +30,7 @@ function plan() {
   planned = true;
 }
 
-/** Gives each lane its place from the top, scrolled. */
+/** Computes the vertical position of each lane, including the scroll offset. */
 function arrange() {
   let y = head;
   for (const lane of lanes) {
@@ -77,7 +77,7 @@ function clipped(left, top, width, height, inside) {
   pen.restore();
 }
 
-/** A box from one time to another, at least a pixel wide; nothing if it is out of sight. */
+/** Draws a box between two times, at least a pixel wide, unless it is out of view. */
 function box(from, to, y, height, colour) {
   if (to < view.from || from > view.to) return;
   const left = Math.max(x(from), GUTTER - 1);
@@ -86,7 +86,7 @@ function box(from, to, y, height, colour) {
   pen.fillRect(left, y, Math.max(right - left, 1), height);
 }
 
-/** Fills a count over time: each pixel as high as the most within it, neighbours of one height in one piece. */
+/** Draws a count over time. Each pixel shows its maximum, and neighbours of equal height are drawn together. */
 function area(steps, y, height, most, colour) {
   let next = firstWhere(steps.times, (time) => time > view.from);
   let count = next === 0 ? 0 : steps.counts[next - 1];
@@ -141,7 +141,7 @@ function drawRows(lane) {
       const bar = run.runs[row.runs[i]];
       if (bar.began > view.to) break;
       const right = x(bar.ended ?? END);
-      // Bars that fall into a pixel that is drawn already add nothing to it.
+      // Skip bars that fall into a pixel that is already drawn.
       if (right < drawnTo) continue;
       drawnTo = Math.ceil(right);
       drawBar(bar, y, ROW - 1, colours.children[bar.child]);
@@ -185,7 +185,7 @@ function drawDoubles(lane) {
   pen.globalAlpha = 1;
 }
 
-/** Where a run ended and nobody went on with its child; short gaps show when they are a pixel wide. */
+/** Marks runs after which the child was down. Short downtime shows once it is a pixel wide. */
 function drawOrphanEnds(lane) {
   const shortest = (view.to - view.from) / (view.width - GUTTER);
   for (const orphan of lane.orphans) {
@@ -198,7 +198,7 @@ function drawOrphanEnds(lane) {
   }
 }
 
-/** The runs of a child on a node that touch this span. */
+/** Returns the runs of a child on a node that overlap this span. */
 function runsOf(lane, child, from, to) {
   lane.byChild ??= Map.groupBy(lane.runs, (index) => run.runs[index].child);
   return (lane.byChild.get(child) ?? []).filter((index) => run.runs[index].began <= to && (run.runs[index].ended ?? END) >= from);
@@ -219,7 +219,7 @@ function drawChosen(lane) {
 
 function drawMoves() {
   let shown = [];
-  // They are ordered by where they end; where one begins may be long before.
+  // Moves are ordered by their end, and one may begin long before that.
   for (let i = firstWhere(moves, (move) => move.at >= view.from); i < moves.length && shown.length <= MOVES_MAX; i += 1) {
     if (moves[i].left <= view.to && (view.chosen === null || isChosen(moves[i].child))) shown.push(moves[i]);
   }
@@ -250,7 +250,7 @@ function arrow(move) {
 
 const faultColour = (kind) => colours[{ cut: "cut", pause: "pause", loss: "loss" }[kind] ?? "other"];
 
-/** The faults, a strip for each kind, and the children that run nowhere. */
+/** Draws a strip for each kind of fault, and one for the children that run nowhere. */
 function drawStrips() {
   pen.fillStyle = colours.paper;
   pen.fillRect(0, 0, view.width, head);
@@ -313,7 +313,7 @@ function drawViolations() {
   }
 }
 
-/** Shows this span of time, kept within the run. */
+/** Shows this span of time, clamped to the run. */
 function show(from, to) {
   const span = Math.min(Math.max(to - from, NARROWEST), END);
   view.from = Math.min(Math.max(from, 0), END - span);
@@ -327,7 +327,7 @@ function zoom(factor, around = (view.from + view.to) / 2) {
 
 const pan = (share) => show(view.from + share * (view.to - view.from), view.to + share * (view.to - view.from));
 
-/** Follows these children; none: shows all alike. */
+/** Highlights these children. An empty list removes the highlight. */
 function choose(children) {
   view.chosen = children.length ? new Set(children) : null;
   byId("found").textContent = children.length > 1 ? `${children.length} children` : "";
@@ -371,13 +371,13 @@ function follow(child) {
   choose(child == null ? [] : [child]);
 }
 
-/** Goes to a broken promise, or to a duplicate where none is broken. */
+/** Jumps to a violation, or to a duplicate if there are no violations. */
 function goTo(place) {
   if (!problems.length) return;
   view.problem = (place + problems.length) % problems.length;
   const { at, node, child } = problems[view.problem];
   follow(child);
-  // Close enough to see the duplicate that it is about, however short.
+  // Zoom in far enough to show the duplicate, however short it is.
   const double = run.overlaps.find((double) => double.child === child && double.from <= at && endOf(double) >= at);
   centre(at, double ? Math.min(Math.max((endOf(double) - double.from) * 8, 2e4), 8e6) : 4e6);
   if (node != null) {
@@ -389,7 +389,7 @@ function goTo(place) {
 
 const visibleLane = (y) => (y < head ? undefined : lanes.find((lane) => y >= lane.y && y < lane.y + lane.height));
 
-/** The run under the pointer, in a lane that is unfolded. */
+/** Returns the run under the pointer in an unfolded lane. */
 function runAt(lane, px, py) {
   const row = lane.unfolded ? rowsOf(lane)[Math.floor((py - lane.y - 2) / ROW)] : undefined;
   if (!row) return undefined;
@@ -417,7 +417,7 @@ function hoverText(px, py) {
     const life = lane.lives.findIndex((life) => life.from <= at && endOf(life) >= at);
     const paused = lane.pauses.some(([from, to]) => from <= at && (to ?? END) >= at);
     const ended = lane.lives.findLast((life) => endOf(life) <= at);
-    const state = life < 0 ? (ended ? `down: it ${ended.end}` : "not started yet") : paused ? "paused" : `up, life ${life + 1}`;
+    const state = life < 0 ? (ended ? `down: it ${ended.end}` : "not started yet") : paused ? "paused" : `up, process ${life + 1}`;
     lines.push(`${lane.name}: ${state}; ${countAt(lane.running, at)} children run here`);
     lines.push(...some(run.faults.filter((fault) => fault.kind !== "pause" && fault.nodes.includes(lane.place) && touches(fault)).map(faultInWords)));
     if (bar) lines.push("", runInWords(bar));
@@ -435,7 +435,7 @@ function hoverText(px, py) {
     const here = (view.chosen === null ? orphans : run.orphans.filter((orphan) => isChosen(orphan.child))).filter(touches);
     lines.push(`${here.length} children run nowhere`, ...some(here.map(orphanInWords)));
   }
-  for (const broken of run.violations.filter((broken) => Math.abs(x(broken.at) - px) < 4)) lines.push("", `BROKEN ${broken.invariant}: ${broken.detail}`);
+  for (const broken of run.violations.filter((broken) => Math.abs(x(broken.at) - px) < 4)) lines.push("", `VIOLATED ${broken.invariant}: ${broken.detail}`);
   return lines.join("\n");
 }
 
@@ -547,8 +547,8 @@ function recolour() {
   colours = Object.fromEntries(names.map((name) => [name, style.getPropertyValue(`--${name}`).trim()]));
   const dark = matchMedia("(prefers-color-scheme: dark)").matches;
   colours.children = run.children.map((_, child) => `hsl(${(child * 137.5) % 360} 38% ${dark ? 36 : 76}%)`);
-  const legend = [["density", "children that run (how many)"], ["chosen", "the child that is followed"], ["duplicate", "runs twice"], ["orphan", "runs nowhere; end by failure"],
-    ["move", "handed over"], ["failover", "failed over"], ["cut", "cut off from somebody"], ["pause", "paused"], ["down", "down"]];
+  const legend = [["density", "number of running children"], ["chosen", "the child that is followed"], ["duplicate", "runs twice"], ["orphan", "runs nowhere, or failed"],
+    ["move", "handed over"], ["failover", "failed over"], ["cut", "cut off from some node"], ["pause", "paused"], ["down", "down"]];
   byId("legend").replaceChildren(...legend.map(([name, text]) => {
     const [item, sample] = [document.createElement("li"), document.createElement("i")];
     sample.style.background = colours[name];
@@ -583,14 +583,14 @@ function fillPage() {
     item.append(button);
     byId("violations").append(item);
   });
-  byId("problem").textContent = run.violations.length ? "Jump to the first violation" : problems.length ? "Jump to the first duplicate" : "Nothing is broken";
+  byId("problem").textContent = run.violations.length ? "Jump to the first violation" : problems.length ? "Jump to the first duplicate" : "No violations";
   byId("problem").classList.toggle("broken", run.violations.length > 0);
   for (const id of ["problem", "before", "after"]) byId(id).disabled = problems.length === 0;
   byId("children").replaceChildren(...run.children.slice(0, SUGGESTED_MAX).map((name) => Object.assign(document.createElement("option"), { value: name })));
 }
 
-/** What the address asks for: #child=child-7&from=1.5&to=3&unfold, in seconds; #problem goes to the first one. */
-function openAsAsked() {
+/** Applies the URL fragment: #child=child-7&from=1.5&to=3&unfold, in seconds. #problem jumps to the first problem. */
+function applyFragment() {
   const asked = new URLSearchParams(location.hash.slice(1));
   if (asked.has("unfold")) unfoldAll();
   if (asked.has("problem")) return goTo(0);
@@ -598,11 +598,11 @@ function openAsAsked() {
   if (asked.has("from") || asked.has("to")) show(Number(asked.get("from") ?? 0) * 1e6, asked.has("to") ? Number(asked.get("to")) * 1e6 : END);
 }
 
-// A few children on a few nodes are best seen one by one.
+// Unfold the lanes if there are few children.
 if (lanes.reduce((rows, lane) => rows + lane.running.most, 0) <= 60) for (const lane of lanes) lane.unfolded = true;
 fillPage();
 recolour();
 listen();
 resize();
-openAsAsked();
+applyFragment();
 window.timeline = { view, show, zoom, choose, search, goTo, unfoldAll, draw, hoverText };

@@ -1,37 +1,37 @@
-//! A run in the terminal: a timeline with a row per node, and a table of figures.
+//! The report of a run in the terminal: a timeline with a row per node, and a table of metrics.
 
 use std::fmt::Write;
 
 use crate::results::recording::{Lane, Recording};
 
-/// The columns that a timeline takes where nothing is said.
+/// The default width of a timeline.
 pub const WIDTH: usize = 100;
 
-/// The fewest columns of time that are worth drawing.
+/// The minimum number of time columns.
 const COLUMNS_MIN: usize = 20;
 
-/// The longest name of a node that is shown in full.
+/// The longest node name that is shown in full.
 const NAME_MAX: usize = 16;
 
 const BLOCKS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
 
-/// A timeline that fits into so many columns, and the table of figures.
+/// Returns a timeline of this width, followed by the table of metrics.
 pub fn report(recording: &Recording, width: usize) -> String {
     format!("{}\n{}", timeline(recording, width), table(recording))
 }
 
-/// The figures of a run, a row each.
+/// Returns the metrics of a run, one per row.
 pub fn table(recording: &Recording) -> String {
     let rows = &recording.figures.rows;
     let widest = rows.iter().map(|(name, _)| name.len()).max().unwrap_or_default();
     rows.iter().fold(String::new(), |mut text, (name, value)| {
-        // A String takes any text.
+        // Writing to a String never fails.
         let _ = writeln!(text, "{name:>widest$}  {value}");
         text
     })
 }
 
-/// A row per node, a column per span of time: how many children ran there, and what was wrong.
+/// Returns a timeline with a row per node and a column per interval. It shows how many children ran, and which faults were active.
 pub fn timeline(recording: &Recording, width: usize) -> String {
     let widest = recording.nodes.iter().map(|lane| lane.name.chars().count()).max().unwrap_or_default();
     let names = widest.clamp("nowhere".len(), NAME_MAX);
@@ -68,17 +68,17 @@ pub fn timeline(recording: &Recording, width: usize) -> String {
     if !recording.violations.is_empty() {
         let mut marks = vec![' '; grid.columns];
         recording.violations.iter().for_each(|violation| marks[grid.column(violation.at)] = 'V');
-        let _ = writeln!(text, "{:names$} {}", "broken", marks.into_iter().collect::<String>().trim_end());
+        let _ = writeln!(text, "{:names$} {}", "failure", marks.into_iter().collect::<String>().trim_end());
     }
     let _ = writeln!(
         text,
-        "{}; ! ran twice, p paused, x down, | cut off from somebody, . none",
+        "{}; ! ran twice, p paused, x down, | cut off from some node, . none",
         scale.legend("children that ran on a node")
     );
     text
 }
 
-/// The columns of time.
+/// The time columns.
 struct Grid {
     end: u64,
     columns: usize,
@@ -90,12 +90,12 @@ impl Grid {
         usize::try_from(column).unwrap_or(usize::MAX).min(self.columns - 1)
     }
 
-    /// The columns that a span touches.
+    /// Returns the columns that an interval touches.
     fn span(&self, from: u64, to: Option<u64>) -> std::ops::RangeInclusive<usize> {
         self.column(from)..=self.column(to.unwrap_or(self.end))
     }
 
-    /// Seconds, each above the column in which it begins.
+    /// Returns the time axis. Each label starts in the column in which its second begins.
     fn axis(&self) -> String {
         let mut axis = vec![' '; self.columns];
         let steps = [1, 2, 5, 10, 20, 30, 60, 120, 300, 600, 1_800, 3_600];
@@ -112,7 +112,7 @@ impl Grid {
     }
 }
 
-/// What a node was like in one column.
+/// The state of a node in one column.
 #[derive(Clone, Default)]
 struct Cell {
     running: usize,
@@ -124,7 +124,7 @@ struct Cell {
 }
 
 impl Cell {
-    /// What is worst comes first; runs are not shown beside it.
+    /// Returns the symbol of the worst condition, or else of the number of runs.
     fn shown(&self, scale: &Scale) -> char {
         match self {
             Cell { duplicate: true, .. } => '!',
@@ -137,8 +137,8 @@ impl Cell {
     }
 }
 
-/// A row in which it is noted when the node was down or paused: down only where it was for the whole column, so that
-/// a quick restart does not hide what ran.
+/// Returns a row that marks when the node was down or paused. A column counts as down only if the node was down throughout, so that a
+/// quick restart does not hide what ran.
 fn alive(grid: &Grid, lane: &Lane) -> Vec<Cell> {
     let mut cells = vec![Cell { down: true, ..Cell::default() }; grid.columns];
     for life in &lane.lives {
@@ -151,7 +151,7 @@ fn alive(grid: &Grid, lane: &Lane) -> Vec<Cell> {
     cells
 }
 
-/// How counts are shown: as digits where that suffices, else as blocks.
+/// Shows counts as digits if they fit, and otherwise as blocks.
 struct Scale {
     most: usize,
 }

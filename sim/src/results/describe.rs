@@ -1,4 +1,4 @@
-//! Calls, faults, ends and events in words: the one place that knows how the reports put things.
+//! Describes commands, faults, endings and events in words. All reports take their wording from here.
 
 use std::time::Duration;
 
@@ -12,15 +12,15 @@ use crate::checker::journal::{Ending, Overlap, Run};
 use crate::cluster::Cluster;
 use crate::network::Class;
 
-/// What excuses an overlap, in words, as far as somebody knows.
+/// A function that describes the excuse for an overlap, if one is known.
 pub(crate) type Excuse<'a> = &'a dyn Fn(&Overlap) -> Option<String>;
 
-/// Microseconds since the beginning.
+/// Returns the microseconds since the simulation began.
 pub(crate) fn micros(at: Time) -> u64 {
     at.as_nanos() / 1_000
 }
 
-/// One word for a kind of fault.
+/// Returns a short name for a kind of fault.
 pub(crate) fn fault_name(kind: FaultKind) -> &'static str {
     match kind {
         FaultKind::Cut(..) => "cut",
@@ -39,7 +39,7 @@ pub(crate) fn fault_name(kind: FaultKind) -> &'static str {
     }
 }
 
-/// The nodes that a fault is about; none if it is about all of them.
+/// Returns the nodes that a fault affects. The list is empty if it affects all nodes.
 pub(crate) fn fault_nodes(kind: FaultKind) -> Vec<NodeIdx> {
     match kind {
         FaultKind::Cut(from, to, _)
@@ -57,7 +57,7 @@ pub(crate) fn fault_nodes(kind: FaultKind) -> Vec<NodeIdx> {
     }
 }
 
-/// The link that a fault is about, if it is about one in one direction.
+/// Returns the directed link of a cut, or `None` for other faults.
 pub(crate) fn fault_link(kind: FaultKind) -> Option<(NodeIdx, NodeIdx)> {
     match kind {
         FaultKind::Cut(from, to, _) => Some((from, to)),
@@ -65,7 +65,7 @@ pub(crate) fn fault_link(kind: FaultKind) -> Option<(NodeIdx, NodeIdx)> {
     }
 }
 
-/// A fault in a few words.
+/// Describes a fault in a few words.
 pub(crate) fn fault(cluster: &Cluster, kind: FaultKind) -> String {
     let name = |node| cluster.name(node);
     match kind {
@@ -73,30 +73,30 @@ pub(crate) fn fault(cluster: &Cluster, kind: FaultKind) -> String {
             let what = match class {
                 Class::All => "nothing gets",
                 Class::Datagrams => "no datagram gets",
-                Class::Streams => "nothing on streams gets",
+                Class::Streams => "no TCP traffic gets",
             };
             format!("{what} from {} to {}", name(from), name(to))
         }
-        FaultKind::Rejects(from, to) => format!("streams from {} to {} are refused", name(from), name(to)),
-        FaultKind::Clogged(from, to) => format!("what {} sends to {} waits", name(from), name(to)),
-        FaultKind::Degraded(from, to) => format!("the link from {} to {} is bad", name(from), name(to)),
-        FaultKind::Sifted(from, to) => format!("some of what {} tells {} is held back", name(from), name(to)),
+        FaultKind::Rejects(from, to) => format!("connections from {} to {} are refused", name(from), name(to)),
+        FaultKind::Clogged(from, to) => format!("traffic from {} to {} is held up", name(from), name(to)),
+        FaultKind::Degraded(from, to) => format!("the link from {} to {} is degraded", name(from), name(to)),
+        FaultKind::Sifted(from, to) => format!("some packets from {} to {} are lost or delayed", name(from), name(to)),
         FaultKind::Paused(node) => format!("{} is paused", name(node)),
         FaultKind::Slow(node) => format!("{} is overloaded", name(node)),
         FaultKind::Twin(one, _) => format!("a second process has the address of {}", name(one)),
         FaultKind::ClockJump(node) => format!("the clock of {} jumps", name(node)),
-        FaultKind::Ghost(node) => format!("something from before {} was restarted is heard again", name(node)),
-        FaultKind::Nameless(node) => format!("the name service does not tell {} where its seeds are", name(node)),
+        FaultKind::Ghost(node) => format!("a packet from before the restart of {} is replayed", name(node)),
+        FaultKind::Nameless(node) => format!("{} can't resolve its seeds", name(node)),
         FaultKind::Loss(loss) => format!("links lose {:.0} % of the datagrams", loss * 100.0),
         FaultKind::Weather(severity) => format!(
-            "all links are bad: up to {:.0} % lost, up to {} late",
+            "all links are degraded: up to {:.0} % lost, up to {} late",
             severity.loss_max() * 100.0,
             short(severity.delay_max)
         ),
     }
 }
 
-/// How a life of a node ended.
+/// Describes how an instance of a node ended.
 pub(crate) fn life_end(end: LifeEnd) -> &'static str {
     match end {
         LifeEnd::Crashed => "was killed",
@@ -105,11 +105,11 @@ pub(crate) fn life_end(end: LifeEnd) -> &'static str {
     }
 }
 
-/// How a run ended.
+/// Describes how a run ended.
 pub(crate) fn ending(ending: &Ending) -> String {
     match ending {
         Ending::Exited(outcome) => self::outcome(outcome),
-        Ending::Declined => "did not understand its arguments".into(),
+        Ending::Declined => "could not decode its arguments".into(),
         Ending::Killed => "ended with its process".into(),
     }
 }
@@ -125,7 +125,7 @@ pub(crate) fn outcome(outcome: &Outcome) -> String {
     }
 }
 
-/// A spec in short: two that differ look different.
+/// Summarises a spec, so that different specs look different.
 pub(crate) fn spec(spec: &Spec) -> String {
     let args = match &spec.args[..] {
         [] => "no arguments".into(),
@@ -138,7 +138,7 @@ pub(crate) fn spec(spec: &Spec) -> String {
     format!("kind {}, {args}, {:?}, shutdown {:?}", spec.kind, spec.restart, spec.shutdown)
 }
 
-/// The child that a call is about.
+/// Returns the child that a command is about.
 pub(crate) fn child_called(command: &Command) -> Option<&ChildId> {
     match command {
         Command::Start { spec, .. } | Command::Update { spec, .. } => Some(spec.id()),
@@ -156,7 +156,7 @@ pub(crate) fn child_called(command: &Command) -> Option<&ChildId> {
     }
 }
 
-/// A child, and the scope that it is in where that does not go without saying.
+/// Names a child, with its scope unless that is the main one.
 pub(crate) fn child_in(cluster: &Cluster, scope: ScopeId, id: &ChildId) -> String {
     match cluster.scope_name(scope) {
         _ if scope == cluster.scope() => id.to_string(),
@@ -165,16 +165,16 @@ pub(crate) fn child_in(cluster: &Cluster, scope: ScopeId, id: &ChildId) -> Strin
     }
 }
 
-/// " in the scope second", where that does not go without saying.
+/// Returns " in the scope NAME", or nothing for the main scope.
 pub(crate) fn in_scope(cluster: &Cluster, scope: ScopeId) -> String {
     cluster.scope_name(scope).map_or_else(String::new, |name| format!(" in the scope {name}"))
 }
 
-/// What a call asks a node for, as "was asked to …" goes on.
+/// Describes a command, to follow "was asked to".
 pub(crate) fn command(command: &Command) -> String {
     let replicated = |replicated: usize| match replicated {
         0 => String::new(),
-        members => format!(", and to tell {members} others first"),
+        members => format!(", replicated to {members} others"),
     };
     match command {
         Command::JoinScope(setup) => format!("join the scope {}", setup.name),
@@ -187,17 +187,17 @@ pub(crate) fn command(command: &Command) -> String {
         Command::Terminate { id, replicated: others, .. } => format!("terminate {id}{}", replicated(*others)),
         Command::Apply { set, .. } => format!("apply {set}"),
         Command::WhichChildren { which, .. } => format!("list its children ({which:?})"),
-        Command::Whereis { id, .. } => format!("say where {id} runs"),
-        Command::AwaitReady { .. } => "say when it is ready".into(),
-        Command::WaitUntilRunning { id, .. } => format!("say when {id} runs"),
-        Command::Seek { id, .. } => format!("say who takes requests for {id}"),
+        Command::Whereis { id, .. } => format!("locate {id}"),
+        Command::AwaitReady { .. } => "wait until it is ready".into(),
+        Command::WaitUntilRunning { id, .. } => format!("wait until {id} runs"),
+        Command::Seek { id, .. } => format!("find the node that takes requests for {id}"),
         Command::Watch { id, .. } => format!("watch {id}"),
-        Command::SetKeyring { keys } => format!("use another keyring, of {} keys", keys.len()),
+        Command::SetKeyring { keys } => format!("use a new keyring with {} keys", keys.len()),
         Command::Leave { timeout } => format!("leave within {}", short(*timeout)),
     }
 }
 
-/// An answer, as "and …" goes on.
+/// Describes a reply, to follow "and".
 pub(crate) fn reply(reply: &Reply) -> String {
     let refused = |error: &dyn std::fmt::Display| format!("refused ({error})");
     match reply {
@@ -205,33 +205,33 @@ pub(crate) fn reply(reply: &Reply) -> String {
         | Reply::Updated(Ok(true))
         | Reply::Terminated(Ok(()))
         | Reply::KeyringSet(Ok(()))
-        | Reply::Left(Ok(())) => "agreed".into(),
-        Reply::Started(Ok(true)) => "agreed (it is new)".into(),
-        Reply::Started(Ok(false)) => "agreed (it was started already)".into(),
-        Reply::Updated(Ok(false)) => "agreed (that was its spec already)".into(),
+        | Reply::Left(Ok(())) => "succeeded".into(),
+        Reply::Started(Ok(true)) => "succeeded (the child is new)".into(),
+        Reply::Started(Ok(false)) => "succeeded (the child already existed)".into(),
+        Reply::Updated(Ok(false)) => "succeeded (the spec was unchanged)".into(),
         Reply::Joined(Err(error)) => refused(error),
         Reply::Started(Err(error)) => refused(error),
         Reply::Updated(Err(error)) => refused(error),
         Reply::Terminated(Err(error)) => refused(error),
         Reply::KeyringSet(Err(error)) => refused(error),
         Reply::Left(Err(error)) => refused(error),
-        Reply::Applied(Ok(applied)) => format!("agreed ({applied})"),
+        Reply::Applied(Ok(applied)) => format!("succeeded ({applied})"),
         Reply::Applied(Err(error)) => refused(error),
         Reply::Children(children) => format!("listed {}", children.len()),
         Reply::Whereis(Some(at)) | Reply::Running(Ok(at)) => {
-            format!("said that it runs on {} as {}", at.node, at.epoch)
+            format!("reported that it runs on {} as {}", at.node, at.epoch)
         }
-        Reply::Ready => "said that it is ready".into(),
-        Reply::Status(status) => format!("said: {status}"),
+        Reply::Ready => "reported that it is ready".into(),
+        Reply::Status(status) => format!("reported: {status}"),
         Reply::Found(Ok(host)) => format!("named {host}"),
         Reply::Found(Err(error)) => refused(error),
-        Reply::Whereis(None) => "said that it runs nowhere".into(),
-        Reply::Running(Err(error)) => format!("said that it does not run ({error})"),
+        Reply::Whereis(None) => "reported that it runs nowhere".into(),
+        Reply::Running(Err(error)) => format!("reported that it does not run ({error})"),
         Reply::Unavailable(error) => refused(error),
     }
 }
 
-/// An answer and how long it took.
+/// Describes a reply and how long it took.
 pub(crate) fn answer(answer: &Reply, after: Duration) -> String {
     match after {
         Duration::ZERO => format!("{} at once", reply(answer)),
@@ -239,23 +239,25 @@ pub(crate) fn answer(answer: &Reply, after: Duration) -> String {
     }
 }
 
-/// An event of a node: its name, the child that it is about, and the rest in words, as "node-1 …" goes on.
+/// Returns the name of an event, the child that it is about, and a description to follow the node's name.
 pub(crate) fn event(cluster: &Cluster, event: &Event) -> (String, Option<ChildId>, String) {
     let told = |name: &str, child: Option<&ChildId>, text: String| (name.to_owned(), child.cloned(), text);
     match event {
         Event::Settled => told("Settled", None, "settled".into()),
-        Event::ChildStarted { id, epoch } => told("ChildStarted", Some(id), format!("said that {id} runs as {epoch}")),
+        Event::ChildStarted { id, epoch } => {
+            told("ChildStarted", Some(id), format!("reported that {id} runs as {epoch}"))
+        }
         Event::ChildExited { id, epoch, outcome } => {
-            told("ChildExited", Some(id), format!("said that its run {epoch} of {id} {}", self::outcome(outcome)))
+            told("ChildExited", Some(id), format!("reported that its run {epoch} of {id} {}", self::outcome(outcome)))
         }
         Event::ChildStartFailed { id, epoch, error } => {
             told("ChildStartFailed", Some(id), format!("could not start its run {epoch} of {id}: {error}"))
         }
         Event::ChildBackoff { id, delay } => {
-            told("ChildBackoff", Some(id), format!("backs off with {id} for {}", short(*delay)))
+            told("ChildBackoff", Some(id), format!("put {id} into backoff for {}", short(*delay)))
         }
         Event::PermanentReturned { id } => {
-            told("PermanentReturned", Some(id), format!("starts {id} again although it returned without an error"))
+            told("PermanentReturned", Some(id), format!("restarted {id} although it returned without an error"))
         }
         Event::ChildCompleted { id, outcome } => {
             told("ChildCompleted", Some(id), format!("removed {id}, which is done: it {}", self::outcome(outcome)))
@@ -263,20 +265,26 @@ pub(crate) fn event(cluster: &Cluster, event: &Event) -> (String, Option<ChildId
         Event::ChildDeclined { id, error } => told("ChildDeclined", Some(id), format!("declined {id}: {error}")),
         Event::DuplicateResolved { id, lasted } => {
             let lasted = short(*lasted);
-            told("DuplicateResolved", Some(id), format!("resolved a duplicate of {id}, of {lasted} as it saw it"))
+            told(
+                "DuplicateResolved",
+                Some(id),
+                format!("resolved a duplicate of {id}, which lasted {lasted} in its view"),
+            )
         }
-        Event::StartLost { id, lost } => {
-            told("StartLost", Some(id), format!("said that a start of {id} lost to a concurrent one ({})", spec(lost)))
-        }
+        Event::StartLost { id, lost } => told(
+            "StartLost",
+            Some(id),
+            format!("reported that a start of {id} lost to a concurrent one ({})", spec(lost)),
+        ),
         Event::MembersMissing { missing } => {
             told("MembersMissing", None, format!("waits for {missing} more members before any child runs"))
         }
         Event::StartupDiffers { id } => {
-            told("StartupDiffers", Some(id), format!("said that its start-up child {id} is live with another spec"))
+            told("StartupDiffers", Some(id), format!("reported that its start-up child {id} exists with another spec"))
         }
         Event::MemberUp(member) => told("MemberUp", None, format!("saw {} up", life_of(cluster, member))),
         Event::MemberUnreached { member, blocked } => {
-            let text = format!("reaches {} only in part: {blocked:?} do not arrive", life_of(cluster, member));
+            let text = format!("reaches {} only partly: {blocked:?} do not arrive", life_of(cluster, member));
             told("MemberUnreached", None, text)
         }
         Event::MemberCrashed(member) => {
@@ -284,28 +292,30 @@ pub(crate) fn event(cluster: &Cluster, event: &Event) -> (String, Option<ChildId
         }
         Event::MemberDown(member) => told("MemberDown", None, format!("declared {} down", life_of(cluster, member))),
         Event::NameConflict { name, loser } => {
-            told("NameConflict", None, format!("said that two live nodes are called {name}; {loser} owns nothing"))
+            told("NameConflict", None, format!("reported that two live nodes are called {name}; {loser} owns nothing"))
         }
-        Event::AddressConflict => told("AddressConflict", None, "said that another process has its address".into()),
+        Event::AddressConflict => told("AddressConflict", None, "reported that another process has its address".into()),
         Event::Rejoined => told("Rejoined", None, "came back under a new identity: others had declared it down".into()),
-        Event::Standing(standing) => told("Standing", None, format!("stands otherwise to its cluster: {standing:?}")),
+        Event::Standing(standing) => told("Standing", None, format!("changed its join status to {standing:?}")),
         Event::JoinRefused { seed, reason } => {
             told("JoinRefused", None, format!("was refused by the seed {seed}: {reason}"))
         }
         Event::LeaveUnderWay { left, of, waits_for } => {
             let waits = waits_for.as_ref().map(|id| format!(" and waits for {id}")).unwrap_or_default();
-            told("LeaveUnderWay", waits_for.as_ref(), format!("has {left} of {of} children to hand over{waits}"))
+            told("LeaveUnderWay", waits_for.as_ref(), format!("has {left} of {of} children left to drain{waits}"))
         }
-        Event::SerialConflict => told("SerialConflict", None, "said that somebody used a serial number of it".into()),
+        Event::SerialConflict => {
+            told("SerialConflict", None, "reported that another process used one of its serial numbers".into())
+        }
         other => {
             let shown = format!("{other:?}");
             let name = shown.split([' ', '(', '{']).next().unwrap_or_default().to_owned();
-            told(&name, None, format!("said {shown}"))
+            told(&name, None, format!("reported {shown}"))
         }
     }
 }
 
-/// A member as others know it: its name, and which of its lives where it had several.
+/// Names a member, with the number of its instance if its node had several.
 fn life_of(cluster: &Cluster, member: &haulout::MemberInfo) -> String {
     match cluster.named(&member.name) {
         Some(node) => life_named(cluster, node, member.instance),
@@ -313,21 +323,21 @@ fn life_of(cluster: &Cluster, member: &haulout::MemberInfo) -> String {
     }
 }
 
-/// A node with the number of one of its lives, if it had several.
+/// Names a node, with the number of an instance if it had several.
 pub(crate) fn life_named(cluster: &Cluster, node: NodeIdx, instance: haulout::InstanceId) -> String {
     let lives = cluster.history().lives.iter().filter(|life| life.node == node);
     let instances: Vec<_> = lives.map(|life| life.instance).collect();
     match instances.iter().position(|&other| other == instance) {
-        Some(place) if instances.len() > 1 => format!("{} (life {})", cluster.name(node), place + 1),
+        Some(place) if instances.len() > 1 => format!("{} (process {})", cluster.name(node), place + 1),
         _ => cluster.name(node).to_owned(),
     }
 }
 
-/// "node-1, node-2 and node-3", cut short after eight.
+/// Joins names as in "node-1, node-2 and node-3", truncated after eight.
 pub(crate) fn list(names: &[&str]) -> String {
     const SHOWN_MAX: usize = 8;
     match names {
-        [] => "nobody".into(),
+        [] => "no node".into(),
         [one] => (*one).into(),
         names if names.len() > SHOWN_MAX + 1 => {
             format!("{} and {} more", names[..SHOWN_MAX].join(", "), names.len() - SHOWN_MAX)
@@ -336,7 +346,7 @@ pub(crate) fn list(names: &[&str]) -> String {
     }
 }
 
-/// Nodes by name as one of them sees it at a moment: "everybody but …" where that is shorter.
+/// Names a set of nodes from the view of one node at `at`. Uses "all other nodes except …" if that is shorter.
 pub(crate) fn others(cluster: &Cluster, viewer: NodeIdx, at: Time, others: &[NodeIdx]) -> String {
     let names = |nodes: &[NodeIdx]| list(&nodes.iter().map(|&node| cluster.name(node)).collect::<Vec<_>>());
     let there = |node: &NodeIdx| cluster.history().lives.iter().any(|life| life.node == *node && life.from <= at);
@@ -344,13 +354,13 @@ pub(crate) fn others(cluster: &Cluster, viewer: NodeIdx, at: Time, others: &[Nod
         cluster.nodes().filter(|node| *node != viewer && !others.contains(node) && there(node)).collect();
     match rest.len() {
         _ if others.len() < 3 => names(others),
-        0 => "everybody".into(),
-        few if few < others.len() => format!("everybody but {}", names(&rest)),
+        0 => "all other nodes".into(),
+        few if few < others.len() => format!("all other nodes except {}", names(&rest)),
         _ => names(others),
     }
 }
 
-/// "for 1.20 s", or that it has not ended.
+/// Returns "for 1.20 s", or "to the end".
 pub(crate) fn lasting(from: Time, to: Option<Time>) -> String {
     match to {
         Some(to) => format!("for {}", short(to.since(from))),
@@ -358,13 +368,13 @@ pub(crate) fn lasting(from: Time, to: Option<Time>) -> String {
     }
 }
 
-/// Whether a run is of the kind that its policy starts nowhere again, in words.
+/// Describes why a run is done, if its restart policy never restarts it.
 pub(crate) fn done(run: &Run) -> Option<String> {
     run.is_done()
         .then(|| format!("it is {:?} and {}", run.spec.restart, run.ending.as_ref().map_or_else(String::new, ending)))
 }
 
-/// The whole of a duration in seconds with milliseconds, for the margin of a story.
+/// Formats a time in seconds with milliseconds, for the margin of an explanation.
 pub(crate) fn clock(at: Time) -> String {
     let since: Duration = at.since(Time::ZERO);
     format!("{}.{:03} s", since.as_secs(), since.subsec_millis())

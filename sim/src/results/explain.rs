@@ -1,5 +1,5 @@
-//! The story of one child or one node, in plain sentences, in order of time: what its users asked, where it ran,
-//! which faults touched the nodes concerned and whom these took for members.
+//! Explains what happened to one child or node, in plain sentences and in order of time: its commands, where it ran, which faults
+//! affected the nodes involved, and which members they saw.
 
 mod child;
 mod member_views;
@@ -20,32 +20,32 @@ use crate::cluster::Cluster;
 use crate::network::Class;
 use crate::results::describe;
 
-/// What happened around a story is told so long before its beginning and after its end.
+/// How much context is included before the first and after the last entry.
 const CONTEXT: Duration = Duration::from_secs(20);
 
 /// Sentences with their times.
 struct Story {
     lines: Vec<(Time, String)>,
-    /// What happens around is told from here.
+    /// The start of the context.
     from: Time,
-    /// And until here.
+    /// The end of the context.
     to: Time,
 }
 
 impl Story {
-    /// A story of what happens between these times.
+    /// Creates an empty story for this interval.
     fn between(first: Time, last: Time) -> Self {
         Story { lines: Vec::new(), from: first - CONTEXT, to: last + CONTEXT }
     }
 
-    /// Tells something that is not part of the story, if it was near.
+    /// Adds a line of context, if it falls within the story.
     fn context(&mut self, at: Time, line: impl Into<String>) {
         if at >= self.from && at <= self.to {
             self.tell(at, line);
         }
     }
 
-    /// Tells of something that lasted, if it reached into the story.
+    /// Adds the start and end of a condition, if it overlaps the story.
     fn span(&mut self, from: Time, to: Option<Time>, begins: String, ends: String) {
         if from > self.to || to.is_some_and(|to| to < self.from) {
             return;
@@ -60,16 +60,16 @@ impl Story {
         self.lines.push((at, line.into()));
     }
 
-    /// The sentences in order of time; those of one moment stay in the order in which they were told.
+    /// Writes the sentences in order of time. Sentences with the same time keep their order.
     fn write(mut self, into: &mut String) {
         self.lines.sort_by_key(|(at, _)| *at);
         for (at, line) in &self.lines {
-            // A String takes any text.
+            // Writing to a String never fails.
             let _ = writeln!(into, "{:>10}  {line}", describe::clock(*at));
         }
     }
 
-    /// The lives of these nodes.
+    /// Adds the starts and ends of these nodes.
     fn tell_lives(&mut self, cluster: &Cluster, nodes: &[NodeIdx]) {
         for life in cluster.history().lives.iter().filter(|life| nodes.contains(&life.node)) {
             let name = describe::life_named(cluster, life.node, life.instance);
@@ -82,8 +82,7 @@ impl Story {
         }
     }
 
-    /// The faults that touched these nodes, and those that touched all. Cuts of a node that began and ended together
-    /// are one line.
+    /// Adds the faults that affected these nodes or all nodes. Cuts of a node that began and ended together share one line.
     fn tell_faults(&mut self, cluster: &Cluster, nodes: &[NodeIdx]) {
         let mut cuts: Vec<Cuts> = Vec::new();
         for fault in &cluster.history().faults {
@@ -103,7 +102,7 @@ impl Story {
                             continue;
                         }
                         let begins = format!("From here on {what}, {lasting}.");
-                        self.span(fault.from, fault.to, begins, format!("It is over that {what}."));
+                        self.span(fault.from, fault.to, begins, format!("Fault ended: {what}."));
                     }
                 }
             }
@@ -114,14 +113,14 @@ impl Story {
     }
 }
 
-/// The cuts around one node that began and ended together.
+/// The cuts of one node that began and ended together.
 struct Cuts {
     node: NodeIdx,
     from: Time,
     to: Option<Time>,
-    /// Those whom nothing of the node reaches.
+    /// The nodes that it can't send to.
     outbound: Vec<NodeIdx>,
-    /// Those of whom nothing reaches the node.
+    /// The nodes that it can't receive from.
     inbound: Vec<NodeIdx>,
 }
 
@@ -138,7 +137,7 @@ impl Cuts {
         }
     }
 
-    /// Whether it is a cut between two, of whom the other tells it.
+    /// Whether this is a cut between two nodes that is already reported for the other one.
     fn is_told_by_another(&self, nodes: &[NodeIdx]) -> bool {
         let others: BTreeSet<NodeIdx> = self.outbound.iter().chain(&self.inbound).copied().collect();
         others.len() == 1 && others.iter().all(|other| *other < self.node && nodes.contains(other))
@@ -150,9 +149,9 @@ impl Cuts {
         let only = |side: &[NodeIdx]| side.iter().copied().filter(|node| !both.contains(node)).collect::<Vec<_>>();
         let lasting = describe::lasting(self.from, self.to);
         let sides = [
-            (both.clone(), "was cut off from", "could talk again with"),
-            (only(&self.outbound), "could no longer reach (but hear)", "could again reach"),
-            (only(&self.inbound), "could no longer hear (but reach)", "could again hear"),
+            (both.clone(), "was cut off from", "was reconnected to"),
+            (only(&self.outbound), "could no longer send to", "could again send to"),
+            (only(&self.inbound), "could no longer receive from", "could again receive from"),
         ];
         for (others, cut, mended) in sides.iter().filter(|(others, ..)| !others.is_empty()) {
             let others = describe::others(cluster, self.node, self.from, others);

@@ -1,4 +1,4 @@
-//! The figures of a run, and of many runs added up.
+//! The metrics of a run, and their totals over many runs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -16,18 +16,19 @@ use crate::checker::time_bounds::Bounds;
 use crate::cluster::Cluster;
 use crate::invariants::excuses;
 
-/// The figures of one run.
+/// The metrics of one run.
 #[derive(Clone, Debug)]
+#[doc(alias = "metrics")]
 pub struct Tally {
-    /// The digest of everything that happened.
+    /// The digest of all events.
     pub digest: Digest,
     /// Virtual time.
     pub simulated: Duration,
     /// Wall time.
     pub wall: Duration,
-    /// Virtual time of all lives of all nodes together.
+    /// The summed lifetimes of all instances of all nodes, in virtual time.
     pub node_time: Duration,
-    /// How much happened.
+    /// The number of events.
     pub events: u64,
     /// Datagrams and frames that were sent.
     pub messages: u64,
@@ -37,29 +38,29 @@ pub struct Tally {
     pub runs: usize,
     /// Children that run at the end.
     pub children: usize,
-    /// From healing to convergence.
+    /// The time from healing to convergence.
     pub converged_in: Option<Duration>,
-    /// For how long each child ran twice.
+    /// How long each affected child ran twice.
     pub duplicates: Vec<Duration>,
-    /// For how long each child ran nowhere.
+    /// How long each affected child ran nowhere.
     pub orphans: Vec<Duration>,
-    /// How often each rare event happened.
+    /// How often each rare event occurred.
     pub coverage: Coverage,
 }
 
-/// How often each event happened: counters of the nodes, faults of the network, excuses of the checks.
+/// How often each event occurred: the counters of nodes, the faults of the network, and the excuses of the checker.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Coverage(pub BTreeMap<&'static str, u64>);
 
 impl Coverage {
-    /// Adds another one.
+    /// Adds the counts of `other`.
     pub fn add(&mut self, other: &Coverage) {
         for (name, count) in &other.0 {
             *self.0.entry(name).or_default() += count;
         }
     }
 
-    /// What happened less often than this, though it can.
+    /// Returns the events that occurred fewer than `least` times, although random scenarios can cause them.
     pub fn below(&self, least: u64) -> Vec<String> {
         let rare = self
             .0
@@ -69,36 +70,36 @@ impl Coverage {
     }
 }
 
-/// Counters that nothing a random scenario does moves, and why.
+/// Counters that no random scenario increments, with the reason.
 const MAY_BE_MISSING: &[(&str, &str)] = &[
-    ("refused_wire_version", "all nodes are of one version"),
+    ("refused_wire_version", "all nodes have the same wire version"),
     ("refused_plaintext", "all nodes of a cluster have a keyring or none has"),
     ("refused_sealed", "all nodes of a cluster have a keyring or none has"),
-    ("swim_errors", "foca refuses nothing that a node sends: only strangers make it do so"),
-    ("audit_repairs", "each is a bug, and an invariant"),
+    ("swim_errors", "foca rejects only what foreign senders send"),
+    ("audit_repairs", "each one is a bug, and an invariant checks for it"),
     ("datagrams_unsent", "the simulated operating system takes every datagram"),
-    ("streams_refused", "so many streams are opened at once by strangers only"),
-    ("seen_pruned", "it takes 65,536 dead writers"),
+    ("streams_refused", "only foreign senders open so many connections at once"),
+    ("seen_pruned", "needs 65,536 dead writers"),
     (
         "watches_refused",
-        "one node is chosen by so many only in clusters of thousands, or where few streams are allowed",
+        "so many nodes choose the same peer only in clusters of thousands, or with a low connection limit",
     ),
-    ("name_conflicts", "whoever has the name of a member is refused; two have one only where a fault kept them apart"),
-    ("wakeups", "the protocol loop of the runtime counts them, and there is none"),
-    ("wakeups_late_5ms", "the same"),
-    ("wakeups_late_50ms", "the same"),
-    ("wakeups_late_500ms", "the same"),
+    ("name_conflicts", "a duplicate name is refused, unless a fault kept the two nodes apart"),
+    ("wakeups", "the runtime counts them, and it is not simulated"),
+    ("wakeups_late_5ms", "the runtime counts them, and it is not simulated"),
+    ("wakeups_late_50ms", "the runtime counts them, and it is not simulated"),
+    ("wakeups_late_500ms", "the runtime counts them, and it is not simulated"),
     ("blocks_noticed", "simulated children have no threads"),
     ("call_connections_dead", "simulated connections for calls send no keepalives"),
     ("detached_sends_failed", "simulated users wait for every call"),
-    ("refused_serial", "every life has an instance of its own, and nobody forges records"),
+    ("refused_serial", "every process has its own instance id, and no records are forged"),
 ];
 
-/// Faults that last so long are counted beside those that are over sooner.
+/// Faults that last this long get an additional counter.
 const DAY: Duration = Duration::from_secs(86_400);
 const YEAR_MS: u64 = 31_557_600_000;
 
-/// How often each kind of fault struck, and how lives ended.
+/// Counts the faults of each kind, and the starts and ends of instances.
 fn struck(history: &History) -> BTreeMap<&'static str, u64> {
     let all = [
         "fault_cut",
@@ -152,10 +153,10 @@ fn struck(history: &History) -> BTreeMap<&'static str, u64> {
     struck
 }
 
-/// A node that settles so much later in one scope than in another has asked different members, or has asked again.
+/// A node that settles this much later in one scope than in another has asked different members, or has retried.
 const APART: Duration = Duration::from_millis(100);
 
-/// How often scopes met: nodes that joined the first only, or settled in one alone, and ids that ran in several.
+/// Counts the interactions of scopes: nodes that joined only the main scope or settled in only one, and ids that ran in several.
 fn in_two_scopes(cluster: &Cluster) -> [(&'static str, u64); 4] {
     let scopes = cluster.scopes();
     let is_outside = |node: &NodeIdx| scopes.iter().any(|scope| !cluster.takes_part(*node, *scope));
@@ -233,10 +234,10 @@ impl fmt::Display for Tally {
     }
 }
 
-/// Many runs added up.
+/// The totals of many runs.
 #[derive(Clone, Debug, Default)]
 pub struct Total {
-    /// How many.
+    /// The number of runs.
     pub runs: u64,
     /// Virtual time of all nodes of all runs.
     pub node_time: Duration,
@@ -244,13 +245,13 @@ pub struct Total {
     pub simulated: Duration,
     /// Datagrams and frames.
     pub messages: u64,
-    /// From healing to convergence, each run.
+    /// The time from healing to convergence, for each run.
     pub converged_in: Vec<Duration>,
-    /// For how long each child ran twice, where it did.
+    /// How long each affected child ran twice.
     pub duplicates: Vec<Duration>,
-    /// For how long each child ran nowhere, where it did.
+    /// How long each affected child ran nowhere.
     pub orphans: Vec<Duration>,
-    /// How often each rare event happened.
+    /// How often each rare event occurred.
     pub coverage: Coverage,
 }
 

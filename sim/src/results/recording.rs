@@ -1,5 +1,5 @@
-//! What a run was like, as plain data for the reports: lanes of nodes, runs of children, faults, calls, and what went
-//! wrong. Times are microseconds since the beginning; nodes, children and runs are places in their lists.
+//! A run as plain data for the reports: nodes, runs of children, faults, commands and violations. Times are microseconds since the
+//! simulation began. Nodes, children and runs are indices into their lists.
 
 mod fault_bands;
 mod metrics;
@@ -21,22 +21,22 @@ use crate::checker::verdict::{Class, Violation};
 use crate::cluster::Cluster;
 use crate::results::describe::{self, Excuse, micros};
 
-/// What the cluster itself does not know about the run.
+/// The facts about a run that the cluster does not have.
 #[derive(Clone)]
 pub struct Summary<'a> {
-    /// The line that says how it ended: `PASSED`, or `FAILED` and why.
+    /// The verdict line: `PASSED`, or `FAILED` with the reason.
     pub verdict: String,
-    /// Every option of the run, derived ones included, by name.
+    /// Every option of the run by name, including derived ones.
     pub options: Vec<(String, String)>,
-    /// The command that runs it again.
+    /// The command that reproduces the run.
     pub reproduce: String,
-    /// How long it took by the wall clock.
+    /// The wall time of the run.
     pub wall: Duration,
-    /// When the last fault was over.
+    /// When the last fault ended.
     pub healed: Option<Time>,
-    /// How long it took from there until everybody agreed.
+    /// The time from then until all nodes agreed.
     pub converged_in: Option<Duration>,
-    /// What excuses an overlap, in words.
+    /// Describes the excuse for an overlap.
     pub excuse: Excuse<'a>,
 }
 
@@ -54,42 +54,42 @@ impl Default for Summary<'_> {
     }
 }
 
-/// A whole run.
+/// The recording of a whole run.
 #[derive(Clone, Debug, Serialize)]
 pub struct Recording {
-    /// The line that says how it ended.
+    /// The verdict line.
     pub verdict: String,
-    /// Where its randomness came from.
+    /// The seed.
     pub seed: u64,
     /// Every option by name.
     pub options: Vec<(String, String)>,
-    /// The command that runs it again.
+    /// The command that reproduces the run.
     pub reproduce: String,
-    /// When it ended.
+    /// When the run ended.
     pub end: u64,
-    /// When the last fault was over.
+    /// When the last fault ended.
     pub healed: Option<u64>,
-    /// It in figures.
+    /// The metrics of the run.
     pub figures: Figures,
-    /// The ids of all children, in their order.
+    /// The ids of all children, sorted.
     pub children: Vec<String>,
     /// The nodes.
     pub nodes: Vec<Lane>,
-    /// The faults, by when they began.
+    /// The faults, ordered by start.
     pub faults: Vec<Band>,
-    /// The runs of children, by when they began.
+    /// The runs of children, ordered by start.
     pub runs: Vec<Bar>,
     /// When children ran twice.
     pub overlaps: Vec<Double>,
     /// When desired children ran nowhere.
     pub orphans: Vec<Orphan>,
-    /// How children came from one run to the next elsewhere.
+    /// The moves of children from one node to another.
     pub moves: Vec<Move>,
-    /// The users' calls.
+    /// The users' commands.
     pub calls: Vec<CallMade>,
-    /// What nodes told, without what the runs say.
+    /// The events of nodes, except those that the runs already show.
     pub events: Vec<Told>,
-    /// The promises that were broken.
+    /// The violations.
     pub violations: Vec<Broken>,
 }
 
@@ -98,55 +98,55 @@ pub struct Recording {
 pub struct Lane {
     /// Its name.
     pub name: String,
-    /// Its lives.
+    /// Its instances.
     pub lives: Vec<LifeSpan>,
     /// When it was paused.
     pub pauses: Vec<(u64, Option<u64>)>,
 }
 
-/// One life of a node.
+/// The lifetime of one instance of a node.
 #[derive(Clone, Debug, Serialize)]
 pub struct LifeSpan {
-    /// From when.
+    /// When it started.
     pub from: u64,
-    /// Until when, if it ended.
+    /// When it ended, if it did.
     pub to: Option<u64>,
     /// How it ended.
     pub end: Option<&'static str>,
 }
 
-/// A fault over time; those of many links that began and ended together are one.
+/// A fault over time. Faults of many links that began and ended together count as one.
 #[derive(Clone, Debug, Serialize)]
 pub struct Band {
-    /// Its kind, in a word.
+    /// The short name of its kind.
     pub kind: &'static str,
-    /// What it is, in words.
+    /// A description.
     pub label: String,
-    /// The nodes that it is about; none if it is about all.
+    /// The nodes that it affects. Empty means all.
     pub nodes: Vec<usize>,
-    /// From when.
+    /// When it began.
     pub from: u64,
-    /// Until when, if it ended.
+    /// When it ended, if it did.
     pub to: Option<u64>,
 }
 
 /// One run of a child.
 #[derive(Clone, Debug, Serialize)]
 pub struct Bar {
-    /// Which child.
+    /// The child.
     pub child: usize,
-    /// Where.
+    /// The node.
     pub node: usize,
-    /// Its number.
+    /// Its epoch.
     pub epoch: String,
     /// When its `init` began.
     pub began: u64,
-    /// When its `init` had returned.
+    /// When its `init` returned.
     pub started: Option<u64>,
-    /// When its node told it to stop, if that is known.
+    /// When its node signalled it to stop, if that is known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub signalled: Option<u64>,
-    /// When its last code had run.
+    /// When its code stopped running.
     pub ended: Option<u64>,
     /// How it ended.
     pub ending: Option<String>,
@@ -157,17 +157,17 @@ pub struct Bar {
 /// A child that ran twice.
 #[derive(Clone, Debug, Serialize)]
 pub struct Double {
-    /// Which child.
+    /// The child.
     pub child: usize,
-    /// Where the run that began first was.
+    /// The node of the run that began first.
     pub earlier: usize,
-    /// Where the run that began later was.
+    /// The node of the run that began second.
     pub later: usize,
-    /// From when.
+    /// When the overlap began.
     pub from: u64,
-    /// Until when, if it ended.
+    /// When it ended, if it did.
     pub to: Option<u64>,
-    /// What excuses it.
+    /// Its excuse.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub excuse: Option<String>,
 }
@@ -175,81 +175,81 @@ pub struct Double {
 /// A desired child that ran nowhere.
 #[derive(Clone, Debug, Serialize)]
 pub struct Orphan {
-    /// Which child.
+    /// The child.
     pub child: usize,
-    /// From when.
+    /// When the downtime began.
     pub from: u64,
-    /// Until when, if it ran again.
+    /// When the child ran again, if it did.
     pub to: Option<u64>,
-    /// The run that was its last before; none if it had not run since it was asked for.
+    /// The previous run, or `None` if the child had not run since it was started.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub after: Option<usize>,
 }
 
-/// From one run of a child to the next on another node.
+/// A move from one run of a child to the next, on another node.
 #[derive(Clone, Debug, Serialize)]
 pub struct Move {
     /// The earlier run.
     pub from: usize,
     /// The later run.
     pub to: usize,
-    /// Why, in a word: `handed over`, `failed over`, or `taken over` while the earlier ran on.
+    /// The kind of move: `handed over`, `failed over`, or `taken over` while the earlier run continued.
     pub why: &'static str,
 }
 
-/// A call of a user.
+/// A command from a user.
 #[derive(Clone, Debug, Serialize)]
 pub struct CallMade {
-    /// On which node.
+    /// The node that it was sent to.
     pub node: usize,
-    /// About which child, if about one.
+    /// The child concerned, if any.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub child: Option<usize>,
-    /// What was asked.
+    /// A description of the command.
     pub asked: String,
-    /// When.
+    /// When it was sent.
     pub at: u64,
     /// When it was answered.
     pub answered: Option<u64>,
-    /// How.
+    /// A description of the reply.
     pub answer: Option<String>,
 }
 
-/// Something that a node told.
+/// An event of a node.
 #[derive(Clone, Debug, Serialize)]
 pub struct Told {
-    /// When.
+    /// When it was emitted.
     pub at: u64,
-    /// By which node.
+    /// The node.
     pub node: usize,
-    /// What, in a word.
+    /// The name of the event.
     pub kind: String,
-    /// About which child, if about one.
+    /// The child concerned, if any.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub child: Option<usize>,
-    /// In words.
+    /// A description.
     pub text: String,
 }
 
-/// A promise that was broken.
+/// A violation of an invariant.
 #[derive(Clone, Debug, Serialize)]
 pub struct Broken {
-    /// Which promise.
+    /// The name of the invariant.
     pub invariant: &'static str,
     /// `safety` or `liveness`.
     pub class: &'static str,
-    /// When.
+    /// When it happened.
     pub at: u64,
-    /// On which node.
+    /// The node concerned, if any.
     pub node: Option<usize>,
-    /// About which child.
+    /// The child concerned, if any.
     pub child: Option<usize>,
-    /// In words.
+    /// A description.
     pub detail: String,
 }
 
 impl Recording {
-    /// Takes down everything that people look at.
+    /// Records everything that the reports show.
     pub fn of(cluster: &Cluster, violations: &[Violation], summary: &Summary<'_>) -> Self {
         let children = Children::of(cluster, violations);
         let (journal, history) = (cluster.journal(), cluster.history());
@@ -278,7 +278,7 @@ impl Recording {
     }
 }
 
-/// The places of all children: of every scope, since a node may be in several.
+/// The indices of the children of all scopes.
 struct Children {
     places: BTreeMap<(ScopeId, ChildId), usize>,
     names: Vec<String>,
@@ -305,13 +305,13 @@ impl Children {
     }
 }
 
-/// A key by which `child-10` comes after `child-9`.
+/// Returns a sort key by which `child-10` comes after `child-9`.
 fn natural(name: &str) -> (String, u64, String) {
     let text = name.trim_end_matches(|c: char| c.is_ascii_digit());
     (text.to_owned(), name[text.len()..].parse().unwrap_or_default(), name.to_owned())
 }
 
-/// The scope and the child that a call is about.
+/// Returns the scope and the child that a command is about.
 pub(crate) fn key_of(command: &Command) -> Option<(ScopeId, ChildId)> {
     Some((scope_of(command)?, describe::child_called(command)?.clone()))
 }
@@ -335,7 +335,7 @@ fn lanes(cluster: &Cluster) -> Vec<Lane> {
     lanes
 }
 
-/// A child that ran or was called has its place; 0 stands in for one that can't be.
+/// Returns the index of a child. Every child with a run or a command has one, so the fallback of 0 is never used.
 fn place(children: &Children, scope: ScopeId, id: &ChildId) -> usize {
     children.place(scope, id).unwrap_or_default()
 }
@@ -355,7 +355,7 @@ fn bar(children: &Children, run: &Run) -> Bar {
     }
 }
 
-/// When a run was told to stop, and how, as far as the journal knows.
+/// Returns when and how a run was signalled to stop, if that is recorded.
 pub(crate) fn signal(_run: &Run) -> (Option<Time>, Option<Shutdown>) {
     (None, None)
 }
@@ -381,7 +381,7 @@ fn orphan(children: &Children, absence: &Absence) -> Orphan {
     }
 }
 
-/// Calls that change something or wait for it: the checks' own looks would hide them.
+/// Converts a command, unless it is a listing. The checker's own listings would drown out the rest.
 fn made(children: &Children, call: &crate::checker::history::Call) -> Option<CallMade> {
     if matches!(call.command, Command::WhichChildren { .. }) {
         return None;

@@ -1,4 +1,4 @@
-//! What a test says about a run, with everything in the message that its reader needs.
+//! Assertions about a run, with failure messages that contain everything needed to debug it.
 
 use std::fmt::Write;
 
@@ -8,11 +8,11 @@ use crate::checker::verdict::{Verdict, Violation};
 use crate::results::explain;
 
 impl Ran {
-    /// Asserts that every promise was kept, and everything that the scenario expects.
+    /// Asserts that all invariants and all expectations of the scenario held.
     ///
     /// # Panics
-    /// If it was not. The message has the verdict, the story of the child or node concerned, and the scenario as a file
-    /// for `haulout-sim run --scenario`, `explain` and `minimise`.
+    /// If any did not. The message has the verdict, an explanation of the child or node concerned, and the scenario as a file for
+    /// `haulout-sim run --scenario`, `explain` and `minimise`.
     #[track_caller]
     pub fn assert_passed(&self) -> &Self {
         assert!(self.verdict == Verdict::Passed, "{}", self.failure());
@@ -22,7 +22,7 @@ impl Ran {
     fn failure(&self) -> String {
         let mut text = format!("seed {}: {}\n", self.scenario.seed, self.headline());
         for Violation { invariant, at, detail, .. } in &self.violations {
-            // A String takes any text.
+            // Writing to a String never fails.
             let _ = writeln!(text, "{invariant} at {}: {detail}", At(*at));
         }
         let blamed = self.violations.first();

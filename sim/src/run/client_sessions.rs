@@ -1,5 +1,5 @@
-//! Users who go from node to node with one child, each call made after the answer to the one before: what a load balancer makes
-//! of a client that starts, changes and terminates something.
+//! Client sessions behind a load balancer. Each user starts, updates and terminates one child through changing nodes, and sends each
+//! command after the reply to the previous one.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,12 +12,12 @@ use crate::base::random::Random;
 use crate::cluster::Cluster;
 use crate::scenario::{Act, SpecPlan};
 
-/// Who waits longer for a child to run goes on without.
+/// A user that has waited this long for a reply moves on.
 const PATIENCE: Duration = Duration::from_secs(10);
-/// How soon a user sees an answer: sooner than a message takes.
+/// How soon a user sees a reply. This is less than the delay of a message.
 const SEEN_WITHIN: Duration = Duration::from_micros(20);
 
-/// The users of all events.
+/// The users of all `errands` events.
 #[derive(Default)]
 pub(super) struct Errands {
     users: BTreeMap<(usize, usize), User>,
@@ -27,12 +27,12 @@ pub(super) struct Errands {
 #[derive(Default)]
 struct User {
     made: usize,
-    /// The call whose answer it waits for, and whether it is to see the child run next.
+    /// The pending command, and whether to wait for the child to run after it.
     waits: Option<(Request, bool)>,
 }
 
 impl Errands {
-    /// Lets a user go on if its call was answered. Says when to look again; `None` when it is done.
+    /// Sends a user's next command if the last one was answered. Returns when to poll again, or `None` when the user is done.
     pub(super) fn go_on(
         &mut self,
         cluster: &mut Cluster,
@@ -46,7 +46,7 @@ impl Errands {
             let waited = cluster.now().since(cluster.call_of(request).called);
             let node = cluster.call_of(request).node;
             match cluster.reply(request) {
-                // Looks come the later the longer it takes, or they would cost more than all else.
+                // Polling backs off, or it would cost more than everything else.
                 None if waited < PATIENCE => return Some(SEEN_WITHIN.max(waited / 8)),
                 None => cluster.cancel(request),
                 Some(Reply::Started(Ok(_))) if awaits_run => {
@@ -69,7 +69,7 @@ impl Errands {
     }
 }
 
-/// What a user asks for next, and whether it then waits until the child runs.
+/// Returns a user's next command, and whether the user then waits for the child to run.
 fn command(scope: ScopeId, id: &str, plan: &SpecPlan, random: &mut Random) -> Option<(Command, bool)> {
     let variant = SpecPlan { args: random.below(2).to_string(), ..plan.clone() };
     let spec = variant.spec(id).ok()?;

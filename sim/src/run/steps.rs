@@ -1,5 +1,5 @@
-//! What a scenario does to a cluster, step by step. What links are like is computed from all faults that go on, so that
-//! one that ends never takes back what another one still needs.
+//! Applies the events of a scenario to a cluster. The state of the links is computed from all active faults, so the end of one fault
+//! never undoes another.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -17,32 +17,32 @@ use crate::network::{Class, Link};
 use crate::scenario::{Act, Direction, How, LinkName, NodePlan, Scenario, SpecPlan, Timed, Wrong};
 use crate::{NodeIdx, Request};
 
-/// What is left to do, and what goes on.
+/// The pending steps and the active faults.
 pub(super) struct Steps {
     scenario: Scenario,
     queue: Queue<Step>,
-    /// The faults that go on, by the number of their event.
+    /// The active faults, by event index.
     active: BTreeSet<usize>,
-    /// Those of them that flap and let everything through at the moment.
+    /// The flapping faults that currently let traffic through.
     open: BTreeSet<usize>,
-    /// What the active faults make of the links.
+    /// The combined effect of the active faults on the links.
     links: Links,
-    /// The nodes that a fault holds paused or down, and which.
+    /// The nodes that a fault keeps paused or down, with its event index.
     held: BTreeMap<NodeIdx, usize>,
-    /// The last call of each node to leave.
+    /// The last leave command of each node.
     leaves: BTreeMap<NodeIdx, Request>,
-    /// Processes that are there only for the fault that they belong to.
+    /// Processes that exist only for the duration of a fault.
     extras: BTreeMap<usize, NodeIdx>,
-    /// The keyring that the last rotation left, or will leave.
+    /// The keyring after the last rotation.
     ring: Vec<Key>,
-    /// What each rotation gives to every node, one ring after the other.
+    /// The three keyrings that each rotation gives to every node in turn.
     rotations: BTreeMap<usize, [Vec<Key>; 3]>,
     errands: Errands,
-    /// Of the service that starts now.
+    /// The service version of nodes that start now.
     version: usize,
 }
 
-/// What is wrong with links.
+/// The faults of the links.
 #[derive(Default, PartialEq)]
 struct Links {
     cut: BTreeMap<(NodeIdx, NodeIdx), Class>,
@@ -50,10 +50,10 @@ struct Links {
     rejected: BTreeSet<(NodeIdx, NodeIdx)>,
     degraded: BTreeMap<(NodeIdx, NodeIdx), Link>,
     weather: Option<Link>,
-    /// How much of the processor time that they need the nodes get.
+    /// The share of the needed processor time that nodes get.
     processor: Option<f64>,
     sieves: Vec<Sieve>,
-    /// The events that disturb name services.
+    /// The events that affect name services.
     names: Vec<usize>,
 }
 
@@ -65,25 +65,25 @@ enum Step {
     Begin(usize),
     /// A fault ends.
     End(usize),
-    /// A fault that flaps lets everything through, or nothing again.
+    /// A flapping fault toggles.
     Flap(usize),
-    /// The next call of a storm.
+    /// The next command of a storm.
     Storm(usize, usize),
-    /// A user on an errand may have been answered.
+    /// Polls a client session for its reply.
     Errand(usize, usize),
-    /// A user asks a child.
+    /// A user calls a child.
     Ask(usize),
-    /// One node of many goes.
+    /// One of several nodes goes down.
     Go(usize, NodeIdx),
     /// It comes back.
     ComeBack(usize, NodeIdx),
-    /// A rotation begins to give all nodes its first, second or third ring.
+    /// A rotation begins its first, second or third round.
     Rotate(usize, usize),
-    /// One of them gets it.
+    /// One node gets the keyring of that round.
     Rekey(usize, usize, NodeIdx),
 }
 
-/// What the cluster of a scenario is like.
+/// Returns the cluster options for a scenario.
 pub(super) fn options(scenario: &Scenario, trace: TraceText) -> Options {
     let mut kinds: Vec<String> = scenario.kinds.keys().cloned().collect();
     kinds.extend(scenario.events.iter().filter_map(|timed| match &timed.act {
@@ -118,7 +118,7 @@ pub(super) fn options(scenario: &Scenario, trace: TraceText) -> Options {
     }
 }
 
-/// Adds a node as it is planned, which looks for its seeds by this name service.
+/// Adds a node according to its plan, with this name service.
 pub(super) fn add(
     cluster: &mut Cluster,
     scenario: &Scenario,
@@ -169,7 +169,7 @@ impl Steps {
         }
     }
 
-    /// Does everything that is planned up to `duration` from the beginning.
+    /// Takes all steps that are scheduled up to `duration` after the start.
     pub(super) fn run(&mut self, cluster: &mut Cluster, duration: Duration) {
         let end = Time::ZERO + duration;
         while let Some(at) = self.queue.next_at().filter(|&at| at <= end) {
@@ -180,17 +180,17 @@ impl Steps {
         cluster.run_for(end.since(cluster.now()));
     }
 
-    /// Which version of the service starts now.
+    /// Returns the service version of nodes that start now.
     pub(super) fn version(&self) -> usize {
         self.version
     }
 
-    /// Whether a node is a process that some fault added.
+    /// Whether a node is a process that a fault added.
     pub(super) fn is_extra(&self, node: NodeIdx) -> bool {
         self.extras.values().any(|&extra| extra == node)
     }
 
-    /// Ends every fault that still goes on; nodes come back elsewhere.
+    /// Ends every active fault. It does not restart nodes.
     pub(super) fn end_all(&mut self, cluster: &mut Cluster) {
         for number in std::mem::take(&mut self.active) {
             self.end(cluster, number);
@@ -202,7 +202,7 @@ impl Steps {
             Step::Add(number) => {
                 let node = self.scenario.nodes()[number].clone();
                 add(cluster, &self.scenario, &node, self.name_service(&node.name), self.version);
-                // What is sifted by a name that nobody had may concern this node.
+                // A packet filter may name this node, which did not exist until now.
                 self.refresh(cluster);
             }
             Step::Begin(number) => self.begin(cluster, number),
@@ -293,7 +293,7 @@ impl Steps {
         }
     }
 
-    /// A fault of one node begins, if it is there.
+    /// Begins a fault of one node.
     fn begin_at(&mut self, cluster: &mut Cluster, number: usize, act: &Act, node: NodeIdx) {
         let is_up = cluster.state(node) == NodeState::Up;
         match act {
@@ -327,7 +327,7 @@ impl Steps {
                 self.extras.insert(number, cluster.add_twin(node));
                 self.active.insert(number);
             }
-            // The first addresses are those of the seeds.
+            // The first addresses belong to the seeds.
             Act::Stranger { wrong, .. } if cluster.nodes().count() >= cluster.options().seed_nodes => {
                 self.add_stranger(cluster, number, *wrong, node);
                 self.refresh(cluster);
@@ -339,10 +339,10 @@ impl Steps {
         }
     }
 
-    /// Starts a process like this node, but for what is wrong with it.
+    /// Starts a process that is configured like this node, except for what `wrong` says.
     fn add_stranger(&mut self, cluster: &mut Cluster, number: usize, wrong: Wrong, like: NodeIdx) {
         let mut options = cluster.node_options_mut(like).clone();
-        // While keys are changed, it has those that newcomers get: nobody would give it the round that its model still waits for.
+        // During a rotation it gets the keyring of new nodes. It would miss the round that the copied node still waits for.
         options.config.security = cluster.node_options().config.security;
         let mut name = format!("stranger-{number}");
         let mut firewall = Firewall::default();
@@ -362,13 +362,13 @@ impl Steps {
         self.extras.insert(number, cluster.add_node_within(surroundings, &name, options));
     }
 
-    /// Whether an event has added this process with a key of its own, which nobody changes.
+    /// Whether an event added this process with its own key, which rotations leave alone.
     fn has_wrong_key(&self, node: NodeIdx) -> bool {
         let mut extras = self.extras.iter().filter(|(_, extra)| **extra == node);
         extras.any(|(&number, _)| matches!(self.scenario.events[number].act, Act::Stranger { wrong: Wrong::Key, .. }))
     }
 
-    /// What the events that go on make of the name service of the node with this name.
+    /// Returns the name service of a node under the active faults.
     fn name_service(&self, name: &str) -> NameService {
         let mut names = NameService::default();
         for &number in &self.active {
@@ -395,7 +395,7 @@ impl Steps {
         self.queue.push(cluster.now() + after, step);
     }
 
-    /// A fault is over; it is not active any more.
+    /// Undoes a fault that is no longer active.
     fn end(&mut self, cluster: &mut Cluster, number: usize) {
         let act = self.scenario.events[number].act.clone();
         let node = act.nodes().first().and_then(|name| cluster.named(name));
@@ -451,7 +451,7 @@ impl Steps {
         }
     }
 
-    /// Gives every node its next ring, one after the other; whoever comes meanwhile begins with it.
+    /// Gives the nodes the next keyring, one after another. Nodes that join in the meantime start with it.
     fn rotate(&mut self, cluster: &mut Cluster, number: usize, round: usize) {
         let Act::Rotate { every, .. } = self.scenario.events[number].act else { return };
         let rings = &self.rotations[&number];
@@ -487,8 +487,8 @@ impl Steps {
         }
     }
 
-    /// A node that this event took down comes back. One that is still leaving does when it has left; where children do not
-    /// end, its user tries again, as users have to.
+    /// Restarts a node that this event took down. A node that is still leaving restarts once it has left. If the leave fails because
+    /// children do not end, it is retried, as users must do.
     fn come_back(&mut self, cluster: &mut Cluster, number: usize, node: NodeIdx) {
         if self.held.get(&node) != Some(&number) {
             return;
@@ -508,7 +508,7 @@ impl Steps {
         }
     }
 
-    /// Makes the links what the active faults say.
+    /// Updates the links to match the active faults.
     fn refresh(&mut self, cluster: &mut Cluster) {
         let wanted = self.wanted(cluster);
         let is = std::mem::take(&mut self.links);
@@ -580,7 +580,7 @@ impl Steps {
                 Act::Names { .. } => wanted.names.push(*number),
                 Act::Sift { from, to, what, how, by, .. } => {
                     let ends = [from, to].map(|name| (!name.is_empty()).then(|| cluster.named(name)));
-                    // Nothing comes from or goes to a node that is not there yet.
+                    // A node that does not exist yet has no traffic.
                     if let [from, to] = ends
                         && from != Some(None)
                         && to != Some(None)
@@ -596,7 +596,7 @@ impl Steps {
     }
 }
 
-/// How often it is looked whether a node has left that is to come back.
+/// The polling interval for a leaving node that is due to restart.
 const LEAVE_LOOK: Duration = Duration::from_millis(50);
 
 type Ends = Vec<(NodeIdx, NodeIdx)>;
@@ -640,12 +640,12 @@ fn not_neighbours(cluster: &Cluster) -> Ends {
     apart.map(|(from, to)| (NodeIdx(from), NodeIdx(to))).collect()
 }
 
-/// The scope of this name; that of all nodes, if it has none.
+/// Returns the scope with this name, or the main scope for an empty name.
 fn scope_of(cluster: &Cluster, name: &str) -> ScopeId {
     if name.is_empty() { cluster.scope() } else { ScopeId::of(name) }
 }
 
-/// A user calls. A node that was never there can't be called.
+/// Sends the commands of an event. Does nothing if the node does not exist yet.
 fn call(cluster: &mut Cluster, scope: ScopeId, act: &Act) {
     let node = act.nodes().first().and_then(|name| cluster.named(name));
     let (Some(node), Some(id)) = (node, act.child()) else { return };
@@ -654,7 +654,7 @@ fn call(cluster: &mut Cluster, scope: ScopeId, act: &Act) {
     }
 }
 
-/// What a user asks for. The scenario was checked: every id and every spec can be made.
+/// Returns the commands of an event. All ids and specs are valid, because the scenario was checked.
 fn commands(scope: ScopeId, id: &str, act: &Act) -> Vec<Command> {
     let spec = |id: &str, plan: &SpecPlan| plan.spec(id).ok();
     let child = |id: &str| ChildId::new(id).ok();
@@ -680,7 +680,7 @@ fn commands(scope: ScopeId, id: &str, act: &Act) -> Vec<Command> {
     }
 }
 
-/// The children of a revision of a set. See [`Act::Apply`].
+/// Returns the children of a revision of a set. See [`Act::Apply`].
 fn set_children(set: &str, revision: u64, count: usize) -> impl Iterator<Item = ChildSpec> {
     let lacking = revision as usize % count.max(1);
     (0..count).filter(move |number| *number != lacking).filter_map(move |number| {

@@ -1,5 +1,4 @@
-//! What happens in a scenario: faults and the calls of users. A fault says itself how long it lasts, so that taking out
-//! one line takes out all of it.
+//! The events of a scenario: faults and users' commands. A fault carries its own duration, so removing one line removes all of it.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -13,31 +12,32 @@ use super::{ScenarioError, span};
 use crate::cluster::{Resume, Sifting, Topic};
 use crate::network::{Class, Link};
 
-/// Something that happens at some time.
+/// An event and its time.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(try_from = "toml::Table", into = "toml::Table")]
 pub struct Timed {
-    /// When, from the beginning.
+    /// The time since the start.
     pub at: Duration,
-    /// In which scope a user calls; empty: in the one that every node joins.
+    /// The scope of a command. Empty means the main scope.
     pub scope: String,
-    /// What.
+    /// The event.
     pub act: Act,
 }
 
 impl Timed {
-    /// A fault, or a call in the scope that every node joins.
+    /// Creates a fault, or a command in the main scope.
     pub fn new(at: Duration, act: Act) -> Self {
         Timed { at, scope: String::new(), act }
     }
 }
 
-/// What happens. `for` is how long a fault lasts; without it, until everything heals.
+/// An event of a scenario. `lasting` (`for` in files) is how long a fault lasts. Without it, the fault lasts until everything heals.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "do", rename_all = "kebab-case", deny_unknown_fields)]
-#[allow(missing_docs, reason = "the fields are nodes, children and times; each variant says what they are to it")]
+#[allow(missing_docs, reason = "each variant documents its fields")]
+#[doc(alias = "event")]
 pub enum Act {
-    /// A user of node `on` starts a child, and is answered when so many other nodes know of it.
+    /// A user of node `on` starts a child, and gets the reply once `replicated` other nodes have it.
     Start {
         id: String,
         on: String,
@@ -46,7 +46,7 @@ pub enum Act {
         #[serde(default, skip_serializing_if = "SpecPlan::is_default")]
         spec: SpecPlan,
     },
-    /// A user replaces a child's spec, and is answered when so many other nodes know of it.
+    /// A user replaces a child's spec, and gets the reply once `replicated` other nodes have it.
     Update {
         id: String,
         on: String,
@@ -55,14 +55,14 @@ pub enum Act {
         #[serde(default, skip_serializing_if = "SpecPlan::is_default")]
         spec: SpecPlan,
     },
-    /// A user terminates a child, and is answered when so many other nodes know of it.
+    /// A user terminates a child, and gets the reply once `replicated` other nodes know.
     Terminate {
         id: String,
         on: String,
         #[serde(default, skip_serializing_if = "is_zero")]
         replicated: usize,
     },
-    /// A user asks where a child is.
+    /// A user asks where a child runs.
     Read { id: String, on: String },
     /// A user starts `count` children at once: `id-0`, `id-1` and so on.
     StartMany {
@@ -72,12 +72,12 @@ pub enum Act {
         #[serde(default, skip_serializing_if = "SpecPlan::is_default")]
         spec: SpecPlan,
     },
-    /// A user terminates them all at once.
+    /// A user terminates `id-0`, `id-1` and so on at once.
     TerminateMany { id: String, on: String, count: usize },
-    /// A user wants exactly the children of this revision of the set `id` to run: `count` of them, but for one that each revision
-    /// lacks, and another one has other arguments.
+    /// A user applies a revision of the set `id`. Of its `count` children, each revision omits one and gives another different
+    /// arguments.
     Apply { id: String, on: String, revision: u64, count: usize },
-    /// Users start and terminate one child by turns, `count` times, from one of the nodes after the other.
+    /// Users alternately start and terminate one child, with `count` commands in total, through the nodes in turn.
     Storm {
         id: String,
         on: Vec<String>,
@@ -87,8 +87,7 @@ pub enum Act {
         #[serde(default, skip_serializing_if = "SpecPlan::is_default")]
         spec: SpecPlan,
     },
-    /// So many users go from one of the nodes to the next with one child: each makes `count` calls, each after the answer to the one
-    /// before.
+    /// Client sessions: `users` users each send `count` commands about one child through random nodes, each after the previous reply.
     Errands {
         id: String,
         on: Vec<String>,
@@ -97,7 +96,7 @@ pub enum Act {
         #[serde(default, skip_serializing_if = "SpecPlan::is_default")]
         spec: SpecPlan,
     },
-    /// A user of node `on` asks a child something, `count` times, `every` apart, and waits `within` for each reply.
+    /// A user of node `on` calls a child `count` times, `every` apart, with the timeout `within`.
     Ask {
         id: String,
         on: String,
@@ -107,7 +106,7 @@ pub enum Act {
         #[serde(with = "span")]
         within: Duration,
     },
-    /// Links are cut, `a=b` in both directions, `a>b` in one. With `flap`, they are cut and mended by turns, so long each.
+    /// Links are cut: `a=b` in both directions, `a>b` in one. With `flap`, they are alternately cut and restored for that long.
     Cut {
         links: Vec<LinkName>,
         #[serde(default, skip_serializing_if = "is_all")]
@@ -117,7 +116,7 @@ pub enum Act {
         #[serde(default, with = "span::option", rename = "for", skip_serializing_if = "Option::is_none")]
         lasting: Option<Duration>,
     },
-    /// The nodes fall into groups that can't talk; who is in no group can talk to all (a bridge).
+    /// The network is partitioned into sides. A node on no side can reach all others, as a bridge.
     Split {
         sides: Vec<Vec<String>>,
         #[serde(default, skip_serializing_if = "is_all")]
@@ -127,18 +126,18 @@ pub enum Act {
         #[serde(default, with = "span::option", rename = "for", skip_serializing_if = "Option::is_none")]
         lasting: Option<Duration>,
     },
-    /// Every node can talk to its two neighbours only.
+    /// Every node can reach only its two neighbours.
     Ring {
         #[serde(default, with = "span::option", rename = "for", skip_serializing_if = "Option::is_none")]
         lasting: Option<Duration>,
     },
-    /// Links jam: what is sent waits, and comes at once when the time is over.
+    /// Links hold up their traffic, and deliver it all at once when the fault ends.
     Clog {
         links: Vec<LinkName>,
         #[serde(default, with = "span::option", rename = "for", skip_serializing_if = "Option::is_none")]
         lasting: Option<Duration>,
     },
-    /// Firewalls refuse streams, whoever listens behind them; those that there are break. Datagrams pass, or not.
+    /// Firewalls refuse new connections and break existing ones. Datagrams pass if `datagrams_pass` is set.
     Reject {
         links: Vec<LinkName>,
         #[serde(default = "yes", skip_serializing_if = "is_yes")]
@@ -146,28 +145,28 @@ pub enum Act {
         #[serde(default, with = "span::option", rename = "for", skip_serializing_if = "Option::is_none")]
         lasting: Option<Duration>,
     },
-    /// The network of one node is broken on its own side: whoever it dials seems to refuse, and no datagram gets through.
+    /// The network of one node is broken at its own end: every connection that it opens is refused, and no datagram gets through.
     Unwell {
         node: String,
         #[serde(default, with = "span::option", rename = "for", skip_serializing_if = "Option::is_none")]
         lasting: Option<Duration>,
     },
-    /// Something on the way forgets its connections: the streams of these links break, and new ones can be opened at once.
+    /// The connections on these links are reset, as by a middlebox that loses its state. New ones can be opened at once.
     Reset { links: Vec<LinkName> },
-    /// All links behave like this.
+    /// All links behave like `link`.
     Weather {
         link: Link,
         #[serde(default, with = "span::option", rename = "for", skip_serializing_if = "Option::is_none")]
         lasting: Option<Duration>,
     },
-    /// Some links behave like this.
+    /// These links behave like `link`.
     Degrade {
         links: Vec<LinkName>,
         link: Link,
         #[serde(default, with = "span::option", rename = "for", skip_serializing_if = "Option::is_none")]
         lasting: Option<Duration>,
     },
-    /// Packets that tell of such things, from one node (or all) to another (or all), are lost, late, or come again.
+    /// Packets with these topics are lost, delayed or replayed. An empty `from` or `to` means all nodes.
     Sift {
         #[serde(default, skip_serializing_if = "String::is_empty")]
         from: String,
@@ -181,14 +180,14 @@ pub enum Act {
         #[serde(default, with = "span::option", rename = "for", skip_serializing_if = "Option::is_none")]
         lasting: Option<Duration>,
     },
-    /// An operator takes the cluster to another key: three times through all nodes, which are `every` apart, so that the new
-    /// one is added, put first, and left alone. The configuration must have a keyring.
+    /// An operator rotates the cluster's key, in three rounds through all nodes, `every` apart: add the new key, put it first, and
+    /// remove the old one. The configuration must have a keyring.
     Rotate {
         to: Key,
         #[serde(with = "span")]
         every: Duration,
     },
-    /// A node goes, and comes back as a new instance on the same address.
+    /// A node goes down, and comes back as a new instance at the same address.
     Down {
         node: String,
         #[serde(default)]
@@ -196,13 +195,13 @@ pub enum Act {
         #[serde(default, with = "span::option", rename = "for", skip_serializing_if = "Option::is_none")]
         lasting: Option<Duration>,
     },
-    /// A host is given another address: its process is killed, and comes back under its name at the new one.
+    /// A host gets a new address: its process is killed, and comes back there under the same name.
     Readdress {
         node: String,
         #[serde(default, with = "span::option", rename = "for", skip_serializing_if = "Option::is_none")]
         lasting: Option<Duration>,
     },
-    /// One node after the other goes and comes back, every `every`.
+    /// A rolling restart. Each node is down for `lasting`, and the next one follows `every` later.
     Rolling {
         #[serde(default)]
         how: How,
@@ -211,7 +210,7 @@ pub enum Act {
         #[serde(with = "span", rename = "for")]
         lasting: Duration,
     },
-    /// All nodes go at once and come back together.
+    /// All nodes go down at once and come back together.
     RestartAll {
         #[serde(default)]
         how: How,
@@ -226,32 +225,32 @@ pub enum Act {
         #[serde(default, with = "span::option", rename = "for", skip_serializing_if = "Option::is_none")]
         lasting: Option<Duration>,
     },
-    /// A process is overloaded: everything reaches it that much later.
+    /// A process is overloaded: all its inputs are delayed by `by`.
     Slow {
         node: String,
         by: crate::base::random::Range,
         #[serde(default, with = "span::option", rename = "for", skip_serializing_if = "Option::is_none")]
         lasting: Option<Duration>,
     },
-    /// A host lacks what children need: all their starts fail on it.
+    /// A host lacks something that children need, so every start on it fails.
     Lack {
         node: String,
         #[serde(default, with = "span::option", rename = "for", skip_serializing_if = "Option::is_none")]
         lasting: Option<Duration>,
     },
-    /// All nodes share a processor that gives them only so much of what they needed before.
+    /// All nodes share a processor that gives them only `part` of what they needed before.
     Scarce {
         part: f64,
         #[serde(default, with = "span::option", rename = "for", skip_serializing_if = "Option::is_none")]
         lasting: Option<Duration>,
     },
-    /// A second process speaks from a node's address.
+    /// A second process runs at a node's address.
     Twin {
         node: String,
         #[serde(default, with = "span::option", rename = "for", skip_serializing_if = "Option::is_none")]
         lasting: Option<Duration>,
     },
-    /// A process on a host of its own is configured as this node, but for one thing that keeps it out of the cluster.
+    /// A process on its own host is configured like this node, except for one thing that keeps it out of the cluster.
     Stranger {
         node: String,
         #[serde(default, skip_serializing_if = "Wrong::is_default")]
@@ -259,7 +258,7 @@ pub enum Act {
         #[serde(default, with = "span::option", rename = "for", skip_serializing_if = "Option::is_none")]
         lasting: Option<Duration>,
     },
-    /// The name service of a node (or of all) is late, or says that some seeds do not exist.
+    /// The name service of a node, or of all nodes, answers late or says that some seeds do not exist.
     Names {
         #[serde(default, skip_serializing_if = "String::is_empty")]
         node: String,
@@ -270,14 +269,14 @@ pub enum Act {
         #[serde(default, with = "span::option", rename = "for", skip_serializing_if = "Option::is_none")]
         lasting: Option<Duration>,
     },
-    /// Whoever starts from now on lists the start-up children of this version of the service. Version 0 is the one to begin with;
-    /// each other one lacks a child, has another one, and runs a third with other arguments.
+    /// Nodes that start from now on list the start-up children of this version of the service. The initial version is 0. Every other
+    /// one drops a child, adds another, and changes the arguments of a third.
     List { version: usize },
-    /// Whoever starts from now on is of this revision. Those before enter and let in as nodes of the first release do.
+    /// Nodes that start from now on run the current revision. Earlier ones join and admit others as nodes of 0.1.0 do.
     Deploy {},
-    /// Whoever ends from now on leaves state to the next run of its child.
+    /// Runs that end from now on hand over state to the next run of their child.
     HandOver {},
-    /// The wall clock of a node is set; what it does to a node shows at its next start.
+    /// The wall clock of a node is stepped. This takes effect at the node's next start.
     SetWallClock { node: String, by_ms: i64 },
     /// The monotonic clock of a node jumps forward, as after a suspension.
     JumpClock {
@@ -287,16 +286,16 @@ pub enum Act {
     },
 }
 
-/// How a node goes.
+/// How a node goes down.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum How {
-    /// Its process is killed; its kernel closes its streams and refuses new ones.
+    /// Its process is killed. Its kernel closes its connections and refuses new ones.
     #[default]
     Crash,
-    /// Its machine loses power: nobody hears anything of it.
+    /// Its machine loses power and falls silent.
     Power,
-    /// It leaves; it comes back when it has left and `for` is over.
+    /// It leaves, and comes back once it has left and `for` is over.
     Leave,
 }
 
@@ -304,31 +303,31 @@ pub enum How {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Wrong {
-    /// It is configured for another one.
+    /// It is configured for another cluster.
     #[default]
     Cluster,
-    /// It has a key of its own.
+    /// It has a different key.
     Key,
-    /// It has the name of the node that it is like. Once that one is gone, it fits in.
+    /// It has the name of the node that it copies. It is admitted once that node is gone.
     Name,
-    /// All of its datagrams are lost, in both directions. Streams pass.
+    /// All its datagrams are lost, in both directions. Connections pass.
     Datagrams,
-    /// Those that it sends are lost.
+    /// Its outgoing datagrams are lost.
     OutgoingDatagrams,
-    /// Those that are sent to it are lost.
+    /// Its incoming datagrams are lost.
     IncomingDatagrams,
-    /// Its datagrams come from another address than it says, and only what is sent there reaches it.
+    /// It is behind NAT: its datagrams come from another address than the advertised one, and only datagrams to that address reach it.
     TranslatedDatagrams,
 }
 
 impl Wrong {
-    #[allow(clippy::trivially_copy_pass_by_ref, reason = "serde asks so")]
+    #[allow(clippy::trivially_copy_pass_by_ref, reason = "serde requires this signature")]
     fn is_default(&self) -> bool {
         *self == Wrong::default()
     }
 }
 
-/// What a child is, beside its id.
+/// The spec of a child, without its id.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct SpecPlan {
@@ -337,13 +336,13 @@ pub struct SpecPlan {
     /// Its arguments.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub args: String,
-    /// So many more bytes of arguments.
+    /// The number of bytes to append to the arguments.
     #[serde(skip_serializing_if = "is_zero")]
     pub bytes: usize,
-    /// When it is restarted.
+    /// Its restart policy.
     #[serde(skip_serializing_if = "is_permanent")]
     pub restart: Restart,
-    /// How it is stopped: `brutal`, `infinity`, or after how long it is aborted. Default: `5s`.
+    /// How it is stopped: `brutal`, `infinity`, or the timeout after which it is aborted. Default: `5s`.
     #[serde(with = "shutdown_text", skip_serializing_if = "is_default_shutdown")]
     pub shutdown: Shutdown,
     /// The labels that a node must have to run it.
@@ -365,10 +364,10 @@ impl Default for SpecPlan {
 }
 
 impl SpecPlan {
-    /// With this id, as a user hands it to a supervisor.
+    /// Builds the [`ChildSpec`] with this id.
     ///
     /// # Errors
-    /// If id, kind, arguments or labels are not allowed.
+    /// If the id, kind, arguments or labels are invalid.
     pub fn spec(&self, id: &str) -> Result<ChildSpec, ScenarioError> {
         let mut args = self.args.clone().into_bytes();
         args.resize(args.len() + self.bytes, b'x');
@@ -383,11 +382,11 @@ impl SpecPlan {
     }
 }
 
-/// A link by the names of its ends: `a=b` for both directions, `a>b` for one.
+/// A link, by the names of its ends: `a=b` for both directions, `a>b` for one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct LinkName {
-    /// One end; where it matters, the sender.
+    /// One end. For one direction, this is the sender.
     pub from: String,
     /// The other end.
     pub to: String,
@@ -400,17 +399,17 @@ pub struct LinkName {
 pub enum Direction {
     /// Both.
     Both,
-    /// What the first end sends to the other.
+    /// From the first end to the second.
     OneWay,
 }
 
 impl LinkName {
-    /// Both directions between two nodes.
+    /// Names both directions between two nodes.
     pub fn both(from: &str, to: &str) -> Self {
         LinkName { from: from.into(), to: to.into(), direction: Direction::Both }
     }
 
-    /// One direction.
+    /// Names one direction.
     pub fn one_way(from: &str, to: &str) -> Self {
         LinkName { from: from.into(), to: to.into(), direction: Direction::OneWay }
     }
@@ -426,7 +425,7 @@ impl TryFrom<String> for LinkName {
             Some(((from, to), direction)) if from != to && !from.is_empty() && !to.is_empty() => {
                 Ok(LinkName { from: from.into(), to: to.into(), direction })
             }
-            _ => Err(ScenarioError(format!("{text:?} is no link; write a=b for both directions or a>b for one"))),
+            _ => Err(ScenarioError(format!("{text:?} is not a link; write a=b for both directions or a>b for one"))),
         }
     }
 }
@@ -439,7 +438,7 @@ impl From<LinkName> for String {
 }
 
 impl Act {
-    /// The names of nodes that it uses.
+    /// Returns the names of the nodes that it refers to.
     pub fn nodes(&self) -> Vec<&str> {
         match self {
             Act::Start { on, .. }
@@ -487,7 +486,7 @@ impl Act {
         }
     }
 
-    /// Whether a user does it.
+    /// Whether it is an action of a user rather than a fault.
     pub fn is_call(&self) -> bool {
         matches!(
             self,
@@ -504,7 +503,7 @@ impl Act {
         )
     }
 
-    /// The spec that a user's call asks for.
+    /// Returns the spec of a user's command.
     pub(super) fn spec_mut(&mut self) -> Option<&mut SpecPlan> {
         match self {
             Act::Start { spec, .. }
@@ -516,7 +515,7 @@ impl Act {
         }
     }
 
-    /// The id of the child that a user's call is about.
+    /// Returns the id of the child that a user's action is about.
     pub fn child(&self) -> Option<&str> {
         match self {
             Act::Start { id, .. }
@@ -533,12 +532,12 @@ impl Act {
         }
     }
 
-    /// How long it lasts, if it is a fault that ends by itself.
+    /// Returns its duration, if it is a fault that ends by itself.
     pub fn lasting(&self) -> Option<Duration> {
         self.clone().lasting_mut().copied()
     }
 
-    /// As [`lasting`](Self::lasting), to be changed.
+    /// Like [`lasting`](Self::lasting), but mutable.
     pub fn lasting_mut(&mut self) -> Option<&mut Duration> {
         match self {
             Act::Cut { lasting, .. }
@@ -564,7 +563,7 @@ impl Act {
         }
     }
 
-    /// How long it holds and how long it pauses by turns, if it flaps.
+    /// Returns the length of each on and off phase, if it flaps.
     pub fn flap(&self) -> Option<Duration> {
         match self {
             Act::Cut { flap, .. } | Act::Split { flap, .. } => flap.map(|flap| flap.max(Duration::from_millis(1))),
@@ -572,7 +571,7 @@ impl Act {
         }
     }
 
-    /// Whether it is a fault of one node, not of links.
+    /// Whether it is a fault of one node rather than of links.
     pub fn about_a_process(&self) -> bool {
         matches!(
             self,
@@ -599,7 +598,7 @@ impl Act {
                 SpecPlan::default().spec(id).map(|_| ())
             }
             Act::Scarce { part, .. } if !(0.01..=100.0).contains(part) => {
-                Err(ScenarioError(format!("`part` of what nodes need is 0.01 to 100, not {part}")))
+                Err(ScenarioError(format!("`part` must be from 0.01 to 100, not {part}")))
             }
             _ => Ok(()),
         }
@@ -618,7 +617,7 @@ impl TryFrom<toml::Table> for Timed {
     fn try_from(mut table: toml::Table) -> Result<Self, ScenarioError> {
         let at = match table.remove("at") {
             Some(toml::Value::String(at)) => span::parse(&at).map_err(ScenarioError)?,
-            Some(other) => return Err(ScenarioError(format!("an event is `at` a duration, not {other}"))),
+            Some(other) => return Err(ScenarioError(format!("`at` of an event must be a duration, not {other}"))),
             None => return Err(ScenarioError(format!("an event needs `at`: {}", toml::Value::Table(table)))),
         };
         let shown = toml::Value::Table(table.clone());
@@ -626,11 +625,11 @@ impl TryFrom<toml::Table> for Timed {
         let scope = match table.remove("scope") {
             None => String::new(),
             Some(toml::Value::String(scope)) if !scope.is_empty() => scope,
-            Some(other) => return Err(wrong(format!("a scope has a name, not {other}"))),
+            Some(other) => return Err(wrong(format!("`scope` must be a name, not {other}"))),
         };
         let act: Act = table.try_into().map_err(|error: toml::de::Error| wrong(suggest(error.message())))?;
         if !scope.is_empty() && !act.is_call() {
-            return Err(wrong("only calls are in a scope".into()));
+            return Err(wrong("only commands and calls have a scope".into()));
         }
         Ok(Timed { at, scope, act })
     }
@@ -658,7 +657,7 @@ const fn yes() -> bool {
     true
 }
 
-#[allow(clippy::trivially_copy_pass_by_ref, reason = "serde asks so")]
+#[allow(clippy::trivially_copy_pass_by_ref, reason = "serde requires this signature")]
 const fn is_yes(passes: &bool) -> bool {
     *passes
 }

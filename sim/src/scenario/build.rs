@@ -1,4 +1,4 @@
-//! Scenarios in code, for tests of a service that embeds haulout: the same as a file says, in a chain of calls.
+//! A builder for scenarios, for the tests of a service that embeds haulout. It produces the same scenarios as files do.
 
 use std::fs;
 use std::path::Path;
@@ -11,35 +11,35 @@ use crate::network::{Class, Link};
 use crate::run::{Ran, Settings, run};
 
 impl Scenario {
-    /// Reads a scenario file, or the `scenario.toml` of a run directory, and checks it.
+    /// Reads and validates a scenario file, or the `scenario.toml` of a run directory.
     ///
     /// # Errors
-    /// If it can't be read or run; the message names the file.
+    /// If it can't be read or is invalid. The message names the file.
     pub fn read(path: impl AsRef<Path>) -> Result<Self, ScenarioError> {
         let path = path.as_ref();
         let file = if path.is_dir() { path.join("scenario.toml") } else { path.to_owned() };
         let wrong = |what: String| ScenarioError(format!("{}: {what}", file.display()));
         let bytes = fs::read(&file).map_err(|error| wrong(error.to_string()))?;
         let text = String::from_utf8(bytes).ok().filter(|text| !text.contains('\0'));
-        let text = text.ok_or_else(|| wrong("it is saved as UTF-16 or the like: save it as UTF-8".into()))?;
+        let text = text.ok_or_else(|| wrong("it is UTF-16 or a similar encoding: save it as UTF-8".into()))?;
         text.parse().map_err(|error: ScenarioError| wrong(error.0))
     }
 
-    /// With so many nodes, `node-0`, `node-1` and so on.
+    /// Sets the number of nodes, which are named `node-0`, `node-1` and so on.
     #[must_use]
     pub fn with_nodes(mut self, count: usize) -> Self {
         self.cluster.count = count;
         self
     }
 
-    /// With a scope that every node joins beside the first one.
+    /// Adds a scope that every node joins in addition to the main scope.
     #[must_use]
     pub fn with_scope(mut self, name: &str) -> Self {
         self.cluster.scopes.push(name.into());
         self
     }
 
-    /// With the configuration of a service. Name, addresses, seeds and security are those of the simulation.
+    /// Sets the configuration of the service. The simulator overrides name, addresses, seeds and security.
     #[must_use]
     pub fn with_config(mut self, given: &Config) -> Self {
         let Config { name, bind, advertise, seeds, security, .. } = config();
@@ -47,35 +47,35 @@ impl Scenario {
         self
     }
 
-    /// With links like this.
+    /// Sets the behaviour of all links.
     #[must_use]
     pub fn with_network(mut self, link: Link) -> Self {
         self.network = link;
         self
     }
 
-    /// With children of this kind that behave like this: a [`RunPlan`] if all runs go the same way to the end, a
-    /// [`KindPlan`] if they differ, or behave once everything heals.
+    /// Sets the behaviour of a kind of child. Pass a [`RunPlan`] if all runs behave alike to the end, or a [`KindPlan`] if they differ
+    /// or behave normally once the faults heal.
     #[must_use]
     pub fn with_kind(mut self, kind: &str, plan: impl Into<KindPlan>) -> Self {
         self.kinds.insert(kind.into(), plan.into());
         self
     }
 
-    /// Faults and calls go on for so long; then everything heals and must converge.
+    /// Sets how long faults and commands go on. Then everything heals and must converge.
     #[must_use]
     pub fn lasting(mut self, duration: Duration) -> Self {
         self.duration = duration;
         self
     }
 
-    /// Something happens so long after the beginning.
+    /// Adds an event at this time after the start.
     #[must_use]
     pub fn at(self, at: Duration, act: Act) -> Self {
         self.at_in("", at, act)
     }
 
-    /// A user calls so long after the beginning, in one of the further scopes.
+    /// Adds a command in one of the additional scopes, at this time after the start.
     #[must_use]
     pub fn at_in(mut self, scope: &str, at: Duration, act: Act) -> Self {
         let place = self.events.partition_point(|timed| timed.at <= at);
@@ -83,24 +83,24 @@ impl Scenario {
         self
     }
 
-    /// This must hold beside the invariants.
+    /// Sets what must hold in addition to the invariants.
     #[must_use]
     pub fn expecting(mut self, expect: Expect) -> Self {
         self.expect = expect;
         self
     }
 
-    /// Runs it to its end and judges it, as [`run`] does.
+    /// Runs the scenario to its end and checks the invariants, as [`run`] does.
     ///
     /// # Panics
-    /// If it does not pass its own [`check`](Self::check).
+    /// If it fails its own [`check`](Self::check).
     pub fn run(&self) -> Ran {
         run(self, Settings::default())
     }
 }
 
 impl From<RunPlan> for KindPlan {
-    /// All runs go like this, also when everything else has healed.
+    /// Applies one plan to all runs, even after the faults have healed.
     fn from(run: RunPlan) -> Self {
         KindPlan { for_ever: true, runs: vec![run] }
     }
@@ -112,7 +112,7 @@ impl Act {
         Act::Start { id: id.into(), on: on.into(), replicated: 0, spec: SpecPlan::of_kind(kind) }
     }
 
-    /// A user of node `on` starts so many children of this kind, `id-0`, `id-1` and so on.
+    /// A user of node `on` starts `count` children of this kind: `id-0`, `id-1` and so on.
     pub fn start_many(id: &str, count: usize, kind: &str, on: &str) -> Self {
         Act::StartMany { id: id.into(), on: on.into(), count, spec: SpecPlan::of_kind(kind) }
     }
@@ -122,33 +122,33 @@ impl Act {
         Act::Terminate { id: id.into(), on: on.into(), replicated: 0 }
     }
 
-    /// A process is killed and started again so much later.
+    /// A process is killed, and restarted after `lasting`.
     pub fn crash(node: &str, lasting: Duration) -> Self {
         Act::down(node, How::Crash, lasting)
     }
 
-    /// A machine loses power and comes back so much later.
+    /// A machine loses power, and comes back after `lasting`.
     pub fn power_loss(node: &str, lasting: Duration) -> Self {
         Act::down(node, How::Power, lasting)
     }
 
-    /// A node leaves and comes back so much later, or when it has left.
+    /// A node leaves, and comes back after `lasting` or once it has left, whichever is later.
     pub fn leave(node: &str, lasting: Duration) -> Self {
         Act::down(node, How::Leave, lasting)
     }
 
-    /// A process is stopped (SIGSTOP) for so long.
+    /// A process is stopped (SIGSTOP) for `lasting`.
     pub fn pause(node: &str, lasting: Duration) -> Self {
         Act::Pause { node: node.into(), resume: None, lasting: Some(lasting) }
     }
 
-    /// The nodes fall into groups that can't talk for so long; who is in none can talk to all.
+    /// The network is partitioned into sides for `lasting`. A node on no side can reach all others.
     pub fn split(sides: &[&[&str]], lasting: Duration) -> Self {
         let sides = sides.iter().map(|side| side.iter().map(|name| (*name).into()).collect()).collect();
         Act::Split { sides, class: Class::All, flap: None, lasting: Some(lasting) }
     }
 
-    /// All links are like this for so long.
+    /// All links behave like `link` for `lasting`.
     pub fn weather(link: Link, lasting: Duration) -> Self {
         Act::Weather { link, lasting: Some(lasting) }
     }

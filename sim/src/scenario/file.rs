@@ -1,4 +1,4 @@
-//! Scenarios as files: TOML that people read, one line per event.
+//! Scenario files: readable TOML with one line per event.
 
 use std::fmt::{self, Display, Write};
 use std::str::FromStr;
@@ -11,25 +11,25 @@ use super::{Scenario, ScenarioError};
 impl FromStr for Scenario {
     type Err = ScenarioError;
 
-    /// Reads a scenario and checks it.
+    /// Parses and validates a scenario.
     fn from_str(text: &str) -> Result<Self, ScenarioError> {
         let mut scenario: Scenario = toml::from_str(text).map_err(|error| explain(&error, text))?;
         seal_with_own_keys(&mut scenario.config.security);
-        // What happens at one moment keeps its order.
+        // Events at the same time keep their order.
         scenario.events.sort_by_key(|timed| timed.at);
         scenario.check()?;
         Ok(scenario)
     }
 }
 
-/// What is wrong with a file, and in which line. The line is not shown: a service's keys may be in it.
+/// Describes a parse error with its line number. The line itself is not shown, because it may contain a service's keys.
 fn explain(error: &toml::de::Error, text: &str) -> ScenarioError {
     let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
     let line = before.matches('\n').count() + 1;
     ScenarioError(Key::hide_in(&format!("line {line}: {}", suggest(error.message()))))
 }
 
-/// A message of serde about an unknown name, with the one that was meant in place of all that there are.
+/// Rewrites serde's message about an unknown name to suggest the closest name instead of listing all.
 pub(super) fn suggest(message: &str) -> String {
     let parts: Vec<&str> = message.split('`').collect();
     let names = parts.iter().skip(3).step_by(2).copied();
@@ -42,7 +42,7 @@ pub(super) fn suggest(message: &str) -> String {
     }
 }
 
-/// A service's file names where its keys are. The simulation reads nothing but its scenario, and what its nodes need is one key.
+/// Replaces a key file or variable with a fixed key. The simulator reads nothing but its scenario, and any one key will do.
 fn seal_with_own_keys(security: &mut Security) {
     if let Security::Keyring { keys, file, env } = security
         && (file.take().is_some() | env.take().is_some())
@@ -58,7 +58,7 @@ impl Display for Scenario {
         table.remove("events");
         let nodes = table.get_mut("cluster").and_then(|cluster| cluster.as_table_mut()?.remove("nodes"));
         let is_simple = |value: &toml::Value| !value.is_table();
-        // Simple values come before tables in TOML, and lists with a line per entry can't be had from the serializer.
+        // TOML needs simple values before tables, and the serializer can't write lists with one line per entry.
         for (key, value) in table.iter().filter(|(_, value)| is_simple(value)) {
             writeln!(f, "{key} = {value}")?;
         }
@@ -69,7 +69,7 @@ impl Display for Scenario {
             if key == "cluster"
                 && let Some(toml::Value::Array(nodes)) = &nodes
             {
-                // Behind the sub-tables of the cluster, which end it.
+                // These must follow the sub-tables of the cluster, which end its section.
                 for node in nodes.iter().filter_map(toml::Value::as_table) {
                     f.write_str("\n[[cluster.nodes]]\n")?;
                     node.iter().try_for_each(|(key, value)| writeln!(f, "{key} = {value}"))?;
@@ -113,13 +113,13 @@ mod tests {
         for (text, message) in [
             ("duration = \"1s\"\nsed = 1", "unknown field `sed`"),
             ("seed = 1", "duration"),
-            ("duration = \"1s\"\nevents = [{ at = \"2s\", do = \"ring\" }]", "behind the end"),
+            ("duration = \"1s\"\nevents = [{ at = \"2s\", do = \"ring\" }]", "after the end"),
             ("duration = \"9s\"\nevents = [{ at = \"2s\", do = \"dance\" }]", "dance"),
             ("duration = \"9s\"\nevents = [{ at = \"2s\", do = \"strat\" }]", "did you mean `start`?"),
             (
                 "duration = \"9s\"\n[kinds.worker]\n[[events]]\nat = \"2s\"\ndo = \"start\"\nid = \"a\"\non = \"node-0\"\n\
                  spec = { kind = \"wroker\" }",
-                "no kind is called wroker: did you mean worker?",
+                "unknown kind wroker: did you mean worker?",
             ),
             ("duration = \"9s\"\n\n[config]\nseed = []", "line 4: unknown field `seed`: did you mean `seeds`?"),
             ("duration = \"9s\"\nevents = [{ at = \"2s\", do = \"down\", node = \"x\" }]", "there is no node x"),
@@ -129,20 +129,20 @@ mod tests {
             ("duration = \"9s\"\nevents = [{ at = \"2s\", do = \"readdress\", node = \"node-1\" }]", "seeds keep"),
             (
                 "duration = \"9s\"\nevents = [{ at = \"2s\", do = \"ring\", scope = \"x\" }]",
-                "only calls are in a scope",
+                "only commands and calls have a scope",
             ),
             (
                 "duration = \"9s\"\nevents = [{ at = \"2s\", do = \"read\", id = \"a\", on = \"node-0\", scope = \"x\" }]",
                 "there is no scope x",
             ),
-            ("duration = \"9s\"\n[cluster]\nscopes = [\"a\", \"a\"]", "there are two scopes a"),
+            ("duration = \"9s\"\n[cluster]\nscopes = [\"a\", \"a\"]", "duplicate scope a"),
             ("duration = \"9s\"\n[[cluster.nodes]]\nname = \"a\"\nscopes = { x = 100 }", "there is no scope x"),
             ("duration = \"9s\"\n[cluster]\ncount = 0", "a cluster needs a node"),
             ("duration = \"9s\"\n[cluster]\ncount = 900000000", "900000000 nodes are too many"),
             ("duration = \"9s\"\n[cluster]\nsites = { drop-piggyback = nan }", "drop-piggyback fires with NaN"),
-            ("duration = \"9s\"\n[network]\nloss = 1.5", "1.5 is no probability"),
-            ("duration = \"9s\"\n[cluster]\nwithout = [\"x\"]", "no rule is called x"),
-            ("duration = \"9s\"\n[cluster]\nsites = { x = 0.1 }", "no fault site is called x"),
+            ("duration = \"9s\"\n[network]\nloss = 1.5", "1.5 is not a probability"),
+            ("duration = \"9s\"\n[cluster]\nwithout = [\"x\"]", "unknown rule x"),
+            ("duration = \"9s\"\n[cluster]\nsites = { x = 0.1 }", "unknown fault site x"),
             ("duration = \"9s\"\n[config]\nsync_interval = \"0s\"", "sync_interval"),
         ] {
             let error = text.parse::<Scenario>().expect_err(text).to_string();
@@ -150,8 +150,8 @@ mod tests {
         }
     }
 
-    /// Goal: a service's own file can be simulated, wherever its keys are, and they are never shown. Method: a keyring in a file that is
-    /// not there, and keys with wrong syntax and in wrong places.
+    /// Goal: a service's own file can be simulated wherever its keys are, and they are never shown. Method: a keyring in a missing
+    /// file, and keys with wrong syntax or in wrong places.
     #[test]
     fn the_file_of_a_service_with_a_keyring_is_read_and_its_keys_are_hidden() {
         const KEY: &str = "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=";

@@ -1,8 +1,8 @@
-//! Draws a random scenario from a seed: swarm testing. Each seed has faults of its own and lacks others, because a
-//! fault that is always there hides what happens without it.
+//! Generates a random scenario from a seed, for swarm testing. Each seed enables some faults and omits others, because a fault that is
+//! always present hides what happens without it.
 //!
-//! Every fault, the users and every node draw from streams of their own: taking out one leaves the others where they
-//! were. The scenario is drawn without running anything, from a model of who is up when.
+//! Every fault, the users and every node have their own random streams, so removing one does not shift the others. Generation runs no
+//! nodes. It uses a model of which nodes are up when.
 
 mod fault_patterns;
 mod long_runs;
@@ -26,45 +26,46 @@ use crate::base::random::{Random, Range};
 use crate::cluster::Resume;
 use crate::network::Link;
 
-/// What is given about a random scenario; everything else follows from the seed.
+/// The settings of the scenario generator. Anything not given follows from the seed.
 #[derive(Clone, Debug, PartialEq)]
+#[doc(alias = "generator")]
 pub struct Draw {
-    /// Where all randomness comes from.
+    /// The source of all randomness.
     pub seed: u64,
-    /// How many nodes there are at first; drawn if not given.
+    /// The initial number of nodes. Default: random.
     pub nodes: Option<usize>,
-    /// How many ids of children are in use; drawn if not given.
+    /// The number of child ids in use. Default: random.
     pub children: Option<usize>,
-    /// How many scopes nodes join, one or two; drawn if not given.
+    /// The number of scopes that nodes join, one or two. Default: random.
     pub scopes: Option<usize>,
-    /// How long faults and calls go on. Default: one minute.
+    /// How long faults and commands go on. Default: one minute.
     pub duration: Duration,
-    /// What is drawn from.
+    /// The mix of faults.
     pub profile: Profile,
-    /// The timings of failure detection; drawn if not given.
+    /// The timings of failure detection. Default: random.
     pub timings: Option<haulout::Profile>,
-    /// The `sync_interval` of every node; drawn if not given.
+    /// The `sync_interval` of every node. Default: random.
     pub sync_interval: Option<Duration>,
-    /// Faults whose number is given; 0 takes one out.
+    /// Faults with a given number. 0 disables a fault.
     pub faults: BTreeMap<String, f64>,
 }
 
-/// What random scenarios are drawn from.
+/// The mix of faults in random scenarios.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Profile {
-    /// At least three kinds of faults out of all, at moderate rates. The default.
+    /// At least three kinds of fault, at moderate rates. This is the default.
     #[default]
     Swarm,
     /// Joins, leaves, rolling restarts and mild loss. Any overlap fails the run, unless further faults are given.
     Gentle,
     /// Most faults at once, often.
     Storm,
-    /// No faults but those that are given.
+    /// Only the faults that are given.
     Rest,
 }
 
 impl Profile {
-    /// All of them.
+    /// All profiles.
     pub const ALL: [Profile; 4] = [Profile::Swarm, Profile::Gentle, Profile::Storm, Profile::Rest];
 }
 
@@ -79,11 +80,11 @@ impl fmt::Display for Profile {
     }
 }
 
-/// A swarm seed knows at least so many kinds of fault.
+/// A swarm seed has at least this many kinds of fault.
 const FAULTS_MIN: usize = 3;
 
 impl Draw {
-    /// Everything from the seed.
+    /// Creates settings in which everything follows from the seed.
     pub fn seeded(seed: u64) -> Self {
         Draw {
             seed,
@@ -98,7 +99,7 @@ impl Draw {
         }
     }
 
-    /// The scenario that the seed expands to.
+    /// Generates the scenario.
     pub fn scenario(&self) -> Scenario {
         let faults = self.faults();
         let mut sizes = self.stream("sizes");
@@ -147,13 +148,14 @@ impl Draw {
         scenario
     }
 
-    /// In a gentle run no child may run twice, whatever the invariants would excuse. Faults that are given may change that.
+    /// Returns the expectations. In a gentle run without added faults, no child may run twice, even where the invariants would excuse
+    /// it.
     fn expect(&self) -> Expect {
         let is_gentle = self.profile == Profile::Gentle && self.faults.is_empty();
         Expect { duplicate_max: is_gentle.then_some(Duration::ZERO), ..Expect::default() }
     }
 
-    /// Every fault that this seed knows, with its number.
+    /// Returns every fault of this seed, with its number.
     pub fn faults(&self) -> BTreeMap<String, f64> {
         let mut faults = BTreeMap::new();
         for fault in faults::ALL {
@@ -177,15 +179,15 @@ impl Draw {
         faults.extend(self.faults.iter().map(|(name, number)| (name.clone(), *number)));
         faults.retain(|_, number| *number > 0.0);
         if faults.contains_key("long") {
-            // Children that fail again and again for days cost much and show nothing more.
+            // Children that keep failing for days are expensive and show nothing new.
             faults.retain(|name, _| !["fail-start", "panic", "exit", "hang-start"].contains(&name.as_str()));
         }
         faults
     }
 
-    /// Later nodes are of this revision. One of them, in every other seed, is reached by answers alone, but not where most
-    /// datagrams are lost or late for seconds: seeds of the first release do not call back, and whoever has no answer from them in
-    /// five seconds is let in untried.
+    /// Returns the events of an upgrade. In half of the seeds, one later node can receive only replies. That is skipped where most
+    /// datagrams are lost or seconds late: seeds of 0.1.0 do not call back, and a node that gets no answer from them in five seconds is
+    /// admitted untested.
     fn upgrade(&self, names: &[String], faults: &BTreeMap<String, f64>) -> Vec<Timed> {
         let mut random = self.stream("upgrade");
         let (is_reached, at) =
@@ -199,7 +201,7 @@ impl Draw {
 
     fn add_up_to_the_least(&self, faults: &mut BTreeMap<String, f64>) {
         let mut random = self.stream("more faults");
-        // What happens to processes may find no node that can be spared.
+        // Process faults do not count, because they may find no node that can be spared.
         let lasting = |name: &str| {
             faults::named(name).is_some_and(|fault| matches!(fault.family, Family::Link | Family::Network))
         };
@@ -212,13 +214,13 @@ impl Draw {
         }
     }
 
-    /// How likely a seed knows a fault.
+    /// Returns the probability that a seed has a fault.
     fn odds(&self, name: &str, family: Family) -> f64 {
         let rare = ["restart-all", "twin", "stranger", "stranger-name", "stranger-unheard", "bandwidth", "mtu", "ring"]
             .contains(&name);
         match (self.profile, family) {
             (Profile::Rest, _) => 0.0,
-            // One costs as much as a hundred others.
+            // One long run costs as much as a hundred others.
             (Profile::Swarm | Profile::Storm, _) if name == "long" => 0.01,
             (_, _) if name == "keyring" => 0.2,
             (_, _) if ["rotation", "upgrade", "lists", "groups"].contains(&name) => 0.1,
@@ -259,7 +261,7 @@ impl Draw {
             let sync_interval = self.sync_interval.unwrap_or(Config::default().sync_interval);
             return Config { profile: timings, sync_interval, ..config() };
         }
-        // Tight in some runs, so that nearly every start and move has to wait for another.
+        // Some runs have a tight budget, so that nearly every start and move has to wait for another.
         let mut random = self.stream("budget");
         let tight = random.chance(0.3).then(|| 1 + random.below(4));
         let limits = Limits::default();
@@ -276,7 +278,7 @@ impl Draw {
         }
     }
 
-    /// In plaintext, unless packets are sealed in this seed.
+    /// Returns a keyring if this seed encrypts packets, and otherwise plaintext.
     fn security(&self, faults: &BTreeMap<String, f64>) -> Security {
         match faults.contains_key("keyring") || faults.contains_key("rotation") {
             true => Security::Keyring { keys: vec![workload::key(&mut self.stream("key"))], file: None, env: None },
@@ -292,7 +294,7 @@ impl Draw {
             return Link::default();
         }
         let slowest = if self.profile == Profile::Rest { Link::default().delay.max } else { slowest };
-        // 10 or 100 Mbit/s, which only states are large enough to fill.
+        // 10 or 100 Mbit/s, which only state transfers can saturate.
         let ordinary = random.pick(&[1_250_000, 12_500_000]).copied().filter(|_| faults.contains_key("hand-over"));
         Link {
             delay: Range::new(Duration::from_micros(300), round(slowest)),
@@ -324,7 +326,7 @@ impl Draw {
             count: 0,
             seeds: 2,
             fanout: self.fanout(),
-            // Whoever is kept out shows that it runs nothing only where it has something to run.
+            // A node that is kept out can show that it runs nothing only if it has something to run.
             startup: if self.profile == Profile::Rest && !keeps_out(faults) { 0 } else { startup },
             scopes: Vec::new(),
             timer_lateness: match faults.contains_key("lateness") {
@@ -338,8 +340,7 @@ impl Draw {
         }
     }
 
-    /// From which size on the cluster takes the paths of large ones, which those of random runs are not: in a third of
-    /// the seeds it does all the same.
+    /// Returns the size from which the cluster behaves like a large one. Random clusters are small, so a third of the seeds lower it.
     fn fanout(&self) -> usize {
         let mut random = self.stream("fanout");
         let usual = Fanout::default().max();
@@ -350,7 +351,7 @@ impl Draw {
         }
     }
 
-    /// The kinds that children of this seed can have beside `steady`.
+    /// Returns the kinds that the children of this seed can have.
     fn kinds(&self, faults: &BTreeMap<String, f64>) -> BTreeMap<String, KindPlan> {
         let has = |name: &str| faults.contains_key(name);
         let run = |odds: u32, ends: (u64, u64), outcome: OutcomePlan| RunPlan {
@@ -409,7 +410,7 @@ impl Draw {
         let mut random = self.stream("end");
         let names = nodes.names();
         let stay_down = names[2.min(names.len())..].iter().filter(|_| random.chance(0.2)).cloned().collect();
-        // Those that others know as seeds are among the core, so that whoever comes back finds it.
+        // The seeds stay in the core, so that returning nodes can find it.
         let (alone, who) = (random.chance(0.15) && self.profile != Profile::Gentle, random.below(names.len()));
         let (joins, leaves) = (random.chance(0.5), random.chance(0.5));
         let leaver = names.get(2 + random.below(names.len().saturating_sub(2))).cloned();
@@ -426,7 +427,7 @@ impl Draw {
     }
 }
 
-/// The number of a fault, from 64 random bits.
+/// Chooses the number of a fault from 64 random bits.
 fn number(name: &str, family: Family, strength: u64, profile: Profile) -> f64 {
     let of = |choices: &[f64]| choices[(strength % choices.len() as u64) as usize];
     match (name, family) {
@@ -449,17 +450,17 @@ fn number(name: &str, family: Family, strength: u64, profile: Profile) -> f64 {
     }
 }
 
-/// Whether one of the faults keeps nodes out of the cluster, for a while or for ever.
+/// Whether any of the faults keeps nodes out of the cluster, temporarily or permanently.
 fn keeps_out(faults: &BTreeMap<String, f64>) -> bool {
     faults.keys().any(|name| ["names", "upgrade"].contains(&name.as_str()) || name.starts_with("stranger"))
 }
 
-/// Times in files are for people: tenths of a millisecond are exact enough.
+/// Rounds down to a tenth of a millisecond, to keep files readable.
 fn round(duration: Duration) -> Duration {
     Duration::from_micros(duration.as_micros() as u64 / 100 * 100)
 }
 
-/// When something happens that happens so often per minute.
+/// Returns random times for an event with this rate per minute.
 fn times(random: &mut Random, per_minute: f64, duration: Duration) -> Vec<Duration> {
     let gap = Duration::from_secs(60).div_f64(per_minute.clamp(0.001, 100_000.0));
     let mut at = Duration::ZERO;
@@ -472,13 +473,13 @@ fn times(random: &mut Random, per_minute: f64, duration: Duration) -> Vec<Durati
         times.push(at);
     }
     if times.is_empty() && per_minute >= 1.0 {
-        // A fault that a seed knows is one that it sees.
+        // A fault that a seed has must occur at least once.
         times.push(round(random.duration(Range::new(Duration::ZERO, duration))));
     }
     times
 }
 
-/// How long a fault lasts: some are over before anybody notices, some last beyond the detection of failures.
+/// Returns a random fault duration. Some faults end unnoticed, and some outlast failure detection.
 fn lasting(random: &mut Random) -> Duration {
     let ranges = [Range::millis(20, 500), Range::millis(500, 4_000), Range::millis(4_000, 20_000)];
     let range = *random.pick(&ranges).unwrap_or(&ranges[0]);
@@ -486,7 +487,7 @@ fn lasting(random: &mut Random) -> Duration {
 }
 
 impl Draw {
-    /// Every option that was given or derived, by name.
+    /// Returns every option by name, given or derived.
     pub fn options(&self) -> Vec<(String, String)> {
         let scenario = self.scenario();
         let (nodes, config) = (scenario.nodes(), &scenario.config);
@@ -522,7 +523,7 @@ impl Draw {
 }
 
 impl fmt::Display for Draw {
-    /// Every option that was given or derived, in one line.
+    /// Writes every option, given or derived, on one line.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let options: Vec<String> = self.options().iter().map(|(name, value)| format!("{name}={value}")).collect();
         f.write_str(&options.join(" "))
@@ -533,8 +534,8 @@ impl fmt::Display for Draw {
 mod tests {
     use super::*;
 
-    /// Goal: each swarm seed spends a minute under three kinds of fault. Method: of what the seeds know, what is a
-    /// property of all links, or an event of the scenario, is counted.
+    /// Goal: each swarm seed spends a minute under three kinds of fault. Method: count the faults of a seed that are properties of all
+    /// links or events of the scenario.
     #[test]
     fn every_swarm_seed_spends_a_minute_under_at_least_three_kinds_of_fault() {
         for seed in 0..1_000 {

@@ -1,10 +1,10 @@
-//! Durations as scenario files write them: `90s`, `1.25s`, `300us`, `1h 30m`.
+//! Durations in the syntax of scenario files: `90s`, `1.25s`, `300us`, `1h 30m`.
 
 use std::time::Duration;
 
 use serde::{Deserialize, Deserializer, Serializer};
 
-/// Writes a duration with the largest unit that keeps it short.
+/// Formats a duration with the largest unit that keeps it short.
 pub fn format(duration: Duration) -> String {
     let nanos = duration.as_nanos();
     let (unit, size) = match nanos {
@@ -23,16 +23,16 @@ pub fn format(duration: Duration) -> String {
     format!("{whole}.{}{unit}", fraction.trim_end_matches('0'))
 }
 
-/// Reads a duration: a number with a unit, decimals allowed, or several such as `1h 30m`.
+/// Parses a duration: a number with a unit and optional decimals, or several such as `1h 30m`.
 ///
 /// # Errors
-/// What is wrong with it.
+/// If the text is not a duration.
 pub fn parse(text: &str) -> Result<Duration, String> {
     let text = text.trim();
     let Some((whole, rest)) = text.split_once('.') else {
-        return humantime::parse_duration(text).map_err(|error| format!("{text:?} is no duration: {error}"));
+        return humantime::parse_duration(text).map_err(|error| format!("{text:?} is not a duration: {error}"));
     };
-    let wrong = || format!("{text:?} is no duration; write for instance 1.5s, 300us or 1h 30m");
+    let wrong = || format!("{text:?} is not a duration; write for example 1.5s, 300us or 1h 30m");
     let digits = rest.find(|c: char| !c.is_ascii_digit()).ok_or_else(wrong)?;
     let (fraction, unit) = rest.split_at(digits);
     let size: u64 = match unit.trim() {
@@ -53,7 +53,7 @@ pub fn parse(text: &str) -> Result<Duration, String> {
 /// For `#[serde(with = "span")]`.
 ///
 /// # Errors
-/// Those of the serializer.
+/// If the serializer fails.
 pub fn serialize<S: Serializer>(duration: &Duration, serializer: S) -> Result<S::Ok, S::Error> {
     serializer.serialize_str(&format(*duration))
 }
@@ -61,19 +61,19 @@ pub fn serialize<S: Serializer>(duration: &Duration, serializer: S) -> Result<S:
 /// For `#[serde(with = "span")]`.
 ///
 /// # Errors
-/// If it is no duration.
+/// If the value is not a duration.
 pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Duration, D::Error> {
     parse(&String::deserialize(deserializer)?).map_err(serde::de::Error::custom)
 }
 
-/// For durations that may be absent.
+/// Serde helpers for optional durations.
 pub mod option {
     use super::{Deserialize, Deserializer, Duration, Serializer};
 
     /// For `#[serde(with = "span::option")]`.
     ///
     /// # Errors
-    /// Those of the serializer.
+    /// If the serializer fails.
     pub fn serialize<S: Serializer>(duration: &Option<Duration>, serializer: S) -> Result<S::Ok, S::Error> {
         match duration {
             Some(duration) => super::serialize(duration, serializer),
@@ -84,7 +84,7 @@ pub mod option {
     /// For `#[serde(with = "span::option")]`.
     ///
     /// # Errors
-    /// If it is no duration.
+    /// If the value is not a duration.
     pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Duration>, D::Error> {
         let text = Option::<String>::deserialize(deserializer)?;
         text.map(|text| super::parse(&text)).transpose().map_err(serde::de::Error::custom)

@@ -1,4 +1,4 @@
-//! Two machines, one network, a queue: what do the ends of a stream hear, and when?
+//! Two machines, one network and a queue: what do the ends of a connection receive, and when?
 
 use super::*;
 use crate::base::event_queue::Queue;

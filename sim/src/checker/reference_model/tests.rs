@@ -1,4 +1,4 @@
-//! The real replica beside the reference, driven by the same random operations.
+//! Compares the real replica with the reference model under the same random operations.
 
 use haulout::proto::Rules;
 use haulout::proto::crdt::replica::Value;
@@ -28,7 +28,7 @@ struct Nothing;
 
 impl Value for Nothing {}
 
-/// Something on its way: it may arrive at any time, any number of times, anywhere.
+/// A message in flight. It may arrive at any time, at any node, any number of times.
 #[derive(Clone, Debug)]
 enum Sent {
     Put(u64, Held),
@@ -51,7 +51,7 @@ impl Real {
     }
 }
 
-/// What the puller knows of what the other one has seen, when that is all.
+/// Runs the comparison of seen dots to completion, and returns the puller's side.
 fn compared(puller: &Real, peer: &Real) -> Comparison {
     const ROOM: usize = 1 << 16;
     let (mut asks, sums) = Comparison::begin(puller.rules.seen().clone());
@@ -63,10 +63,10 @@ fn compared(puller: &Real, peer: &Real) -> Comparison {
     asks
 }
 
-/// A pull under way at one node: from whom, and the next key to be listed.
+/// A pull in progress at one node: the peer, and the next key to list.
 type Pulling = (usize, u64);
 
-/// All nodes twice: as they are and as the rules have it.
+/// Every node twice: the real replica and the model.
 struct Both {
     real: Vec<Real>,
     model: Vec<Reference>,
@@ -116,7 +116,7 @@ impl Both {
         let Some(sent) = random.pick(&self.sent).cloned() else { return String::new() };
         let (real, model) = (&mut self.real[node], &mut self.model[node]);
         match &sent {
-            // Nobody takes a write of its own from the network.
+            // A node never accepts its own write from the network.
             Sent::Put(_, held) if real.rules.is_forged(held.dot) => {}
             Sent::Put(key, held) => {
                 real.put(*key, record(held));
@@ -130,7 +130,7 @@ impl Both {
         format!("{node} gets {sent:?}")
     }
 
-    /// Begins a pull, lists the next key of the one that is open, finishes it, or breaks it off.
+    /// Begins a pull, or lists the next key of the open one, finishes it or aborts it.
     fn pull_on(&mut self, node: usize, random: &mut Random) -> String {
         let Some((from, key)) = self.pulls[node] else {
             let from = (node + 1 + random.below(NODES - 1)) % NODES;
@@ -196,8 +196,8 @@ impl Both {
     }
 }
 
-/// Goal: ranges, trie and listing by spans change nothing about the rules. Method: random writes, removals, datagrams
-/// (late, repeated, in any order) and pulls that go on step by step or break off, on three nodes and three keys.
+/// Goal: ranges, the trie and listing by spans do not change the rules. Method: on three nodes and three keys, random writes, removals,
+/// datagrams (late, repeated, reordered) and pulls that advance step by step or abort.
 #[test]
 fn the_replica_does_what_the_rules_say_whatever_the_order() {
     for seed in 0..150 {
@@ -210,8 +210,8 @@ fn the_replica_does_what_the_rules_say_whatever_the_order() {
     }
 }
 
-/// Goal: whatever came before, whole pulls twice around bring all to the same. Method: as above, then everybody pulls
-/// from everybody; real and reference agree, and so do the nodes.
+/// Goal: two rounds of complete pulls bring all nodes to the same state, from any history. Method: as above, then every node pulls from
+/// every other. The replicas agree with the models and with each other.
 #[test]
 fn pulls_bring_everybody_to_the_same_state() {
     for seed in 0..100 {
@@ -237,8 +237,8 @@ fn pulls_bring_everybody_to_the_same_state() {
     }
 }
 
-/// Goal: a peer that holds a writer for down forgets what it wrote; that is no removal. Method: it forgets the writer of
-/// a record in the middle of a pull, and says so or not.
+/// Goal: a peer that forgets the writes of a member it has declared down does not remove them. Method: the peer forgets the writer of a
+/// record during a pull, with and without saying so.
 #[test]
 fn what_the_peer_has_forgotten_since_its_snapshot_is_not_taken_for_removed() {
     for says_so in [false, true] {
@@ -259,9 +259,8 @@ fn what_the_peer_has_forgotten_since_its_snapshot_is_not_taken_for_removed() {
     }
 }
 
-/// Goal: what the puller forgets of a member that goes down in the middle of a pull is no removal when that member is back.
-/// Method: the puller forgets the writer of a record between its question and the answer, and is told the record again
-/// afterwards.
+/// Goal: records that the puller forgets when a member goes down during a pull do not count as removed when the member returns. Method:
+/// the puller forgets a writer between its request and the response, and then receives the record again.
 #[test]
 fn what_the_puller_has_forgotten_since_its_question_is_not_taken_for_removed() {
     let [mut writer, mut peer, mut puller] = [1, 2, 3].map(|id| Real::new(InstanceId::new(id)));

@@ -1,4 +1,4 @@
-//! Scarce processor time: some nodes share one processor, each input costs some of it, and the rest waits.
+//! CPU contention: some nodes share one processor. Each input costs processor time, and the other inputs wait.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -12,28 +12,28 @@ use crate::checker::history::FaultKind;
 use crate::cluster::{Cluster, Happening, Input, NodeState};
 use crate::streams::Heard;
 
-/// What nodes need is measured over so many seconds.
+/// The demand of nodes is measured over this many seconds.
 const MEASURED: u64 = 10;
-/// What an input costs when there is enough of it again: what waits is worked off.
+/// The cost of an input after contention has ended, while the backlog is worked off.
 const ENOUGH: Duration = Duration::from_micros(20);
-/// So many bytes cost as much again as the packet that they are in.
+/// Every this many bytes add the cost of one more small input.
 const BYTES_PER_COST: usize = 400;
 
 /// The processor that some nodes share.
 #[derive(Default)]
 pub(in crate::cluster) struct Processor {
     sharers: BTreeSet<NodeIdx>,
-    /// What an input costs; `None` while there is enough and nothing waits.
+    /// The cost of an input. `None` while there is no contention and no backlog.
     cost: Option<Duration>,
     waiting: VecDeque<(NodeIdx, u32, Input)>,
-    /// How many of them each node has.
+    /// The number of waiting inputs of each node.
     owed: BTreeMap<NodeIdx, usize>,
-    /// In which of the last seconds each node took how many inputs.
+    /// The second and node of each recent input.
     taken: VecDeque<(u64, NodeIdx)>,
 }
 
 impl Processor {
-    /// A node takes an input.
+    /// Counts an input of a node.
     pub(in crate::cluster) fn count(&mut self, now: Time, node: NodeIdx) {
         let second = second(now);
         self.taken.push_back((second, node));
@@ -42,7 +42,7 @@ impl Processor {
         }
     }
 
-    /// Whether a node gets less than it needs.
+    /// Whether a node gets less processor time than it needs.
     pub(in crate::cluster) fn slows(&self, node: NodeIdx) -> bool {
         self.is_shared_by(node) && self.cost != Some(ENOUGH)
     }
@@ -73,7 +73,7 @@ impl Processor {
     }
 }
 
-/// How much of the processor an input takes, as a multiple of what a small one does.
+/// Returns the cost of an input, as a multiple of that of a small one.
 fn weight(codec: &Codec, input: &Input) -> u32 {
     let bytes = match input {
         Input::Datagram { bytes, .. } | Input::Stream(_, Heard::Frame(bytes)) => bytes.len() + saved(codec, bytes),
@@ -82,7 +82,7 @@ fn weight(codec: &Codec, input: &Input) -> u32 {
     1 + u32::try_from(bytes / BYTES_PER_COST).unwrap_or(u32::MAX)
 }
 
-/// How many bytes the sequels in a packet have saved. They save little of the work.
+/// Returns how many bytes the deltas in a packet saved. Deltas save bytes, but little processing.
 fn saved(codec: &Codec, packet: &[u8]) -> usize {
     let (mut opened, mut whole, mut saved) = (Vec::new(), 0usize, 0);
     let mut rest = codec.peek(packet, &mut opened).map_or(&[][..], |packet| packet.messages);
@@ -101,8 +101,8 @@ fn second(at: Time) -> u64 {
 }
 
 impl Cluster {
-    /// Lets these nodes share a processor that gives them so much of what they needed in the last ten seconds. A second call
-    /// replaces the first; none of it, or no node, gives all of them enough again.
+    /// Makes these nodes share a processor that gives them `part` of what they needed in the last ten seconds. A second call replaces
+    /// the first. A `part` of zero, or no nodes, ends the contention.
     pub fn share_processor(&mut self, sharers: &[NodeIdx], part: f64) {
         let shared = std::mem::take(&mut self.processor.sharers);
         let is_over = |node: NodeIdx| shared.contains(&node) && self.slots[node.0].slow.is_none();
@@ -128,7 +128,7 @@ impl Cluster {
         }
     }
 
-    /// An input waits for the processor.
+    /// Queues an input for the processor.
     pub(in crate::cluster) fn feed_in_turn(&mut self, at: NodeIdx, boot: u32, input: Input) {
         let Some(input) = self.as_heard(at, boot, input) else { return };
         if let Some(process) = self.slots[at.0].process.as_mut() {
@@ -137,7 +137,7 @@ impl Cluster {
         self.processor.push(at, boot, input);
     }
 
-    /// The processor takes the next input.
+    /// Processes the next waiting input.
     pub(in crate::cluster) fn processor_turns(&mut self) {
         let next = self.processor.pop();
         self.processor.cost = self.processor.cost.filter(|cost| next.is_some() || *cost != ENOUGH);
@@ -165,8 +165,8 @@ mod tests {
     use crate::Options;
     use crate::base::random::Range;
 
-    /// Goal: nothing overtakes what waits for the processor. Method: while calls wait, their node gets slow in another way, and the processor
-    /// is given to others.
+    /// Goal: nothing overtakes inputs that wait for the processor. Method: while commands wait, their node becomes slow in another way,
+    /// and the processor goes to other nodes.
     #[test]
     fn inputs_keep_their_order() {
         let mut cluster = Cluster::new(Options::seeded(1));
@@ -183,7 +183,7 @@ mod tests {
         assert_eq!(answers, ["Started(Ok(true))", "Started(Ok(false))"]);
     }
 
-    /// Goal: a node counts as slow as long as anything makes it slow. Method: it is, for a while, for two reasons at once.
+    /// Goal: a node counts as slow as long as anything slows it. Method: it is slow for two reasons at once.
     #[test]
     fn a_node_is_slow_until_the_last_reason_is_gone() {
         let mut cluster = Cluster::new(Options::seeded(1));

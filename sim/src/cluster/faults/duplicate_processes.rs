@@ -1,26 +1,26 @@
-//! Several processes on one address: somebody started a node twice.
+//! Twins: several processes at one address, as when a node is started twice by mistake.
 
 use crate::NodeIdx;
 use crate::base::random::Random;
 use crate::checker::history::FaultKind;
 use crate::cluster::{Cluster, NodeState};
 
-/// The processes that share the address of a machine with the first one there.
+/// The additional processes at the address of a machine.
 pub(in crate::cluster) struct Twins {
     nodes: Vec<NodeIdx>,
-    /// Decides who gets what.
+    /// Chooses the process that receives each packet.
     random: Random,
 }
 
 impl Cluster {
-    /// Starts a second process on the address and the machine of a node, with its name and configuration but an
-    /// instance of its own. Each datagram and each dialled stream to that address gets to one of the living processes
-    /// there at random; what they send is told apart by nobody but its content, and they share their links.
+    /// Starts a second process on the machine and address of a node, with the same name and configuration but its own instance. Each
+    /// datagram and each new connection to that address reaches one of the live processes at random. They share their links, and only
+    /// the content of a packet shows which one sent it.
     ///
-    /// When either ends, the other has the address for itself. A twin that has ended stays so.
+    /// When either process ends, the other keeps the address. A twin can't be restarted.
     ///
     /// # Panics
-    /// If its configuration can't be used.
+    /// If its configuration is invalid.
     #[track_caller]
     pub fn add_twin(&mut self, of: NodeIdx) -> NodeIdx {
         let of = self.network.machine(of);
@@ -39,19 +39,19 @@ impl Cluster {
         twin
     }
 
-    /// Of which node this is a twin, if it is one.
+    /// Returns the node of which this one is a twin, if any.
     pub fn twin_of(&self, node: NodeIdx) -> Option<NodeIdx> {
         Some(self.network.machine(node)).filter(|&machine| machine != node)
     }
 
-    /// Every process that ever was on the machine of a node.
+    /// Returns every process that was ever on the machine of a node.
     pub(in crate::cluster) fn on_machine(&self, node: NodeIdx) -> Vec<NodeIdx> {
         let machine = self.network.machine(node);
         let twins = self.slots[machine.0].twins.as_ref().map(|twins| &twins.nodes[..]).unwrap_or_default();
         [machine].into_iter().chain(twins.iter().copied()).collect()
     }
 
-    /// Which process gets something that is sent to the address of this machine.
+    /// Chooses the process that receives a packet sent to this machine.
     pub(in crate::cluster) fn recipient(&mut self, machine: NodeIdx) -> NodeIdx {
         if self.slots[machine.0].twins.is_none() {
             return machine;

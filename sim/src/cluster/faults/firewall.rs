@@ -1,4 +1,4 @@
-//! What stands between one host and all others, and loses datagrams for ever while streams pass.
+//! Host firewalls that permanently drop datagrams and let connections through.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -6,42 +6,42 @@ use std::time::Duration;
 use crate::NodeIdx;
 use crate::cluster::Cluster;
 
-/// For so long after a datagram to somebody a firewall lets in what comes from there, as Linux does until it has seen an answer.
+/// How long after an outgoing datagram a firewall admits datagrams from that peer. Linux uses this timeout until it sees a reply.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(30);
 
-/// Which datagrams of a host are lost. The history knows nothing of it, so it excuses nothing. The default: none.
+/// Which datagrams of a host are dropped. The history does not record this as a fault, so it excuses nothing. Default: none.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Firewall {
-    /// Those that it sends.
+    /// Drops outgoing datagrams.
     pub outgoing: bool,
-    /// Those that are sent to it.
+    /// Drops incoming datagrams.
     pub incoming: bool,
-    /// Those of whomever it has not written to for half a minute: only answers pass.
+    /// Drops unsolicited datagrams: those from peers that the host has not sent to in the last 30 s.
     pub unasked: bool,
-    /// Those that are sent to where it says that it is. Its own come from another address, and only what is sent there passes.
+    /// Simulates NAT. The host's datagrams come from another address than the advertised one, and only datagrams to that address pass.
     pub translated: bool,
 }
 
 impl Firewall {
-    /// Whether datagrams pass both ways, whoever begins.
+    /// Whether datagrams pass in both directions, regardless of who sends first.
     pub(in crate::cluster) fn is_open(self) -> bool {
         self == Firewall::default()
     }
 }
 
 impl Cluster {
-    /// Puts a firewall before a host, which stays over restarts.
+    /// Puts a host behind a firewall, which persists across restarts.
     pub fn set_firewall(&mut self, node: NodeIdx, firewall: Firewall) {
         self.slots[node.0].surroundings.firewall = firewall;
     }
 
-    /// Where the datagrams of a node seem to come from.
+    /// Returns the source address of a node's datagrams, as peers see it.
     pub(in crate::cluster) fn source(&self, node: NodeIdx) -> SocketAddr {
         let addr = self.slots[node.0].addr;
         if self.slots[node.0].surroundings.firewall.translated { outside(addr) } else { addr }
     }
 
-    /// Whom a datagram to this address reaches, firewalls apart.
+    /// Returns the node that a datagram to this address reaches, unless a firewall drops it.
     pub(in crate::cluster) fn destination(&self, to: SocketAddr) -> Option<NodeIdx> {
         let find = |addr, translated| {
             let node = self.by_addr.get(&addr).copied();
@@ -50,7 +50,7 @@ impl Cluster {
         find(to, false).or_else(|| find(outside(to), true))
     }
 
-    /// Whether the firewalls of both let a datagram pass, which is sent now.
+    /// Whether the firewalls of both nodes let a datagram through that is sent now.
     pub(in crate::cluster) fn passes(&mut self, from: NodeIdx, to: NodeIdx) -> bool {
         let [sender, receiver] = [from, to].map(|node| self.slots[node.0].surroundings.firewall);
         if sender.outgoing {
@@ -65,7 +65,7 @@ impl Cluster {
     }
 }
 
-/// The address that a translator gives a host, and back.
+/// Maps between the internal and external address of a host behind NAT, in either direction.
 fn outside(addr: SocketAddr) -> SocketAddr {
     SocketAddr::new(addr.ip(), addr.port() ^ 1 << 15)
 }
@@ -75,7 +75,7 @@ mod tests {
     use super::*;
     use crate::Options;
 
-    /// Goal: only answers pass, and only for a while. Method: two hosts, one of them behind each kind of firewall.
+    /// Goal: only replies pass, and only for a while. Method: two hosts, one of them behind each kind of firewall in turn.
     #[test]
     fn answers_pass_where_nothing_else_does() {
         let mut cluster = Cluster::new(Options::default());

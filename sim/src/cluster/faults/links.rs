@@ -1,4 +1,4 @@
-//! What can be done to the links: cuts, clogs, weather.
+//! Fault injection for links: cuts, clogs, rejections and degraded links.
 
 use std::collections::BTreeMap;
 
@@ -28,14 +28,13 @@ impl Cluster {
         self.cut_one_way(b, a);
     }
 
-    /// Lets nothing through from one node to another.
+    /// Cuts the link from one node to another.
     pub fn cut_one_way(&mut self, from: NodeIdx, to: NodeIdx) {
         self.cut_class(from, to, Class::All);
     }
 
-    /// Lets nothing of this class through from one node to another, beside what is cut already. A cut of streams in
-    /// one direction stops the acknowledgements of the other, but only on its way back: what is sent the other way
-    /// arrives.
+    /// Cuts one class of traffic from one node to another, in addition to existing cuts. Cutting connections in one direction also
+    /// stops the acknowledgements for the other direction, but data sent in that direction still arrives.
     pub fn cut_class(&mut self, from: NodeIdx, to: NodeIdx, class: Class) {
         if self.network.cut(from, to, class) {
             match class {
@@ -53,13 +52,14 @@ impl Cluster {
         }
     }
 
-    /// Mends the links between two nodes.
+    /// Restores the links between two nodes.
+    #[doc(alias = "restore")]
     pub fn mend(&mut self, a: NodeIdx, b: NodeIdx) {
         self.mend_class(a, b, Class::All);
         self.mend_class(b, a, Class::All);
     }
 
-    /// Lets this class through again from one node to another.
+    /// Restores one class of traffic from one node to another.
     pub fn mend_class(&mut self, from: NodeIdx, to: NodeIdx, class: Class) {
         if self.network.mend(from, to, class) {
             match class {
@@ -70,12 +70,12 @@ impl Cluster {
         }
     }
 
-    /// Everything that is cut.
+    /// Returns all cuts.
     pub fn cuts(&self) -> Vec<(NodeIdx, NodeIdx, Class)> {
         self.network.cuts()
     }
 
-    /// Mends every link and unclogs it. How links behave otherwise stays as it is.
+    /// Removes all cuts, clogs and rejections. Other properties of the links do not change.
     pub fn heal(&mut self) {
         for (from, to, _) in self.network.cuts() {
             self.mend(from, to);
@@ -88,8 +88,8 @@ impl Cluster {
         }
     }
 
-    /// Lets everything from one node to another wait: 64 KiB of datagrams, more are lost, and streams, which break if
-    /// it lasts as they do when a cut lasts.
+    /// Holds up all traffic from one node to another. Up to 64 KiB of datagrams wait, and the rest are lost. Connections stall, and
+    /// break after the same time as under a cut.
     pub fn clog(&mut self, from: NodeIdx, to: NodeIdx) {
         if self.network.set_clogged(from, to, true) {
             self.trace.show(self.now, from, "clogged", &to);
@@ -97,7 +97,7 @@ impl Cluster {
         }
     }
 
-    /// Lets everything through at once that waits on its way from one node to another.
+    /// Delivers at once all traffic that was held up from one node to another.
     pub fn unclog(&mut self, from: NodeIdx, to: NodeIdx) {
         if !self.network.set_clogged(from, to, false) {
             return;
@@ -110,7 +110,7 @@ impl Cluster {
         self.with_streams(|streams, world| streams.unclogged(world, from, to));
     }
 
-    /// A datagram waits until its link is unclogged, if there is room for it.
+    /// Queues a datagram until its link is unclogged, if there is room.
     pub(in crate::cluster) fn wait_for_unclogging(
         &mut self,
         from: NodeIdx,
@@ -127,8 +127,8 @@ impl Cluster {
         }
     }
 
-    /// Lets a firewall refuse every stream that one node dials to another, though the process there lives. Streams
-    /// between the two break as it comes up; datagrams pass.
+    /// Makes a firewall refuse every connection from one node to another, although the process there is alive. Existing connections
+    /// between the two break. Datagrams pass.
     pub fn reject(&mut self, from: NodeIdx, to: NodeIdx) {
         if self.network.set_rejects(from, to, true) {
             self.trace.show(self.now, from, "rejected", &to);
@@ -137,7 +137,7 @@ impl Cluster {
         }
     }
 
-    /// Takes the firewall away.
+    /// Undoes [`reject`](Self::reject).
     pub fn admit(&mut self, from: NodeIdx, to: NodeIdx) {
         if self.network.set_rejects(from, to, false) {
             self.trace.show(self.now, from, "admitted", &to);
@@ -145,19 +145,19 @@ impl Cluster {
         }
     }
 
-    /// Breaks every stream between two nodes, as a machine between them that forgets its connections does.
+    /// Resets every connection between two nodes, like a middlebox that loses its state.
     pub fn reset_streams(&mut self, one: NodeIdx, other: NodeIdx) {
         self.trace.show(self.now, one, "streams reset", &other);
         self.with_streams(|streams, world| streams.rejected(world, one, other));
     }
 
-    /// Changes how links behave that have no behaviour of their own.
+    /// Sets the behaviour of all links that have no override.
     pub fn set_link(&mut self, link: Link) {
         self.network.set_default(link);
         self.note_weather();
     }
 
-    /// Gives one direction a behaviour of its own, or takes it away.
+    /// Sets or removes the override for one direction of a link.
     pub fn set_link_between(&mut self, from: NodeIdx, to: NodeIdx, link: Option<Link>) {
         self.network.set_link(from, to, link);
         let kind = FaultKind::Degraded(from, to);
@@ -172,7 +172,7 @@ impl Cluster {
         (self.network.machine(from), self.network.machine(to))
     }
 
-    /// Notes what is cut now as one fault, whatever it was made of.
+    /// Records all current cuts of a link as one fault.
     fn note_cut(&mut self, from: NodeIdx, to: NodeIdx) {
         let cut = self.network.cut_between(from, to);
         let (from, to) = self.machines(from, to);
@@ -182,8 +182,8 @@ impl Cluster {
         }
     }
 
-    /// Notes how bad all links are: their loss as a fault of its own, and everything else that a good local network
-    /// does not do.
+    /// Records the quality of the default link as faults: one for loss, and one for anything else that is worse than a good local
+    /// network.
     pub(in crate::cluster) fn note_weather(&mut self) {
         let (now, link) = (self.now, self.network.default_link());
         self.history.end_faults(now, |kind| matches!(kind, FaultKind::Loss(_) | FaultKind::Weather(_)));

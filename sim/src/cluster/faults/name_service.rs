@@ -1,4 +1,4 @@
-//! The name service of each host, which may be late, or not know the names of the seeds yet.
+//! The name service of each host. It may answer late, or not know the names of the seeds yet.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -9,14 +9,14 @@ use crate::NodeIdx;
 use crate::checker::history::{Fault, FaultKind};
 use crate::cluster::Cluster;
 
-/// How the name service of a host answers. Default: at once, and every name exists.
+/// How the name service of a host answers. By default it answers at once, and every name exists.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NameService {
-    /// How long an answer takes, beside [`Options::resolve_delay`](crate::cluster::Options::resolve_delay).
+    /// The delay of an answer, in addition to [`Options::resolve_delay`](crate::cluster::Options::resolve_delay).
     pub late: Duration,
-    /// Until then it says that there are no such names.
+    /// Until this time it answers that the names do not exist.
     pub missing_until: Time,
-    /// The seeds that do not exist until then, by their place in the configuration; empty: none of them exists.
+    /// The seeds that are missing until then, as indices into the configured seeds. Empty means all of them.
     pub missing: Vec<usize>,
 }
 
@@ -27,19 +27,19 @@ impl NameService {
 }
 
 impl Cluster {
-    /// Changes how the seeds of a node resolve from its next question on. Holds over restarts.
+    /// Changes how the seeds of a node resolve, from its next lookup on. The setting persists across restarts.
     pub fn set_name_service(&mut self, node: NodeIdx, names: NameService) {
         self.trace.show(self.now, node, "names", &names);
         let before = std::mem::replace(&mut self.slots[node.0].surroundings.names, names);
         self.note_names(node, before.late);
     }
 
-    /// How the seeds of a node resolve.
+    /// Returns the name service of a node.
     pub(crate) fn name_service(&self, node: NodeIdx) -> &NameService {
         &self.slots[node.0].surroundings.names
     }
 
-    /// Notes until when a node may be told that names are missing. Questions that are under way are answered so much later.
+    /// Records until when a node may be told that names are missing. Lookups in flight are answered `late` later.
     pub(in crate::cluster) fn note_names(&mut self, node: NodeIdx, late: Duration) {
         let (now, names) = (self.now, &self.slots[node.0].surroundings.names);
         let (kind, is_missing) = (FaultKind::Nameless(node), names.missing_until > now);
@@ -52,7 +52,7 @@ impl Cluster {
         }
     }
 
-    /// The name service answers a node about all of its seeds.
+    /// Answers a node's lookup of all its seeds.
     pub(in crate::cluster) fn answer_lookups(&mut self, at: NodeIdx) {
         let (now, slot) = (self.now, &mut self.slots[at.0]);
         let Some(process) = slot.process.as_mut() else { return };
@@ -65,7 +65,7 @@ impl Cluster {
             true => self.trace.show(now, at, "seeds", &"missing"),
             false => self.trace.show(now, at, "seeds", &addrs),
         }
-        // A node that was told of all together knows one list from then on.
+        // Once a node has received all seeds in one list, it keeps receiving them that way.
         if is_complete || process.knows_seeds && !addrs.is_empty() {
             process.knows_seeds = true;
             return process.node.handle_seeds(local, &addrs);
@@ -85,8 +85,8 @@ mod tests {
     use crate::Options;
     use crate::cluster::Surroundings;
 
-    /// Goal: a seed whose name is missing is found later, and the other one at once. Method: a node that starts knows the name of
-    /// a seed that is down, and not yet that of the one that lives.
+    /// Goal: a seed with a missing name is found later, and the other one at once. Method: a new node can resolve a seed that is down,
+    /// but not yet the one that is alive.
     #[test]
     fn a_node_waits_for_the_name_that_is_missing() {
         let mut cluster = Cluster::new(Options::seeded(1));

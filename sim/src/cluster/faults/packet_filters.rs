@@ -1,7 +1,7 @@
-//! Faults that choose packets by what they say: all that tells of removals comes late, every answer comes twice.
+//! Faults that select packets by content. For example, every removal is delayed, or every answer arrives twice.
 //!
-//! A network may lose, delay and repeat any packet. One that does it to those of one kind gets in a minute to orders of
-//! events for which blind chance needs years.
+//! A network may lose, delay and duplicate any packet. Doing so to one kind of packet reaches, within a minute, orders of events that
+//! blind chance would need years to produce.
 
 use std::time::Duration;
 
@@ -14,59 +14,60 @@ use crate::base::random::{Random, Range};
 use crate::checker::history::FaultKind;
 use crate::cluster::{Cluster, Treatment};
 
-/// What a packet can be chosen for.
+/// A kind of content by which packets can be selected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Topic {
-    /// What SWIM says, and what rides on it.
+    /// SWIM messages and what is piggybacked on them.
     Gossip,
-    /// Tables of members.
+    /// Member tables.
     Tables,
-    /// Children that were started or updated.
+    /// Starts and updates of children.
     Starts,
-    /// Children that were removed.
+    /// Removals of children.
     Removals,
-    /// Who runs what.
+    /// Claims, which say which node runs a child.
     Claims,
-    /// Who does not run it any more.
+    /// Releases of claims.
     Releases,
-    /// Questions whether a child may start.
+    /// Requests for permission to start a child.
     Asks,
-    /// Answers to them.
+    /// The answers to those requests.
     Answers,
-    /// The steps of an exchange.
+    /// The steps of a state exchange.
     Pulls,
 }
 
-/// What becomes of a packet that was chosen.
+/// What happens to a selected packet.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Sifting {
-    /// It is lost; a stream breaks.
+    /// It is lost. On a connection, the connection breaks.
     Lose,
-    /// It takes longer.
+    /// It is delayed.
     #[default]
     Delay,
-    /// It arrives, and so does a copy that much later. A stream carries it once.
+    /// It arrives, and a copy arrives later. A connection carries it only once.
     Copy,
 }
 
-/// A choice of packets, and what becomes of them.
+/// A packet filter: which packets it selects, and what happens to them.
 #[derive(Clone, Debug, PartialEq)]
+#[doc(alias = "filter")]
 pub struct Sieve {
-    /// Who sends them; anybody if not given.
+    /// The sender, or `None` for any.
     pub from: Option<NodeIdx>,
-    /// To whom; anybody if not given.
+    /// The recipient, or `None` for any.
     pub to: Option<NodeIdx>,
-    /// What they tell, beside whatever else.
+    /// A packet is selected if it contains any of these topics.
     pub topics: Vec<Topic>,
-    /// What becomes of them.
+    /// What happens to the packets.
     pub does: Sifting,
-    /// How much later they or their copies arrive.
+    /// The delay of the packets or their copies.
     pub by: Range,
 }
 
-/// What a good network does to a packet now and then anyway: nothing is excused by it.
+/// Even a good network causes this much delay now and then, so it excuses nothing.
 const MILD_DELAY: Duration = Duration::from_millis(250);
 
 impl Sieve {
@@ -84,7 +85,7 @@ impl Sieve {
     }
 }
 
-/// The sieves of a cluster, with randomness of their own.
+/// The packet filters of a cluster, with their own random stream.
 pub(in crate::cluster) struct Sieves {
     all: Vec<Sieve>,
     random: Random,
@@ -95,7 +96,7 @@ impl Sieves {
         Sieves { all: Vec::new(), random: Random::stream(seed, "sieves") }
     }
 
-    /// What becomes of a packet.
+    /// Decides what happens to a packet.
     pub(in crate::cluster) fn verdict(&mut self, codec: &Codec, from: NodeIdx, to: NodeIdx, bytes: &[u8]) -> Treatment {
         if self.all.is_empty() {
             return Treatment::Pass;
@@ -113,7 +114,7 @@ impl Sieves {
 }
 
 impl Cluster {
-    /// Sifts packets like this from now on, and like this only. The first sieve that chooses a packet has it.
+    /// Replaces all packet filters. The first filter that selects a packet applies.
     pub fn sift(&mut self, sieves: Vec<Sieve>) {
         let nodes: Vec<NodeIdx> = self.nodes().collect();
         let mut links = Vec::new();
@@ -136,7 +137,7 @@ impl Cluster {
     }
 }
 
-/// What a packet tells.
+/// Returns the topics that a packet contains.
 fn topics(codec: &Codec, bytes: &[u8]) -> Vec<Topic> {
     let (mut topics, mut opened) = (Vec::new(), Vec::new());
     if let Ok(packet) = codec.peek(bytes, &mut opened) {
@@ -179,8 +180,8 @@ mod tests {
     use crate::Options;
     use haulout::ChildSpec;
 
-    /// Goal: a sieve holds back what it is for and nothing else. Method: claims are lost; the child runs, and the other
-    /// node hears from an exchange only who runs it.
+    /// Goal: a filter drops the selected packets and is recorded as a fault. Method: starts are copied, then dropped, and the cluster
+    /// converges after the filter is removed.
     #[test]
     fn a_sieve_loses_what_it_was_told_to_lose_and_is_on_record() {
         let mut cluster = Cluster::new(Options::seeded(3));

@@ -1,4 +1,4 @@
-//! Overloaded processes: everything reaches them late.
+//! Overloaded processes, whose inputs all arrive late.
 
 use std::time::Duration;
 
@@ -8,8 +8,8 @@ use crate::checker::history::FaultKind;
 use crate::cluster::{Cluster, Happening, Input, NodeState};
 
 impl Cluster {
-    /// Makes a node slow, or not: everything that it hears, from the network, its users, its timers and its children,
-    /// reaches it that much later, in the order in which it came. Holds over restarts.
+    /// Makes a node slow, or fast again with `None`. All its inputs, from the network, users, timers and children, are delayed by
+    /// `range` and keep their order. The setting persists across restarts.
     pub fn slow(&mut self, node: NodeIdx, range: Option<Range>) {
         self.slots[node.0].slow = range;
         self.trace.show(self.now, node, "slow", &range);
@@ -19,13 +19,13 @@ impl Cluster {
         }
     }
 
-    /// Whether what a node hears now has to wait: as long as it is slow, and then behind what waits already.
+    /// Whether a new input must wait, because the node is slow or earlier inputs still wait.
     pub(in crate::cluster) fn is_behind(&self, node: NodeIdx) -> bool {
         let slot = &self.slots[node.0];
         slot.slow.is_some() || slot.process.as_ref().is_some_and(|process| process.late > 0)
     }
 
-    /// An input of a living process waits for its time.
+    /// Delays an input of a live process.
     pub(in crate::cluster) fn feed_late(&mut self, at: NodeIdx, boot: u32, input: Input) {
         let Some(input) = self.as_heard(at, boot, input) else { return };
         let (now, slot) = (self.now, &mut self.slots[at.0]);
@@ -38,7 +38,7 @@ impl Cluster {
         self.queue.push(due, Happening::Late(at, boot, Box::new(input)));
     }
 
-    /// A child does not wait; only what its node hears of it does.
+    /// Advances a child at once, and returns the report for its node. Only that report is delayed.
     pub(in crate::cluster) fn as_heard(&mut self, at: NodeIdx, boot: u32, input: Input) -> Option<Input> {
         match input {
             Input::Child(run) => self.child_steps(at, boot, run).map(|event| Input::Report(run, event)),
@@ -46,7 +46,7 @@ impl Cluster {
         }
     }
 
-    /// The time of an input has come.
+    /// Delivers a delayed input.
     pub(in crate::cluster) fn late_input(&mut self, at: NodeIdx, boot: u32, input: Input) {
         let slot = &mut self.slots[at.0];
         let Some(process) = slot.process.as_mut().filter(|process| process.boot == boot) else { return };

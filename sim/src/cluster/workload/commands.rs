@@ -1,4 +1,4 @@
-//! The users of the cluster: they call a node and wait, in virtual time, for the answer.
+//! Commands: simulated users send them to a node and wait for the reply in virtual time.
 
 use std::time::Duration;
 
@@ -9,19 +9,19 @@ use crate::NodeIdx;
 use crate::checker::history::Call;
 use crate::cluster::{Cluster, Input};
 
-/// A call whose answer can be waited for.
+/// A handle to wait for the reply to a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[must_use = "wait for the answer, or say that nobody does"]
 pub struct Request(pub RequestId);
 
-/// The request of every look; calls count from 0.
+/// The request id of the simulator's own queries. The ids of users' commands count from 0.
 pub(in crate::cluster) const LOOK: RequestId = RequestId(u64::MAX);
 
-/// How long a call may take before the simulation gives up; longer than any timeout of a node.
+/// How long the simulator waits for a reply. This exceeds every timeout of a node.
 const PATIENCE: Duration = Duration::from_secs(300);
 
 impl Cluster {
-    /// Calls a node. A node that is down answers at once that it is gone.
+    /// Sends a command to a node. If the node is down, the reply is `NodeGone` at once.
     pub fn send(&mut self, node: NodeIdx, command: Command) -> Request {
         let request = RequestId(self.history.calls.len() as u64);
         let boot = self.slots[node.0].process.as_ref().map(|process| process.boot);
@@ -40,17 +40,17 @@ impl Cluster {
         Request(request)
     }
 
-    /// The answer to a call, if it has come.
+    /// Returns the reply to a command, if it has arrived.
     pub fn reply(&self, request: Request) -> Option<&Reply> {
         self.call_of(request).answer.as_ref().map(|(_, reply)| reply)
     }
 
-    /// A call with everything that is known about it.
+    /// Returns the record of a command.
     pub fn call_of(&self, request: Request) -> &Call {
         &self.history.calls[request.0.0 as usize]
     }
 
-    /// Runs until a call is answered.
+    /// Runs until a command is answered.
     ///
     /// # Panics
     /// If it is not answered within five minutes of virtual time.
@@ -61,7 +61,7 @@ impl Cluster {
         self.reply(request).expect("just seen").clone()
     }
 
-    /// Calls a node and runs until it answers.
+    /// Sends a command and runs until it is answered.
     ///
     /// # Panics
     /// As [`wait`](Self::wait).
@@ -71,7 +71,7 @@ impl Cluster {
         self.wait(request)
     }
 
-    /// The user stops waiting.
+    /// Cancels a command, as when the user stops waiting.
     pub fn cancel(&mut self, request: Request) {
         let call = &mut self.history.calls[request.0.0 as usize];
         call.cancelled = true;
@@ -96,7 +96,7 @@ impl Cluster {
     /// Terminates a child.
     ///
     /// # Panics
-    /// If the id is not one.
+    /// If the id is invalid.
     #[track_caller]
     pub fn terminate(&mut self, node: NodeIdx, id: &str) -> Request {
         let (scope, id) = (self.scope(), child_id(id));
@@ -106,7 +106,7 @@ impl Cluster {
     /// Lists children, running until the node answers.
     ///
     /// # Panics
-    /// If it answers something else, or not at all.
+    /// If the node gives another reply, or none.
     #[track_caller]
     pub fn which(&mut self, node: NodeIdx, which: Which) -> Vec<ChildInfo> {
         let scope = self.scope();
@@ -116,13 +116,13 @@ impl Cluster {
         }
     }
 
-    /// The listing of a node if it gives one at once: a node that has not settled makes its users wait. A look is no
-    /// call of a user: it leaves nothing in the history and in the trace.
+    /// Returns the listing of a node if it answers at once, which it does not before it has settled. This query is not a user's
+    /// command, so it appears in neither the history nor the trace.
     pub fn listing(&mut self, node: NodeIdx) -> Option<Vec<ChildInfo>> {
         self.listing_in(node, self.scope())
     }
 
-    /// As [`listing`](Self::listing), of any scope.
+    /// Like [`listing`](Self::listing), for any scope.
     pub fn listing_in(&mut self, node: NodeIdx, scope: ScopeId) -> Option<Vec<ChildInfo>> {
         let which = Which::Global;
         let boot = self.slots[node.0].process.as_ref()?.boot;
@@ -140,7 +140,7 @@ impl Cluster {
     /// Asks a node where a child runs, without waiting for the answer.
     ///
     /// # Panics
-    /// If the id is not one.
+    /// If the id is invalid.
     #[track_caller]
     pub fn ask_where(&mut self, node: NodeIdx, id: &str) -> Request {
         let (scope, id) = (self.scope(), child_id(id));
@@ -150,7 +150,7 @@ impl Cluster {
     /// Asks a node where a child runs.
     ///
     /// # Panics
-    /// If it answers something else, or not at all.
+    /// If the node gives another reply, or none.
     #[track_caller]
     pub fn whereis(&mut self, node: NodeIdx, id: &str) -> Option<Location> {
         let (scope, id) = (self.scope(), child_id(id));
@@ -160,10 +160,10 @@ impl Cluster {
         }
     }
 
-    /// Asks a node to say when a child runs.
+    /// Asks a node to reply once a child is running.
     ///
     /// # Panics
-    /// If the id is not one.
+    /// If the id is invalid.
     #[track_caller]
     pub fn wait_until_running(&mut self, node: NodeIdx, id: &str) -> Request {
         let (scope, id) = (self.scope(), child_id(id));
@@ -176,7 +176,7 @@ impl Cluster {
         self.send(node, Command::Leave { timeout })
     }
 
-    /// Joins a further scope.
+    /// Joins an additional scope.
     pub fn join_scope(&mut self, node: NodeIdx, name: &str, kinds: &[&str], children: Vec<ChildSpec>) -> Request {
         let kinds = kinds.iter().map(|kind| Kind::new(kind).expect("a kind")).collect();
         self.send(

@@ -1,7 +1,7 @@
 //! Children whose `init` calls another child.
 //!
-//! A child with the word `needs:ID` in its arguments asks its node where `ID` runs, as a call does. Its `init` goes on when that child
-//! runs or is known not to, and fails when the call's time is up.
+//! A child with the word `needs:ID` in its arguments asks its node where `ID` runs, as a call does. Its `init` continues once that
+//! child is running or is known not to run, and fails if the call times out.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use crate::NodeIdx;
 use crate::children::Life;
 use crate::cluster::{Cluster, Happening};
 
-/// The first request number of these calls.
+/// The first request id of these calls.
 const INIT_CALLS: u64 = 1 << 59;
 /// The default timeout of a call.
 const WITHIN: Duration = Duration::from_secs(5);
@@ -30,7 +30,7 @@ pub(crate) struct InitCall {
     run: RunId,
 }
 
-/// The child that the `init` of a child calls.
+/// Returns the child that the `init` of a child calls.
 fn needed_by(spec: &Spec) -> Option<ChildId> {
     let mut words = spec.args.split(|byte| !byte.is_ascii_graphic());
     let id = words.find_map(|word| word.strip_prefix(b"needs:"))?;
@@ -38,12 +38,12 @@ fn needed_by(spec: &Spec) -> Option<ChildId> {
 }
 
 impl Cluster {
-    /// Every call that an `init` has made.
+    /// Returns every call that an `init` has made.
     pub(crate) fn init_calls(&self) -> &[InitCall] {
         &self.init_calls
     }
 
-    /// Plans a run that begins now.
+    /// Plans and schedules a run that begins now.
     pub(in crate::cluster) fn begin_life(&mut self, node: NodeIdx, boot: u32, start: &StartChild) -> Life {
         let mut life = self.children.begin(node, start, self.now, self.slots[node.0].options.config.start_timeout);
         self.call_in_init(node, boot, start, &mut life);
@@ -51,7 +51,7 @@ impl Cluster {
         life
     }
 
-    /// If the `init` of a run calls a child, the run waits for that.
+    /// Blocks a run if its `init` calls a child.
     fn call_in_init(&mut self, node: NodeIdx, boot: u32, start: &StartChild, life: &mut Life) {
         let (Some(to), Some(instance)) = (needed_by(&start.spec), self.instance(node)) else { return };
         if !life.block(self.now, WITHIN) {
@@ -63,7 +63,7 @@ impl Cluster {
         self.queue.push(self.now + WITHIN, Happening::InitCall(node, boot, number, true));
     }
 
-    /// A call begins, or its time is up.
+    /// Begins a call, or times it out.
     pub(in crate::cluster) fn init_call_step(&mut self, number: usize, is_late: bool) {
         let (call, request) = (self.init_calls[number].clone(), RequestId(INIT_CALLS + number as u64));
         if is_late {
@@ -78,7 +78,7 @@ impl Cluster {
         });
     }
 
-    /// Takes the reply to such a call; `false` if the request is not one.
+    /// Handles the reply to a call from an `init`. Returns `false` if the request is not such a call.
     pub(in crate::cluster) fn answered_init(&mut self, request: RequestId, reply: &Reply) -> bool {
         let number = request.0.checked_sub(INIT_CALLS).and_then(|number| usize::try_from(number).ok());
         let Some(call) = number.and_then(|number| self.init_calls.get_mut(number)) else { return false };

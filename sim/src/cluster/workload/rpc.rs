@@ -1,5 +1,4 @@
-//! Users who ask children something, and children that reply: each node's part in [`calls`](haulout::proto::rpc), over the streams of
-//! the simulation.
+//! Calls to children and their replies. Each node runs the real [`rpc`](haulout::proto::rpc) state machine over simulated connections.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -18,11 +17,11 @@ use crate::base::random::{Random, Range};
 use crate::cluster::{Cluster, Happening, Input};
 use crate::streams::End;
 
-/// The requests of this to nodes; those of users count from 0.
+/// The first request id for locating children. The ids of users' commands count from 0.
 const SEEKS: u64 = 1 << 61;
-/// After so long a child is sought anew.
+/// The search for a child is retried after this long.
 const SEEK_MAX: Duration = Duration::from_secs(10);
-/// The backlog at which a stream chokes: small, so that a few large requests or replies reach it.
+/// The backlog at which a connection applies backpressure. It is small, so that a few large requests or replies reach it.
 const CHOKED_BYTES: usize = 256 << 10;
 /// The size of large requests and replies: several frames.
 const LARGE_BYTES: usize = 100_000;
@@ -31,40 +30,41 @@ const FRAME_TIME: Duration = Duration::from_millis(1);
 const FULL_FRAME_BYTES: usize = 32 << 10;
 /// How long children work on a request.
 const WORK: Range = Range::millis(0, 3);
-/// How long they do now and then.
+/// How long children occasionally work on a request.
 const LONG_WORK: Range = Range::millis(20, 400);
 
-/// What a user asked a child.
+/// A call from a user to a child.
 #[derive(Clone, Debug)]
+#[doc(alias = "call")]
 pub struct Ask {
-    /// Through which node.
+    /// The caller's node.
     pub node: NodeIdx,
-    /// In which life of it.
+    /// The instance of that node.
     pub instance: InstanceId,
-    /// Whom.
+    /// The scope and id of the child.
     pub to: (ScopeId, ChildId),
-    /// When.
+    /// When the call was made.
     pub asked: Time,
-    /// How long the user waits at most.
+    /// The deadline of the call.
     pub until: Time,
-    /// Its place among all that nodes have heard: an overloaded one does not hear of them in order.
+    /// Its position in the order in which nodes received calls. An overloaded node receives them out of order.
     pub heard: usize,
-    /// When a run took it, and which: its place in the journal.
+    /// When a run took the request, and the index of that run in the journal.
     pub taken: Vec<(Time, usize)>,
-    /// When it ended, and which run had replied, or why none did.
+    /// When the call ended, with the run that replied or the error.
     pub ended: Option<(Time, Result<usize, CallError>)>,
 }
 
-/// Who waits to be woken.
+/// What waits to be woken.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(in crate::cluster) enum Waits {
-    /// Whoever sends on this stream.
+    /// The sender on this connection.
     Sender(ConnId),
     /// The run of this child.
     Run(Target),
 }
 
-/// Something that is due in a process.
+/// A scheduled step in the calls of a process.
 #[derive(Clone, Debug)]
 pub(in crate::cluster) enum Due {
     Ask(usize),
@@ -75,24 +75,24 @@ pub(in crate::cluster) enum Due {
     Work(Target),
     Reply(Target, usize),
     Send(ConnId),
-    /// Close a stream that drains, if it was idle a moment ago and still is.
+    /// Closes a draining connection if it was idle at the last check and still is.
     Linger(ConnId, bool),
     Abort(ConnId),
     Watch(usize),
 }
 
-/// A process's part in all calls.
+/// The state of one process for all calls.
 pub(in crate::cluster) struct Desk {
     calls: Calls<usize, Waits>,
     lines: BTreeMap<ConnId, (Seals, Incoming)>,
     numbers: BTreeMap<usize, CallNo>,
-    /// Whom users of this process have a handle of.
+    /// The children for which users of this process hold a handle.
     held: BTreeSet<Target>,
     seeks: BTreeMap<RequestId, Target>,
     sought: u64,
     runs: BTreeMap<Target, Reader>,
     random: Random,
-    /// Members that this node has declared down at some time, and that had not left.
+    /// Members that this node has declared down at some time, except those that left.
     declared_down: BTreeSet<InstanceId>,
     /// Whether a run has found that requests are not allowed.
     is_held: bool,
@@ -104,9 +104,9 @@ pub(in crate::cluster) struct Desk {
 struct Reader {
     entry: usize,
     mark: RunMark,
-    /// What it works on, and how large the reply will be.
+    /// The request in progress, and the size of its reply.
     busy: Option<(Back, usize)>,
-    /// Whether it was told to stop, and takes no more.
+    /// Whether it was signalled to stop and takes no more requests.
     stops: bool,
 }
 
@@ -128,7 +128,7 @@ impl Desk {
     }
 }
 
-/// Looks into the state of a node.
+/// Returns a function that checks a run mark against the state of a node.
 fn knows(node: &Node) -> impl Fn(&Target, &RunMark) -> MarkState + '_ {
     |to, run| node.check_mark(to.scope(), to.id(), run)
 }
@@ -147,17 +147,17 @@ fn number_in(body: &[u8]) -> usize {
 }
 
 impl Cluster {
-    /// From now on, the children of nodes that start later reply to what users [ask](Self::ask) them.
+    /// Makes children reply to [calls](Self::ask), on nodes that start from now on.
     pub fn let_children_reply(&mut self) {
         self.children_reply = true;
     }
 
-    /// From now on every reply has about so many bytes. By default one in five has 100 kB, and the others a few bytes.
+    /// Sets the approximate size of every reply from now on. By default one in five has 100 kB, and the others a few bytes.
     pub fn set_reply_bytes(&mut self, bytes: usize) {
         self.reply_bytes = Some(bytes);
     }
 
-    /// A user asks a child something, through a node, and waits for so long at most. The first one to do so also watches it.
+    /// Calls a child through a node, with timeout `within`. The first call from an instance also starts a watch on the child.
     pub fn ask(&mut self, node: NodeIdx, scope: ScopeId, id: &ChildId, within: Duration) {
         let Some(process) = &self.slots[node.0].process else { return };
         let (instance, boot, number) = (process.instance, process.boot, self.asks.len());
@@ -171,17 +171,17 @@ impl Cluster {
         self.feed(node, boot, Input::Call(Due::Ask(number)));
     }
 
-    /// What users have asked children.
+    /// Returns all calls to children.
     pub fn asks(&self) -> &[Ask] {
         &self.asks
     }
 
-    /// A new process takes part in calls, if children reply.
+    /// Creates the call state of a new process, if children reply.
     pub(in crate::cluster) fn new_desk(&self, node: &Node, instance: InstanceId) -> Option<Box<Desk>> {
         self.children_reply.then(|| Box::new(Desk::new(node, instance, self.options.sabotage)))
     }
 
-    /// Has the calls of a process do something, and does what they want.
+    /// Applies `act` to the call state of a process, and carries out its outputs.
     fn with_calls(&mut self, at: NodeIdx, act: impl FnOnce(&mut Desk, Time, CheckMark<'_>)) {
         let Some(process) = self.slots[at.0].process.as_mut() else { return };
         let local = process.local(self.now);
@@ -222,7 +222,7 @@ impl Cluster {
         }
     }
 
-    /// Whether a node has declared a member down, which has not rejoined.
+    /// Whether a node has declared a member down and the member has not rejoined.
     fn has_declared_down(&self, at: NodeIdx, member: InstanceId) -> bool {
         self.slots[at.0].process.as_ref().is_some_and(|process| {
             process.desk.as_ref().is_some_and(|desk| desk.declared_down.contains(&member))
@@ -230,7 +230,7 @@ impl Cluster {
         })
     }
 
-    /// What the runtime does when a node has no more outputs. Says whether that may have led to new ones.
+    /// Does what the runtime does when a node has no more outputs. Returns whether that may have produced new ones.
     pub(in crate::cluster) fn follow_node_in_calls(&mut self, at: NodeIdx) -> bool {
         let Some(process) = self.slots[at.0].process.as_mut() else { return false };
         let local = process.local(self.now);
@@ -254,7 +254,7 @@ impl Cluster {
         }
     }
 
-    /// Closes a stream from this side.
+    /// Closes a connection from this side.
     fn end_calls_on(&mut self, at: NodeIdx, boot: u32, conn: ConnId) {
         self.close_stream(End { node: at, boot, conn });
         self.calls_closed(at, conn);
@@ -277,7 +277,7 @@ impl Cluster {
         }
     }
 
-    /// What a node says of streams for calls.
+    /// Handles the outputs of a node that concern connections for calls.
     pub(in crate::cluster) fn follow_calls(&mut self, at: NodeIdx, boot: u32, output: Output) {
         match output {
             Output::Calls { conn, peer, abilities, seals, .. } => {
@@ -334,7 +334,7 @@ impl Cluster {
         }
     }
 
-    /// A stream has ended; it may have been for calls.
+    /// Handles the end of a connection, which may have been one for calls.
     pub(in crate::cluster) fn calls_closed(&mut self, at: NodeIdx, conn: ConnId) {
         self.with_calls(at, |desk, local, _| {
             if desk.lines.remove(&conn).is_some() {
@@ -343,7 +343,7 @@ impl Cluster {
         });
     }
 
-    /// Whether a node closes a stream for calls, which then drains.
+    /// Starts to drain a connection that a node closes, if it is one for calls. Returns whether it is.
     pub(in crate::cluster) fn parts_with(&mut self, end: End) -> bool {
         let process = self.slots[end.node.0].process.as_ref();
         let desk = process.and_then(|process| process.desk.as_ref());
@@ -357,7 +357,7 @@ impl Cluster {
         is_for_calls
     }
 
-    /// Closes an accepted stream that drains when it has been idle for a while.
+    /// Closes a draining inbound connection once it has been idle for a while.
     fn linger(&mut self, End { node, boot, conn }: End, was_idle: bool) {
         let desk = self.slots[node.0].process.as_ref().and_then(|process| process.desk.as_ref());
         let Some(desk) = desk.filter(|desk| desk.lines.contains_key(&conn)) else { return };
@@ -369,7 +369,7 @@ impl Cluster {
         self.queue.push(self.now + pause, Happening::Call(node, boot, Due::Linger(conn, is_idle)));
     }
 
-    /// Something is due in the calls of a process.
+    /// Takes a scheduled step in the calls of a process.
     pub(in crate::cluster) fn call_step(&mut self, at: NodeIdx, boot: u32, due: Due) {
         match due {
             Due::Ask(number) => {
@@ -448,7 +448,7 @@ impl Cluster {
         self.queue.push(self.now + SEEK_MAX, Happening::Call(at, boot, Due::SeekAgain(request)));
     }
 
-    /// The answer to a request of this; `false` if it is none.
+    /// Handles the reply to a search for a child. Returns `false` if the request is not such a search.
     pub(in crate::cluster) fn found_child(&mut self, at: NodeIdx, request: RequestId, reply: &Reply) -> bool {
         if request.0 < SEEKS {
             return false;
@@ -466,7 +466,7 @@ impl Cluster {
         true
     }
 
-    /// A run takes its next request, unless it works.
+    /// Lets a run take its next request, unless it is busy.
     fn work(&mut self, at: NodeIdx, boot: u32, to: Target) {
         let Some(process) = &self.slots[at.0].process else { return };
         let (mut taken, allowed_until, reply_bytes) = (None, process.node.requests_allowed_until(), self.reply_bytes);
@@ -492,7 +492,7 @@ impl Cluster {
         }
     }
 
-    /// A run is up, and reads its inbox.
+    /// Opens the inbox of a run that has started.
     pub(in crate::cluster) fn opens_inbox(&mut self, at: NodeIdx, boot: u32, run: RunId) {
         let Some(process) = self.slots[at.0].process.as_mut().filter(|process| process.desk.is_some()) else { return };
         let Some(entry) = process.entry_of(run) else { return };
@@ -506,13 +506,13 @@ impl Cluster {
         self.work(at, boot, to);
     }
 
-    /// A run is told to stop, and takes no more.
+    /// Closes the inbox of a run that was signalled to stop.
     pub(in crate::cluster) fn stops_replies(&mut self, at: NodeIdx, run: RunId) {
         let entry = self.slots[at.0].process.as_ref().and_then(|process| process.entry_of(run));
         entry.into_iter().for_each(|entry| self.close_inbox(at, entry, false));
     }
 
-    /// What a run works on that has ended is over with it.
+    /// Drops the request in progress when its run ends.
     pub(in crate::cluster) fn ends_replies(&mut self, at: NodeIdx, entry: Option<usize>, event: &ChildEvent) {
         if let Some(entry) = entry
             && matches!(event, ChildEvent::Exited(_) | ChildEvent::Declined(_))
@@ -536,7 +536,7 @@ impl Cluster {
         });
     }
 
-    /// A node leaves, and says so to those who have called its children.
+    /// Notifies the callers of a node's children that the node is leaving.
     pub(in crate::cluster) fn ends_calls(&mut self, at: NodeIdx) {
         self.with_calls(at, |desk, local, _| desk.calls.leave(local));
     }

@@ -1,4 +1,4 @@
-//! Users who watch children, and what they are told.
+//! Users who watch children, and the statuses that they receive.
 
 use haulout::proto::{Command, InstanceId, Reply, RequestId, ScopeId, Time};
 use haulout::{ChildId, ChildStatus};
@@ -7,34 +7,34 @@ use super::rpc::Due;
 use crate::NodeIdx;
 use crate::cluster::{Cluster, Happening};
 
-/// The requests of watches, each with its own number; those of users count from 0.
+/// The first request id of watches. The ids of users' commands count from 0.
 const WATCHES: u64 = 1 << 60;
 
 /// A user who watches a child.
 #[derive(Clone, Debug)]
 pub struct Watch {
-    /// Through which node.
+    /// The watcher's node.
     pub node: NodeIdx,
-    /// In which life of it.
+    /// The instance of that node.
     pub instance: InstanceId,
-    /// Whom.
+    /// The scope and id of the child.
     pub of: (ScopeId, ChildId),
-    /// What the user was told, and when.
+    /// The statuses that the user received, with their times.
     pub told: Vec<(Time, ChildStatus)>,
-    /// Whether the node has refused to go on.
+    /// Whether the node has refused to continue the watch.
     pub is_refused: bool,
     boot: u32,
 }
 
 impl Watch {
-    /// What the user was told last.
+    /// Returns the last status that the user received.
     pub fn last(&self) -> Option<&ChildStatus> {
         self.told.last().map(|(_, status)| status)
     }
 }
 
 impl Cluster {
-    /// A user watches a child through a node, for as long as that lives.
+    /// Watches a child through a node, for as long as the node's process lives.
     pub fn watch_child(&mut self, node: NodeIdx, scope: ScopeId, id: &ChildId) {
         let Some(process) = &self.slots[node.0].process else { return };
         let (instance, boot, of) = (process.instance, process.boot, (scope, id.clone()));
@@ -42,19 +42,19 @@ impl Cluster {
         self.watches.push(Watch { node, instance, of, told: Vec::new(), is_refused: false, boot });
     }
 
-    /// What users who watch children were told.
+    /// Returns all watches.
     pub fn watches(&self) -> &[Watch] {
         &self.watches
     }
 
-    /// A user waits for the next change.
+    /// Waits for the next change of a watched child.
     pub(in crate::cluster) fn watch_on(&mut self, number: usize) {
         let watch = &self.watches[number];
         let command = Command::Watch { scope: watch.of.0, id: watch.of.1.clone(), known: watch.last().cloned() };
         self.tell_node(watch.node, |node, local| node.command(local, RequestId(WATCHES + number as u64), command));
     }
 
-    /// The answer to a request of this; `false` if it is none.
+    /// Handles the reply to a watch. Returns `false` if the request is not a watch.
     pub(in crate::cluster) fn told_watcher(&mut self, request: RequestId, reply: &Reply) -> bool {
         let Some(number) = request.0.checked_sub(WATCHES).and_then(|number| usize::try_from(number).ok()) else {
             return false;

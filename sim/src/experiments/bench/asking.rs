@@ -1,5 +1,5 @@
-//! What it costs a large cluster that whoever starts a child asks all: starts while one member says nothing, and children
-//! that fail over all at once, from one node and from a tenth of them. All in virtual time, with a loss of 1 %.
+//! The cost of start rounds in a large cluster, where each start asks every member. It measures starts while one member is silent, and
+//! mass failovers from one node and from a tenth of the nodes. All times are virtual, with 1 % loss.
 
 use std::cell::RefCell;
 use std::fmt;
@@ -13,48 +13,48 @@ use crate::{Link, NodeIdx};
 
 /// The loss of every link.
 const LOSS: f64 = 0.01;
-/// The weight of a node; one has as much as all others together, so that half of the children run there.
+/// The weight of a node. One node weighs as much as all others together, so half of the children run there.
 const WEIGHT: u16 = 50;
 /// Children that start one after the other while a member is silent.
 const STARTS: usize = 10;
-/// The time between two of them.
+/// The time between two of these starts.
 const START_INTERVAL: Duration = Duration::from_millis(50);
-/// Arrivals are counted by this time: about what a busy node needs until it reads its socket again.
+/// The window in which arrivals are counted. A busy node needs about this long until it reads its socket again.
 const BURST: Duration = Duration::from_millis(1);
-/// So many small datagrams fit into a socket buffer of Linux's default size (208 KiB), at 768 bytes each.
+/// How many small datagrams fit into a Linux socket buffer of the default size (208 KiB), at 768 bytes each.
 const BURST_BAR: u32 = 277;
-/// What still happens when a part is over is none of the next one's.
+/// The pause after a phase, so that its effects do not count towards the next one.
 const CALM: Duration = Duration::from_secs(15);
 
-/// What children that failed over cost.
+/// The cost of a failover.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Failover {
-    /// How many children they were.
+    /// The number of children that failed over.
     pub children: usize,
     /// From the crash until all run again.
     pub took: Duration,
-    /// Datagrams that were sent meanwhile, by all together.
+    /// The datagrams that all nodes sent in that time.
     pub datagrams_total: u64,
-    /// Datagrams for each living member, on average.
+    /// The mean number of datagrams per surviving member.
     pub datagrams: f64,
-    /// Those for the member that got the most.
+    /// The most datagrams that one member received.
     pub datagrams_max: u32,
-    /// The most that were sent to one member within a millisecond.
+    /// The most datagrams sent to one member within a millisecond.
     pub burst_max: u32,
-    /// Rounds that a member's death had made void.
+    /// Start rounds that a member's death invalidated.
     pub rounds_voided: u64,
 }
 
-/// The figures of one size.
+/// The results for one cluster size.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Asking {
-    /// How many nodes there are.
+    /// The number of nodes.
     pub nodes: usize,
-    /// How long each start took while a member was silent, in order of time.
+    /// How long each start took while a member was silent, shortest first.
     pub silent: Vec<Duration>,
-    /// One node with as many children as there are nodes is gone.
+    /// The loss of one node that runs as many children as there are nodes.
     pub one: Failover,
-    /// A tenth of the nodes is gone at once.
+    /// The loss of a tenth of the nodes at once.
     pub tenth: Failover,
 }
 
@@ -62,7 +62,8 @@ impl fmt::Display for Failover {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
-            "{} children run again after {:.2} s; {} datagrams, {:.0} to each member, at most {}, at most {} in {BURST:?} (bar: {BURST_BAR}); {} rounds void",
+            "{} children run again after {:.2} s; {} datagrams, {:.0} per member, max {}, max {} in {BURST:?} (a socket buffer \
+             holds {BURST_BAR}); {} rounds voided",
             self.children,
             self.took.as_secs_f64(),
             self.datagrams_total,
@@ -80,7 +81,7 @@ impl fmt::Display for Asking {
         writeln!(f, "{} nodes, {} % of all datagrams lost", self.nodes, LOSS * 100.0)?;
         writeln!(
             f,
-            "  a start beside a silent member: median {:.0} ms, longest {:.0} ms (of {STARTS}, one each {START_INTERVAL:?})",
+            "  a start with one silent member: median {:.0} ms, longest {:.0} ms (of {STARTS}, one each {START_INTERVAL:?})",
             of(50),
             of(100)
         )?;
@@ -89,13 +90,13 @@ impl fmt::Display for Asking {
     }
 }
 
-/// Measures one size; says which part is over, for those who wait.
+/// Measures one cluster size. Calls `over` after each phase, to show progress.
 ///
 /// # Panics
-/// If the cluster does not form or children do not run: that is a bug.
+/// If the cluster does not form or children do not run. Either is a bug.
 pub fn measure(nodes: usize, mut over: impl FnMut(&str)) -> Asking {
     let mut cluster = Cluster::new(Options { link: Link { loss: LOSS, ..Link::default() }, ..Options::seeded(1) });
-    let heavy = add_node(&mut cluster, 0, WEIGHT * u16::try_from(nodes - 1).expect("so few that it is a weight"));
+    let heavy = add_node(&mut cluster, 0, WEIGHT * u16::try_from(nodes - 1).expect("the node count fits a weight"));
     for node in 1..nodes {
         add_node(&mut cluster, node, WEIGHT);
     }
@@ -110,7 +111,7 @@ pub fn measure(nodes: usize, mut over: impl FnMut(&str)) -> Asking {
     over("all children run");
     let silent = starts_beside_silent(&mut cluster, nodes, children);
     settle(&mut cluster);
-    over("starts beside a silent member");
+    over("starts with one silent member");
     let one = fail_over(&mut cluster, &[heavy]);
     settle(&mut cluster);
     over("one node lost");
@@ -129,7 +130,7 @@ fn settle(cluster: &mut Cluster) {
     cluster.run_for(CALM);
 }
 
-/// One member stands still, and others start children meanwhile. It is back before the next part.
+/// Pauses one member and starts children on others. The member resumes before the next phase.
 fn starts_beside_silent(cluster: &mut Cluster, nodes: usize, first: usize) -> Vec<Duration> {
     let silent = NodeIdx(nodes / 2);
     cluster.pause(silent);

@@ -1,5 +1,4 @@
-//! How a cluster's figures grow with its size, all in virtual time but the last: what nodes send, how long they take, and
-//! what they cost on a core.
+//! How a cluster's metrics grow with its size: traffic, durations in virtual time, and CPU time.
 
 use std::fmt;
 use std::time::Duration;
@@ -8,60 +7,60 @@ use super::{Case, PATIENCE, Stopwatch, spec, work};
 use crate::NodeIdx;
 use crate::cluster::{Cluster, NodeState, Options, Traffic};
 
-/// The sizes that make a table.
+/// The cluster sizes in the table.
 pub const SIZES: [usize; 5] = [10, 30, 100, 300, 1_000];
 
-/// How long traffic is measured, once at rest and once under load.
+/// How long traffic is measured, once idle and once under load.
 const MEASURED: Duration = Duration::from_secs(20);
-/// What still happens when a phase is over is none of the next one's.
+/// The pause after a phase, so that its effects do not count towards the next one.
 const CALM: Duration = Duration::from_secs(15);
-/// How often it is looked whether a time is over.
+/// The polling interval for the end of a phase.
 const LOOK: Duration = Duration::from_millis(10);
-/// How long after its stop a node of a rolling restart is started again, and how long after that the next one stops.
+/// In a rolling restart, the time from a node's stop to its restart, and from there to the stop of the next node.
 const RESTART_AFTER: Duration = Duration::from_millis(200);
 
-/// What a cluster sends and costs, per node and second.
+/// The traffic and CPU time of a cluster, per node and second.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Cost {
     /// Datagrams.
     pub datagrams: f64,
-    /// Bytes of datagrams and of streams.
+    /// Bytes in datagrams and on connections.
     pub bytes: f64,
-    /// Microseconds on a core, those of the simulator included.
+    /// Microseconds of CPU time, including the simulator's own.
     pub cpu_us: f64,
 }
 
-/// The figures of one size.
+/// The results for one cluster size.
 #[derive(Clone, Copy, Debug)]
 pub struct Row {
-    /// How many nodes there are.
+    /// The number of nodes.
     pub nodes: usize,
-    /// How many children they run.
+    /// The number of children.
     pub children: usize,
-    /// From the start of all nodes until all know all and have settled.
+    /// From the start of all nodes until they all know each other and have settled.
     pub form: Duration,
-    /// From the calls that start all children, spread over all nodes, until all run.
+    /// From the commands that start all children, spread over all nodes, until all run.
     pub start: Duration,
     /// From the crash of a tenth of the nodes until all children run again.
     pub failover: Duration,
     /// From there until all nodes have equal states.
     pub converge: Duration,
-    /// A tenth of the nodes leave and come back, one after the other; per node.
+    /// The time per node of a rolling restart of a tenth of the nodes.
     pub rolling: Duration,
-    /// At rest.
+    /// The cost while idle.
     pub rest: Cost,
-    /// With four calls per second and a crash per minute.
+    /// The cost with four commands per second and a crash per minute.
     pub load: Cost,
-    /// Datagrams per node in each of the phases above that are over when they are done: form, start, failover.
+    /// Datagrams per node in the phases form, start and failover.
     pub sent: [f64; 3],
-    /// Time on a core per node of these phases.
+    /// CPU time per node in the same phases.
     pub spent: [Duration; 3],
 }
 
 impl Row {
-    /// The heads of the columns.
+    /// The header of the table.
     pub const HEAD: &str = "| nodes | children | form | all run | 10 % lost: run again | then equal states | rolling, per node \
-        | at rest: datagrams, bytes, CPU | under load | form / start / loss: datagrams per node | CPU per node |\n\
+        | idle: datagrams, bytes, CPU | under load | form / start / loss: datagrams per node | CPU per node |\n\
         |---|---|---|---|---|---|---|---|---|---|---|";
 }
 
@@ -92,17 +91,17 @@ impl fmt::Display for Row {
     }
 }
 
-/// More nodes of a rolling restart show nothing new.
+/// Restarting more nodes than this shows nothing new.
 const ROLLED_MAX: usize = 10;
 
-/// A cluster with the profile and everything else at their defaults, and what it cost so far.
+/// A cluster with the default configuration that is being measured.
 struct Measured<R> {
     cluster: Cluster,
     nodes: usize,
     report: R,
 }
 
-/// What a phase took.
+/// The measurements of one phase.
 #[derive(Clone, Copy, Debug)]
 pub struct Phase {
     nodes: usize,
@@ -120,10 +119,10 @@ impl fmt::Display for Phase {
     }
 }
 
-/// Measures one size, with so many children; says of each phase what it took when it is over, for those who wait.
+/// Measures one cluster size with this many children. Calls `report` after each phase, to show progress.
 ///
 /// # Panics
-/// If the cluster does not form or does not converge: that is a bug.
+/// If the cluster does not form or converge. Either is a bug.
 pub fn measure(nodes: usize, children: usize, report: impl FnMut(&str, &Phase)) -> Row {
     let mut measured = Measured { cluster: Cluster::new(Options::seeded(1)), nodes, report };
     let form = measured.phase("form", |cluster| {
@@ -215,7 +214,7 @@ pub(super) fn until_running(cluster: &mut Cluster, children: usize) {
     }
 }
 
-/// A node leaves, and comes back a moment after it has left.
+/// Makes a node leave, and restarts it a moment later.
 fn roll(cluster: &mut Cluster, node: NodeIdx) {
     let _ = cluster.leave(node);
     cluster.expect(PATIENCE, "to leave", |cluster| cluster.state(node) == NodeState::Down);

@@ -1,4 +1,4 @@
-//! Bare foca over the same links: what SWIM alone costs.
+//! Bare foca over the same links, to measure the cost of SWIM alone.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -19,16 +19,16 @@ use crate::base::random::Random;
 use crate::cluster::address;
 use crate::network::{Fate, Link, Network};
 
-/// How long the cluster runs before it is measured: until what it was given has been told.
+/// How long the cluster runs before it is measured, so that its initial gossip dies down.
 const WARM_UP: Duration = Duration::from_secs(30);
 
-/// What is planned.
+/// An event in the queue.
 enum Happening {
     Timer(NodeIdx, Timer<Identity>),
     Arrival(NodeIdx, Vec<u8>),
 }
 
-/// What foca asks for during one call.
+/// The outputs of foca during one call.
 #[derive(Default)]
 struct Collected {
     bytes: Vec<u8>,
@@ -63,7 +63,7 @@ struct Swim {
     datagrams: u64,
 }
 
-/// Runs so many nodes for so long.
+/// Measures a cluster of this size for this long.
 pub(super) fn pace(nodes: usize, profile: Profile, link: Link, duration: Duration) -> Pace {
     let mut swim = Swim::new(nodes, profile, link);
     swim.run_for(WARM_UP);
@@ -105,7 +105,7 @@ impl Swim {
         while self.queue.next_at().is_some_and(|at| at <= until) {
             let Some((at, happening)) = self.queue.pop() else { break };
             self.now = at;
-            // An error tells of a probe that was overtaken by something else; foca goes on.
+            // An error only means that a probe was superseded. Foca carries on.
             let at = match happening {
                 Happening::Timer(at, timer) => {
                     let _ = self.nodes[at.0].handle_timer(timer, &mut self.collected);
@@ -137,8 +137,8 @@ impl Swim {
     }
 }
 
-/// What the library gives foca for this profile and size; the numbers of datagrams that are printed beside the speeds
-/// show that they agree.
+/// Returns the configuration that the library gives foca for this profile and size. The datagram rates printed beside the speeds show
+/// that the two agree.
 fn config(profile: Profile, nodes: usize) -> Config {
     let members = |count| NonZeroUsize::new(count).unwrap_or(NonZeroUsize::MIN);
     let class = nodes.next_power_of_two().ilog2();

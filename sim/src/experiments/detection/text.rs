@@ -1,11 +1,11 @@
-//! The figures of detection as a table, which is Markdown besides.
+//! The results of `detection` as a Markdown table.
 
 use std::fmt::Write;
 
 use super::{Grid, Row};
 use crate::experiments::sweep::text::percent;
 
-/// A line per combination.
+/// Returns a table with one row per combination.
 pub fn table(rows: &[Row]) -> String {
     let mut text = String::from(
         "| nodes | loss | trouble | node-hours | false Downs | noticed, median (s) | p99 (s) | silences | traffic (B/s) |\n\
@@ -18,7 +18,7 @@ pub fn table(rows: &[Row]) -> String {
             None => "never".into(),
         };
         let silences = sample.noticed.len() as u64 + sample.never;
-        // A String takes any text.
+        // Writing to a String never fails.
         let _ = write!(
             text,
             "\n| {:>5} | {:>4} | {:<7} | {:>10.1} | {:>11} | {:>19} | {:>7} | {silences:>8} | {:>13.0} |",
@@ -35,12 +35,12 @@ pub fn table(rows: &[Row]) -> String {
     text
 }
 
-/// What all figures have in common.
+/// Returns a line with the parameters that all rows share.
 pub fn head(grid: &Grid) -> String {
     let timings = format!("{:?}", grid.timings).to_lowercase();
     format!(
-        "timings {timings}, {} clusters per line; a false Down: a node held a healthy one for down; noticed: from its \
-         silence until its children run elsewhere",
+        "timings {timings}, {} clusters per line; false Down: a healthy node was declared down; noticed: time from silence \
+         until the children run elsewhere",
         grid.clusters,
     )
 }

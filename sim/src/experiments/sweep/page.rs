@@ -1,5 +1,5 @@
-//! A sweep as a page: one file that asks the network for nothing and runs no script. A row of plots per measure, a plot
-//! per size, a line per loss, over `sync_interval`.
+//! A sweep as a self-contained HTML page without scripts. It has a row of plots per measure, a plot per size and a line per loss, over
+//! `sync_interval`.
 
 use std::fmt::Write;
 
@@ -7,7 +7,7 @@ use super::text::{figure, head, percent};
 use super::{Grid, MEASURES, Measure, Row};
 use crate::scenario::span;
 
-/// One colour per loss; with more losses than colours they come round again.
+/// One colour per loss. The colours repeat if there are more losses.
 const COLOURS: [&str; 6] = ["#1b6ca8", "#d97706", "#b3122f", "#6a3d9a", "#2e7d32", "#6b7280"];
 
 const STYLE: &str = "\
@@ -21,21 +21,21 @@ td, th { padding: .1rem .6rem; text-align: right; border-bottom: 1px solid #8884
 
 const PLOT_WIDTH: f64 = 260.0;
 const PLOT_HEIGHT: f64 = 110.0;
-/// Around a plot: room for its numbers and names.
+/// The margins of a plot, for its labels.
 const LEFT: f64 = 52.0;
 const TOP: f64 = 20.0;
 const BOTTOM: f64 = 22.0;
 
-/// The whole page. `command` makes it again.
+/// Returns the whole page. `command` is shown as the way to reproduce it.
 pub fn page(grid: &Grid, rows: &[Row], command: &str) -> String {
     let mut page = format!(
         "<!doctype html>\n<html lang=\"en\">\n<meta charset=\"utf-8\">\n<title>haulout sweep</title>\n\
          <meta name=\"viewport\" content=\"width=device-width\">\n<style>{STYLE}</style>\n\
-         <h1>What sync_interval, size and loss do</h1>\n<p><code>{}</code></p>\n<p>{}. ",
+         <h1>Effects of sync_interval, size and loss</h1>\n<p><code>{}</code></p>\n<p>{}. ",
         escaped(command),
         head(grid),
     );
-    page.push_str("Loss of datagrams:");
+    page.push_str("Datagram loss:");
     for (place, loss) in grid.losses.iter().enumerate() {
         add(&mut page, format_args!(" <b style=\"color:{}\">&#9632; {}</b>", colour(place), percent(*loss)));
     }
@@ -44,13 +44,13 @@ pub fn page(grid: &Grid, rows: &[Row], command: &str) -> String {
         add(&mut page, format_args!("<h2>{}</h2>\n<p>{}</p>\n", measure.name, escaped(measure.about)));
         page.push_str(&plots(grid, rows, place, measure));
     }
-    page.push_str("<h2>All figures</h2>\n<div class=\"scroll\">");
+    page.push_str("<h2>All results</h2>\n<div class=\"scroll\">");
     page.push_str(&table(rows));
     page.push_str("</div>\n</html>\n");
     page
 }
 
-/// The plots of a measure, one per size, all on one scale.
+/// Returns the plots of a measure, one per size, all on the same scale.
 fn plots(grid: &Grid, rows: &[Row], place: usize, measure: &Measure) -> String {
     let most = rows.iter().filter_map(|row| row.median(place)).fold(0.0, f64::max);
     let step = LEFT + PLOT_WIDTH;
@@ -96,7 +96,7 @@ fn plots(grid: &Grid, rows: &[Row], place: usize, measure: &Measure) -> String {
     svg
 }
 
-/// A line with a dot per figure, which a pointer can ask.
+/// Returns a line with a dot and a tooltip per value.
 fn line(points: &[(f64, f64, f64)], colour: &str, what: &str, unit: &str) -> String {
     let path: Vec<String> = points.iter().map(|(x, y, _)| format!("{x:.1},{y:.1}")).collect();
     let mut svg =
@@ -140,7 +140,7 @@ fn escaped(text: &str) -> String {
 }
 
 fn add(text: &mut String, more: std::fmt::Arguments<'_>) {
-    // A String takes any text.
+    // Writing to a String never fails.
     let _ = text.write_fmt(more);
 }
 
@@ -153,7 +153,7 @@ mod tests {
     use super::*;
     use crate::experiments::sweep::Case;
 
-    /// Goal: a page that stands alone and shows every figure. Method: figures by hand, one of them missing.
+    /// Goal: the page is self-contained and shows every result. Method: synthetic results, one of them missing.
     #[test]
     fn a_page_shows_every_figure_and_needs_nothing_else() {
         let grid = Grid {

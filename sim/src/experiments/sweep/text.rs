@@ -1,16 +1,16 @@
-//! A sweep in the terminal: a table of all figures, and bars to see what depends on what.
+//! A sweep in the terminal: a table of all results, and bar charts that show the trends.
 
 use std::fmt::Write;
 
 use super::{Grid, MEASURES, Row, SPLIT};
 use crate::scenario::span;
 
-/// So many columns of bars fit beside their labels.
+/// The width that is available for bars beside their labels.
 const WIDTH: usize = 88;
-/// A block that is filled by none to eight eighths.
+/// Blocks filled from zero to eight eighths.
 const EIGHTHS: [char; 9] = [' ', '▏', '▎', '▍', '▌', '▋', '▊', '▉', '█'];
 
-/// A table of medians, a line per combination; it is Markdown besides.
+/// Returns a Markdown table of medians, with one row per combination.
 pub fn table(rows: &[Row]) -> String {
     let mut text = String::from("| nodes | loss | sync_interval |");
     MEASURES.iter().for_each(|measure| add(&mut text, format_args!(" {} ({}) |", measure.name, measure.unit)));
@@ -28,7 +28,7 @@ pub fn table(rows: &[Row]) -> String {
     text
 }
 
-/// A block of bars per measure: a line per `sync_interval`, a column per size and loss.
+/// Returns a bar chart per measure, with a row per `sync_interval` and a column per size and loss.
 pub fn bars(grid: &Grid, rows: &[Row]) -> String {
     let columns: Vec<(usize, f64)> =
         grid.nodes.iter().flat_map(|&nodes| grid.losses.iter().map(move |&loss| (nodes, loss))).collect();
@@ -63,7 +63,7 @@ pub fn bars(grid: &Grid, rows: &[Row]) -> String {
     text
 }
 
-/// A bar of up to `width` blocks.
+/// Returns a bar of up to `width` blocks.
 fn bar(value: f64, most: f64, width: usize) -> String {
     let eighths = if most > 0.0 { (value / most * width as f64 * 8.0).round() as usize } else { 0 };
     let mut bar = "█".repeat(eighths / 8);
@@ -71,7 +71,7 @@ fn bar(value: f64, most: f64, width: usize) -> String {
     bar
 }
 
-/// With the digits that matter.
+/// Formats a value with about three significant digits.
 pub(super) fn figure(value: Option<f64>) -> String {
     match value {
         None => "never".into(),
@@ -82,13 +82,13 @@ pub(super) fn figure(value: Option<f64>) -> String {
     }
 }
 
-/// A probability as people say it.
+/// Formats a probability as a percentage.
 pub(crate) fn percent(loss: f64) -> String {
     let percent = (loss * 1_000.0).round() / 10.0;
     format!("{percent}%")
 }
 
-/// What all figures have in common.
+/// Returns a line with the parameters that all results share.
 pub fn head(grid: &Grid) -> String {
     let (children, split, seeds) = (grid.children, span::format(SPLIT), grid.seeds);
     let timings = format!("{:?}", grid.timings).to_lowercase();
@@ -96,7 +96,7 @@ pub fn head(grid: &Grid) -> String {
 }
 
 fn add(text: &mut String, more: std::fmt::Arguments<'_>) {
-    // A String takes any text.
+    // Writing to a String never fails.
     let _ = text.write_fmt(more);
 }
 

@@ -1,4 +1,4 @@
-//! Starts that fail: what one host can't start runs where it can.
+//! Failed starts: a child that can't start on one host moves to one where it can.
 
 use std::collections::BTreeMap;
 
@@ -11,16 +11,16 @@ use crate::checker::verdict::Violation;
 use crate::invariants::facts::Facts;
 use crate::invariants::{Cases, Checked, Evidence};
 
-/// So many starts in a row fail on one node only if it has no reason to look for another one: they take longer than anything
-/// that it may have to hear of the others first.
+/// A node may fail this many starts in a row only if no other node could take the child. They take longer than it needs to learn about
+/// the others.
 const FAILURES_MAX: usize = 8;
 
 pub(in crate::invariants) fn failing_starts_move_on(evidence: &Evidence<'_>) -> Checked {
     what_fails_moves_on(&Facts::of(evidence.view, evidence.bounds))
 }
 
-/// A child that was never up on a node, and in its life nowhere else failed or was declined, is not tried there again and again while
-/// a member that both know runs another child of its kind, and no fault touches the two.
+/// Checks that a child is not retried indefinitely on one node while a mutually known member runs another child of its kind, and no
+/// fault affects the two. This applies if the version has never started, and has not failed or been declined elsewhere.
 fn what_fails_moves_on(facts: &Facts<'_>) -> Checked {
     let mut cases = Cases::default();
     let mut failing: BTreeMap<(&ChildId, u64), (InstanceId, Vec<&Run>)> = BTreeMap::new();
@@ -28,12 +28,12 @@ fn what_fails_moves_on(facts: &Facts<'_>) -> Checked {
         let (instance, failed) = failing.entry((&run.id, run.epoch.birth)).or_insert((run.instance, Vec::new()));
         let is_elsewhere = *instance != run.instance;
         if is_elsewhere || run.started.is_some() || run.ending == Some(Ending::Declined) {
-            // Whatever comes later in this life has a history.
+            // Later runs of this version have a history, so they are not checked.
             *instance = InstanceId::LOWEST;
             continue;
         }
         failed.extend(run.failed_to_start().then_some(run));
-        // A case is a child whose first start failed. Whether it has to move on is known after the last failure that is allowed.
+        // A case is a child whose first start failed. Whether it must move is known only after the last allowed failure.
         if run.failed_to_start() && failed.len() == 1 {
             cases.judges(runs_its_kind(facts, failed).is_none());
         }
@@ -41,7 +41,7 @@ fn what_fails_moves_on(facts: &Facts<'_>) -> Checked {
             && let Some(able) = runs_its_kind(facts, failed)
         {
             let detail = format!(
-                "{} has failed {} times on {} since {}, and never elsewhere; {} on {} runs all the time",
+                "{} has failed {} times on {} since {}, and never elsewhere; {} on {} ran throughout",
                 run.id,
                 failed.len(),
                 facts.name(run.node),
@@ -55,7 +55,7 @@ fn what_fails_moves_on(facts: &Facts<'_>) -> Checked {
     Ok(cases)
 }
 
-/// A run of another child with the same needs on a member that could have taken this one.
+/// Returns a run of another child with the same requirements, on a member that could have taken this one.
 fn runs_its_kind<'a>(facts: &Facts<'a>, failed: &[&Run]) -> Option<&'a Run> {
     let (first, last) = (failed.first()?, failed.last()?);
     let (from, to) = (first.began, last.began);

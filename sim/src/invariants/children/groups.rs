@@ -1,4 +1,4 @@
-//! Groups of children: they are spread evenly, and as the pure function says.
+//! Groups of children are spread evenly, exactly as the placement function says.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,13 +12,13 @@ use crate::checker::verdict::Violation;
 use crate::invariants::command_index::{Entry, by_child};
 use crate::invariants::{Cases, Checked, Evidence};
 
-/// Whether two children may be spread together.
+/// Whether two children can be spread together.
 fn fit(one: &Spec, other: &Spec) -> bool {
     one.kind == other.kind && one.node_selector == other.node_selector
 }
 
-/// Where the children of each group run, but for groups of which not everything is told from outside: where a child does not run, can't be
-/// moved or failed somewhere, where the children do not fit together, or are too many.
+/// Returns where the children of each group run. Groups that can't be checked from outside are left out: those with a child that does
+/// not run, can't move or has failed somewhere, and those whose children do not match or are too many.
 fn groups<'a>(evidence: &Evidence<'a>, members: &[MemberInfo]) -> BTreeMap<&'a str, BTreeMap<&'a ChildId, &'a Run>> {
     let Some(converged) = evidence.converged else { return BTreeMap::new() };
     let runs = evidence.view.journal.runs();
@@ -53,7 +53,7 @@ pub(in crate::invariants) fn groups_are_even(evidence: &Evidence<'_>) -> Checked
     let (view, Some(&node)) = (evidence.view, evidence.core.first()) else { return Ok(Cases::default()) };
     let members = view.members(node);
     let names: BTreeSet<&str> = members.iter().map(|member| &*member.name).collect();
-    // Of two members with one name only one owns children; and nodes of the first release run none of a group.
+    // Of two members with the same name only one owns children, and nodes of 0.1.0 run no children of groups.
     let is_excused = names.len() < members.len() || view.cluster.has_first_release();
     let groups = if is_excused { BTreeMap::new() } else { groups(evidence, members) };
     let running: BTreeSet<&str> = view.journal.alive().filter_map(|run| run.spec.group()).collect();
@@ -87,7 +87,7 @@ pub(in crate::invariants) fn groups_are_even(evidence: &Evidence<'_>) -> Checked
             let owner = owner.map(|owner| able[owner]);
             if owner.is_some_and(|owner| owner.instance != run.instance) {
                 let owner = owner.map(|owner| &owner.name);
-                return broken(id, format!("{id} runs on {:?}, and belongs to {owner:?}", run.node));
+                return broken(id, format!("{id} runs on {:?}, but belongs on {owner:?}", run.node));
             }
         }
     }

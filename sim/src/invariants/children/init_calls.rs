@@ -11,13 +11,13 @@ use crate::cluster::InitCall;
 use crate::invariants::facts::Facts;
 use crate::invariants::{Cases, Checked, Evidence};
 
-/// A child that is called has begun to start by then: some round trips and repetitions.
+/// A called child must have begun to start within this time, which allows for some round trips and retries.
 const BEGUN_WITHIN: Duration = Duration::from_secs(3);
 
 pub(in crate::invariants) fn called_children_start(evidence: &Evidence<'_>) -> Checked {
     let facts = Facts::of(evidence.view, evidence.bounds);
     let mut cases = Cases::default();
-    // Calls to a child that ran already say nothing.
+    // Calls to a child that was already running prove nothing.
     let has_waited =
         |call: &&InitCall| call.scope == evidence.view.scope && call.ended.is_some_and(|at| at > call.from);
     for call in evidence.view.cluster.init_calls().iter().filter(has_waited) {
@@ -33,13 +33,13 @@ pub(in crate::invariants) fn called_children_start(evidence: &Evidence<'_>) -> C
     Ok(cases)
 }
 
-/// Whether something other than the budget may hold the child up.
+/// Whether something other than the start budget may delay the child.
 fn is_excused(facts: &Facts<'_>, call: &InitCall, due: Time) -> bool {
     let runs = || facts.journal.of(&call.to);
     let last = runs().filter(|run| run.began <= call.from).last();
     let backs_off = last.is_some_and(|run| run.signalled.is_none() && matches!(run.ending, Some(Ending::Exited(_))));
     let awaits_node = runs().any(|run| run.spec.waits_for_node().is_some());
-    // Nothing starts while a dead member is still asked.
+    // Nothing starts while a dead member is still asked for permission.
     let is_missed = |life: &Life| {
         life.to.is_some_and(|to| to <= due)
             && facts.view(call.instance, life.instance, due - BEGUN_WITHIN / 2) == Some(true)

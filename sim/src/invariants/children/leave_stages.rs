@@ -1,4 +1,4 @@
-//! The order in which a leaving node gives its children away.
+//! The order in which a leaving node drains its children.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use crate::invariants::facts::Facts;
 use crate::invariants::{Cases, Checked, Evidence};
 
 pub(in crate::invariants) fn leaves_keep_the_order(evidence: &Evidence<'_>) -> Checked {
-    // A leave is that of a node, so the children of all scopes are in one order.
+    // A whole node leaves, so the children of all scopes share one order.
     lower_stages_go_first(&Facts::of(evidence.view, evidence.bounds), evidence.view.cluster.journal())
 }
 
@@ -25,7 +25,7 @@ fn lower_stages_go_first(facts: &Facts<'_>, journal: &Journal) -> Checked {
         if !runs.iter().any(|other| is_lower(&other)) {
             continue;
         }
-        // What another node runs too waits for no stage, and whoever stops it may not have heard yet that the other one has ended.
+        // A duplicate waits for no stage, and the node that stops it may not know yet that the other run has ended.
         let is_other = |other: &&Run| other.id == run.id && other.scope == run.scope && other.instance != run.instance;
         let lately = |other: &Run| other.ended.is_none_or(|ended| ended + facts.bounds.reach >= told);
         let is_duplicate = runs.iter().filter(is_other).any(|other| other.began < told && lately(other));
@@ -41,15 +41,15 @@ fn lower_stages_go_first(facts: &Facts<'_>, journal: &Journal) -> Checked {
     Ok(cases)
 }
 
-/// When the node of a run was told to leave, if each of its stages still had time at that moment.
+/// Returns when the node of a run was asked to leave, if none of its stages can have timed out by `at`.
 fn leaving_since(facts: &Facts<'_>, journal: &Journal, run: &Run, at: Time) -> Option<Time> {
     let mut since = None;
     for call in facts.history.calls.iter().filter(|call| call.instance == Some(run.instance) && call.called <= at) {
         let Command::Leave { timeout } = call.command else { continue };
-        // A slow node starts children between the call and the turn in which it takes that. Their stages get a share too.
+        // A slow node starts children between the command and its processing. Their stages get a share of the time too.
         let was_there = |other: &&Run| {
             let is_here = other.instance == run.instance && other.began <= at;
-            // A child that backs off is still there, though nothing of it runs.
+            // A child in backoff still counts, although it is not running.
             let has_failed =
                 other.signalled.is_none() && matches!(other.ending, Some(Ending::Exited(_))) && !other.is_done();
             let backoff = if has_failed { facts.bounds.backoff_max.mul_f64(1.25) } else { Duration::ZERO };
@@ -76,8 +76,8 @@ mod tests {
     use super::*;
     use crate::invariants::testing::{Hand, at, spec};
 
-    /// Goal: a child that goes before its turn is noticed, unless those before it have had their time. Method: two children of one node,
-    /// which leaves at second 100 and has 40 s.
+    /// Goal: a child that stops before its stage is detected, unless the earlier stages have timed out. Method: two children on a node
+    /// that leaves at second 100 with a timeout of 40 s.
     #[test]
     fn who_goes_before_its_turn_is_noticed() {
         let judge = |first_ended: u64, second_told: u64| {
@@ -93,7 +93,7 @@ mod tests {
         assert!(judge(0, 120) && judge(130, 125), "the first one had its time");
     }
 
-    /// Goal: a stage counts that came after the call. Method: a third one, which leaves the first 13 s instead of 20.
+    /// Goal: a stage that appears after the command counts. Method: a third stage, which leaves the first one 13 s instead of 20.
     #[test]
     fn a_late_stage_has_its_share_of_the_time() {
         let judge = |second_told: u64| {
@@ -108,7 +108,7 @@ mod tests {
         assert!(judge(114) && !judge(112));
     }
 
-    /// Goal: so does the stage of a child that backs off when the leave begins, but not one that failed long before.
+    /// Goal: the stage of a child in backoff counts when the leave begins, but not that of a child that failed long before.
     #[test]
     fn a_child_that_backs_off_has_a_stage() {
         let judge = |failed: u64| {

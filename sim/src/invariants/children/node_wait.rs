@@ -1,4 +1,4 @@
-//! Children that wait for their node while that is gone.
+//! Children that wait for their node to come back.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,14 +14,14 @@ use crate::checker::verdict::Violation;
 use crate::invariants::facts::Facts;
 use crate::invariants::{Cases, Checked, Evidence};
 
-/// Every member has heard by then who runs a child.
+/// Every member knows after this time which node runs a child.
 const KNOWN_AFTER: Duration = Duration::from_secs(3);
 
 pub(in crate::invariants) fn nodes_are_awaited(evidence: &Evidence<'_>) -> Checked {
     nobody_starts_what_waits(&Facts::of(evidence.view, evidence.bounds))
 }
 
-/// A child whose node is gone starts on another one only when it has waited for as long as its spec says.
+/// Checks that a child whose node is gone starts elsewhere only after the wait in its spec.
 fn nobody_starts_what_waits(facts: &Facts<'_>) -> Checked {
     let mut cases = Cases::default();
     let mut members: BTreeMap<InstanceId, &MemberInfo> = BTreeMap::new();
@@ -40,7 +40,7 @@ fn nobody_starts_what_waits(facts: &Facts<'_>) -> Checked {
         let may_return = is_able(&run.spec, gone) && beats(hash_key(run.id.as_bytes()), &home(gone), &home(next));
         if may_return && cases.judges(is_excused(facts, before, run)) && run.began < until {
             let detail = format!(
-                "{} started on {} although it was to wait for {} until {}",
+                "{} started on {} although it had to wait for {} until {}",
                 run.id,
                 facts.name(run.node),
                 facts.name(before.node),
@@ -52,29 +52,29 @@ fn nobody_starts_what_waits(facts: &Facts<'_>) -> Checked {
     Ok(cases)
 }
 
-/// Until when a child waits for the node of its last run; `None` if it does not wait for that. Clocks may run a little fast.
+/// Returns until when a child waits for the node of its last run, or `None` if it does not wait. Allows for fast clocks.
 fn waits_until(facts: &Facts<'_>, before: &Run, run: &Run) -> Option<Time> {
     let wait = run.spec.waits_for_node().filter(|_| has_home(&run.spec))?.mul_f64(0.98);
     let is_same = before.instance != run.instance && before.spec == run.spec && before.epoch.birth == run.epoch.birth;
     let ended = before.ended.filter(|ended| is_same && *ended <= run.began)?;
     let gone = facts.life(before.instance)?.to?;
-    // A node that takes longer to leave than its child waits, as the next node sees it, is not waited for.
+    // The next node does not wait for a node that, in its view, takes longer to leave than the child waits.
     let by = run.began.min(ended + wait);
     let is_gone = gone <= by && facts.view(run.instance, before.instance, by) != Some(true);
     Some(if is_gone { gone } else { ended } + wait)
 }
 
-/// Whether a fault may have kept the next node from knowing for whom the child waits, or that one has been back.
+/// Whether a fault may have kept the next node from knowing which node the child waits for, or that node has been back.
 fn is_excused(facts: &Facts<'_>, before: &Run, run: &Run) -> bool {
     let Some(ended) = before.ended else { return true };
     let since = ended - facts.bounds.reach;
-    // The end of the node is no excuse.
+    // The end of the node is not an excuse.
     let moment = Duration::from_nanos(1);
     let until = facts.life(before.instance).and_then(|life| life.to).map_or(ended, |to| to.min(run.began)) - moment;
     let is_back = facts.history.lives.iter().any(|life| {
         life.node == before.node && life.instance != before.instance && life.from >= ended && life.from <= run.began
     });
-    // Whoever joins while the other one leaves may take it for one that stays.
+    // A node that joins while the other one leaves may believe that it stays.
     let is_newcomer = facts.life(run.instance).is_none_or(|life| life.from + KNOWN_AFTER > ended);
     is_newcomer
         || before.started.is_none_or(|started| started + KNOWN_AFTER > ended)
@@ -93,12 +93,12 @@ mod tests {
     use crate::checker::history::{FaultKind, LifeEnd};
     use crate::invariants::testing::{Hand, at, instance, spec};
 
-    /// Goal: a child that does not wait is noticed, unless a fault explains it. Method: its node leaves at second 100, and it starts on another
-    /// one, of which one comes later in order.
+    /// Goal: a child that does not wait is detected, unless a fault explains it. Method: its node leaves at second 100, and it starts
+    /// on a node that placement ranks lower.
     #[test]
     fn whoever_does_not_wait_is_noticed() {
         let judge = |began: u64, wait: u64, fault: Option<FaultKind>| {
-            // The first of two nodes in the order of this child.
+            // Choose an id for which placement prefers the first node.
             let is_first =
                 |id: &&String| beats(hash_key(id.as_bytes()), &Candidate::new("n0", 100), &Candidate::new("n1", 100));
             let ids: Vec<String> = (0..9).map(|number| format!("x{number}")).collect();

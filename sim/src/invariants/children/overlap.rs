@@ -1,5 +1,5 @@
-//! Hand-over: a child is never on two nodes that can talk. Judged from when its runs began and ended, from whom each
-//! node told its users to be a member, and from the injected faults; never from the books of a node.
+//! Overlaps: a child never runs on two nodes that can communicate. The check uses the start and end of runs, the members that each node
+//! reported, and the injected faults. It never uses the internal state of a node.
 
 use std::collections::BTreeMap;
 
@@ -18,11 +18,11 @@ use crate::invariants::{Cases, Checked, Evidence};
 /// How many overlaps were excused, by cause.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Excuses {
-    /// One of the two held the other for down when it began.
+    /// One node considered the other down when its run began.
     pub declared_down: usize,
-    /// One of the two had left an Ask of the other unanswered for `confirm_timeout`.
+    /// One node had left a start permission request from the other unanswered for `confirm_timeout`.
     pub unconfirmed: usize,
-    /// One of the two had never heard of the other, or neither of the other.
+    /// At least one node had never heard of the other.
     pub strangers: usize,
 }
 
@@ -32,11 +32,11 @@ enum Cause {
     DeclaredDown,
     Unconfirmed,
     Strangers,
-    /// The later one had never heard of the earlier one, which counted it as a member.
+    /// The later node had never heard of the earlier one, which counted it as a member.
     Unintroduced,
 }
 
-/// How many overlaps there were in all scopes, by what excuses them.
+/// Counts the overlaps in all scopes, by excuse.
 pub fn excuses(cluster: &Cluster, bounds: &Bounds) -> Excuses {
     let mut excuses = Excuses::default();
     for view in View::all(cluster) {
@@ -69,7 +69,7 @@ fn overlaps_are_excused(facts: &Facts<'_>) -> Checked {
         let detail = format!("{}; no recorded cause excuses it", describe(overlap, facts));
         return Err(Violation::safety("no-overlap", overlap.from, detail).on(overlap.later).of(&overlap.id));
     }
-    // A case is a run that follows one on another node: would an overlap of the two have been excused?
+    // A case is a run that follows one on another node. It is excused if an overlap of the two would have been.
     let (runs, mut cases) = (facts.journal.runs(), Cases::default());
     let mut last: BTreeMap<&ChildId, usize> = BTreeMap::new();
     for (place, run) in runs.iter().enumerate() {
@@ -80,10 +80,9 @@ fn overlaps_are_excused(facts: &Facts<'_>) -> Checked {
     Ok(cases)
 }
 
-/// The place of the run before, where a run looks like a restart in place: a child that failed is restarted without
-/// asking anybody, so whatever permitted an earlier run of such a chain may permit all later ones. From outside a chain
-/// can't be told for certain (a node may have yielded while it backed off, and have been permitted anew), so every run
-/// of it counts.
+/// Returns, for each run that looks like a restart in place, the index of the run before it. A failed child restarts without a start
+/// round, so the permission of an earlier run in such a chain may cover all later ones. Chains can't be identified with certainty from
+/// outside, because a node may have yielded during backoff and been permitted again. So every run of a chain counts.
 pub(in crate::invariants) fn chains(runs: &[Run]) -> Vec<Option<usize>> {
     let mut last: BTreeMap<(InstanceId, &ChildId), usize> = BTreeMap::new();
     let before = |(place, run): (usize, _)| {
@@ -103,10 +102,10 @@ fn excuse_of(facts: &Facts<'_>, chains: &[Option<usize>], overlap: &Overlap) -> 
     excuse(facts, chains, overlap.runs, overlap.from)
 }
 
-/// What excuses an overlap of the runs at these places that begins at `from`: a cause that is on record and a fault that can
-/// have led to it.
+/// Returns the excuse for an overlap of the runs at these indices that begins at `from`: a recorded cause, and a fault that can have
+/// led to it.
 fn excuse(facts: &Facts<'_>, chains: &[Option<usize>], places: (usize, usize), from: Time) -> Option<Cause> {
-    /// Of a child that fails all the time the latest runs say enough.
+    /// For a child that keeps failing, the latest runs suffice.
     const LINKS_MAX: usize = 50;
     let runs = facts.journal.runs();
     let chain = |place| -> Vec<&Run> {
@@ -122,30 +121,30 @@ fn excuse(facts: &Facts<'_>, chains: &[Option<usize>], places: (usize, usize), f
     let nodes = [ones[0].node, others[0].node];
     causes.find_map(|(cause, later)| {
         let is_excused = match cause {
-            // Whoever could have told them of each other may have been out of reach.
+            // The nodes that could have introduced them may have been unreachable.
             Cause::Strangers => {
                 facts.excused(nodes, later, from)
                     || [ones[0], others[0]].iter().any(|run| facts.is_still_alone(run.instance, later))
                     || facts.were_founded_apart([ones[0].instance, others[0].instance], later)
             }
             Cause::DeclaredDown | Cause::Unconfirmed => facts.kept_apart(nodes, later, from),
-            // Two sides of a partition, of which one has not noticed it yet.
+            // The nodes are on two sides of a partition, and one has not noticed it yet.
             Cause::Unintroduced => facts.is_link_faulty(nodes, later, later),
         };
         is_excused.then_some(cause)
     })
 }
 
-/// Each direction counts: whoever began later may have held the other for down, and so may whoever began earlier,
-/// while the other still held the permission that it had been given before; but only as long as such a permission
-/// lives, if it went on counting the earlier one among the members.
+/// Returns the recorded cause of an overlap, in either direction. The later node may have considered the earlier one down. Or the
+/// earlier node considered the later one down while that still held an old permission. If the later node still counted the earlier one
+/// as a member, this holds only for the lifetime of a permission.
 fn cause<'a>(facts: &Facts<'a>, one: &'a Run, other: &'a Run) -> Option<Cause> {
     let either = |holds: &dyn Fn(&'a Run, &'a Run) -> bool| holds(one, other) || holds(other, one);
     let held_down = |by: &Run, of: &Run| facts.held_down(by.instance, of.instance, by.began);
     let silent = |by: &'a Run, of: &Run| facts.is_unconfirmed(by.instance, &by.id, by.epoch, of.instance);
     let had_met = |by: &Run, of: &Run| facts.had_met(by.instance, of.instance, by.began);
-    // A newcomer that has not learnt what a member says of itself tells nobody of its death; that the other side has
-    // seen the newcomer go shows that they were apart.
+    // A new node that never received a member's record does not report its death. If the other side saw the new node go down, that
+    // shows that they were separated.
     let lost_newcomer = |by: &Run, of: &Run| {
         of.began <= by.began && !had_met(by, of) && facts.held_down(of.instance, by.instance, by.began)
     };
@@ -166,8 +165,8 @@ fn cause<'a>(facts: &Facts<'a>, one: &'a Run, other: &'a Run) -> Option<Cause> {
     }
 }
 
-/// A duplicate ends once its nodes can talk: one of them is told to stop within the bound. A Temporary child is never
-/// moved, so its duplicates stay.
+/// Checks that a duplicate ends once its nodes can communicate: one run is signalled to stop within the bound. A Temporary child never
+/// moves, so its duplicates stay.
 fn overlaps_are_resolved(facts: &Facts<'_>) -> Checked {
     let mut cases = Cases::default();
     let runs = facts.journal.runs();
@@ -182,7 +181,7 @@ fn overlaps_are_resolved(facts: &Facts<'_>) -> Checked {
             && stopped.since(talk) > facts.bounds.resolving
         {
             let detail = format!(
-                "{}; nothing has disturbed them since {}, and neither was told to stop within {:?}",
+                "{}; nothing has disturbed them since {}, and neither was signalled to stop within {:?}",
                 describe(&overlap, facts),
                 At(talk),
                 facts.bounds.resolving

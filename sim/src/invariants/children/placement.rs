@@ -1,4 +1,4 @@
-//! Placement: children run where the pure function puts them, and no more of them move than have to.
+//! Placement: children run where the placement function puts them, and no more of them move than necessary.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use crate::checker::verdict::Violation;
 use crate::invariants::command_index::{Entry, by_child, startup_specs};
 use crate::invariants::{Cases, Checked, Evidence};
 
-/// How long a newcomer may wait for the place of an older node, with some time for the moves that follow.
+/// How long a new node may wait to take the place of an older one, plus time for the moves that follow.
 pub(crate) const PLACED_WITHIN: Duration = Duration::from_secs(40);
 
 pub(in crate::invariants) fn children_run_where_they_belong(evidence: &Evidence<'_>) -> Checked {
@@ -23,7 +23,7 @@ pub(in crate::invariants) fn children_run_where_they_belong(evidence: &Evidence<
     let Some(&node) = evidence.core.first() else { return Ok(Cases::default()) };
     let view = evidence.view;
     let members = Members::new(view.members(node));
-    // Who loses of two members with one name depends on who settled first, which nobody tells from outside.
+    // Which of two members with the same name loses depends on which settled first, and that is not visible from outside.
     if members.share_names {
         return Ok(Cases::excused(converged.len()));
     }
@@ -45,11 +45,11 @@ pub(in crate::invariants) fn children_run_where_they_belong(evidence: &Evidence<
     Ok(cases)
 }
 
-/// The members with what placement asks of them.
+/// The members, with their placement candidates.
 struct Members<'a> {
     all: &'a [MemberInfo],
     candidates: Vec<Candidate>,
-    /// The same by their names, for children that wait for their node.
+    /// The candidates by name, for children that wait for their node.
     homes: Vec<Candidate>,
     share_names: bool,
 }
@@ -85,14 +85,14 @@ pub(in crate::invariants) fn is_able(spec: &Spec, member: &MemberInfo) -> bool {
     member.kinds.contains(&spec.kind) && spec.selects(&member.labels)
 }
 
-/// What the journal and the calls add to a listing: the spec of what runs, which members refused to run it, and what it
-/// was asked for with.
+/// What the journal and the commands add to a listing: the specs of running children, the members that declined them, and the specs
+/// that were requested.
 struct Runs<'a> {
-    /// Whether there are nodes of the first release, which run no child that has options.
+    /// Whether there are nodes of 0.1.0, which run no child that has options.
     is_mixed: bool,
     asked: BTreeMap<&'a ChildId, Vec<&'a Spec>>,
-    /// Where starts of a kind have failed: such a member may leave its children to others, and takes them back only when one
-    /// that has to start anyway is up there.
+    /// Where starts of a kind have failed. Such a member may leave its children to others, and takes them back only after a child that
+    /// had to start anyway has started there.
     failing: BTreeSet<(InstanceId, &'a Kind)>,
     alive: BTreeMap<&'a ChildId, &'a Run>,
     declined: BTreeMap<&'a ChildId, Vec<(&'a Run, &'a MemberInfo)>>,
@@ -105,17 +105,18 @@ impl<'a> Runs<'a> {
             let by = members.iter().find(|member| member.instance == run.instance);
             by.into_iter().for_each(|member| declined.entry(&run.id).or_default().push((run, member)));
         }
-        // Whoever is cut off to the end may run another life of it.
+        // A node that stays cut off may run another version of the child.
         let is_ours = |run: &&Run| members.iter().any(|member| member.instance == run.instance);
         let alive = runs.iter().filter(|run| run.is_alive()).filter(is_ours).map(|run| (&run.id, run)).collect();
         Runs { is_mixed: false, asked: BTreeMap::new(), failing: BTreeSet::new(), alive, declined }
     }
 
-    /// Who declined the life that a run belongs to, for each life that it may be, first that which it was started for:
-    /// where another life of the same spec has won since, the run went on as that one, and its number tells the first.
+    /// Returns the members that declined each version that a run may belong to, beginning with the version it was started for. If
+    /// another version with the same spec has won since, the run continued as that one, but its epoch still shows the first.
     fn lives(&self, run: &'a Run) -> impl Iterator<Item = Vec<&'a MemberInfo>> {
         let all = self.declined.get(&run.id).map_or(&[][..], Vec::as_slice);
-        // Two concurrent starts may have one birth. Whoever declined one and then ran the other declined not this.
+        // Two concurrent starts may have the same logical clock. A member that declined one and then ran the other has not declined
+        // this one.
         let ran_since = |declined: &Run| declined.instance == run.instance && declined.began < run.began;
         let counts = move |declined: &Run| declined.spec == run.spec && !ran_since(declined);
         let later = all.iter().filter(move |(declined, _)| counts(declined)).map(|(declined, _)| declined.epoch.birth);
@@ -127,7 +128,7 @@ impl<'a> Runs<'a> {
     }
 }
 
-/// Whether nodes of the first release do not run a child.
+/// Whether a child has options that nodes of 0.1.0 do not support.
 fn has_options(spec: &Spec) -> bool {
     spec.waits_for_node().is_some()
         || spec.group().is_some()
@@ -136,7 +137,7 @@ fn has_options(spec: &Spec) -> bool {
         || spec.leave_stage() != 0
 }
 
-/// Whether a child belongs to nodes by their names, whichever places they have taken.
+/// Whether a child is placed by the names of nodes, regardless of the places they have taken over.
 pub(in crate::invariants) fn has_home(spec: &Spec) -> bool {
     spec.waits_for_node().is_some() && spec.restart != Restart::Temporary
 }
@@ -146,13 +147,13 @@ pub(in crate::invariants) fn is_never_moved(spec: &Spec) -> bool {
     spec.restart == Restart::Temporary || spec.stays()
 }
 
-/// What is wrong with where a child runs, or with its running nowhere; `None` if that can't be judged.
+/// Checks where a child runs, or that it rightly runs nowhere. Returns `None` if that can't be checked.
 fn judge_place(child: &ChildInfo, members: &Members<'_>, runs: &Runs<'_>) -> Option<Result<(), String>> {
     let all = runs.declined.get(&child.id).map_or(&[][..], Vec::as_slice);
     match &child.state {
         ChildState::Running => {
             let run = runs.alive.get(&child.id)?;
-            // Where a child of a group runs depends on the others, which `groups` looks at.
+            // The placement of a child in a group depends on the others. `groups` checks it.
             let may_lack_owner = runs.is_mixed && has_options(&run.spec);
             if is_never_moved(&run.spec) || run.spec.group().is_some() || may_lack_owner {
                 return None;
@@ -164,18 +165,18 @@ fn judge_place(child: &ChildInfo, members: &Members<'_>, runs: &Runs<'_>) -> Opt
                 members.owner(&child.id, has_home(&run.spec), &life, |member| is_able(&run.spec, member))
             };
             let owners: Vec<_> = runs.lives(run).map(owner).collect();
-            // Such an owner leaves children where they run, whoever would come next.
+            // Such an owner leaves children where they run, whichever node comes next.
             if owners.iter().flatten().any(|owner| may_refuse(owner)) {
                 return None;
             }
             let names: Vec<_> = owners.iter().map(|owner| owner.map(|member| &*member.name)).collect();
             Some(match names.contains(&child.node.as_deref()) {
                 true => Ok(()),
-                false => Err(format!("{} runs on {:?}, and belongs to {:?}", child.id, child.node, names[0])),
+                false => Err(format!("{} runs on {:?}, but belongs on {:?}", child.id, child.node, names[0])),
             })
         }
-        // Which life it is that nobody runs is not told, so whoever declined any is left out, and whatever was asked of
-        // its node in any.
+        // The listing does not say which version is unplaced. So exclude members that declined any version, and require what any
+        // version requires of its node.
         ChildState::Unplaced(reason) => {
             let declined: Vec<_> = all.iter().map(|(_, member)| *member).collect();
             let asked = runs.asked.get(&child.id).map_or(&[][..], Vec::as_slice);
@@ -187,30 +188,30 @@ fn judge_place(child: &ChildInfo, members: &Members<'_>, runs: &Runs<'_>) -> Opt
             let is_able = |member: &MemberInfo| member.kinds.contains(&child.kind) && is_able(member);
             Some(match members.owner(&child.id, false, &declined, is_able) {
                 None => Ok(()),
-                Some(owner) => Err(format!("{} is unplaced ({reason}), and {} could run it", child.id, owner.name)),
+                Some(owner) => Err(format!("{} is unplaced ({reason}), but {} could run it", child.id, owner.name)),
             })
         }
         _ => None,
     }
 }
 
-/// What a converged scope looked like at one moment.
+/// A converged scope at one moment.
 #[derive(Clone, Debug)]
 pub struct Snapshot {
-    /// When.
+    /// The time of the snapshot.
     pub at: Time,
-    /// The members that all agreed on.
+    /// The members that all nodes agreed on.
     pub members: Vec<MemberInfo>,
-    /// The children that all agreed on.
+    /// The children that all nodes agreed on.
     pub children: Vec<ChildInfo>,
-    /// The specs with which they ran.
+    /// The specs that they ran with.
     pub specs: BTreeMap<ChildId, Arc<Spec>>,
 }
 
 impl Snapshot {
-    /// A scope that has converged to these children, without those that placement alone does not decide about:
-    /// those that are not moved, those that somebody declined, those of a kind whose starts have failed somewhere, and those of
-    /// groups, of which a few more move.
+    /// Takes a snapshot of a scope that has converged to these children. It leaves out children that placement alone does not decide:
+    /// those that never move, were declined, belong to a kind whose starts have failed somewhere, or belong to a group, where a few
+    /// more move.
     pub fn of(view: &View<'_>, core: &[NodeIdx], children: &[ChildInfo]) -> Self {
         let runs = view.journal.runs();
         let stays = |run: &&Run| is_never_moved(&run.spec) || run.ending == Some(Ending::Declined);
@@ -227,16 +228,16 @@ impl Snapshot {
     }
 }
 
-/// Whether, between two moments between which nothing happened but a planned join or leave, exactly those children
-/// moved that the change of the members moves.
+/// Checks that a planned join or leave between two snapshots moved exactly the children whose owner it changed. Nothing else may have
+/// happened in between.
 ///
 /// # Errors
-/// The first child that moved without need, or did not move.
+/// Returns the first child that moved unnecessarily, or did not move.
 pub fn minimum_moves(before: &Snapshot, after: &Snapshot) -> Result<(), Violation> {
     let (members, later) = (Members::new(&before.members), Members::new(&after.members));
     let now: BTreeMap<&ChildId, &ChildInfo> = after.children.iter().map(|child| (&child.id, child)).collect();
     for was in &before.children {
-        // What did not run has nothing to move.
+        // A child that did not run can't move.
         let (Some(is), Some(spec)) = (now.get(&was.id), before.specs.get(&was.id)) else { continue };
         let is_able = |member: &MemberInfo| is_able(spec, member);
         let owners = [&members, &later]
@@ -244,10 +245,10 @@ pub fn minimum_moves(before: &Snapshot, after: &Snapshot) -> Result<(), Violatio
         let has_moved = was.node != is.node;
         let was_restarted = !has_moved && was.epoch != is.epoch && was.restarts == is.restarts;
         let wrong = match owners[0] == owners[1] {
-            true if has_moved => format!("{} moved from {:?} to {:?} without need", was.id, was.node, is.node),
-            true if was_restarted => format!("{} began anew on {:?} without need", was.id, is.node),
+            true if has_moved => format!("{} moved from {:?} to {:?} unnecessarily", was.id, was.node, is.node),
+            true if was_restarted => format!("{} restarted on {:?} unnecessarily", was.id, is.node),
             false if !has_moved && owners[1].is_some() && was.state == ChildState::Running => {
-                format!("{} stayed on {:?}, and belongs elsewhere now", was.id, was.node)
+                format!("{} stayed on {:?}, but now belongs elsewhere", was.id, was.node)
             }
             _ => continue,
         };

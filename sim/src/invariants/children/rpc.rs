@@ -1,4 +1,5 @@
-//! What users ask children: each request is carried out once at most, every call ends and says the truth, and nothing goes backwards.
+//! Calls to children: each request is executed at most once, every call ends with a truthful result, and replies never go back to an
+//! older run.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,7 +14,7 @@ use crate::cluster::Ask;
 use crate::invariants::facts::Facts;
 use crate::invariants::{Cases, Checked, Evidence};
 
-/// The asks of one scope, with the runs of the whole journal, to which they refer.
+/// The calls of one scope, and the runs of the whole journal, which they refer to by index.
 struct Asked<'a> {
     asks: Vec<&'a Ask>,
     runs: &'a [Run],
@@ -26,7 +27,7 @@ impl<'a> Asked<'a> {
         Asked { asks, runs: cluster.journal().runs() }
     }
 
-    /// Those of one life of a node to one child, in order.
+    /// Groups the calls by calling instance and child, in order.
     fn by_caller(&self) -> BTreeMap<(InstanceId, &'a (ScopeId, ChildId)), Vec<&'a Ask>> {
         let mut by_caller: BTreeMap<_, Vec<&Ask>> = BTreeMap::new();
         for ask in &self.asks {
@@ -38,7 +39,7 @@ impl<'a> Asked<'a> {
 }
 
 fn violation(name: &'static str, at: Time, ask: &Ask, detail: String) -> Violation {
-    let detail = format!("what was asked of {} at {:?} {detail}", ask.to.1, ask.asked);
+    let detail = format!("the call to {} at {:?} {detail}", ask.to.1, ask.asked);
     Violation::safety(name, at, detail).on(ask.node).of(&ask.to.1)
 }
 
@@ -63,13 +64,13 @@ fn are_true(asked: &Asked<'_>) -> Checked {
     let mut cases = Cases::default();
     for ask in &asked.asks {
         let Some((ended, result)) = &ask.ended else { continue };
-        // A call that ended in doubt makes no claim.
+        // A call that ended in doubt claims nothing.
         cases.judges(!matches!(result, Ok(_) | Err(CallError::Undelivered(_))));
         let wrong = match (result, ask.taken.first()) {
             (Err(CallError::Undelivered(why)), Some((at, _))) => {
-                format!("was taken at {at:?}, and is said not to be: {why}")
+                format!("was taken at {at:?}, but was reported as undelivered: {why}")
             }
-            (Ok(run), taken) if taken.is_none_or(|(_, by)| by != run) => "has a reply of another run".into(),
+            (Ok(run), taken) if taken.is_none_or(|(_, by)| by != run) => "got a reply from another run".into(),
             _ => continue,
         };
         return Err(violation("calls-tell-the-truth", *ended, ask, wrong));
@@ -77,7 +78,7 @@ fn are_true(asked: &Asked<'_>) -> Checked {
     Ok(cases)
 }
 
-/// A node whose process stands still or is behind keeps no time.
+/// The tolerance for deadlines. A node that is paused or has a backlog is excused.
 const ON_TIME: Duration = Duration::from_millis(1);
 
 pub(in crate::invariants) fn calls_end(evidence: &Evidence<'_>) -> Checked {
@@ -90,7 +91,7 @@ pub(in crate::invariants) fn calls_end(evidence: &Evidence<'_>) -> Checked {
         let lives = facts.life(ask.instance).is_some_and(|life| life.to.is_none_or(|to| to > due));
         let is_touched = || facts.touched(ask.node, ask.asked - evidence.bounds.reach, due);
         if lives && now > due && cases.judges(is_touched()) && !has_ended {
-            return Err(violation("calls-end", due, ask, format!("has not ended by then: {:?}", ask.ended)));
+            return Err(violation("calls-end", due, ask, format!("did not end by its deadline: {:?}", ask.ended)));
         }
     }
     Ok(cases)
@@ -103,7 +104,7 @@ pub(in crate::invariants) fn asks_keep_order(evidence: &Evidence<'_>) -> Checked
 fn are_in_order(asked: &Asked<'_>) -> Checked {
     let mut cases = Cases::default();
     for asks in asked.by_caller().into_values() {
-        // The last one that was taken of those before, and when.
+        // The earlier call that was taken last, and when.
         let mut last: Option<(Time, usize, &Ask)> = None;
         for ask in asks {
             let Some(&(taken, by)) = ask.taken.first() else { continue };
@@ -111,7 +112,7 @@ fn are_in_order(asked: &Asked<'_>) -> Checked {
                 && cases.judges(!has_stayed(asked.runs, &asked.runs[by], &asked.runs[other], earlier.asked, before))
                 && taken < before
             {
-                return Err(violation("asks-keep-order", taken, ask, "overtook what was asked before it".into()));
+                return Err(violation("asks-keep-order", taken, ask, "overtook an earlier call".into()));
             }
             if last.is_none_or(|(before, ..)| taken > before) {
                 last = Some((taken, by, ask));
@@ -121,7 +122,7 @@ fn are_in_order(asked: &Asked<'_>) -> Checked {
     Ok(cases)
 }
 
-/// Whether a child ran on one node all the time.
+/// Whether a child ran on the same node for the whole interval.
 fn has_stayed(runs: &[Run], one: &Run, other: &Run, from: Time, to: Time) -> bool {
     let between = runs.iter().filter(|run| {
         run.id == one.id && run.scope == one.scope && run.began <= to && run.ended.is_none_or(|ended| ended >= from)
@@ -138,7 +139,7 @@ fn never_go_back(asked: &Asked<'_>) -> Checked {
     for asks in asked.by_caller().into_values() {
         let replied = |ask: &&Ask| Some((ask.ended.as_ref()?.0, *ask.ended.as_ref()?.1.as_ref().ok()?));
         let mut replies: Vec<_> = asks.iter().filter_map(|ask| replied(ask).map(|(at, run)| (at, run, *ask))).collect();
-        // Of those that came together, in the order in which they were asked.
+        // Replies that arrived together stay in the order of their calls.
         replies.sort_by_key(|(at, ..)| *at);
         for pair in replies.windows(2) {
             let [(_, before, _), (at, now, ask)] = pair else { continue };
@@ -146,10 +147,10 @@ fn never_go_back(asked: &Asked<'_>) -> Checked {
             let (before, now) = (&asked.runs[*before], &asked.runs[*now]);
             let is_same_life = before.epoch.birth == now.epoch.birth && before.epoch.birth != 0;
             let is_older = is_same_life && now.epoch.run < before.epoch.run;
-            // Whatever their numbers are: it was over before the other one began.
+            // Regardless of epochs, this run ended before the other one began.
             let was_over = now.ended.is_some_and(|ended| ended < before.began);
             if is_older || was_over {
-                let detail = format!("has a reply of run {}, after one of run {}", now.epoch, before.epoch);
+                let detail = format!("got a reply from run {} after one from run {}", now.epoch, before.epoch);
                 return Err(violation("replies-never-go-back", *at, ask, detail));
             }
         }
@@ -162,7 +163,7 @@ pub(in crate::invariants) fn no_reply_from_the_down(evidence: &Evidence<'_>) -> 
     let stale = cluster.replies_of_the_down.iter().map(|number| &cluster.asks()[*number]);
     for ask in stale.filter(|ask| ask.to.0 == evidence.view.scope) {
         if let Some((at, Ok(run))) = ask.ended {
-            let detail = format!("has a reply of run {}, whose node was declared down", asked.runs[run].epoch);
+            let detail = format!("got a reply from run {}, whose node was declared down", asked.runs[run].epoch);
             return Err(violation("no-reply-from-the-down", at, ask, detail));
         }
     }
@@ -179,8 +180,8 @@ mod tests {
 
     type End = Option<(u64, Result<usize, CallError>)>;
 
-    /// Goal: each promise is noticed when it is broken, and nothing else is. Method: a child runs on node 1, then on node 2, then again on
-    /// node 2 beside the first one; two requests, with the runs that took them and how they ended.
+    /// Goal: each invariant detects its own violation and no other. Method: a child runs on node 1 and then on node 2. Two requests
+    /// vary in the runs that took them and in their results.
     #[test]
     fn what_is_promised_of_calls_is_judged() {
         let mut hand = Hand::new(3);

@@ -1,4 +1,4 @@
-//! What children are told of the run before theirs.
+//! Start reasons: what children are told about the previous run.
 
 use std::collections::BTreeMap;
 
@@ -14,25 +14,25 @@ pub(in crate::invariants) fn reasons_are_true(evidence: &Evidence<'_>) -> Checke
     starts_are_explained(&Facts::of(evidence.view, evidence.bounds))
 }
 
-/// Each run that is said to have been before is there, and ended as it is told. Whoever is told of none is the first in its life, unless
-/// its node may not have heard of the earlier ones.
+/// Checks that the previous run in each start reason exists and ended as reported. A run that is told of none must be the first of its
+/// version, unless its node may not have learnt of the earlier ones.
 fn starts_are_explained(facts: &Facts<'_>) -> Checked {
     let mut cases = Cases::default();
     let awareness = Awareness::new(facts);
     let mut runs: BTreeMap<&ChildId, Vec<&Run>> = BTreeMap::new();
     for run in facts.journal.runs() {
         let earlier = runs.entry(&run.id).or_default();
-        // Children that fail all the time have many.
+        // Children that keep failing have many runs.
         let latest = || earlier.iter().rev().take(100).copied();
         if let Some(before) = latest().next() {
-            // Would it have been excused if this run was told of none before it?
+            // The case is excused if reporting no previous run would have been.
             cases.judges(is_same_life(before, run) && may_be_unknown(facts, &awareness, before, run));
         }
         if !is_explained(facts, &awareness, run, latest) {
-            let before = latest().next().map_or("there was none".into(), |before| {
+            let before = latest().next().map_or("there was no previous run".into(), |before| {
                 format!("{} on {} ended as {:?}", before.epoch, facts.name(before.node), before.ending)
             });
-            let detail = format!("{} was told of the run before: {}. In truth {before}", run.id, run.reason);
+            let detail = format!("{} was given the start reason: {}. In fact {before}", run.id, run.reason);
             return Err(Violation::safety("reasons-are-true", run.began, detail).on(run.node).of(&run.id));
         }
         earlier.push(run);
@@ -40,7 +40,7 @@ fn starts_are_explained(facts: &Facts<'_>) -> Checked {
     Ok(cases)
 }
 
-/// Start-up children that are listed again are new lives, of the same birth; their runs are numbered from further above.
+/// A start-up child that is listed again is a new version with the same logical clock. Its run numbers begin in a higher range.
 fn is_same_life(one: &Run, other: &Run) -> bool {
     let life = |run: &Run| (run.epoch.birth, if run.epoch.birth == 0 { run.epoch.run >> 16 } else { 0 });
     life(one) == life(other) && one.spec == other.spec
@@ -63,7 +63,7 @@ fn is_explained<'a, I: Iterator<Item = &'a Run>>(
     let mut ended = earlier().filter(has_ended);
     match &run.reason {
         StartReason::Restarted { after: Outcome::Stopped } => {
-            // A node that is behind hears late that a run had ended before it was told to stop.
+            // A node with a backlog learns late that a run had ended before it was signalled to stop.
             let may_be_late = |before: &Run| facts.touched(before.node, before.began, run.began);
             ended.filter(is_here).any(|before| before.signalled.is_some() || may_be_late(before))
         }
@@ -90,7 +90,7 @@ mod tests {
     use crate::NodeIdx;
     use crate::invariants::testing::Hand;
 
-    /// Goal: a child that is told of a run that never was, or of none where there was one, is noticed. Method: a child runs on node 0 and
+    /// Goal: a start reason that names a nonexistent run, or omits an existing one, is detected. Method: a child runs on node 0 and
     /// then on node 1, with each reason.
     #[test]
     fn a_wrong_reason_is_noticed() {

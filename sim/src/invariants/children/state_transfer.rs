@@ -1,4 +1,4 @@
-//! What children leave to their next run: it gets there when a child moves, and nothing older does.
+//! State transfer: handed-over state arrives when a child moves, and older state never does.
 
 use std::collections::BTreeMap;
 
@@ -13,15 +13,15 @@ use crate::invariants::{Cases, Checked, Evidence};
 
 pub(in crate::invariants) fn states_go_along(evidence: &Evidence<'_>) -> Checked {
     let view = evidence.view;
-    // The places of runs are those in the journal of the whole cluster.
+    // Run indices refer to the journal of the whole cluster.
     states_are_of_the_run_before(&Facts::of(view, evidence.bounds), view.cluster.journal(), |run| {
         run.scope == view.scope
     })
 }
 
-/// A run that is given a state is given that of the last run that was up before it, as far as its node can know; and one that begins
-/// because its child has moved is given one, unless a fault touched the two nodes. If the earlier node could not wait, the run is told
-/// that the state is lost.
+/// Checks that a run receives only the state of the last run that started before it, as far as its node can know. A run that begins
+/// after a move must receive state, unless a fault affected either node. If the earlier node could not wait, the run must be told that
+/// the state is lost.
 fn states_are_of_the_run_before(facts: &Facts<'_>, journal: &Journal, is_here: impl Fn(&Run) -> bool) -> Checked {
     let mut cases = Cases::default();
     if !journal.hands_over() {
@@ -54,14 +54,14 @@ fn what_is_wrong(
         [last.node, run.node].iter().any(|&node| facts.touched(node, from - facts.bounds.reach, run.began))
     };
     if let Some(inherited) = journal.inherited(place) {
-        // Of runs at once, as after a split, either may have left what counts.
+        // If runs overlapped, as after a split, the state of either may count.
         let is_last = inherited == last_place || journal.runs()[inherited].ended.is_none_or(|ended| ended > last.began);
         let is_wrong =
             cases.judges(is_touched(last.ended.map_or(last.began, |ended| ended.min(run.began)))) && !is_last;
         return is_wrong.then(|| format!("began {} with a state older than that of {}", run.epoch, last.epoch));
     }
     let ended = last.ended.filter(|ended| journal.has_left(last_place) && *ended <= run.began)?;
-    // Nodes of the first release neither take nor give any.
+    // Nodes of 0.1.0 neither send nor receive state.
     let is_first_release = [last, run].iter().any(|run| facts.is_first_release(run.instance));
     let has_moved = matches!(run.reason, StartReason::Moved { .. }) && last.instance != run.instance;
     if is_first_release || !has_moved || !cases.judges(is_touched(ended)) {
@@ -71,11 +71,12 @@ fn what_is_wrong(
         return Some(format!("began {} without the state of {}", run.epoch, last.epoch));
     }
     let is_silent = journal.state_status(place) == StateStatus::NoState && !facts.disturbed(ended, run.began);
-    is_silent.then(|| format!("began {} and was told that {} had left no state", run.epoch, last.epoch))
+    is_silent.then(|| format!("began {} and was told that {} had handed over no state", run.epoch, last.epoch))
 }
 
-/// Whether the node of the last run had to keep the state for this one. One that leaves has to if this run's node was a member then, until
-/// its timeout. If it was gone before this run began, a third node may have had the state, so any fault excuses a loss.
+/// Whether the node of the last run had to keep the state for this one. A leaving node must keep it until its timeout, if this run's
+/// node was a member when it began to leave. If it was gone before this run began, a third node may have held the state, so any fault
+/// excuses a loss.
 fn has_waited_for(facts: &Facts<'_>, last: &Run, run: &Run) -> bool {
     let Some(life) = facts.life(last.instance) else { return false };
     let gone = life.to.filter(|to| *to <= run.began);
@@ -96,7 +97,7 @@ mod tests {
     use super::*;
     use crate::invariants::testing::Hand;
 
-    /// Goal: a state that is lost in a move, or is too old, is noticed. Method: a child runs on three nodes, one after the other.
+    /// Goal: state that is lost in a move, or is too old, is detected. Method: a child runs on three nodes in turn.
     #[test]
     fn a_state_is_that_of_the_run_before() {
         let judge = |inherited: Option<usize>| {

@@ -1,5 +1,4 @@
-//! Supervision: how often children are restarted, how long they wait, how they are stopped, and that what is done stays
-//! done.
+//! Supervision: how often children restart, how long they back off, how they are stopped, and that completed children stay completed.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -42,7 +41,7 @@ pub(in crate::invariants) fn epochs_rise(evidence: &Evidence<'_>) -> Checked {
     no_rerun(&Facts::of(evidence.view, evidence.bounds), Wrong::Epoch)
 }
 
-/// How one node has restarted one child so far: the model of OTP's restart intensity, with pauses instead of giving up.
+/// The restarts of one child on one node so far. This models OTP's restart intensity, with backoff instead of giving up.
 #[derive(Default)]
 struct Intensity {
     at_once: VecDeque<Time>,
@@ -50,7 +49,7 @@ struct Intensity {
 }
 
 impl Intensity {
-    /// The shortest gap to the next run that a failed run may have.
+    /// Returns the minimum time from a failed run to the next one.
     fn gap_min(&mut self, failed: &Run, ended: Time, backoff: (Duration, Duration)) -> Duration {
         let Spec { max_restarts, max_restart_window: window, .. } = *failed.spec;
         while self.at_once.front().is_some_and(|restart| ended.since(*restart) > window) {
@@ -73,9 +72,9 @@ impl Intensity {
     }
 }
 
-/// A failed run is restarted at once at most `max_restarts` times per window; otherwise, and after a failed start, only
-/// after a pause that doubles. Counted per node while it holds the child: consecutive runs of one life. A pause and a
-/// window are as long as the clock of their node says, which drifts and may jump.
+/// Checks that a failed run restarts immediately at most `max_restarts` times per window. Otherwise, and after a failed start, it must
+/// wait for a backoff that doubles. Restarts are counted per node, over consecutive runs of one version. Backoffs and windows are
+/// measured by the node's clock, which drifts and may jump.
 fn restarts_are_rare_or_late(facts: &Facts<'_>, drift_ppm: impl Fn(NodeIdx) -> i32) -> Checked {
     let mut cases = Cases::default();
     let backoff = (facts.bounds.backoff_min, facts.bounds.backoff_max);
@@ -90,25 +89,25 @@ fn restarts_are_rare_or_late(facts: &Facts<'_>, drift_ppm: impl Fn(NodeIdx) -> i
             let gap = by_clock(run.began.since(ended), drift_ppm(run.node));
             let gap_min = intensity.gap_min(before, ended, backoff);
             let counted_since = intensity.at_once.front().map_or(before.began, |first| before.began.min(*first));
-            // Whoever lost a backing-off child to another node, if only for a moment, and got it back began to count anew.
+            // A node that lost a child in backoff to another node, even briefly, and got it back has reset its count.
             let may_have_moved =
                 || facts.disturbed(ended - facts.bounds.reach, run.began) || newcomers(facts, ended, run.began);
             let jumped = || {
                 let mut jumps = facts.history.faults_between(counted_since, run.began);
                 jumps.any(|fault| fault.kind == FaultKind::ClockJump(run.node))
             };
-            // Each start in a group may give its other children to other nodes.
+            // Each start in a group may move the group's other children.
             let owned_elsewhere =
                 || facts.has_seen_members_change(run.instance, ended, run.began) || run.spec.group().is_some();
-            // Whoever left it to another node, and has it again since that one does not run it, tries it anew.
+            // A node that left the child to another one, and got it back because that one did not run it, starts afresh.
             let was_left = || facts.left(run.instance, &run.id, ended, run.began);
-            // A run that is told that it follows a failure here has not been away.
+            // A run whose start reason is a failure on this node has not been away.
             let is_restart = matches!(&run.reason, StartReason::Restarted { after } if *after != Outcome::Stopped);
             let was_away = || was_left() || owned_elsewhere() || intensity.pauses > 0 && may_have_moved();
             let is_fresh = !is_restart && was_away() || jumped();
             if !gap_min.is_zero() && cases.judges(is_fresh) && gap < gap_min {
                 let detail = format!(
-                    "{} failed at {} and ran again after {gap:?}; after {} restarts at once and {} pauses it had to wait \
+                    "{} failed at {} and ran again after {gap:?}; after {} immediate restarts and {} backoffs it had to wait \
                      {gap_min:?}",
                     run.id,
                     At(ended),
@@ -120,7 +119,7 @@ fn restarts_are_rare_or_late(facts: &Facts<'_>, drift_ppm: impl Fn(NodeIdx) -> i
             if is_fresh {
                 intensity = Intensity::default();
             } else if gap < backoff.0 || !(facts.bounds.are_starts_held || facts.touched(run.node, ended, run.began)) {
-                // A restart that waits for its turn, or for a node that is late, looks like a pause.
+                // A restart that waits for the start budget, or for a slow node, looks like a backoff.
                 intensity.note(ended, gap, backoff.0);
             }
         }
@@ -129,7 +128,7 @@ fn restarts_are_rare_or_late(facts: &Facts<'_>, drift_ppm: impl Fn(NodeIdx) -> i
     Ok(cases)
 }
 
-/// What a clock that is too fast by so many millionths counts, to the nanosecond begun.
+/// Converts a duration to a clock with this drift, rounding up to the nanosecond.
 fn by_clock(gap: Duration, drift_ppm: i32) -> Duration {
     gap.mul_f64(1.0 + f64::from(drift_ppm) / 1e6) + Duration::from_nanos(u64::from(drift_ppm != 0))
 }
@@ -149,8 +148,8 @@ fn is_next_in_place(before: &Run, run: &Run) -> bool {
     failed && is_next && run.spec == before.spec
 }
 
-/// A run is told to stop as its spec says, and has ended within that time and what it goes on after an abort, not
-/// counting the time in which its process was stopped.
+/// Checks that a run is stopped as its spec says, and ends within its shutdown timeout plus its abort delay. Time in which its process
+/// was paused does not count.
 fn stops_are_timely(facts: &Facts<'_>, abort_delay_max: Duration) -> Checked {
     let mut cases = Cases::default();
     for run in facts.journal.runs() {
@@ -172,7 +171,7 @@ fn stops_are_timely(facts: &Facts<'_>, abort_delay_max: Duration) -> Checked {
         let took = ended.since(signalled);
         if took > budget && took.saturating_sub(paused()) > budget {
             return violation(format!(
-                "{} went on for {took:?} after it was told to stop, with {budget:?} to end",
+                "{} ran for {took:?} after the stop signal, with a budget of {budget:?}",
                 run.id
             ));
         }
@@ -180,7 +179,7 @@ fn stops_are_timely(facts: &Facts<'_>, abort_delay_max: Duration) -> Checked {
     Ok(cases)
 }
 
-/// Nothing runs on a node when it has left.
+/// Checks that nothing runs on a node after it has left.
 fn nothing_is_left_behind(facts: &Facts<'_>) -> Checked {
     let left = |run: &&Run| facts.life(run.instance).is_some_and(|life| life.end == Some(LifeEnd::Left));
     match facts.journal.runs().iter().filter(left).find(|run| run.ending == Some(Ending::Killed)) {
@@ -192,8 +191,8 @@ fn nothing_is_left_behind(facts: &Facts<'_>) -> Checked {
     }
 }
 
-/// A run that is not moved is told to stop only for a reason that is on record. A fault that touched any node around that time
-/// is one: whoever believed that the run had died with its node ends the child.
+/// Checks that a run that never moves is stopped only for a recorded reason. A fault on any node around that time is one, because a
+/// node that believes the run died with its node ends the child.
 fn staying_runs_are_not_moved(facts: &Facts<'_>) -> Checked {
     let mut cases = Cases::default();
     let calls = by_child(facts.history);
@@ -215,19 +214,19 @@ fn staying_runs_are_not_moved(facts: &Facts<'_>) -> Checked {
         let touched = || facts.history.lives.iter().any(|life| facts.touched(life.node, since, stopped));
         let has_reason = asked || leaves || has_other;
         if cases.judges(!has_reason && touched()) && !has_reason {
-            let detail = format!("{} was told to stop, and nobody had asked for that", run.id);
+            let detail = format!("{} was stopped although no user had asked for that", run.id);
             return Err(Violation::safety("temporary-stays", stopped, detail).on(run.node).of(&run.id));
         }
     }
     Ok(cases)
 }
 
-/// What can be wrong with a later run of a life.
+/// What can be wrong with a later run of a version.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Wrong {
-    /// The life was done.
+    /// The version was done.
     Done,
-    /// An earlier run had the same number or a higher one.
+    /// An earlier run had the same epoch or a higher one.
     Epoch,
 }
 
@@ -239,7 +238,7 @@ impl Wrong {
         }
     }
 
-    /// Since when the node of the earlier run has known what the later one must not contradict.
+    /// Returns since when the node of the earlier run has known the fact that the later run must not contradict.
     fn known_from(self, earlier: &Run) -> Time {
         match self {
             Wrong::Done => earlier.ended.unwrap_or(earlier.began),
@@ -254,21 +253,21 @@ impl Wrong {
         };
         let [before, after] = [earlier, later]
             .map(|run| format!("epoch {} on {} from {}", run.epoch, facts.name(run.node), At(run.began)));
-        let detail = format!("{} {what}: {before}, then {after}; no fault kept the news from that node", later.id);
+        let detail = format!("{} {what}: {before}, then {after}; no fault kept that node from knowing", later.id);
         Violation::safety(name, later.began, detail).on(later.node).of(&later.id)
     }
 }
 
-/// No run begins after its life was done, or with a number that is not higher than that of every earlier run, unless its node may
-/// not have heard of that. Lives that began on two nodes that had not heard of each other may share a birth; their specs tell them
-/// apart, if they are not the same too.
+/// Checks that no run begins after its version was done, or with an epoch that is not higher than all earlier ones, unless its node may
+/// not have learnt of that. Versions created on two nodes that did not know each other may share a logical clock. Their specs
+/// distinguish them, unless those are equal too.
 fn no_rerun(facts: &Facts<'_>, wrong: Wrong) -> Checked {
     let (awareness, mut cases) = (Awareness::new(facts), Cases::default());
     let mut lives: BTreeMap<(&ChildId, u64), Vec<&Run>> = BTreeMap::new();
     for later in facts.journal.runs() {
         let earlier = lives.entry((&later.id, later.epoch.birth)).or_default();
         let is_excused = |earlier: &Run| awareness.may_have_missed(earlier, wrong.known_from(earlier), later);
-        // A life has few runs, but for those that fail all the time: of these the latest hundred say enough.
+        // A version has few runs unless it keeps failing, and then the latest hundred suffice.
         let latest = || earlier.iter().rev().take(100).filter(|earlier| earlier.spec == later.spec);
         if let Some(earlier) = latest().find(|earlier| wrong.holds(earlier, later) && !is_excused(earlier)) {
             return Err(wrong.violation(facts, earlier, later));

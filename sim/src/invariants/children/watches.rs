@@ -1,4 +1,4 @@
-//! Users who watch children are told what has happened, and in the end how things are.
+//! Watches report only what has happened, and eventually report the current status.
 
 use haulout::{ChildState, ChildStatus};
 
@@ -18,10 +18,10 @@ pub(in crate::invariants) fn watches_tell_the_truth(evidence: &Evidence<'_>) -> 
         cases += Cases::judged(watch.told.len());
         let wrong = |at, detail| Err(Violation::safety(NAME, at, detail).on(watch.node).of(id));
         if let Some((at, status)) = watch.told.iter().find(|(_, status)| !has_happened(status, &runs)) {
-            return wrong(*at, format!("whoever watches {id} was told what no run has done: {status:?}"));
+            return wrong(*at, format!("a watcher of {id} received a status that matches no run: {status:?}"));
         }
         if is_behind(evidence, watch, &runs) {
-            return wrong(cluster.now(), format!("whoever watches {id} still knows {:?}", watch.last()));
+            return wrong(cluster.now(), format!("a watcher of {id} still has the status {:?}", watch.last()));
         }
     }
     Ok(cases)
@@ -38,7 +38,8 @@ fn has_happened(status: &ChildStatus, runs: &[&Run]) -> bool {
     }
 }
 
-/// Whether a watcher knows something else than all nodes agreed on before the cluster rested, though the child has not changed since.
+/// Whether a watcher's last status differs from what all nodes agreed on before the idle phase, although the child has not changed
+/// since.
 fn is_behind(evidence: &Evidence<'_>, watch: &Watch, runs: &[&Run]) -> bool {
     let goes_on = !watch.is_refused
         && evidence.core.contains(&watch.node)

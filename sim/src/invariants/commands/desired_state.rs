@@ -1,7 +1,7 @@
-//! Desired state: what was acknowledged stays, what was terminated stays away, and a node reads what it wrote.
+//! Desired state: acknowledged starts persist, terminated children stay gone, and a node reads its own writes.
 //!
-//! That a replica keeps to the rules is shown by the reference model ([`crate::reference`]); here a run as a whole is
-//! judged from the calls with their answers, the runs of the children and the faults.
+//! The reference model ([`crate::reference`]) shows that a replica follows the rules. This module checks a run as a whole, from the
+//! commands and their replies, the runs of children and the faults.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,7 +18,7 @@ use crate::invariants::command_index::{Entry, What, by_child, has_entry_changed,
 use crate::invariants::facts::{Facts, Told};
 use crate::invariants::{Cases, Checked, END, Evidence};
 
-/// Who must have heard of what by when.
+/// Which instances must know of which commands, and by when.
 pub(in crate::invariants) struct Knowledge<'a> {
     facts: &'a Facts<'a>,
     knowledge: knowledge::Knowledge<'a>,
@@ -40,13 +40,13 @@ impl<'a> Knowledge<'a> {
         }
     }
 
-    /// Whether `who` must know of a call by then: it could hear of it, or acknowledged it before the call was answered.
+    /// Whether `who` must know of a command at `by`: it had time to learn of it, or acknowledged it before the reply.
     fn told(&self, entry: &Entry<'_>, who: InstanceId, by: Time) -> bool {
         let has_acknowledged = || entry.done() <= by && self.witnesses(entry).contains(&who);
         self.reaches(entry.instance, entry.done(), who, by) || has_acknowledged()
     }
 
-    /// Who has acknowledged a call to its node: all that it counted among the members, if so many had to.
+    /// Returns the members that acknowledged a command. These are known only if `replicated` required all members of its node.
     fn witnesses(&self, entry: &Entry<'_>) -> Vec<InstanceId> {
         if entry.done() == END || !(entry.made() || entry.removed()) || entry.replicated() == 0 {
             return Vec::new();
@@ -63,21 +63,20 @@ impl<'a> Knowledge<'a> {
         if all.len() > entry.replicated() || all.iter().any(|of| !holds(of, entry.done())) { Vec::new() } else { all }
     }
 
-    /// Whether an instance lives among those who have converged: what only those know who stay cut off from them for
-    /// ever, they can't have heard of.
+    /// Whether an instance is alive and in the core. The core can't know what only permanently cut-off nodes know.
     fn lives(&self, instance: InstanceId, core: &[NodeIdx]) -> bool {
         self.facts.life(instance).is_some_and(|life| life.to.is_none() && core.contains(&life.node))
     }
 
-    /// Whether an instance that lives now among those who have converged must know of a call.
+    /// Whether a live instance in the core must know of a command.
     fn survives(&self, entry: &Entry<'_>, core: &[NodeIdx]) -> bool {
         let knowers = self.knowledge.knowers(entry.instance, entry.done());
         let mut all = knowers.keys().copied().chain([entry.instance]).chain(self.witnesses(entry));
         all.any(|instance| self.lives(instance, core))
     }
 
-    /// Whether whoever ended a child knew the life that a start or an update has made: it had found that spec just
-    /// before, which nobody else had asked for.
+    /// Whether the node that ended a child knew the version that a start or update created: it had just found that spec, which no other
+    /// command had requested.
     fn proves(&self, end: &Entry<'_>, made: &Entry<'_>, all: &[Entry<'_>]) -> bool {
         let Some(spec) = made.may_have_made() else { return false };
         let is_only_one = all.iter().filter(|entry| entry.may_have_made() == Some(spec)).count() == 1;
@@ -85,8 +84,8 @@ impl<'a> Knowledge<'a> {
         is_only_one && all.iter().any(has_found)
     }
 
-    /// Whether between two runs of one child a start may have made a second life of the same birth and the same spec: on a
-    /// node that had not heard of the first.
+    /// Whether, between two runs of a child, a start may have created a second version with the same logical clock and spec, on a node
+    /// that did not know of the first.
     pub(in crate::invariants) fn may_be_two_lives(&self, all: &[Entry<'_>], earlier: &Run, later: &Run) -> bool {
         let made = || all.iter().filter(|entry| entry.may_have_made() == Some(&*later.spec));
         let is_between = |entry: &&Entry<'_>| entry.done() >= earlier.began && entry.call.called <= later.began;
@@ -96,17 +95,17 @@ impl<'a> Knowledge<'a> {
         })
     }
 
-    /// Whether the node of a call must have known of an earlier one when it was made.
+    /// Whether the node of a command must have known of an earlier command at the time.
     fn had_heard(&self, call: &Entry<'_>, earlier: &Entry<'_>) -> bool {
         self.reaches(earlier.instance, earlier.done(), call.instance, call.call.called)
     }
 
-    /// Whether two calls may each have been made without knowledge of the other.
+    /// Whether two commands may have been concurrent, each sent without knowledge of the other.
     pub(in crate::invariants) fn have_crossed(&self, one: &Entry<'_>, other: &Entry<'_>) -> bool {
         one.call.request != other.call.request && !self.had_heard(one, other) && !self.had_heard(other, one)
     }
 
-    /// Whether a start may have lost to another one whose end, by a terminate or by a run that is `done`, its node had not heard of.
+    /// Whether a start may have lost to another version whose end its node did not know of. That end is a terminate or a run in `done`.
     fn may_have_lost(&self, start: &Entry<'_>, all: &[Entry<'_>], done: &[&Run]) -> bool {
         let is_unheard = |run: &&Run| {
             !run.ended.is_some_and(|ended| self.reaches(run.instance, ended, start.instance, start.call.called))
@@ -117,8 +116,8 @@ impl<'a> Knowledge<'a> {
             && all.iter().filter(|entry| entry.may_have_made().is_some()).any(|other| self.have_crossed(start, other))
     }
 
-    /// Whether whoever made a call must have known of a start: itself, because it ended a life and there was no other
-    /// one, or as what an update replaced that it knew of, made when that start was all there was.
+    /// Whether the node of `end` must have known of a start. It may have known the start itself, removed the only version there was, or
+    /// known an update that replaced the start when that was the only one.
     fn covers(&self, end: &Entry<'_>, start: &Entry<'_>, all: &[Entry<'_>]) -> bool {
         let ended_the_only_life =
             || end.removed() && all.iter().filter(|entry| entry.may_have_made().is_some()).count() == 1;
@@ -137,7 +136,7 @@ impl<'a> Knowledge<'a> {
     }
 }
 
-/// What a run has come to.
+/// The state at the end of a run.
 struct AtEnd<'a> {
     /// The children that the core lists.
     listed: BTreeSet<&'a ChildId>,
@@ -146,7 +145,7 @@ struct AtEnd<'a> {
 }
 
 impl<'a> AtEnd<'a> {
-    /// `None` if the core has not converged.
+    /// Returns `None` if the core has not converged.
     fn of(evidence: &Evidence<'a>) -> Option<Self> {
         let listed = evidence.converged?.iter().map(|child| &child.id).collect();
         Some(AtEnd { listed, startup: evidence.startup, core: evidence.core })
@@ -184,15 +183,14 @@ pub(in crate::invariants) fn runs_are_asked_for(evidence: &Evidence<'_>) -> Chec
     specs_were_asked_for(&evidence.view.history, evidence.view.journal.runs())
 }
 
-/// An acknowledged start stands unless a call crossed it or came later, its knowers crashed, it lost to a concurrent
-/// start (its node says so), or its life is done. Where it lost, beyond a split, to a life that ended before
-/// the two sides met, nobody is left who could say so: a start whose node need not have heard of another start nor of an
-/// end is not judged.
+/// Checks that an acknowledged start persists. The exceptions: another command was concurrent or later, all nodes that knew of it
+/// crashed, its node reported that it lost to a concurrent start, or its version is done. A start may also lose, across a split, to a
+/// version that ends before the sides meet, and then no node is left to report it. So a start is not judged if its node may have missed
+/// both another start and an end.
 fn acknowledged_starts_stand(facts: &Facts<'_>, end: &AtEnd<'_>) -> Checked {
     let AtEnd { listed, startup, core } = end;
     let (knowledge, mut cases) = (Knowledge::new(facts), Cases::default());
-    // A Temporary child that has run is done when it does not run any more, however it ended, and whoever runs it may
-    // have been lost with it.
+    // A Temporary child is done once it stops running, however it ended, and its node may have been lost with it.
     let is_done = |run: &&Run| run.succeeded() || run.is_done() || run.spec.restart == Restart::Temporary;
     let mut done: BTreeMap<&ChildId, Vec<&Run>> = BTreeMap::new();
     facts.journal.runs().iter().filter(is_done).for_each(|run| done.entry(&run.id).or_default().push(run));
@@ -200,7 +198,7 @@ fn acknowledged_starts_stand(facts: &Facts<'_>, end: &AtEnd<'_>) -> Checked {
         facts.told.iter().filter(|told| matches!(told.event, Event::StartLost { .. })).collect();
     let calls = by_child(facts.history);
     if let Some(id) = startup.iter().find(|id| !listed.contains(id) && !calls.contains_key(id)) {
-        let detail = format!("{id} is a start-up child and gone, though nobody terminated it");
+        let detail = format!("{id} is a start-up child and is gone, although it was never terminated");
         return Err(Violation::safety("no-start-lost", facts.now, detail).of(id));
     }
     for (id, entries) in calls {
@@ -216,7 +214,7 @@ fn acknowledged_starts_stand(facts: &Facts<'_>, end: &AtEnd<'_>) -> Checked {
                 || !knowledge.survives(start, core)
                 || knowledge.may_have_lost(start, &entries, done);
             if cases.judges(is_excused) && !listed.contains(id) {
-                let detail = format!("{id} was started and acknowledged, nobody terminated it, and it is gone");
+                let detail = format!("{id} is gone, although its start was acknowledged and it was never terminated");
                 return Err(Violation::safety("no-start-lost", start.done(), detail).on(start.call.node).of(id));
             }
         }
@@ -224,21 +222,21 @@ fn acknowledged_starts_stand(facts: &Facts<'_>, end: &AtEnd<'_>) -> Checked {
     Ok(cases)
 }
 
-/// Whether a run that is done may have been one of the life that a start made, or of a life that was written after it.
+/// Whether a completed run may belong to the version that a start created, or to a later one.
 fn completes(run: &Run, start: &Entry<'_>, all: &[Entry<'_>]) -> bool {
     let mut made = all.iter().filter(|entry| !entry.precedes(start)).filter_map(Entry::may_have_made);
     run.ended.is_none_or(|ended| ended >= start.call.called) && made.any(|spec| *spec == *run.spec)
 }
 
-/// Whether the node that accepted a start reports that this very start has lost.
+/// Whether the node that accepted a start reports that this particular start has lost.
 fn reports_loss(told: &Told<'_>, child: &ChildId, start: &Entry<'_>) -> bool {
     let Event::StartLost { id, lost } = told.event else { return false };
     id == child && told.by == start.instance && told.at >= start.call.called && start.may_have_made() == Some(&**lost)
 }
 
-/// A child is gone once somebody terminated it who must have known of every start of it and who has been heard. A
-/// start-up child is one life however many nodes bring it along, so for that one nobody has to be asked. One whose entry was changed
-/// since, in whatever list, may be back.
+/// Checks that a child is gone once it was terminated by a node that must have known all its starts, and the terminate has spread. A
+/// start-up child is one version however many nodes list it, so its terminate need not know any start. It may return if its entry has
+/// changed in any list.
 fn terminated_children_are_gone(facts: &Facts<'_>, end: &AtEnd<'_>) -> Checked {
     let AtEnd { listed, startup, core } = end;
     let knowledge = Knowledge::new(facts);
@@ -258,7 +256,7 @@ fn terminated_children_are_gone(facts: &Facts<'_>, end: &AtEnd<'_>) -> Checked {
         let is_started =
             || starts().next().is_some() || startup.contains(id) || ever_listed.contains_key(id) || is_of_set();
         if listed.contains(id) && !is_started() {
-            let detail = format!("{id} is there, and nobody started it");
+            let detail = format!("{id} exists, although it was never started");
             return Err(Violation::safety("no-resurrection", facts.now, detail).of(id));
         }
         let end = entries.iter().filter(|_| !has_changed).find(ended_all);
@@ -267,17 +265,18 @@ fn terminated_children_are_gone(facts: &Facts<'_>, end: &AtEnd<'_>) -> Checked {
             cases.judges(end.is_none());
         }
         if let Some(end) = end.filter(|_| listed.contains(id)) {
-            let detail = format!("{id} was terminated by a node that knew every start of it, and is back");
+            let detail = format!("{id} was terminated by a node that knew all its starts, but is back");
             return Err(Violation::safety("no-resurrection", end.done(), detail).on(end.call.node).of(id));
         }
     }
     Ok(cases)
 }
 
-/// A life that its terminator must have known is over: no instance that must know of the terminate begins a run of it.
+/// Checks that a version is over once a node that must have known it has terminated it: no instance that must know of the terminate
+/// begins a run of it.
 ///
-/// A life is told by its birth and its spec. Two starts with equal specs on nodes that did not know of each other may
-/// share both, so lives of which that may be so are left out.
+/// A version is identified by its logical clock and spec. Two starts with equal specs on nodes that did not know each other may share
+/// both, so such versions are skipped.
 fn no_run_of_a_terminated_life(facts: &Facts<'_>) -> Checked {
     let mut cases = Cases::default();
     let knowledge = Knowledge::new(facts);
@@ -293,7 +292,7 @@ fn no_run_of_a_terminated_life(facts: &Facts<'_>) -> Checked {
                 let is_same = |other: &&&Run| other.epoch.birth == run.epoch.birth && other.spec == run.spec;
                 let was_known = |other: &&Run| {
                     let by = end.call.called;
-                    // Of what happens in one moment nobody can say here what came first.
+                    // The order of events at the same instant is unknown here.
                     other.began < by && knowledge.reaches(other.instance, other.began, end.instance, by)
                 };
                 let starts = || entries.iter().filter(|entry| entry.may_have_made().is_some());
@@ -305,13 +304,13 @@ fn no_run_of_a_terminated_life(facts: &Facts<'_>) -> Checked {
                 };
                 before.iter().filter(is_same).any(was_known) || knew_all()
             };
-            // A case is the terminate of a life that has run.
+            // A case is the terminate of a version that has run.
             if let Some(last) = before.last() {
                 cases.judges(!knew(last) || !is_one_life(entries, last, &knowledge));
             }
             for run in after {
                 if knew(run) && knowledge.told(end, run.instance, run.began) && is_one_life(entries, run, &knowledge) {
-                    let detail = format!("{id} ran again as {} after that life was terminated", run.epoch);
+                    let detail = format!("{id} ran again as {} after that version was terminated", run.epoch);
                     return Err(Violation::safety("terminated-stays-terminated", run.began, detail)
                         .on(run.node)
                         .of(id));
@@ -322,8 +321,8 @@ fn no_run_of_a_terminated_life(facts: &Facts<'_>) -> Checked {
     Ok(cases)
 }
 
-/// A life that was ended on a node which its runner did not outlive by a word is not taken over: whoever does so has
-/// asked that node anew after the runner was gone, and has heard that it is over.
+/// Checks that a version is not taken over if it was terminated on another node before its host died. The new owner must have asked
+/// that node again after the death, and so learnt of the terminate.
 fn takers_ask_anew(facts: &Facts<'_>) -> Checked {
     let mut cases = Cases::default();
     let knowledge = Knowledge::new(facts);
@@ -348,14 +347,15 @@ fn takers_ask_anew(facts: &Facts<'_>) -> Checked {
                     && run.instance != end.instance
                     && counts(gone)
                     && counts(run.began)
-                    // Whoever had given the runner up before it died may have asked before its child was ended.
+                    // A node that declared the host down before it died may have asked before the terminate.
                     && !facts.held_down(run.instance, dead.instance, end.done())
                     && !facts.is_unconfirmed_at_all(run.instance, &run.id, run.epoch)
-                    // Whoever starts it again where it had failed takes nothing over.
+                    // A restart on a node where the child had failed is not a takeover.
                     && !facts.journal.of(&dead.id).any(|other| other.instance == run.instance && other.began < run.began)
             };
             if let Some(run) = runs.find(takes_over) {
-                let detail = format!("{} was taken over from {}, and its end was known", dead.id, dead.instance);
+                let detail =
+                    format!("{} was taken over from {}, although its terminate was known", dead.id, dead.instance);
                 return Err(Violation::safety("takers-ask-anew", run.began, detail).on(run.node).of(&run.id));
             }
         }
@@ -363,16 +363,16 @@ fn takers_ask_anew(facts: &Facts<'_>) -> Checked {
     Ok(cases)
 }
 
-/// Whoever joins learns what is there before it accepts anything: it never accepts anew what all others must have known
-/// when it came, unless a fault touched it. Nobody may have joined since the start but itself, or it may have asked
-/// somebody who knew as little; and no other node may be down, or it may have found nobody to ask, for want of a seed.
+/// Checks that a joining node learns the existing children before it accepts commands: unless a fault affected it, it never accepts as
+/// new a child that all others must have known when it joined. No other node may have joined since the start, or it may have asked one
+/// that knew as little. No other node may be down, or it may have found no seed to ask.
 fn newcomers_know(facts: &Facts<'_>) -> Checked {
     let mut cases = Cases::default();
     let knowledge = Knowledge::new(facts);
     for (id, entries) in by_child(facts.history) {
         for (place, second) in entries.iter().enumerate().filter(|(_, entry)| entry.done() != END) {
             let (What::Start(spec), Some(life)) = (second.what, facts.life(second.instance)) else { continue };
-            // Its call may have waited until it had settled, while others wrote what ends a life.
+            // Its command may have waited for the node to settle, while others ended the version.
             let came_first = |other: usize, entry: &Entry<'_>| {
                 let may_end = entry.instance != second.instance && !matches!(entry.what, What::Start(_));
                 other < place || (may_end && other != place && entry.call.called < second.done())
@@ -398,7 +398,7 @@ fn newcomers_know(facts: &Facts<'_>) -> Checked {
             let may_lack_seed = || facts.history.lives.iter().any(is_down);
             let is_at_rest = !facts.touched(life.node, life.from, to) && !may_lack_seed();
             if stays && others().next().is_some() && cases.judges(!is_at_rest || !all_knew()) && second.made() {
-                let detail = format!("{id} was there when {} joined, and could be started there anew", life.instance);
+                let detail = format!("{id} existed when {} joined, but a start there created it again", life.instance);
                 return Err(Violation::safety("newcomers-know", to, detail).on(life.node).of(id));
             }
         }
@@ -406,7 +406,7 @@ fn newcomers_know(facts: &Facts<'_>) -> Checked {
     Ok(cases)
 }
 
-/// Whether no two starts can have made lives with the spec and the birth of this run.
+/// Whether no two starts can have created versions with the spec and logical clock of this run.
 fn is_one_life(entries: &[Entry<'_>], run: &Run, knowledge: &Knowledge<'_>) -> bool {
     let made: Vec<_> = entries.iter().filter(|entry| entry.may_have_made() == Some(&*run.spec)).collect();
     let differ = |one: &Entry<'_>, other: &Entry<'_>| {
@@ -417,9 +417,9 @@ fn is_one_life(entries: &[Entry<'_>], run: &Run, knowledge: &Knowledge<'_>) -> b
         .all(|(place, one)| made[..place].iter().all(|other| differ(other, one) || differ(one, other)))
 }
 
-/// Two calls about one child on one instance, the second made after the first was answered, with nothing in between:
-/// the second must find what the first has left. It may be judged if no other call on the child crossed the two and the
-/// instance must have known of every earlier one, if the child never ends by itself, and if no start of it was beaten.
+/// Checks that of two consecutive commands about a child on one instance, the second sees the result of the first. A pair is judged if
+/// no other command about the child was concurrent, the instance must have known all earlier ones, the child never ends by itself, and
+/// none of its starts has lost.
 fn answers_follow_from_earlier_ones(facts: &Facts<'_>) -> Checked {
     let mut cases = Cases::default();
     let knowledge = Knowledge::new(facts);
@@ -443,7 +443,7 @@ fn answers_follow_from_earlier_ones(facts: &Facts<'_>) -> Checked {
             });
             let ends_itself =
                 entries.iter().filter_map(Entry::may_have_made).any(|spec| spec.restart != Restart::Permanent);
-            // A list starts a terminated start-up child again when its entry changes.
+            // A terminated start-up child starts again when its entry changes.
             let may_be_listed_anew = write.removed() && is_relisted;
             if cases.judges(ends_itself || may_be_listed_anew || others.clone().any(crosses))
                 && let Some(wrong) = contradiction(write, read)
@@ -456,30 +456,30 @@ fn answers_follow_from_earlier_ones(facts: &Facts<'_>) -> Checked {
     Ok(cases)
 }
 
-/// What is wrong with an answer right after another one on the same instance.
+/// Returns how a reply contradicts the previous command on the same instance, if it does.
 fn contradiction(write: &Entry<'_>, read: &Entry<'_>) -> Option<&'static str> {
     let (_, reply) = read.call.answer.as_ref()?;
     let spec = write.may_have_made().filter(|_| write.made());
     match (spec, read.what, reply) {
-        (Some(_), What::Start(_), Reply::Started(Ok(true))) => Some("a child just started could be started anew"),
+        (Some(_), What::Start(_), Reply::Started(Ok(true))) => Some("a child that was just started was created again"),
         (Some(held), What::Start(_), Reply::Started(Err(StartError::AlreadyStarted { existing }))) => {
-            (**existing != *held).then_some("a child just started is said to have another spec")
+            (**existing != *held).then_some("a child that was just started is reported with another spec")
         }
         (Some(_), What::Terminate, Reply::Terminated(Err(TerminateError::NotFound)))
         | (Some(_), What::Update(_), Reply::Updated(Err(UpdateError::NotFound))) => {
-            Some("a child just started is said not to be there")
+            Some("a child that was just started was not found")
         }
         (None, What::Start(_), Reply::Started(Ok(false) | Err(StartError::AlreadyStarted { .. }))) => {
-            write.removed().then_some("a child just terminated is said to be there")
+            write.removed().then_some("a child that was just terminated was found")
         }
         (None, What::Terminate, Reply::Terminated(Ok(()))) | (None, What::Update(_), Reply::Updated(Ok(_))) => {
-            write.removed().then_some("a child just terminated could be changed")
+            write.removed().then_some("a child that was just terminated could be changed")
         }
         _ => None,
     }
 }
 
-/// A run's spec is one that somebody asked for before it began.
+/// Checks that the spec of every run was requested before the run began.
 fn specs_were_asked_for(history: &History, runs: &[Run]) -> Checked {
     let (calls, startup) = (by_child(history), startup_specs(history));
     let sets = applied(history);
@@ -493,7 +493,7 @@ fn specs_were_asked_for(history: &History, runs: &[Run]) -> Checked {
             entries.iter().any(|entry| entry.call.called <= run.began && entry.may_have_made() == Some(&*run.spec))
         });
         if !asked && !at_start() && !listed(run) {
-            let detail = format!("{} runs as {} with a spec that nobody asked for", run.id, run.epoch);
+            let detail = format!("{} runs as {} with a spec that was never requested", run.id, run.epoch);
             return Err(Violation::safety("runs-are-asked-for", run.began, detail).on(run.node).of(&run.id));
         }
     }

@@ -1,9 +1,9 @@
-//! Calls keep their order: for each child there is an order of the answered calls about it in which every answer is right, and
-//! which agrees with the times at which they were made.
+//! Commands keep their order. For each child, some order of the answered commands makes every reply correct and agrees with the times
+//! of the commands.
 //!
-//! Of two calls the first must come first in it if it was answered before the other one was made, and users may rely on it: it
-//! was a terminate, an update or an awaited start, or the end of a child that was told; or the second one is a terminate; or both
-//! were made on one node. Where faults, or members that came and went, may have kept somebody from knowing, nothing is asked.
+//! A command must precede another in that order if it was answered before the other was sent, and users may rely on that: the first is
+//! a terminate, an update, an awaited start or a reported completion, or the second is a terminate, or both were sent to the same node.
+//! No order is required where faults or membership changes may have hidden the first command.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,18 +17,18 @@ use crate::invariants::command_index::startup_specs;
 use crate::invariants::facts::{END, Facts};
 use crate::invariants::{Cases, Checked, Evidence};
 
-/// More calls about one child are not put in order, and the case counts as undecided.
+/// With more commands about one child, the case counts as undecided.
 const CALLS_MAX: usize = 128;
-/// After so many attempts the search gives up, and the case counts as undecided.
+/// After this many attempts the search gives up, and the case counts as undecided.
 const ATTEMPTS_MAX: usize = 100_000;
 
-/// What a call did to a child, as its answer says.
+/// What a command did to a child, according to its reply.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Did<'a> {
     Started(&'a Spec),
-    /// It was there.
+    /// The child existed.
     Found(&'a Spec),
-    /// It was there with another spec than the one that was asked for.
+    /// The child existed with a different spec than the requested one.
     FoundOther(&'a Spec),
     Updated(&'a Spec),
     Removed,
@@ -42,16 +42,16 @@ struct Op<'a> {
     on: (NodeIdx, InstanceId),
     called: Time,
     answered: Time,
-    /// The place among the calls, to tell those of one instant apart.
+    /// The index of the command, which orders commands at the same instant.
     place: u64,
-    /// Whether every later call is to see it.
+    /// Whether every later command must see it.
     is_seen: bool,
-    /// Whether it is to see every earlier call.
+    /// Whether it must see every earlier command.
     sees_all: bool,
 }
 
 impl<'a> Op<'a> {
-    /// `None` if the answer is not known, or says nothing of the child.
+    /// Returns `None` for the operation if the reply is unknown or says nothing about the child.
     fn of(call: &'a Call) -> Option<(&'a ChildId, Option<Self>)> {
         let (id, spec) = match &call.command {
             Command::Start { spec, .. } | Command::Update { spec, .. } => (spec.id(), Some(spec.spec())),
@@ -93,21 +93,21 @@ impl<'a> Op<'a> {
     }
 
     fn is_before(&self, later: &Op<'_>) -> bool {
-        // In one moment only one node can know what came first.
+        // At the same instant, the order is known only within one node.
         let is_over = self.answered < later.called
             || self.answered == later.called && self.place < later.place && self.on == later.on;
         is_over && (self.is_seen || later.sees_all || self.on == later.on)
     }
 }
 
-/// What a child is like at one point of an order, and which operation made it so.
+/// The state of a child at one point in an order, and the operation that produced it.
 #[derive(Clone, Copy, Debug, Default)]
 struct State<'a> {
     spec: Option<&'a Spec>,
     by: Option<usize>,
 }
 
-/// When a member may have been lost, cut off or new, so that a later call need not see an earlier one.
+/// The times when a member may have been lost, cut off or new, so that a later command need not see an earlier one.
 pub(in crate::invariants) struct Unrest<'a> {
     facts: &'a Facts<'a>,
     changes: Vec<Time>,
@@ -128,12 +128,12 @@ impl<'a> Unrest<'a> {
 /// The search has made [`ATTEMPTS_MAX`] attempts without a result.
 struct GaveUp;
 
-/// The operations on one child, and which must come before which.
+/// The operations on one child, and the constraints on their order.
 struct Search<'a> {
     ops: Vec<Op<'a>>,
-    /// Of each, those before it.
+    /// For each operation, the set of those that must precede it.
     before: Vec<u128>,
-    /// Whether the child is there in the end, if that follows from the operations.
+    /// Whether the child exists at the end, if the operations must explain that.
     is_there: Option<bool>,
     tried: BTreeSet<(u128, Option<usize>)>,
 }
@@ -143,7 +143,7 @@ impl<'a> Search<'a> {
         ops.sort_by_key(|op| (op.answered, op.place));
         let mut before: Vec<u128> = Vec::new();
         for later in &ops {
-            // Whoever was answered before is further in front.
+            // Operations that were answered earlier have lower indices.
             let earlier = ops
                 .iter()
                 .enumerate()
@@ -154,8 +154,7 @@ impl<'a> Search<'a> {
         Search { ops, before, is_there, tried: BTreeSet::new() }
     }
 
-    /// Whether an operation may have come right after whatever led to this state. What an earlier one did that need not have been
-    /// known yet may be overlooked.
+    /// Whether an operation can directly follow this state. It may ignore an earlier operation that it need not have known of.
     fn fits(&self, state: State<'a>, place: usize) -> bool {
         let is_known = state.by.is_some_and(|by| self.before[place] & 1 << by != 0);
         match self.ops[place].did {
@@ -167,12 +166,12 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Whether the rest can be put in order after `done`.
+    /// Whether the remaining operations can be ordered after `done`.
     fn goes_on(&mut self, mut done: u128, state: State<'a>) -> Result<bool, GaveUp> {
         let is_free = |search: &Self, done: u128, place: usize| {
             done & 1 << place == 0 && search.before[place] & !done == 0 && search.fits(state, place)
         };
-        // Whoever changes nothing and fits here keeps nobody from anything.
+        // An operation that fits here and changes nothing can't block any other.
         while let Some(place) =
             (0..self.ops.len()).find(|&place| !self.ops[place].changes() && is_free(self, done, place))
         {
@@ -196,7 +195,7 @@ impl<'a> Search<'a> {
             if self.goes_on(done, State { spec, by: Some(place) })? {
                 return Ok(true);
             }
-            // Of two starts that cross either may be the one that stays.
+            // Either of two concurrent starts may win.
             let crosses = matches!(self.ops[place].did, Did::Started(_)) && state.spec.is_some();
             if crosses && self.goes_on(done, state)? {
                 return Ok(true);
@@ -206,7 +205,7 @@ impl<'a> Search<'a> {
     }
 }
 
-/// The ends of children that nodes have told.
+/// Returns the completions of children that nodes have reported.
 fn ends<'a>(facts: &Facts<'a>) -> impl Iterator<Item = (&'a ChildId, Op<'a>)> {
     facts.told.iter().filter_map(|told| {
         let Event::ChildCompleted { id, .. } = told.event else { return None };
@@ -240,7 +239,7 @@ fn orders_exist(facts: &Facts<'_>, listed: Option<&BTreeSet<&ChildId>>) -> Check
         let ops = children.entry(id).or_insert_with(|| Some(Vec::new()));
         match op {
             Some(op) => ops.iter_mut().for_each(|ops| ops.push(op)),
-            // It may have done anything.
+            // The command may have done anything.
             None => *ops = None,
         }
     }
@@ -265,11 +264,11 @@ fn orders_exist(facts: &Facts<'_>, listed: Option<&BTreeSet<&ChildId>>) -> Check
             cases.undecided += 1;
             continue;
         };
-        // Where unrest frees every call from every other one, and from the last listing, little can be wrong.
+        // Little can be wrong if disturbances remove every constraint between the commands and on the final listing.
         cases.judges(is_there.is_none() && search.before.iter().all(|before| *before == 0));
         if !has_order {
             let detail = format!(
-                "the calls about {id} were answered as if they had been made in another order: {}",
+                "the commands about {id} were answered as if they had been sent in another order: {}",
                 told(&search.ops, facts)
             );
             let (at, node) = last.unwrap_or((END, NodeIdx(0)));
@@ -279,7 +278,7 @@ fn orders_exist(facts: &Facts<'_>, listed: Option<&BTreeSet<&ChildId>>) -> Check
     Ok(cases)
 }
 
-/// The operations in the order of their answers, for whoever looks for the fault.
+/// Describes the operations in the order of their replies, for the violation message.
 fn told(ops: &[Op<'_>], facts: &Facts<'_>) -> String {
     let args = |spec: &Spec| String::from_utf8_lossy(&spec.args).chars().take(8).collect::<String>();
     let word = |did: &Did<'_>| match did {

@@ -11,7 +11,7 @@ use crate::checker::verdict::Violation;
 use crate::invariants::facts::Facts;
 use crate::invariants::{Cases, Checked, Evidence};
 
-/// Every call with which a set was applied, by its name.
+/// Returns the commands that applied each set, by the name of the set.
 pub(in crate::invariants) fn applied(history: &History) -> BTreeMap<&ChildId, Vec<(&ChildSet, &Call)>> {
     let mut sets: BTreeMap<&ChildId, Vec<(&ChildSet, &Call)>> = BTreeMap::new();
     for call in &history.calls {
@@ -22,7 +22,7 @@ pub(in crate::invariants) fn applied(history: &History) -> BTreeMap<&ChildId, Ve
     sets
 }
 
-/// Whether a call may have changed children.
+/// Whether a command may have changed children.
 fn may_have_written(call: &Call) -> bool {
     !matches!(call.answer, Some((_, Reply::Applied(Err(_)))))
 }
@@ -38,7 +38,7 @@ pub(in crate::invariants) fn sets_are_exact(evidence: &Evidence<'_>) -> Checked 
         let writers = calls.iter().filter(|(_, call)| may_have_written(call));
         let Some((set, call)) = writers.max_by_key(|(set, _)| set.revision().number) else { continue };
         let is_sure = matches!(call.answer, Some((_, Reply::Applied(Ok(_)))));
-        // By then every member has the set, and it lasts as long as one of them does.
+        // By then every member has the set, and it survives as long as one of them does.
         let known =
             calls.iter().map(|(_, call)| call.answer.as_ref().map_or(now, |(at, _)| *at + facts.gossip_time())).max();
         let is_disturbed = first.zip(known).is_none_or(|(first, known)| {
@@ -56,11 +56,11 @@ pub(in crate::invariants) fn sets_are_exact(evidence: &Evidence<'_>) -> Checked 
         };
         let listing: BTreeSet<&ChildId> = converged.iter().map(|child| &child.id).collect();
         if let Some(id) = listing.iter().find(|id| set.lacks(id)) {
-            return broken(id, "is there");
+            return broken(id, "exists");
         }
         for child in set.children() {
             if !listing.contains(child.id()) {
-                return broken(child.id(), "is not there");
+                return broken(child.id(), "is missing");
             }
             let mut runs = view.journal.alive().filter(|run| run.id == *child.id());
             if runs.any(|run| *run.spec != *child.spec()) {

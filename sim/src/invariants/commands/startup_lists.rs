@@ -10,12 +10,12 @@ use crate::checker::verdict::Violation;
 use crate::invariants::command_index::{by_child, startup_specs};
 use crate::invariants::{Cases, Checked, Evidence};
 
-/// Longer than all members have to tell one list before it is followed, with every turn to look at it.
+/// Longer than all members must agree on a list before it takes effect, including the intervals between checks.
 pub(crate) const FOLLOWED_WITHIN: Duration = Duration::from_secs(10);
 
 type List<'a> = BTreeMap<&'a ChildId, &'a Spec>;
 
-/// What each of the nodes that must have converged lists.
+/// Returns the start-up list of each node in the core.
 fn lists<'a>(evidence: &Evidence<'a>) -> Vec<List<'a>> {
     let view = evidence.view;
     let present: BTreeSet<_> = evidence.core.iter().filter_map(|node| view.cluster.instance(*node)).collect();
@@ -44,15 +44,15 @@ pub(in crate::invariants) fn lists_are_followed(evidence: &Evidence<'_>) -> Chec
         |id: &ChildId, what: &str| Err(Violation::safety("lists-are-followed", now, format!("{id} {what}")).of(id));
     for (id, spec) in lists.iter().flatten() {
         if !listing.contains(id) && !is_users(id) && spec.restart == Restart::Permanent {
-            return broken(id, "is listed by a member and does not run");
+            return broken(id, "is listed by a member but does not run");
         }
     }
     let Some(first) = lists.first().filter(|first| lists.iter().all(|list| list == *first)) else { return Ok(cases) };
     for id in ever.keys().filter(|id| listing.contains(**id) && !is_users(id)) {
-        let Some(listed) = first.get(*id) else { return broken(id, "runs, and no member lists it any more") };
+        let Some(listed) = first.get(*id) else { return broken(id, "runs, but no member lists it any more") };
         let mut runs = view.journal.alive().filter(|run| evidence.core.contains(&run.node) && run.id == **id);
         if runs.any(|run| *run.spec != **listed) {
-            return broken(id, "runs with another spec than every member lists");
+            return broken(id, "runs with a spec that differs from what every member lists");
         }
     }
     Ok(cases)

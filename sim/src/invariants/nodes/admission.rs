@@ -1,4 +1,4 @@
-//! Entering the cluster: whoever is not let in runs nothing, and begins no cluster beside the one that there is.
+//! Admission: a node that is not admitted runs nothing, and does not form a second cluster beside the existing one.
 
 use std::cell::LazyCell;
 use std::collections::BTreeSet;
@@ -14,15 +14,15 @@ use crate::checker::verdict::Violation;
 use crate::invariants::facts::Facts;
 use crate::invariants::{Cases, Checked, Evidence};
 
-/// How long an answer of a seed may take. A lonely node asks every second; a question to a machine without power is given up after
-/// five, and a late name service costs some more.
+/// How long a seed may take to answer. A lone node asks every second, an attempt on a powered-off machine times out after five, and a
+/// slow name service adds some more.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(10);
 
 pub(in crate::invariants) fn runs_are_on_those_who_joined(evidence: &Evidence<'_>) -> Checked {
     let view = evidence.view;
     let facts = LazyCell::new(|| Facts::of(view, evidence.bounds));
     let mut judged = BTreeSet::new();
-    // The first run of each life shows whether it may have any.
+    // The first run of each instance shows whether it may run anything.
     let runs =
         view.cluster.journal().runs().iter().filter(|run| run.scope == view.scope && judged.insert(run.instance));
     for run in runs {
@@ -38,7 +38,7 @@ pub(in crate::invariants) fn runs_are_on_those_who_joined(evidence: &Evidence<'_
     Ok(Cases::judged(judged.len()))
 }
 
-/// Why nothing may run on a node then, in words.
+/// Returns why nothing may run on a node at `at`, if that is the case.
 fn may_run_nothing<'a>(
     view: &View<'a>,
     facts: &LazyCell<Facts<'a>, impl FnOnce() -> Facts<'a>>,
@@ -48,12 +48,12 @@ fn may_run_nothing<'a>(
     let (cluster, node) = (view.cluster, life.node);
     let is_stranger = cluster.is_stranger(node);
     if !is_stranger && !cluster.takes_part(node, view.scope) {
-        return Some("which takes no part".into());
+        return Some("which does not take part in the scope".into());
     }
     let Some(entered) = life.entered.filter(|entered| *entered <= at) else {
-        return Some("which had not been let in".into());
+        return Some("which had not been admitted".into());
     };
-    // Whoever gave up too early, and then joined before anything ran on it, has done no harm.
+    // A node that gave up too early, but joined before it ran anything, has done no harm.
     let is_alone = || {
         let told = cluster.events(node).iter().filter(|(when, ..)| (entered..=at).contains(when));
         let mut standing = told.filter_map(|(when, _, event)| match event {
@@ -65,13 +65,13 @@ fn may_run_nothing<'a>(
     };
     if is_stranger || is_alone() {
         let seed = passed_over(view, facts, life, entered)?;
-        return Some(format!("which began a cluster of its own though it could ask {}", cluster.name(seed)));
+        return Some(format!("which formed its own cluster although it could reach {}", cluster.name(seed)));
     }
     let holder = namesake(view, facts, life, entered)?;
-    Some(format!("which was let in under the name of a member that was there ({})", cluster.addr(holder)))
+    Some(format!("which was admitted under the name of an existing member ({})", cluster.addr(holder)))
 }
 
-/// A seed that a node could have asked, all the time before it began a cluster of its own, and that belonged to one.
+/// Returns a seed that belonged to a cluster and was reachable for the whole time before a node formed its own.
 fn passed_over<'a>(
     view: &View<'a>,
     facts: &LazyCell<Facts<'a>, impl FnOnce() -> Facts<'a>>,
@@ -86,7 +86,8 @@ fn passed_over<'a>(
     Some(seed.node)
 }
 
-/// A member of the same name that all others had known for long when this node was let in, while nothing went wrong anywhere.
+/// Returns a member with the same name that all others had long known when this node was admitted, provided that there was no fault
+/// anywhere.
 fn namesake<'a>(
     view: &View<'a>,
     facts: &LazyCell<Facts<'a>, impl FnOnce() -> Facts<'a>>,
@@ -106,7 +107,7 @@ fn namesake<'a>(
     Some(holder.node)
 }
 
-/// Whether a life belonged to a cluster all this time, and was not about to leave it.
+/// Whether an instance belonged to a cluster for the whole interval, and was not leaving.
 fn belongs(view: &View<'_>, life: &Life, from: Time, to: Time) -> bool {
     let is_told_to_leave = || {
         let mut calls = view.cluster.history().calls.iter().filter(|call| call.instance == Some(life.instance));
@@ -115,7 +116,7 @@ fn belongs(view: &View<'_>, life: &Life, from: Time, to: Time) -> bool {
     life.entered.is_some_and(|entered| entered <= from) && life.to.is_none_or(|end| end > to) && !is_told_to_leave()
 }
 
-/// Nobody takes a node for a member that can never be let in.
+/// Checks that no node accepts as a member a node that can never be admitted.
 fn strangers_are_no_members(view: &View<'_>) -> Result<(), Violation> {
     let cluster = view.cluster;
     let (strangers, nodes): (Vec<NodeIdx>, Vec<NodeIdx>) = cluster.nodes().partition(|&node| cluster.is_stranger(node));
@@ -127,7 +128,7 @@ fn strangers_are_no_members(view: &View<'_>) -> Result<(), Violation> {
     for (node, (_, at, event)) in nodes.into_iter().flat_map(|node| view.events(node).map(move |told| (node, told))) {
         let Event::MemberUp(member) = event else { continue };
         if lives.iter().any(|life| life.instance == member.instance) {
-            let detail = format!("{} was taken for a member, and can't be let in", member.name);
+            let detail = format!("{} was accepted as a member, although it can't be admitted", member.name);
             return Err(Violation::safety("runs-where-joined", at, detail).on(node));
         }
     }
@@ -150,8 +151,7 @@ mod tests {
         Security::Keyring { keys: vec![Key::new([byte; 32])], file: None, env: None }
     }
 
-    /// Two members and a newcomer that starts a child with them. What is wrong with it, and which rules are missing, the caller
-    /// says; then half a minute passes, and more.
+    /// Runs two members and a new node with a start-up child for 45 s. The caller misconfigures the new node and disables rules.
     fn judged(
         sabotage: Rules,
         spoil: impl FnOnce(&mut NodeOptions, &mut Surroundings),
@@ -178,8 +178,8 @@ mod tests {
         violation.detail
     }
 
-    /// Goal: whoever does not fit in and runs a child all the same is noticed. Method: the rule that keeps it from that is taken
-    /// out, for each thing that can be wrong with a node.
+    /// Goal: a misconfigured node that runs a child anyway is detected. Method: the rule that prevents this is disabled, for each kind
+    /// of misconfiguration.
     #[test]
     fn a_node_that_is_kept_out_may_run_nothing() {
         let wrongs: [fn(&mut NodeOptions, &mut Surroundings); 3] = [
@@ -191,13 +191,13 @@ mod tests {
             judged(Rules::default(), wrong).1.expect("it runs nothing");
             let detail = broken(Rules::without(Rule::ShutOutWaits), wrong);
             assert!(
-                detail.starts_with("seal ran on c, which began a cluster of its own though it could ask a"),
+                detail.starts_with("seal ran on c, which formed its own cluster although it could reach a"),
                 "{detail}"
             );
         }
     }
 
-    /// Goal: whoever can't be let in is no member for anybody. Method: as above.
+    /// Goal: a node that can't be admitted is not a member to any other. Method: as above.
     #[test]
     fn a_node_that_nobody_hears_is_no_member() {
         let rules = Rules::without(Rule::DatagramsBeforeJoin).and(Rule::DiallersAreHeard);
@@ -205,11 +205,10 @@ mod tests {
             options.children.clear();
             around.firewall = Firewall { outgoing: true, incoming: true, ..Firewall::default() };
         });
-        assert!(detail.contains("was taken for a member"), "{detail}");
+        assert!(detail.contains("was accepted as a member"), "{detail}");
     }
 
-    /// Goal: a node that has looked for its seeds for half a minute in vain rightly begins a cluster of its own. Method: the name
-    /// service knows none of them for longer.
+    /// Goal: a node that finds no seed for 30 s may form its own cluster. Method: the name service resolves none of them for longer.
     #[test]
     fn whoever_is_not_told_of_a_seed_may_begin_alone() {
         let missing_until = Time::ZERO + Duration::from_secs(600);

@@ -1,4 +1,4 @@
-//! Healing: once faults are over, all that should agree does, every child runs exactly once, and nothing is pending.
+//! Healing: once faults are over, all nodes agree, every child runs exactly once, and nothing is pending.
 
 use std::collections::BTreeSet;
 
@@ -48,7 +48,7 @@ pub(in crate::invariants) fn nothing_pending(evidence: &Evidence<'_>) -> Checked
     let busy = |node: &crate::NodeIdx| cluster.node(*node).is_some_and(|node| !node.is_quiet());
     match evidence.core.iter().find(|node| evidence.converged.is_some() && busy(node)) {
         Some(&node) => {
-            let detail = format!("{} waits for something", cluster.name(node));
+            let detail = format!("{} is still waiting for something", cluster.name(node));
             Err(Violation::liveness("nothing-pending", cluster.now(), detail).on(node))
         }
         None => Ok(Cases::judged(evidence.converged.map_or(0, |_| evidence.core.len()))),
@@ -59,7 +59,7 @@ pub(in crate::invariants) fn audit_finds_nothing(evidence: &Evidence<'_>) -> Che
     let cluster = evidence.view.cluster;
     match cluster.nodes().find(|&node| cluster.stats(node).audit_repairs > 0) {
         Some(node) => {
-            let detail = format!("the audit put {} children right", cluster.stats(node).audit_repairs);
+            let detail = format!("the audit repaired {} children", cluster.stats(node).audit_repairs);
             Err(Violation::safety("audit-finds-nothing", cluster.now(), detail).on(node))
         }
         None => Ok(Cases::judged(cluster.total_stats().audited as usize)),
@@ -84,14 +84,14 @@ pub(in crate::invariants) fn calls_are_answered(evidence: &Evidence<'_>) -> Chec
     }
 }
 
-/// Whether a node was cut off for good before it had settled: it waits for those that it knows, and its callers with it.
+/// Whether a node was cut off permanently before it settled. It keeps waiting for the members it knows, and so do its callers.
 fn is_stranded(evidence: &Evidence<'_>, node: NodeIdx) -> bool {
     let (cluster, scope) = (evidence.view.cluster, evidence.view.scope);
     let has_settled = |member: &MemberInfo| *member.name == *cluster.name(node) && member.settled;
     !evidence.core.contains(&node) && !cluster.members_in(node, scope).iter().any(has_settled)
 }
 
-/// Calls whose node still lives, but which nobody has answered.
+/// Returns the commands that were never answered although their node is still alive.
 pub fn unanswered(history: &History) -> impl Iterator<Item = &Call> {
     let alive: BTreeSet<InstanceId> =
         history.lives.iter().filter(|life| life.to.is_none()).map(|life| life.instance).collect();
@@ -108,7 +108,7 @@ pub(in crate::invariants) fn rests(evidence: &Evidence<'_>) -> Checked {
     }
 }
 
-/// Whoever stays cut off goes on finding out who is gone.
+/// Checks that no run begins or ends in the idle core. Nodes that stay cut off are exempt, because they keep detecting deaths.
 fn nothing_stirs(journal: &Journal, core: &[NodeIdx], bounds: &Bounds, now: Time) -> Checked {
     let since = now - bounds.rest;
     for run in journal.runs().iter().filter(|run| core.contains(&run.node)) {

@@ -1,4 +1,4 @@
-//! Membership: deaths are final, identities change only when they must, and healthy nodes are left alone.
+//! Membership: deaths are final, identities change only when they must, and healthy nodes are not declared down.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -25,7 +25,7 @@ pub(in crate::invariants) fn no_false_alarm(evidence: &Evidence<'_>) -> Checked 
 }
 
 pub(in crate::invariants) fn crashes_are_real(evidence: &Evidence<'_>) -> Checked {
-    // Where so many datagrams are late on every link, what one witness says may be late each time.
+    // With this many late datagrams on every link, a witness's answer may be late every time.
     let is_late = evidence.view.cluster.options().link.tail >= TAIL_THAT_SILENCES;
     crashed_processes_have_ended(&Facts::of(evidence.view, evidence.bounds), !is_late)
 }
@@ -34,15 +34,15 @@ pub(in crate::invariants) fn no_false_conflict(evidence: &Evidence<'_>) -> Check
     conflicts_are_real(&Facts::of(evidence.view, evidence.bounds))
 }
 
-/// From which share of late datagrams on a witness that lives and reaches a member may not be heard in time.
+/// From this share of late datagrams on, a live witness that reaches a member may not be heard in time.
 const TAIL_THAT_SILENCES: f64 = 0.1;
 
-/// Where all links lose so much all the time, five probes in a row are lost once in some hours of a cluster.
+/// With this much loss on all links, a cluster loses five probes in a row once every few hours.
 const LOSS_THAT_BLOCKS: f64 = 0.02;
 
 pub(in crate::invariants) fn blocked_ways_are_told(evidence: &Evidence<'_>) -> Checked {
     let link = &evidence.view.cluster.options().link;
-    // Where streams break again and again, by themselves or by what is wrong in them, they do not arrive either.
+    // Connections that keep breaking, by resets or by damage, do not deliver either.
     let facts = Facts::of(evidence.view, evidence.bounds);
     if link.loss >= LOSS_THAT_BLOCKS || link.corrupt + link.truncate + link.reset > 0.0 {
         return Ok(Cases::excused(facts.views().count()));
@@ -50,14 +50,14 @@ pub(in crate::invariants) fn blocked_ways_are_told(evidence: &Evidence<'_>) -> C
     blocked_ways_are_real(&facts)
 }
 
-/// What a member says of itself in one scope is what its users said when it joined that one.
+/// Checks that each member is listed in a scope with the settings that it joined that scope with.
 pub(in crate::invariants) fn members_are_as_they_joined(evidence: &Evidence<'_>) -> Checked {
     let mut cases = Cases::default();
     let (view, core) = (evidence.view, if evidence.converged.is_some() { evidence.core } else { &[] });
     let joins = view.history.calls.iter().filter_map(|call| match &call.command {
         Command::JoinScope(setup) => {
             let mut setup = setup.clone();
-            // In listings they are in order.
+            // Listings have them sorted.
             setup.kinds.sort();
             Some((call.instance?, setup))
         }
@@ -70,18 +70,18 @@ pub(in crate::invariants) fn members_are_as_they_joined(evidence: &Evidence<'_>)
         let says = (member.weight, &member.kinds, &member.labels, &member.version);
         let joined = (setup.weight, &setup.kinds, &setup.labels, &setup.version);
         if says != joined {
-            let detail = format!("{} is listed as {says:?}, and joined as {joined:?}", member.name);
+            let detail = format!("{} is listed as {says:?}, but joined as {joined:?}", member.name);
             return Err(Violation::safety("members-are-as-they-joined", view.cluster.now(), detail).on(node));
         }
     }
     Ok(cases)
 }
 
-/// Members that are down are remembered for a day. Clocks that run fast make it a little less.
+/// Members that are down are remembered for a day. Fast clocks shorten that a little.
 const REMEMBERED: Duration = Duration::from_secs(23 * 3_600);
 
-/// An identity that an observer saw go down does not come back there while it is remembered: whenever the same instance
-/// comes up again, it has taken a new identity since it began, one for each time.
+/// Checks that an identity that an observer saw go down does not return while it is remembered. Each time an instance comes up again,
+/// it must have renewed its identity once more.
 fn returns_are_renewed(facts: &Facts<'_>) -> Checked {
     let mut cases = Cases::default();
     for (observer, member, seen) in facts.views() {
@@ -93,7 +93,7 @@ fn returns_are_renewed(facts: &Facts<'_>) -> Checked {
             cases.judged += u64::from(returns > 0);
             if returns > renewed {
                 let detail = format!(
-                    "{member} came up here {} times, and had changed its identity {renewed} times",
+                    "{member} came up here {} times, but had renewed its identity only {renewed} times",
                     returns + 1
                 );
                 let violation = Violation::safety("down-is-final", *at, detail);
@@ -104,10 +104,10 @@ fn returns_are_renewed(facts: &Facts<'_>) -> Checked {
     Ok(cases)
 }
 
-/// Each identity that an instance gives up was declared down by somebody who told so, or belonged to an earlier life at
-/// its address: a newcomer has to pass the identity that its predecessor left behind, and the members may know
-/// different ones. So there are at most as many renewals as observers have told of its death (the same death may be
-/// told by all) and earlier lives can have left identities, and one more where a newcomer had to present itself.
+/// Checks that each identity an instance gives up was reported down, or belonged to an earlier instance at its address. A new instance
+/// must supersede its predecessor's identity, and members may know different ones. So the renewals are bounded by the reported deaths
+/// (all observers may report the same one), plus the identities that earlier instances can have left, plus one if a new node had to
+/// introduce itself.
 fn renewals_were_forced(facts: &Facts<'_>) -> Checked {
     let mut cases = Cases::default();
     let mut deaths: BTreeMap<InstanceId, Vec<Time>> = BTreeMap::new();
@@ -123,16 +123,15 @@ fn renewals_were_forced(facts: &Facts<'_>) -> Checked {
         for (before, at) in renewals.iter().enumerate() {
             let inherited = inherited + left_by_twins(facts, life.node, *at);
             let told = deaths.get(&instance).map_or(0, |times| times.partition_point(|death| death <= at));
-            // Whoever does not hold its record, of a newcomer or of one that has just come back, tells nobody of its
-            // death.
+            // An observer does not report the death of a new or just returned member whose record it does not hold.
             let since = *at - facts.bounds.reach;
             let untold = renewals[..=before].iter().filter(|&&at| facts.is_missed_by_somebody(instance, at)).count();
             let untold = if facts.touched(life.node, since, *at) { untold } else { 0 };
             cases.judged += 1;
             if before >= told + inherited + untold {
                 let detail = format!(
-                    "{instance} changed its identity {} times; {told} deaths of it were told, and {inherited} \
-                     identities were left at its address",
+                    "{instance} renewed its identity {} times, with {told} reported deaths and {inherited} earlier identities \
+                     at its address",
                     before + 1
                 );
                 return Err(Violation::safety("renewals-have-a-cause", *at, detail).on(life.node));
@@ -142,13 +141,13 @@ fn renewals_were_forced(facts: &Facts<'_>) -> Checked {
     Ok(cases)
 }
 
-/// How many identities earlier lives can have left at an address: one each, and one for each change.
+/// Returns how many identities earlier instances can have left at an address: one each, plus one per renewal.
 fn inherited(facts: &Facts<'_>, node: NodeIdx, before: Time) -> usize {
     let earlier = facts.history.lives.iter().filter(|life| life.node == node && life.from < before);
     earlier.map(|life| 1 + facts.renewed(life.instance, before)).sum()
 }
 
-/// The same for other processes that had the address too, until then.
+/// Returns the same for twins at the address, up to `until`.
 fn left_by_twins(facts: &Facts<'_>, node: NodeIdx, until: Time) -> usize {
     let twins = facts.history.faults.iter().filter_map(|fault| match fault.kind {
         FaultKind::Twin(one, other) if fault.from <= until && one == node => Some(other),
@@ -158,9 +157,8 @@ fn left_by_twins(facts: &Facts<'_>, node: NodeIdx, until: Time) -> usize {
     twins.map(|twin| inherited(facts, twin, until)).sum()
 }
 
-/// Whoever is declared down has ended, has been told to leave, or a fault touched it or somebody who says so. A process
-/// that has just come after another one at its address may first be taken for that one by whoever knew it: it has to pass
-/// the identity that was left behind.
+/// Checks that a member is declared down only if it has ended or was asked to leave, or a fault affected it or the observer. A process
+/// that has just replaced another at its address may at first be mistaken for that one, until it supersedes the old identity.
 fn deaths_are_real(facts: &Facts<'_>) -> Checked {
     let mut cases = Cases::default();
     let mut leaves: BTreeMap<InstanceId, Time> = BTreeMap::new();
@@ -175,19 +173,19 @@ fn deaths_are_real(facts: &Facts<'_>) -> Checked {
         let touched = facts.muted(life.node, since, *at) || facts.muted(*node, since, *at);
         let succeeds = life.from >= since && inherited(facts, life.node, life.from) > 0;
         if cases.judges(!is_over && (touched || succeeds)) && !is_over {
-            let detail =
-                format!("{name} ({instance}) is declared down, and no fault has touched it or whoever says so");
+            let detail = format!("{name} ({instance}) was declared down, but no fault affected it or the observer");
             return Err(Violation::safety("no-false-alarm", *at, detail).on(*node));
         }
     }
     Ok(cases)
 }
 
-/// Whoever is said to have crashed has ended, or two members (or the only other one) could neither open a stream to it nor
-/// hear it, for faults, and nobody who was asked (and is heard) could. That it is stopped, slow or cut off excuses nothing by itself, nor does a firewall.
+/// Checks that a member is reported as crashed only if it has ended, or if faults kept two members (or the only other one) from both
+/// connecting to it and hearing it, and no audible witness could reach it. A pause, slowness, a cut or a firewall alone is not an
+/// excuse.
 fn crashed_processes_have_ended(facts: &Facts<'_>, witnesses_are_heard: bool) -> Checked {
     let mut cases = Cases::default();
-    /// How many others are asked.
+    /// The number of witnesses that are asked.
     const WITNESSES: usize = 3;
     for Told { at, node, by, event } in &facts.told {
         let Event::MemberCrashed(MemberInfo { instance, name, .. }) = event else { continue };
@@ -200,22 +198,22 @@ fn crashed_processes_have_ended(facts: &Facts<'_>, witnesses_are_heard: bool) ->
         let others: Vec<NodeIdx> = facts.living(*at).filter(|other| ![life.node, *node].contains(other)).collect();
         let is_pair = !facts.sees_another(*by, *instance, *at);
         let has_witness = is_pair || others.iter().any(|&other| is_lost_to(other));
-        // Among so few members, each was asked; one that has ended, but is not known to have, may have been one of them.
+        // With so few members, each one was asked. A member that has ended undetected may have been one of them.
         let mut asked = facts.members_of(*by, since, *at).filter(|other| other.instance != *instance);
         let is_contradicted = witnesses_are_heard
             && asked.clone().count() <= WITNESSES
             && asked.any(|other| other.to.is_none_or(|to| to > *at) && !facts.touched(other.node, since, *at));
         if cases.judges(is_lost_to(*node) && has_witness && !is_contradicted) {
-            let detail = format!("{name} ({instance}) is said to have crashed, and its process lives");
+            let detail = format!("{name} ({instance}) was reported as crashed, but its process is alive");
             return Err(Violation::safety("crashes-are-real", *at, detail).on(*node));
         }
     }
     Ok(cases)
 }
 
-/// Whoever says that packets between it and a member do not arrive is right, or was while it found out: a fault lay between them.
+/// Checks that a node reports blocked packets between itself and a member only if a fault affected them during detection.
 fn blocked_ways_are_real(facts: &Facts<'_>) -> Checked {
-    /// So long it may take to find out.
+    /// How long detection may take.
     const FOUND_OUT_IN: Duration = Duration::from_secs(300);
     for Told { at, node, event, .. } in &facts.told {
         let Event::MemberUnreached { member: MemberInfo { instance, name, .. }, blocked } = event else { continue };
@@ -223,11 +221,11 @@ fn blocked_ways_are_real(facts: &Facts<'_>) -> Checked {
         let since = *at - FOUND_OUT_IN;
         if !facts.touched(life.node, since, *at) && !facts.touched(*node, since, *at) {
             let detail =
-                format!("says that {blocked:?} between it and {name} do not arrive, and no fault has touched either");
+                format!("reports that {blocked:?} between it and {name} do not arrive, but no fault affected either");
             return Err(Violation::safety("blocked-ways-are-real", *at, detail).on(*node));
         }
     }
-    // A case is a node and a member of which it could have said so.
+    // A case is a node and a member about which it could have reported that.
     let mut cases = Cases::default();
     for (observer, member, _) in facts.views() {
         let mut nodes = [observer, member].into_iter().filter_map(|instance| facts.node_of(instance));
@@ -236,7 +234,7 @@ fn blocked_ways_are_real(facts: &Facts<'_>) -> Checked {
     Ok(cases)
 }
 
-/// A node believes that another process lives at its address only where one does.
+/// Checks that a node reports another process at its address only if there is one.
 fn conflicts_are_real(facts: &Facts<'_>) -> Checked {
     let had_twin = |node: NodeIdx, at: Time| {
         let mut faults = facts.history.faults.iter().filter(|fault| fault.from <= at);
@@ -249,7 +247,7 @@ fn conflicts_are_real(facts: &Facts<'_>) -> Checked {
         let mut lives = facts.history.lives.iter().filter(|life| life.node == *node && life.instance != *by);
         let has_twin = lives.any(|life| life.from <= *at && life.to.is_none_or(|to| to >= *at));
         if !has_twin && !had_twin(*node, *at) {
-            let detail = "believes that another process speaks from its address, and there is none";
+            let detail = "reports another process at its address, but there is none";
             return Err(Violation::safety("no-false-conflict", *at, detail).on(*node));
         }
     }

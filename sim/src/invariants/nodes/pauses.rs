@@ -1,4 +1,4 @@
-//! After a pause: whoever was given up meanwhile does not go on with what others run.
+//! Pauses: a node that was declared down while paused stops the children that others have taken over.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use crate::checker::verdict::Violation;
 use crate::invariants::facts::{Facts, Told};
 use crate::invariants::{Cases, Checked, Evidence};
 
-/// What is heard later may be due to something else than the pause.
+/// A later notification may have a cause other than the pause.
 const HEARD_WITHIN: Duration = Duration::from_secs(1);
 
 pub(in crate::invariants) fn stale_runs_stop(evidence: &Evidence<'_>) -> Checked {
@@ -39,7 +39,7 @@ fn are_stopped(facts: &Facts<'_>) -> Checked {
             });
             if let Some((_, told)) = goes_on {
                 let detail = format!(
-                    "{} ran on {} too when {} heard that it had been given up, at {}, and went on there",
+                    "{} also ran on {} when {} learnt that it had been declared down, at {}, and kept running there",
                     stale.id,
                     facts.name(other.node),
                     facts.name(stale.node),
@@ -52,7 +52,7 @@ fn are_stopped(facts: &Facts<'_>) -> Checked {
     Ok(cases)
 }
 
-/// When a node heard first, after a pause that it must have noticed, that it had been given up.
+/// Returns the event with which a node learnt, after a pause that it must have noticed, that it had been declared down.
 fn heard_after<'a>(facts: &Facts<'a>, pause: &Fault) -> Option<Told<'a>> {
     let (FaultKind::Paused(node), Some(end)) = (pause.kind, pause.to) else { return None };
     let is_noticed = end.since(pause.from) >= facts.bounds.permission * 2;
@@ -61,13 +61,13 @@ fn heard_after<'a>(facts: &Facts<'a>, pause: &Fault) -> Option<Told<'a>> {
     (is_noticed && first.at.since(end) <= HEARD_WITHIN).then_some(*first)
 }
 
-/// Whether a run from before the pause had a rival at this time, on a member of which its node knew that it may own children.
+/// Whether a run from before the pause had a duplicate at `at`, on a member that its node knew to be able to own children.
 fn is_taken_over(facts: &Facts<'_>, stale: &Run, other: &Run, pause: &Fault, at: Time) -> bool {
     let is_known = facts.view(stale.instance, other.instance, at) == Some(true)
         && facts
             .life(other.instance)
             .is_some_and(|life| life.from + facts.bounds.settling + HEARD_WITHIN <= pause.from);
-    // A member that settled while it was cut off may not own anything yet, as far as this node knows.
+    // As far as this node knows, a member that settled while it was cut off may not own anything yet.
     let before = pause.from - Duration::from_nanos(1);
     let has_met = || !facts.are_apart([stale.node, other.node], pause.from - HEARD_WITHIN, before);
     stale.began < pause.from
@@ -89,8 +89,8 @@ mod tests {
     use crate::invariants::testing::{Hand, at, spec};
     use haulout::Outcome;
 
-    /// Goal: a run that goes on is found, and nothing else is. Method: node 0 stands still, node 1 takes over; the stale run is told to
-    /// stop in time, too late, or need not be.
+    /// Goal: a stale run that continues is detected, and nothing else is. Method: node 0 pauses and node 1 takes over. The stale run is
+    /// stopped in time, too late, or need not be.
     #[test]
     fn a_run_that_goes_on_after_its_node_was_given_up_is_found() {
         let judge = |restart, stale_until: u64, change: &dyn Fn(&mut Hand)| {

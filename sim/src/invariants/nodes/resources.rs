@@ -1,4 +1,4 @@
-//! Resources: every table and queue stays within its limit, and is empty at rest where it only holds what is under way.
+//! Resources: every table and queue stays within its limit, and those that hold work in progress are empty when the cluster is idle.
 
 use haulout::proto::Size;
 
@@ -21,7 +21,7 @@ pub(in crate::invariants) fn nothing_left_over(evidence: &Evidence<'_>) -> Check
     }
     let wrong = |size: &Size| size.rests_empty && size.len > 0;
     first_wrong(evidence, evidence.core, wrong).map_or(Ok(Cases::judged(evidence.core.len())), |(node, size)| {
-        let detail = format!("{} still has {} at rest", size.name, size.len);
+        let detail = format!("{} still has {} in an idle cluster", size.name, size.len);
         Err(Violation::liveness("nothing-left-over", evidence.view.cluster.now(), detail).on(node))
     })
 }
@@ -42,8 +42,8 @@ mod tests {
     use crate::checker::time_bounds::Bounds;
     use crate::{Cluster, Options};
 
-    /// Goal: tables that are full or not empty are seen. Method: a cluster at rest, then one with calls under way, whose
-    /// limit is then taken for lower than it is.
+    /// Goal: full and non-empty tables are detected. Method: an idle cluster, then one with commands in progress, checked against an
+    /// artificially low limit.
     #[test]
     fn what_is_under_way_is_seen_and_at_rest_there_is_nothing() {
         let mut cluster = Cluster::new(Options::seeded(1));

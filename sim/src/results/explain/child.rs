@@ -1,4 +1,4 @@
-//! The story of one child.
+//! Explains what happened to one child.
 
 use std::collections::BTreeSet;
 use std::fmt::Write;
@@ -18,22 +18,22 @@ use crate::cluster::Cluster;
 use crate::results::describe::{self, clock, lasting};
 use crate::results::recording::{Absence, absences, signal};
 
-/// An answer that takes longer is told where it comes, besides where it was asked for.
+/// A reply that takes longer gets its own line, in addition to that of its command.
 const LATE: std::time::Duration = std::time::Duration::from_millis(20);
 
-/// The story of one child in plain sentences: one after the other, if children of several scopes have this id.
+/// Explains what happened to one child, in plain sentences. If several scopes have this id, each is explained in turn.
 pub fn child(cluster: &Cluster, id: &ChildId, violations: &[Violation]) -> String {
     let stories: Vec<String> = View::all(cluster).filter_map(|view| story_of(&view, id, violations)).collect();
     match stories.is_empty() {
         true => {
             let title = title(cluster, &id.to_string());
-            format!("{title}Nobody ever asked for it, and it never ran.{}\n", meant(cluster, &id.to_string()))
+            format!("{title}No command mentioned it, and it never ran.{}\n", meant(cluster, &id.to_string()))
         }
         false => stories.join("\n"),
     }
 }
 
-/// The child or the node whose name is most like this one.
+/// Suggests the child or node with the most similar name.
 fn meant(cluster: &Cluster, id: &str) -> String {
     let mut names = BTreeSet::new();
     for view in View::all(cluster) {
@@ -47,10 +47,10 @@ fn meant(cluster: &Cluster, id: &str) -> String {
 }
 
 fn title(cluster: &Cluster, child: &str) -> String {
-    format!("The story of {child} (seed {})\n\n", cluster.options().seed)
+    format!("History of {child} (seed {})\n\n", cluster.options().seed)
 }
 
-/// The story of one child in one scope; `None` if nobody ever asked for it there, and it never ran.
+/// Explains one child in one scope. Returns `None` if it had neither commands nor runs there.
 fn story_of(view: &View<'_>, id: &ChildId, violations: &[Violation]) -> Option<String> {
     let (cluster, scope) = (view.cluster, view.scope);
     let runs: Vec<&Run> = view.journal.of(id).collect();
@@ -62,7 +62,7 @@ fn story_of(view: &View<'_>, id: &ChildId, violations: &[Violation]) -> Option<S
     let nodes: BTreeSet<NodeIdx> = runs.iter().map(|run| run.node).chain(calls.iter().map(|call| call.node)).collect();
     let nodes: Vec<NodeIdx> = nodes.into_iter().collect();
     let names: Vec<&str> = nodes.iter().map(|&node| cluster.name(node)).collect();
-    let _ = writeln!(text, "It ran on or was asked for at {}.\n", names.join(", "));
+    let _ = writeln!(text, "Nodes that ran it or received commands about it: {}.\n", names.join(", "));
 
     let times = runs.iter().flat_map(|run| [Some(run.began), run.ended]).flatten();
     let times: BTreeSet<Time> = times.chain(calls.iter().map(|call| call.called)).collect();
@@ -84,7 +84,7 @@ fn story_of(view: &View<'_>, id: &ChildId, violations: &[Violation]) -> Option<S
     };
     for violation in violations.iter().filter(concerns) {
         let Violation { invariant, class, detail, .. } = violation;
-        story.tell(violation.at, format!("BROKEN: {invariant} ({class:?}): {detail}"));
+        story.tell(violation.at, format!("VIOLATED: {invariant} ({class:?}): {detail}"));
     }
     story.write(&mut text);
     let is_absent = absences.iter().any(|absence| absence.to.is_none());
@@ -92,12 +92,12 @@ fn story_of(view: &View<'_>, id: &ChildId, violations: &[Violation]) -> Option<S
     if let Some(kind) = kind(&runs, &calls) {
         let able = able(view, kind.as_str());
         let able: Vec<&str> = able.iter().map(|&node| cluster.name(node)).collect();
-        let _ = writeln!(text, "Of the members then, its kind ({kind}) could run on {}.", describe::list(&able));
+        let _ = writeln!(text, "At that time, its kind ({kind}) could run on {}.", describe::list(&able));
     }
     Some(text)
 }
 
-/// The kind that it was asked for with last, or ran as last.
+/// Returns the kind of its last start or update, or else of its last run.
 fn kind<'a>(runs: &[&'a Run], calls: &[&'a Call]) -> Option<&'a Kind> {
     let asked = calls.iter().rev().find_map(|call| match &call.command {
         Command::Start { spec, .. } | Command::Update { spec, .. } => Some(&spec.spec().kind),
@@ -106,7 +106,7 @@ fn kind<'a>(runs: &[&'a Run], calls: &[&'a Call]) -> Option<&'a Kind> {
     asked.or_else(|| runs.last().map(|run| &run.spec.kind))
 }
 
-/// The nodes that are up and say of themselves that they run this kind.
+/// Returns the nodes that are up and advertise this kind.
 fn able(view: &View<'_>, kind: &str) -> Vec<NodeIdx> {
     let runs_it = |node: &NodeIdx| {
         let name = view.cluster.name(*node);
@@ -133,7 +133,7 @@ fn tell_call(story: &mut Story, cluster: &Cluster, call: &Call) {
     story.tell(call.called, format!("{name} was asked to {} and {answer}.", describe::command(&call.command)));
     if let Some((at, reply)) = call.answer.as_ref().filter(|(at, _)| at.since(call.called) > LATE) {
         let called = clock(call.called);
-        story.tell(*at, format!("{name} answered the call of {called}: it {}.", describe::reply(reply)));
+        story.tell(*at, format!("{name} answered the command from {called}: it {}.", describe::reply(reply)));
     }
 }
 
@@ -151,13 +151,13 @@ fn tell_run(story: &mut Story, view: &View<'_>, run: &Run) {
         true => String::new(),
         false => {
             let names = describe::others(cluster, run.node, run.began, &unknown);
-            format!(" (Of those who lived, it did not count {names} among the members.)")
+            format!(" (Live nodes that it did not see as members: {names}.)")
         }
     };
     story.tell(run.began, format!("{name} began to run it as {epoch} ({}){up}.{unknown}", describe::spec(&run.spec)));
     if let (Some(at), how) = signal(run) {
         let how = how.map(|how| format!(" ({how:?})")).unwrap_or_default();
-        story.tell(at, format!("{name} told its run {epoch} to stop{how}."));
+        story.tell(at, format!("{name} signalled its run {epoch} to stop{how}."));
     }
     let (Some(ended), Some(ending)) = (run.ended, &run.ending) else { return };
     let ran = short(ended.since(run.began));
@@ -168,7 +168,7 @@ fn tell_run(story: &mut Story, view: &View<'_>, run: &Run) {
     story.tell(ended, format!("The run {epoch} on {name} {how}, after {ran}."));
 }
 
-/// What nodes told about the child beyond its runs, and what happened to them that decides where it may run.
+/// Adds the events about the child that its runs do not already show.
 fn tell_events(story: &mut Story, view: &View<'_>, id: &ChildId) {
     for node in view.cluster.nodes() {
         for (_, at, event) in view.events(node) {
@@ -181,7 +181,7 @@ fn tell_events(story: &mut Story, view: &View<'_>, id: &ChildId) {
     }
 }
 
-/// Whom the nodes concerned took for members, and when they settled or changed their identity.
+/// Adds the membership events between the nodes involved, and when they settled or renewed their identity.
 fn tell_members(story: &mut Story, view: &View<'_>, nodes: &[NodeIdx]) {
     let cluster = view.cluster;
     for &node in nodes {
@@ -221,18 +221,18 @@ fn tell_overlap(story: &mut Story, view: &View<'_>, overlap: &Overlap) {
     }
 }
 
-/// What one node believed of another, in words.
+/// Describes what one node believed about another.
 fn opinion(view: &View<'_>, viewer: NodeIdx, of: NodeIdx, at: Time) -> String {
     let [viewer_name, of_name] = [viewer, of].map(|node| view.cluster.name(node));
     match belief(view, viewer, of, at) {
         _ if viewer == of => format!("both are on {viewer_name}"),
-        Belief::Up(since) => format!("{viewer_name} counted {of_name} among the members, since {}", clock(since)),
+        Belief::Up(since) => format!("{viewer_name} had seen {of_name} as a member since {}", clock(since)),
         Belief::Down(since) => format!("{viewer_name} had declared {of_name} down at {}", clock(since)),
-        Belief::Unknown => format!("{viewer_name} did not know {of_name} (in this life of both)"),
+        Belief::Unknown => format!("{viewer_name} did not know the current instance of {of_name}"),
     }
 }
 
-/// Where it runs in the end, or why not; it may be wanted and run nowhere.
+/// Describes where the child runs at the end, or why it does not. It may be desired and still run nowhere.
 fn ending(view: &View<'_>, is_absent: bool, runs: &[&Run], calls: &[&Call]) -> String {
     let cluster = view.cluster;
     let now = clock(cluster.now());
@@ -245,7 +245,7 @@ fn ending(view: &View<'_>, is_absent: bool, runs: &[&Run], calls: &[&Call]) -> S
         })
         .collect();
     if !alive.is_empty() {
-        return format!("In the end ({now}) it {}.", alive.join(", and it "));
+        return format!("At the end ({now}) it {}.", alive.join(", and it "));
     }
     let last = runs.iter().max_by_key(|run| run.ended);
     let terminated = calls.iter().rev().find(|call| {
@@ -257,11 +257,11 @@ fn ending(view: &View<'_>, is_absent: bool, runs: &[&Run], calls: &[&Call]) -> S
         _ if is_absent && unable.is_some() => "no member runs its kind".into(),
         _ if is_absent => {
             let last = last.map(|run| format!("; its last run, on {}, ended", cluster.name(run.node)));
-            format!("though its users asked for it and nobody terminated it{}", last.unwrap_or_default())
+            format!("it was started and never terminated{}", last.unwrap_or_default())
         }
         (Some(run), _) if run.is_done() => describe::done(run).unwrap_or_default(),
         (_, Some(call)) => format!("it was terminated at {} on {}", clock(call.called), cluster.name(call.node)),
-        _ => "nobody's start of it was accepted".into(),
+        _ => "no start of it was accepted".into(),
     };
-    format!("In the end ({now}) it runs nowhere: {why}.")
+    format!("At the end ({now}) it runs nowhere: {why}.")
 }

@@ -1,4 +1,4 @@
-//! Whom a node took for a member at some moment, from what it told its users.
+//! Reconstructs from its events which members a node saw at a given time.
 
 use std::collections::BTreeMap;
 
@@ -10,24 +10,24 @@ use crate::checker::history::Life;
 use crate::checker::scope_view::View;
 use crate::cluster::Cluster;
 
-/// What a node believes of another.
+/// What a node believes about another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Belief {
-    /// It is a member, since then.
+    /// It has been a member since this time.
     Up(Time),
-    /// It is down, since then.
+    /// It has been down since this time.
     Down(Time),
-    /// Nothing was heard of it.
+    /// It has never been seen.
     Unknown,
 }
 
-/// The life of a node at a moment, if it had one.
+/// Returns the instance of a node at `at`, if it had one.
 pub(super) fn life_at<'a>(view: &'a View<'_>, node: NodeIdx, at: Time) -> Option<&'a Life> {
     let mut lives = view.history.lives.iter().rev();
     lives.find(|life| life.node == node && life.from <= at && life.to.is_none_or(|to| to > at))
 }
 
-/// Everything that a node took for members of a scope, or for down, in this life of it at this moment.
+/// Returns all instances that a node's current instance saw as up or down in a scope at `at`.
 pub(super) fn beliefs(view: &View<'_>, viewer: NodeIdx, at: Time) -> BTreeMap<InstanceId, Belief> {
     let mut beliefs = BTreeMap::new();
     let Some(life) = life_at(view, viewer, at) else { return beliefs };
@@ -41,13 +41,13 @@ pub(super) fn beliefs(view: &View<'_>, viewer: NodeIdx, at: Time) -> BTreeMap<In
     beliefs
 }
 
-/// What one node believed of another, in the lives that both had then.
+/// Returns what one node believed about another, for the instances that both had at `at`.
 pub(super) fn belief(view: &View<'_>, viewer: NodeIdx, of: NodeIdx, at: Time) -> Belief {
     let Some(life) = life_at(view, of, at) else { return Belief::Unknown };
     beliefs(view, viewer, at).get(&life.instance).copied().unwrap_or(Belief::Unknown)
 }
 
-/// The nodes of the scope that lived at a moment, but that this one did not take for members.
+/// Returns the nodes of the scope that were alive at `at`, but that `viewer` did not see as members.
 pub(super) fn not_counted(view: &View<'_>, viewer: NodeIdx, at: Time) -> Vec<NodeIdx> {
     let beliefs = beliefs(view, viewer, at);
     let alive = |node: &NodeIdx| life_at(view, *node, at).map(|life| life.instance);
@@ -58,7 +58,7 @@ pub(super) fn not_counted(view: &View<'_>, viewer: NodeIdx, at: Time) -> Vec<Nod
         .collect()
 }
 
-/// The member that an event of membership is about.
+/// Returns the member that a membership event is about.
 pub(super) fn subject<'a>(cluster: &Cluster, event: &'a Event) -> Option<(NodeIdx, &'a MemberInfo)> {
     match event {
         Event::MemberUp(member) | Event::MemberDown(member) => Some((cluster.named(&member.name)?, member)),

@@ -1,4 +1,4 @@
-//! The story of one node.
+//! Explains what happened to one node.
 
 use std::collections::BTreeSet;
 use std::fmt::Write;
@@ -16,13 +16,13 @@ use crate::checker::journal::{Ending, Run};
 use crate::cluster::Cluster;
 use crate::results::describe;
 
-/// Runs that begin or end within this time of the first of them are told together.
+/// Runs that begin or end within this time of each other share one line.
 const TOGETHER: Duration = Duration::from_millis(500);
 
-/// The story of one node, in plain sentences: its lives, the faults that touched it, whom it took for members and who
-/// took it for one, and what it ran.
+/// Explains what happened to one node, in plain sentences: its instances, the faults that affected it, which members it saw and which
+/// saw it, and what it ran.
 pub fn node(cluster: &Cluster, node: NodeIdx) -> String {
-    let mut text = format!("The story of {} (seed {})\n\n", cluster.name(node), cluster.options().seed);
+    let mut text = format!("History of {} (seed {})\n\n", cluster.name(node), cluster.options().seed);
     let mut story = Story::between(Time::ZERO, cluster.now());
     story.tell_lives(cluster, &[node]);
     story.tell_faults(cluster, &[node]);
@@ -37,13 +37,13 @@ pub fn node(cluster: &Cluster, node: NodeIdx) -> String {
     let state = format!("{:?}", cluster.state(node)).to_lowercase();
     let _ = writeln!(
         text,
-        "\nIn the end ({}) it is {state}, runs {runs} children and counts {members} members.",
+        "\nAt the end ({}) it is {state}, runs {runs} children and sees {members} members.",
         describe::clock(cluster.now())
     );
     text
 }
 
-/// What it told, but for what its runs and their overlaps say.
+/// Adds its own events, except those that its runs and overlaps already show.
 fn tell_own_events(story: &mut Story, cluster: &Cluster, node: NodeIdx) {
     for (at, scope, event) in cluster.events(node) {
         let told_by_runs = matches!(
@@ -60,7 +60,7 @@ fn tell_own_events(story: &mut Story, cluster: &Cluster, node: NodeIdx) {
     }
 }
 
-/// Who saw it come and go.
+/// Adds the events in which other nodes saw it come up or go down.
 fn tell_opinions(story: &mut Story, cluster: &Cluster, node: NodeIdx) {
     for viewer in cluster.nodes().filter(|viewer| *viewer != node) {
         for (at, scope, event) in cluster.events(viewer) {
@@ -72,14 +72,14 @@ fn tell_opinions(story: &mut Story, cluster: &Cluster, node: NodeIdx) {
     }
 }
 
-/// The calls on the node itself, and how many there were about children.
+/// Adds the commands that were sent to the node.
 fn tell_calls(story: &mut Story, cluster: &Cluster, node: NodeIdx) {
     for call in cluster.history().calls.iter().filter(|call| call.node == node) {
         let answer = match &call.answer {
             Some((at, reply)) => describe::answer(reply, at.since(call.called)),
             None => "never answered".into(),
         };
-        // The checks look at the listing again and again.
+        // The checker requests listings all the time.
         if !matches!(call.command, Command::WhichChildren { .. }) {
             let asked = describe::command(&call.command);
             let about = scope_of(&call.command).filter(|_| !matches!(call.command, Command::JoinScope(_)));
@@ -104,13 +104,13 @@ enum Did {
     Failed,
 }
 
-/// Its runs: what began and ended at about the same time in one line for each.
+/// Adds its runs. Runs that began or ended at about the same time share one line.
 fn tell_runs(story: &mut Story, cluster: &Cluster, node: NodeIdx) {
     let mut changes = Vec::new();
     for run in cluster.journal().runs().iter().filter(|run| run.node == node) {
         changes.push(Change { at: run.began, run, did: Did::Began });
         let did = match &run.ending {
-            // Told with the life that ended.
+            // Reported with the end of the instance.
             None | Some(Ending::Killed) => continue,
             Some(Ending::Declined) => Did::Failed,
             Some(Ending::Exited(outcome)) if outcome.error().is_some() => Did::Failed,
@@ -137,7 +137,7 @@ fn tell_runs(story: &mut Story, cluster: &Cluster, node: NodeIdx) {
     }
 }
 
-/// What ran here and elsewhere: what began at about the same time in one line.
+/// Adds its duplicates. Those that began at about the same time share one line.
 fn tell_duplicates(story: &mut Story, cluster: &Cluster, node: NodeIdx) {
     let mut overlaps = cluster.journal().overlaps();
     overlaps.retain(|overlap| overlap.earlier == node || overlap.later == node);

@@ -34,11 +34,11 @@ fn the_story_of_a_child_tells_calls_runs_cuts_beliefs_and_duplicates_in_order() 
         "began to run it as",
         "DUPLICATE: ",
         "had declared",
-        "BROKEN: no-overlap (Safety): it ran twice",
-        "could talk again with",
+        "VIOLATED: no-overlap (Safety): it ran twice",
+        "was reconnected to",
         "was stopped by its node",
         "It no longer runs on both",
-        "In the end",
+        "At the end",
     ] {
         let at = rest.find(expected).unwrap_or_else(|| panic!("no {expected:?} in order in:\n{story}"));
         rest = &rest[at..];
@@ -53,5 +53,5 @@ fn the_story_of_a_child_tells_calls_runs_cuts_beliefs_and_duplicates_in_order() 
 fn a_child_that_nobody_knows_has_a_short_story() {
     let cluster = Cluster::new(Options::seeded(1));
     let story = child(&cluster, &ChildId::new("nobody").expect("an id"), &[]);
-    assert!(story.ends_with("Nobody ever asked for it, and it never ran.\n"));
+    assert!(story.ends_with("No command mentioned it, and it never ran.\n"));
 }

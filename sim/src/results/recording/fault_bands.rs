@@ -1,4 +1,4 @@
-//! Faults as people see them: a split is one fault, not a cut of each link between its sides.
+//! Merges faults for display. A split is one fault, rather than a cut of each link between its sides.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,10 +8,10 @@ use crate::checker::history::Fault;
 use crate::cluster::Cluster;
 use crate::results::describe::{self, micros};
 
-/// The links that failed in one way from one moment to another.
+/// The links that failed in the same way for the same interval.
 type Links = BTreeSet<(NodeIdx, NodeIdx)>;
 
-/// The faults, by when they began.
+/// Returns the faults, ordered by start.
 pub(super) fn bands(cluster: &Cluster) -> Vec<Band> {
     let mut together: BTreeMap<_, (&Fault, Links)> = BTreeMap::new();
     let mut bands = Vec::new();
@@ -56,7 +56,7 @@ fn label(cluster: &Cluster, fault: &Fault, links: &Links, nodes: &BTreeSet<NodeI
     }
 }
 
-/// The two groups between which every link failed in both directions, if that is what the links are.
+/// Returns the two sides, if the links are exactly those between two sets of nodes, in both directions.
 fn sides(links: &Links, nodes: &BTreeSet<NodeIdx>) -> Option<(BTreeSet<NodeIdx>, BTreeSet<NodeIdx>)> {
     let first = *nodes.first()?;
     let (other, one): (BTreeSet<_>, BTreeSet<_>) = nodes.iter().partition(|&&node| links.contains(&(first, node)));

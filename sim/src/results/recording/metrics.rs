@@ -1,4 +1,4 @@
-//! A run in figures, for the tables of the reports.
+//! The metrics of a run, for the tables in the reports.
 
 use std::collections::BTreeMap;
 
@@ -10,34 +10,35 @@ use crate::checker::history::LifeEnd;
 use crate::cluster::Cluster;
 use crate::results::describe::micros;
 
-/// A run in figures. Times are microseconds.
+/// The metrics of a run. Times are microseconds.
 #[derive(Clone, Debug, Serialize)]
+#[doc(alias = "metrics")]
 pub struct Figures {
     /// Virtual time.
     pub simulated: u64,
-    /// How long it took by the wall clock.
+    /// Wall time.
     pub wall: u64,
-    /// How much happened.
+    /// The number of events.
     pub events: u64,
     /// Datagrams sent.
     pub datagrams: u64,
     /// Their bytes.
     pub datagram_bytes: u64,
-    /// Of them, those that never arrived.
+    /// Datagrams that never arrived.
     pub datagrams_lost: u64,
-    /// Frames sent on streams.
+    /// Frames sent on connections.
     pub frames: u64,
     /// Their bytes.
     pub frame_bytes: u64,
-    /// The faults by kind, ends of nodes included.
+    /// The faults by kind, including the ends of nodes.
     pub faults: BTreeMap<&'static str, usize>,
-    /// Users' calls, without looks at the listing.
+    /// The users' commands about children.
     pub calls: usize,
     /// Runs of children.
     pub runs: usize,
-    /// Of them, those that ended by an error or a panic.
+    /// Runs that ended with an error or a panic.
     pub runs_failed: usize,
-    /// Moves by their reason.
+    /// Moves by kind.
     pub moves: BTreeMap<&'static str, usize>,
     /// Runs that followed another on the same node.
     pub restarts: usize,
@@ -45,11 +46,11 @@ pub struct Figures {
     pub duplicates: Spread,
     /// How long desired children ran nowhere between two runs.
     pub orphans: Spread,
-    /// How long it took from an acknowledged start to the first run.
+    /// The time from an acknowledged start to the first run.
     pub first_runs: Spread,
     /// Desired children that run nowhere at the end.
     pub nowhere_at_end: usize,
-    /// How long it took from the end of the last fault until everybody agreed.
+    /// The time from the end of the last fault until all nodes agreed.
     pub converged_in: Option<u64>,
     /// Children that run at the end.
     pub running_at_end: usize,
@@ -123,17 +124,17 @@ impl Figures {
                     grouped(self.datagrams_lost)
                 ),
             ),
-            ("stream frames", format!("{}, {}", grouped(self.frames), bytes(self.frame_bytes))),
+            ("TCP frames", format!("{}, {}", grouped(self.frames), bytes(self.frame_bytes))),
             ("faults", by_kind(&self.faults)),
-            ("calls about children", grouped(self.calls as u64)),
+            ("commands", grouped(self.calls as u64)),
             ("runs", format!("{}, of which {} failed", grouped(self.runs as u64), grouped(self.runs_failed as u64))),
             ("moves", by_kind(&self.moves)),
             ("restarts in place", grouped(self.restarts as u64)),
             ("duplicates", self.duplicates.to_string()),
             ("orphans", self.orphans.to_string()),
             ("start to first run", self.first_runs.to_string()),
-            ("converged", self.converged_in.map_or_else(|| "not asked, or never".into(), time)),
-            ("at the end", format!("{} run; desired, but nowhere: {}", self.running_at_end, self.nowhere_at_end)),
+            ("converged", self.converged_in.map_or_else(|| "not checked, or never".into(), time)),
+            ("at the end", format!("{} running, {} desired but not running", self.running_at_end, self.nowhere_at_end)),
         ]
     }
 }
@@ -150,7 +151,7 @@ fn faults(cluster: &Cluster, bands: &[Band]) -> BTreeMap<&'static str, usize> {
     counts
 }
 
-/// Runs of a life that followed another on the same node.
+/// Counts the runs that followed another of the same version on the same node.
 fn restarts(cluster: &Cluster) -> usize {
     let mut last = BTreeMap::new();
     let mut restarts = 0;
@@ -163,7 +164,7 @@ fn restarts(cluster: &Cluster) -> usize {
     restarts
 }
 
-/// `1 234 567`.
+/// Formats a number as `1 234 567`.
 fn grouped(number: u64) -> String {
     let digits = number.to_string();
     let mut text = String::new();

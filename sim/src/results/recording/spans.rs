@@ -1,4 +1,4 @@
-//! What follows from the journal and the calls: when a desired child ran nowhere, and from which run to which it went.
+//! Derives the downtime and the moves of children from the journal and the commands.
 
 use std::collections::BTreeMap;
 
@@ -15,17 +15,17 @@ pub(crate) struct Absence {
     pub(crate) scope: ScopeId,
     pub(crate) id: ChildId,
     pub(crate) from: Time,
-    /// When it ran again; `None`: not until the end, or until it was no longer desired.
+    /// When it ran again. `None` if it did not before the end of the run or while it was desired.
     pub(crate) to: Option<Time>,
-    /// The run whose end began it.
+    /// The run whose end began the downtime.
     pub(crate) after: Option<usize>,
 }
 
-/// What happened to a child, as its users see it.
+/// A change in the life cycle of a child, as its users see it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Step {
-    /// A start or an update of it was acknowledged. One that found it live already adds nothing: what it found may
-    /// have been terminated elsewhere.
+    /// A start or update was acknowledged. One that found the child already there does not count, because that child may have been
+    /// terminated elsewhere.
     Desired,
     Began(usize),
     Ended(usize),
@@ -35,8 +35,7 @@ pub(crate) enum Step {
 
 type Steps = BTreeMap<(ScopeId, ChildId), Vec<(Time, Step)>>;
 
-/// The steps of all children, each in order of time. At one moment a run ends after another begins and before the
-/// child is done.
+/// Returns the steps of all children, each in order of time. Within one instant, runs begin, then runs end, and then the child is done.
 pub(crate) fn desires(cluster: &Cluster) -> Steps {
     let mut steps = Steps::new();
     let mut add = |key, at, step| steps.entry(key).or_default().push((at, step));
@@ -61,13 +60,13 @@ pub(crate) fn desires(cluster: &Cluster) -> Steps {
     steps
 }
 
-/// When desired children ran nowhere, by when that began.
+/// Returns when desired children ran nowhere, ordered by start.
 pub(crate) fn absences(cluster: &Cluster) -> Vec<Absence> {
     let mut absences = Vec::new();
     for ((scope, id), steps) in desires(cluster) {
         let mut open: Option<Absence> = None;
-        // Nobody asks for start-up children by a call: what runs before anybody spoke of it is desired. Later a
-        // run says nothing: whoever began it may not have heard of the terminate.
+        // Start-up children have no start command, so a child that runs before any command about it is desired. A later run proves
+        // nothing, because its node may not have learnt of the terminate.
         let (mut desired, mut spoken_of, mut running) = (false, false, 0_usize);
         let absent = |from, after| Absence { scope, id: id.clone(), from, to: None, after };
         for (at, step) in steps {
@@ -101,8 +100,8 @@ pub(crate) fn absences(cluster: &Cluster) -> Vec<Absence> {
     absences
 }
 
-/// To each run from the one before of the same child, if that was on another node: of several, the one that ended, or
-/// will end, last.
+/// Returns a move for each run whose predecessor was on another node. Of several earlier runs, the predecessor is the one that ends
+/// last.
 pub(super) fn moves(runs: &[Run]) -> Vec<Move> {
     let end = |place: &usize| runs[*place].ended.unwrap_or(Time::from_nanos(u64::MAX));
     let mut last: BTreeMap<(ScopeId, &ChildId), usize> = BTreeMap::new();
@@ -129,7 +128,7 @@ pub(super) fn moves(runs: &[Run]) -> Vec<Move> {
     moves
 }
 
-/// Whether a run ended by an error or a panic.
+/// Whether a run ended with an error or a panic.
 pub(super) fn failed(run: &Run) -> bool {
     matches!(run.ending, Some(Ending::Declined | Ending::Exited(Outcome::Error(_) | Outcome::Panic(_))))
 }

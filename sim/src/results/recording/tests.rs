@@ -3,8 +3,8 @@ use crate::base::percentiles::Spread;
 use crate::{Options, Plan};
 use haulout::ChildSpec;
 
-/// Two nodes over ten seconds: `a` runs x all the time until it goes down at 8.5 s, `b` is cut off at first, runs x
-/// too from 4 s to 5 s, then y, and pauses from 7.5 s to 8.6 s.
+/// Two nodes over ten seconds. `a` runs x until it goes down at 8.5 s. `b` is cut off at first, also runs x from 4 s to 5 s, then runs
+/// y, and pauses from 7.5 s to 8.6 s.
 pub(crate) fn recording() -> Recording {
     let second = 1_000_000;
     let lane = |name: &str, to, pauses| Lane {
@@ -48,7 +48,7 @@ pub(crate) fn recording() -> Recording {
     }
 }
 
-/// A cluster in which `x` runs and its node is killed, so that it moves.
+/// Returns a cluster in which `x` has moved because its node was killed.
 fn moved() -> Cluster {
     let mut cluster = Cluster::new(Options::seeded(7));
     cluster.children().plan(Plan::default());

@@ -1,7 +1,7 @@
-//! Plots: a few acts within moments of each other, around a few children and two or three nodes. Each is what it takes
-//! to get to a rule of the protocols that faults which strike on their own hardly ever reach together.
+//! Fault patterns (the family `plot`): a few events in quick succession, around a few children and two or three nodes. Each pattern
+//! reaches a protocol rule that independent faults almost never reach.
 //!
-//! A plot names roles and gaps; who plays which role and how long each gap is, is drawn.
+//! A pattern defines roles and gaps. The nodes in the roles and the lengths of the gaps are random.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,10 +15,10 @@ use crate::base::random::{Random, Range};
 use crate::cluster::{Resume, Sifting, Topic};
 use crate::network::Class;
 
-/// The kind of children that take a moment to stop, so that a move lasts long enough to be disturbed.
+/// A kind of child that takes a moment to stop, so that a move lasts long enough to be disturbed.
 pub(super) const KIND: &str = "lingering";
 
-/// Every plot, by the name of its fault.
+/// All patterns, by the name of their fault.
 pub(super) const NAMES: &[&str] = &[
     "newcomers",
     "old-answers",
@@ -35,13 +35,13 @@ pub(super) const NAMES: &[&str] = &[
     "old-copy",
 ];
 
-/// So many nodes may join for the sake of plots.
+/// At most this many nodes join for patterns.
 const NEWCOMERS_MAX: usize = 4;
-/// The cluster has come to be by then, and what a plot leads to has time to show.
+/// Patterns begin after the cluster has formed, and early enough for their effects to show.
 const EARLIEST: Duration = Duration::from_secs(6);
 const LATEST: Duration = Duration::from_secs(12);
 
-/// Everything that plots do, plot by plot.
+/// Returns the events of all patterns, pattern by pattern.
 pub(super) fn events(draw: &Draw, faults: &BTreeMap<String, f64>, nodes: &mut Nodes) -> Vec<Timed> {
     let mut events = Vec::new();
     let mut newcomers = 0;
@@ -64,7 +64,7 @@ pub(super) fn events(draw: &Draw, faults: &BTreeMap<String, f64>, nodes: &mut No
     events
 }
 
-/// A plot that is being written.
+/// A pattern that is being generated.
 struct Plot<'a> {
     draw: &'a Draw,
     faults: &'a BTreeMap<String, f64>,
@@ -74,7 +74,7 @@ struct Plot<'a> {
     at: Duration,
     name: String,
     events: Vec<Timed>,
-    /// How many nodes have joined for plots so far.
+    /// The number of nodes that have joined for patterns so far.
     newcomers: &'a mut usize,
 }
 
@@ -85,7 +85,7 @@ const fn ms(millis: u64) -> Duration {
 impl Plot<'_> {
     fn play(&mut self) {
         let mut up: Vec<String> = self.nodes.up(self.at).into_iter().map(String::from).collect();
-        // A fair shuffle, so that roles are drawn by place.
+        // Shuffle the nodes, so that roles can be assigned by position.
         for place in (1..up.len()).rev() {
             up.swap(place, self.random.below(place + 1));
         }
@@ -111,7 +111,7 @@ impl Plot<'_> {
         self.events.push(Timed::new(self.at + after, act));
     }
 
-    /// A moment, drawn.
+    /// Returns a random duration between two numbers of milliseconds.
     fn moment(&mut self, least: u64, most: u64) -> Duration {
         round(self.random.duration(Range::millis(least, most)))
     }
@@ -124,13 +124,13 @@ impl Plot<'_> {
         })
     }
 
-    /// What is told about some things from one node (or all) to another (or all) is late, or comes again.
+    /// Adds a packet filter from one node to another. An empty name means all nodes.
     fn sift(&mut self, after: Duration, ends: [&str; 2], what: &[Topic], how: Sifting, by: Range, lasting: Duration) {
         let [from, to] = ends.map(String::from);
         self.push(after, Act::Sift { from, to, what: what.to_vec(), how, by, lasting: Some(lasting) });
     }
 
-    /// Several children at once, gone again a while later.
+    /// Starts several children at once, and terminates them a while later.
     fn start_many(&mut self, after: Duration, on: &str, count: usize, spec: SpecPlan) {
         let id = format!("{}-{}", self.name, self.events.len());
         let (on, other) = (on.to_owned(), on.to_owned());
@@ -150,7 +150,7 @@ impl Plot<'_> {
         (0..count).map(|number| format!("{}-{number}", self.name)).collect()
     }
 
-    /// Two or three nodes join together, and what the others say of members is late.
+    /// Two or three nodes join together, and receive membership messages late.
     fn newcomers(&mut self, on: &str) {
         self.start_many(Duration::ZERO, on, 12, Self::lingering());
         let join = ms(1_000);
@@ -163,8 +163,8 @@ impl Plot<'_> {
         }
     }
 
-    /// A node that has not settled permits everything. It settles, takes children over and leaves; then what it once
-    /// permitted is heard again.
+    /// A node that has not settled permits every start. It then settles, takes children over and leaves, and its old permissions are
+    /// replayed.
     fn old_answers(&mut self, up: &[String]) {
         let Some(newcomer) = self.newcomer(Duration::ZERO) else { return };
         let again = Range::millis(500, 5_000);
@@ -181,7 +181,7 @@ impl Plot<'_> {
         }
     }
 
-    /// A newcomer stands still while it collects permissions, until others have taken over.
+    /// A new node pauses while it collects permissions, until others have taken over.
     fn pause_mid_move(&mut self, on: &str) {
         self.start_many(Duration::ZERO, on, 20, Self::lingering());
         let join = ms(2_000);
@@ -194,7 +194,7 @@ impl Plot<'_> {
         }
     }
 
-    /// All others, or all but one, who hear nothing besides, are refused by a firewall before one node.
+    /// A firewall in front of one node refuses all others. Or it refuses all but one, and also drops their datagrams.
     fn walled(&mut self, up: &[String]) {
         let [node, others @ ..] = up else { return };
         let datagrams_pass = self.random.chance(0.5);
@@ -204,7 +204,7 @@ impl Plot<'_> {
         self.push(Duration::ZERO, Act::Reject { links, datagrams_pass, lasting });
     }
 
-    /// A process stands still, for less than failure detection takes or for more, and its streams break meanwhile.
+    /// A process pauses for less or more than failure detection takes, and its connections break in the meantime.
     fn stopped(&mut self, up: &[String]) {
         let [node, others @ ..] = up else { return };
         let lasting = self.moment(300, 6_000);
@@ -217,7 +217,7 @@ impl Plot<'_> {
         }
     }
 
-    /// Whoever joins hears of Temporary children, but not where they run.
+    /// A joining node learns of Temporary children, but not where they run.
     fn temporary_moves(&mut self, up: &[String]) {
         self.sift(Duration::ZERO, ["", ""], &[Topic::Claims], Sifting::Delay, Range::millis(200, 250), ms(3_000));
         let join = ms(500);
@@ -231,8 +231,7 @@ impl Plot<'_> {
         }
     }
 
-    /// The removal of what a node has just started is known everywhere before the start, and the node is gone when the
-    /// start arrives.
+    /// The removal of newly started children arrives everywhere before their start, and their node is gone when the start arrives.
     fn overtaken(&mut self, up: &[String]) {
         let Some(writer) =
             up.iter().find(|name| up.len() > 2 && self.nodes.take_away(name, self.at + ms(150), self.at + ms(25_000)))
@@ -252,12 +251,12 @@ impl Plot<'_> {
         self.push(gone, Act::Down { node: writer.clone(), how: How::Crash, lasting: Some(ms(24_000)) });
     }
 
-    /// A child is started on a node that is cut off at once; another one updates it, a third one terminates it knowing
-    /// the update only, and the second is gone before the first comes back.
+    /// A child is started on a node that is cut off at once. A second node updates it, and a third terminates it knowing only the
+    /// update. The second dies before the first comes back.
     fn replaced(&mut self, up: &[String]) {
         let [starter, updater, terminator, ..] = up else { return };
         let (starter, updater, terminator) = (starter.clone(), updater.clone(), terminator.clone());
-        // Before the questions of the owner take the way through others.
+        // This must happen before the owner's requests are relayed through others.
         let gap = self.moment(1, 40);
         let (update, end) = (ms(5) + gap, ms(5) + gap + self.moment(30, 150));
         let crash = end + self.moment(5, 40);
@@ -276,14 +275,14 @@ impl Plot<'_> {
             let (old, new) = (Self::variant("0"), Self::variant("1"));
             self.push(ms(5), Act::Start { id: id.clone(), on: starter, replicated: 0, spec: old });
             self.push(update, Act::Update { id: id.clone(), on: updater, replicated: up.len(), spec: new.clone() });
-            // Starts nothing where the update is known, and says so.
+            // Where the update is known, this starts nothing, and its reply proves that.
             self.push(end, Act::Start { id: id.clone(), on: terminator.clone(), replicated: 0, spec: new });
             self.push(end, Act::Terminate { id, on: terminator, replicated: 0 });
         }
         self.push(crash, Act::Down { node: updater, how: How::Crash, lasting: Some(ms(24_000)) });
     }
 
-    /// An id that is taken is asked for on a node that has not heard of anything yet.
+    /// An existing id is started on a node that has not learnt anything yet.
     fn early_call(&mut self, up: &[String]) {
         let join = ms(1_000);
         let Some(newcomer) = self.newcomer(join) else { return };
@@ -299,7 +298,7 @@ impl Plot<'_> {
         }
     }
 
-    /// Whoever joins brings a start-up child along that was terminated before.
+    /// A joining node lists a start-up child that was terminated earlier.
     fn startup_end(&mut self, on: &str) {
         for number in 0..2 {
             let id = format!("startup-{number}");
@@ -309,7 +308,7 @@ impl Plot<'_> {
         let _ = self.newcomer(join);
     }
 
-    /// The new life of a child is known before the end of the old one is.
+    /// The new version of a child arrives before the end of the old one.
     fn again(&mut self, up: &[String]) {
         let [first, second, ..] = up else { return };
         let end = ms(1_000);
@@ -325,8 +324,7 @@ impl Plot<'_> {
             self.push(again, Act::Start { id, on, replicated: 0, spec });
         }
     }
-    /// Children are terminated while they move to a newcomer, which hears it late, and their runner dies before it has
-    /// answered.
+    /// Children are terminated while they move to a new node, which learns of that late. Their old node dies before it has answered.
     fn taken_over(&mut self, up: &[String]) {
         let [ender, runner, ..] = up else { return };
         let join = ms(2_000);
@@ -344,8 +342,8 @@ impl Plot<'_> {
         self.push(crash, Act::Down { node: runner.clone(), how: How::Crash, lasting: Some(gone) });
     }
 
-    /// A node starts and terminates children of which only one other can hear, by exchange; the starts reach that one
-    /// in the middle of an exchange, and their node is gone after it.
+    /// A node starts and terminates children that only one peer can learn of, by exchange. The starts reach that peer in the middle of
+    /// an exchange, and their node dies afterwards.
     fn old_copy(&mut self, up: &[String]) {
         let [writer, reader, ..] = up else { return };
         let crash = self.moment(3_000, 5_000);

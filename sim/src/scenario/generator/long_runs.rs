@@ -1,5 +1,5 @@
-//! Hours or days in the middle of a minute: whatever goes on then lasts that much longer. What happens within seconds is
-//! drawn as in any other run; what protocols forget, time out or believe after hours shows only in between.
+//! Long runs: hours or days are inserted into the middle of a minute, and active faults last that much longer. The rest is generated as
+//! in any other run. Only the inserted time shows what the protocols forget or time out after hours.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,13 +10,13 @@ use super::{Draw, round};
 use crate::base::random::{Random, Range};
 use crate::network::Class;
 
-/// How long the time in between is. Most are short enough to be cheap, and longer than any timeout; the last ones are
-/// longer than members are remembered.
+/// The lengths of the inserted time. Most are cheap but exceed every timeout. The last ones exceed the time for which members are
+/// remembered.
 const HOURS: [u64; 8] = [1, 1, 2, 4, 6, 26, 26, 50];
-/// So many calls come in that time.
+/// The number of commands in the inserted time.
 const CALLS: usize = 40;
 
-/// The time in between.
+/// The inserted time.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Long {
     from: Duration,
@@ -32,13 +32,13 @@ impl Long {
         Some(Long { from, lasts: Duration::from_secs(3_600 * hours) })
     }
 
-    /// Whether it is so long that the timings `local` would cost minutes: they probe three times as often as `lan`, and what
-    /// is forgotten after a day is forgotten after the same day.
+    /// Whether it is so long that the `local` timings would cost minutes. They probe three times as often as `lan`, but forget after
+    /// the same day.
     pub(super) fn is_days(self) -> bool {
         self.lasts > Duration::from_secs(2 * 3_600)
     }
 
-    /// A node that is paused all the while, or a split with nodes on both sides, or both.
+    /// Returns a pause of one node for the whole time, a split with nodes on both sides, or both.
     pub(super) fn events(self, draw: &Draw, plan: &mut Nodes) -> Vec<Timed> {
         let mut random = draw.stream("long faults");
         let [before, after] =
@@ -61,7 +61,7 @@ impl Long {
         events
     }
 
-    /// Makes room for the time in between, and lets users call now and then in it.
+    /// Inserts the time into a scenario, with occasional commands in it.
     pub(super) fn stretch(self, draw: &Draw, children: usize, scenario: &mut Scenario) {
         let mut random = draw.stream("long calls");
         let names: Vec<String> = scenario.nodes().into_iter().map(|node| node.name).collect();
@@ -99,9 +99,8 @@ impl Long {
     }
 }
 
-/// Whether a fault may go on for days: whoever is away is forgotten, and sides that can't talk at all come to rest. Where
-/// some can talk and others can't, or only sometimes, members come and go for as long as that lasts, which costs minutes of
-/// wall time and shows nothing that its first minute has not shown.
+/// Whether a fault may last for days. Absent nodes are forgotten, and fully separated sides become idle. Under partial or intermittent
+/// connectivity, members come and go the whole time. That costs minutes of wall time and shows nothing that the first minute does not.
 fn may_last(act: &Act, nodes: usize) -> bool {
     match act {
         Act::Pause { .. } | Act::Down { .. } => true,
@@ -116,8 +115,8 @@ mod tests {
 
     const HOUR: Duration = Duration::from_secs(3_600);
 
-    /// Goal: a long seed lasts for hours, in which something is wrong and users call, and can be run. Method: of twenty, the
-    /// acts that go on for an hour or more, and the calls in between.
+    /// Goal: a long seed is valid, and lasts for hours with faults and commands. Method: in twenty seeds, count the events that last at
+    /// least an hour, and look for commands in between.
     #[test]
     fn in_a_long_seed_faults_last_for_hours_and_users_call_meanwhile() {
         let drawn = |seed| {

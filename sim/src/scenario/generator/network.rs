@@ -1,4 +1,4 @@
-//! What happens to links.
+//! Generates the faults of links.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use super::{Draw, lasting, round, times};
 use crate::base::random::{Random, Range};
 use crate::network::{Class, Link};
 
-/// Everything that happens to links, fault by fault.
+/// Returns the events of all link faults, fault by fault.
 pub(super) fn events(draw: &Draw, faults: &BTreeMap<String, f64>, names: &[String], config: &Config) -> Vec<Timed> {
     let mut events = Vec::new();
     if names.len() < 2 {
@@ -73,7 +73,7 @@ fn act(fault: &str, random: &mut Random, names: &[String], config: &Config) -> A
             Act::Clog { links: random.pick(&links).cloned().into_iter().collect(), lasting: lasts }
         }
         "reject" => {
-            // A firewall before one node, or between two.
+            // A firewall in front of one node, or between two.
             let to_one = others(names, &one).iter().map(|from| LinkName::one_way(from, &one)).collect();
             let links = if random.chance(0.5) { to_one } else { vec![LinkName::both(&one, &other)] };
             Act::Reject { links, datagrams_pass: random.chance(0.7), lasting: lasts }
@@ -90,14 +90,14 @@ fn cut(links: Vec<LinkName>, class: Class, flap: Option<Duration>, lasting: Opti
     Act::Cut { links, class, flap, lasting }
 }
 
-/// Two different nodes.
+/// Picks two different nodes.
 fn pair(random: &mut Random, names: &[String]) -> (String, String) {
     let one = random.below(names.len());
     let other = (one + 1 + random.below(names.len() - 1)) % names.len();
     (names[one].clone(), names[other].clone())
 }
 
-/// Two groups, neither of them empty.
+/// Splits the nodes into two non-empty sides.
 fn halves(random: &mut Random, names: &[String]) -> Vec<Vec<String>> {
     let first = random.below(names.len());
     let second = (first + 1 + random.below(names.len() - 1)) % names.len();
@@ -116,7 +116,7 @@ fn halves(random: &mut Random, names: &[String]) -> Vec<Vec<String>> {
     sides
 }
 
-/// One node is in no group and talks to all, where that leaves two groups.
+/// Removes one node from the sides to act as a bridge, if that leaves both non-empty.
 fn without_one(random: &mut Random, mut sides: Vec<Vec<String>>) -> Vec<Vec<String>> {
     let larger = usize::from(sides[1].len() > sides[0].len());
     if sides[larger].len() > 1 {
@@ -130,7 +130,7 @@ fn others(names: &[String], one: &str) -> Vec<String> {
     names.iter().filter(|name| *name != one).cloned().collect()
 }
 
-/// A link that is worse than it should be, in one or several ways.
+/// Returns a link that is degraded in one or more ways.
 fn worse(random: &mut Random) -> Link {
     let slowest = round(random.duration(Range::millis(5, 300)));
     let (loss, burst) =

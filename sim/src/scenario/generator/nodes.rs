@@ -1,4 +1,4 @@
-//! The nodes of a random scenario: what each is like, when it goes and comes back.
+//! Generates the nodes of a random scenario: their settings, and when they go down and come back.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,13 +10,13 @@ use super::{Draw, lasting, round, times};
 use crate::base::random::{Random, Range};
 use crate::cluster::Resume;
 
-/// How many nodes may join beside the first ones.
+/// How many nodes may join after the initial ones.
 const NEWCOMERS_MAX: usize = 3;
-/// A restart that is over before failure detection could notice.
+/// A restart that finishes before failure detection could notice.
 const FAST_RESTART: Range = Range::millis(1, 200);
-/// Shorter than the half minute after which a node begins without those whose names have not come.
+/// Shorter than the 30 s after which a node starts without its unresolved seeds.
 const NAMES_FAIL_FOR: Range = Range::millis(500, 15_000);
-/// The faults that strike a node which is there, or put a process beside it.
+/// The faults that hit an existing node, or add a process beside it.
 const STRIKES: &[&str] = &[
     "crash",
     "fast-restart",
@@ -37,11 +37,11 @@ const STRIKES: &[&str] = &[
 /// A year, in milliseconds.
 const YEAR_MS: u64 = 31_557_600_000;
 
-/// A plan of the nodes, and a model of who is away when.
+/// The plans of the nodes, and a model of which are away when.
 pub(super) struct Nodes {
     plans: Vec<NodePlan>,
     events: Vec<Timed>,
-    /// Which node is away from when to when.
+    /// The index of a node, and the start and end of its absence.
     away: Vec<(usize, Duration, Duration)>,
     seeds: usize,
     leave_timeout: Duration,
@@ -80,14 +80,14 @@ impl Nodes {
         std::mem::take(&mut self.events)
     }
 
-    /// The nodes that are up at a time, as far as the plan goes.
+    /// Returns the nodes that are up at `at`, according to the model.
     pub(super) fn up(&self, at: Duration) -> Vec<&str> {
         let is_away = |node: usize| self.away.iter().any(|&(away, from, to)| away == node && from <= at && at < to);
         let up = self.plans.iter().enumerate().filter(|(node, plan)| plan.at <= at && !is_away(*node));
         up.map(|(_, plan)| plan.name.as_str()).collect()
     }
 
-    /// One more node, that joins then; its name.
+    /// Adds a node that joins at `at`, and returns its name.
     pub(super) fn newcomer(&mut self, draw: &Draw, faults: &BTreeMap<String, f64>, name: &str, at: Duration) -> String {
         let mut plan = plan(draw, faults, &format!("newcomer-{name}"), self.plans.len());
         plan.at = at.min(draw.duration);
@@ -96,7 +96,7 @@ impl Nodes {
         name
     }
 
-    /// Takes a node away for this time, if that leaves enough others.
+    /// Marks a node as away for this interval, if enough others remain. Returns whether it did.
     pub(super) fn take_away(&mut self, name: &str, from: Duration, to: Duration) -> bool {
         let node = self.plans.iter().position(|plan| plan.name == name);
         let may = node.is_some_and(|node| self.may_go(node, from, to));
@@ -115,7 +115,7 @@ impl Nodes {
         }
     }
 
-    /// Draws every fault by itself, then takes those that leave enough nodes, in order of time.
+    /// Generates each fault independently, then keeps those that leave enough nodes, in order of time.
     fn go(&mut self, draw: &Draw, faults: &BTreeMap<String, f64>, is_keyed: bool) {
         let mut wanted = Vec::new();
         for name in STRIKES {
@@ -181,7 +181,7 @@ impl Nodes {
                 let most = round(random.duration(Range::millis(5, 500)));
                 Act::Slow { node, by: Range::new(Duration::ZERO, most), lasting: Some(lasts) }
             }
-            // A version that is tried on one node first.
+            // A canary: the version is tried on one node first.
             "lists" if random.chance(0.3) => Act::Down { node, how, lasting: Some(short) },
             "rolling" | "lists" => Act::Rolling { how, every: gap, lasting: short.max(Duration::from_millis(20)) },
             "lack" => Act::Lack { node, lasting: Some(lasts.max(Duration::from_secs(15))) },
@@ -200,13 +200,13 @@ impl Nodes {
         }
     }
 
-    /// Whether nobody is away then.
+    /// Whether no node is away at `at` or later.
     fn all_are_here(&self, at: Duration) -> bool {
         self.away.iter().all(|&(_, _, to)| to <= at)
     }
 
-    /// Two nodes stay up, so that there is somebody to remember, and one seed does: whoever starts while there is none
-    /// can only settle apart, which is no fault of the library.
+    /// Whether a node may go down. Two nodes must stay up to remember the state, and one of them must be a seed. Without a seed, a
+    /// starting node can only form its own cluster, which is not a fault of the library.
     fn may_go(&self, node: usize, from: Duration, to: Duration) -> bool {
         let busy = |node: usize| self.away.iter().any(|&(away, a, b)| away == node && a < to && from < b);
         let stays = |other: &usize| *other != node && self.plans[*other].at < from && !busy(*other);
@@ -215,7 +215,7 @@ impl Nodes {
         here && staying.len() >= 2 && staying.iter().any(|&other| other < self.seeds)
     }
 
-    /// Name services fail while somebody starts: whoever has found its cluster does not need them.
+    /// Makes name services fail while nodes start. A node that has found its cluster does not need them.
     fn names_fail(&mut self, draw: &Draw, faults: &BTreeMap<String, f64>) {
         let Some(&rate) = faults.get("names") else { return };
         let mut random = draw.stream("fault names");
@@ -227,7 +227,7 @@ impl Nodes {
             let (node, start) = *random.pick(&starts).unwrap_or(&(0, Duration::ZERO));
             let at = start.saturating_sub(round(random.duration(Range::millis(0, 1_000)))).min(draw.duration);
             let late = round(random.duration(Range::millis(1, 3_000)));
-            // All or none: nodes that find each other settle without a seed whose name is missing, though that one may have settled.
+            // All or none, because nodes that find each other settle without an unresolved seed, even if that one has settled.
             let missing = if random.chance(0.5) { seeds.clone() } else { Vec::new() };
             let lasting = Some(round(random.duration(NAMES_FAIL_FOR)));
             let node = if random.chance(0.3) { String::new() } else { self.plans[node].name.clone() };
@@ -255,7 +255,7 @@ impl Nodes {
     }
 }
 
-/// What a node is like, from a stream of its own.
+/// Generates the settings of a node from its own random stream.
 fn plan(draw: &Draw, faults: &BTreeMap<String, f64>, name: &str, number: usize) -> NodePlan {
     let mut random = Random::numbered(draw.seed, "node", number as u64);
     let weight = *random.pick(&[100, 100, 100, 50, 300]).unwrap_or(&100);
@@ -284,7 +284,7 @@ fn plan(draw: &Draw, faults: &BTreeMap<String, f64>, name: &str, number: usize) 
     plan
 }
 
-/// Milliseconds by which a clock is wrong: seconds, days or years, either way.
+/// Returns a clock offset in milliseconds: seconds, days or years, in either direction.
 fn far(random: &mut Random) -> i64 {
     let most = *random.pick(&[10_000, 86_400_000, 5 * YEAR_MS]).unwrap_or(&10_000);
     random.below(2 * most as usize) as i64 - most as i64

@@ -1,5 +1,5 @@
-//! A second scope beside the first one. Users call in both, many children have the same id in both, and some nodes join the
-//! first only. Everything else of the seed stays as it was: who goes when, and what users call when and where.
+//! Adds a second scope. Users send commands in both, many children have the same id in both, and some nodes join only the main scope.
+//! The rest of the seed does not change: which nodes go down when, and the times and nodes of commands.
 
 use std::collections::BTreeMap;
 
@@ -9,20 +9,20 @@ use super::super::{NodePlan, Scenario, Timed};
 use super::{Draw, Profile};
 use crate::base::random::Random;
 
-/// What the second scope is called.
+/// The name of the second scope.
 const NAME: &str = "second";
-/// So many of the seeds have it: enough that in a few hundred seeds each rare fault meets it several times; the others stay
-/// as fast, and as easy to read, as one scope is.
+/// The share of seeds with a second scope. In a few hundred seeds each rare fault meets it several times, and the other seeds stay fast
+/// and easy to read.
 const SHARE: f64 = 0.25;
-/// So many of the nodes join the first only. They answer questions about the second all the same.
+/// The share of nodes that join only the main scope. They still answer requests about the second.
 const OUTSIDERS: f64 = 0.15;
 
-/// Where an id is in use.
+/// The scopes in which an id is used.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Home {
     First,
     Second,
-    /// A call is in either, or at the same time in both.
+    /// Each command goes to either scope, or to both at once.
     Both,
 }
 
@@ -32,13 +32,13 @@ pub(super) fn are_two(draw: &Draw) -> bool {
     draw.scopes.map_or(drawn, |scopes| scopes > 1)
 }
 
-/// Lets nodes join a second scope, and users call there.
+/// Makes nodes join a second scope, and moves or copies commands to it.
 pub(super) fn add_second(draw: &Draw, scenario: &mut Scenario) {
     let mut random = draw.stream("second scope");
     scenario.cluster.scopes.push(NAME.into());
     for (number, node) in scenario.cluster.nodes.iter_mut().enumerate() {
         let weight = *random.pick(&[100, 100, 50, 300]).unwrap_or(&100);
-        // Everybody's seeds are there in the end, and so is somebody of the scope.
+        // The seeds exist at the end, so the scope then has a member.
         let joins = !random.chance(OUTSIDERS) || number < scenario.cluster.seeds;
         node.scopes = Some(joins.then(|| (NAME.to_owned(), weight)).into_iter().collect());
     }
@@ -56,14 +56,14 @@ pub(super) fn add_second(draw: &Draw, scenario: &mut Scenario) {
     scenario.events = events;
 }
 
-/// All calls about an id go by the same, so that what belongs together stays together.
+/// Returns the scopes of an id. They depend only on the id, so that related commands stay together.
 fn home(draw: &Draw, id: &str) -> Home {
     let mut random = Random::numbered(draw.seed, "home", XxHash3_64::oneshot(id.as_bytes()));
     *random.pick(&[Home::First, Home::Second, Home::Both]).unwrap_or(&Home::Both)
 }
 
 impl Home {
-    /// Whether a call is in the first scope, and whether it is in the second.
+    /// Chooses whether a command goes to the main scope, and whether to the second.
     fn draw(self, random: &mut Random) -> (bool, bool) {
         let either = [(true, false), (false, true), (true, true)];
         let drawn = *random.pick(&either).unwrap_or(&either[2]);
@@ -75,8 +75,8 @@ impl Home {
     }
 }
 
-/// The same call in the second scope. Of two children of one id, half have the same spec and half have not: what leaks from
-/// one to the other then shows by its arguments.
+/// Copies a command to the second scope. Half of the ids get a different spec there, so that a leak between scopes shows in the
+/// arguments.
 fn in_second(draw: &Draw, timed: &Timed) -> Timed {
     let mut timed = Timed { scope: NAME.into(), ..timed.clone() };
     let number = timed.act.child().map_or(0, |id| XxHash3_64::oneshot(id.as_bytes()));
@@ -96,8 +96,8 @@ mod tests {
 
     use super::*;
 
-    /// Goal: a seed has the same nodes, faults and users whether or not it has a second scope. Method: seeds with one and
-    /// with two, and what of the second one is neither a scope nor a call.
+    /// Goal: a seed has the same nodes, faults and users with or without a second scope. Method: compare both forms of some seeds,
+    /// apart from scopes and commands.
     #[test]
     fn a_quarter_of_the_seeds_have_a_second_scope_and_the_rest_of_a_seed_does_not_depend_on_it() {
         let drawn = |seed| Draw::seeded(seed).scenario();
@@ -119,7 +119,7 @@ mod tests {
         }
     }
 
-    /// Goal: ids are in use in either scope and in both, with the same spec or not. Method: the starts of some seeds.
+    /// Goal: ids are used in either scope and in both, with equal and different specs. Method: inspect the starts of some seeds.
     #[test]
     fn some_ids_are_in_use_in_both_scopes() {
         let (mut first, mut second, mut marked) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
@@ -141,8 +141,8 @@ mod tests {
         assert!(both.iter().any(|key| marked.contains(key)) && both.iter().any(|key| !marked.contains(key)));
     }
 
-    /// Goal: what leaks from one scope into another is noticed, in both. Method: seeds of small clusters with two scopes, as
-    /// they are, and without the rule that a packet says which scope it goes on with.
+    /// Goal: a leak from one scope into another is detected, in both. Method: small clusters with two scopes, with and without the rule
+    /// that a packet names each change of scope.
     #[test]
     #[ignore = "slow"]
     fn what_leaks_from_one_scope_into_another_is_noticed() {

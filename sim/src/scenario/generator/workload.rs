@@ -1,4 +1,4 @@
-//! What users call.
+//! Generates the users' commands and calls.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,18 +11,18 @@ use super::nodes::Nodes;
 use super::{Draw, Profile, round, times};
 use crate::base::random::{Random, Range};
 
-/// How often each id is called about on average.
+/// The mean number of commands per id.
 const CALLS_PER_CHILD: usize = 4;
 
-/// The label under which a node selector has the group of a child.
+/// The node selector label that holds the group of a child.
 const GROUP: &str = "haulout:group";
-/// That of a child whose `init` runs first when it moves.
+/// The label of a child whose `init` runs first when it moves.
 const INIT_FIRST: &str = "haulout:init-first";
-/// That of a child that stays where it runs.
+/// The label of a child that stays where it runs.
 const STAYS: &str = "haulout:stays";
-/// That of a child that waits for its node.
+/// The label of a child that waits for its node.
 const NODE_WAIT: &str = "haulout:node-wait";
-/// The same for the stage at which a leaving node gives it away.
+/// The label that holds the leave stage of a child.
 const LEAVE_STAGE: &str = "haulout:leave-stage";
 
 /// The ids that are in use.
@@ -31,7 +31,7 @@ pub(super) struct Ids<'a> {
     pub(super) faults: &'a BTreeMap<String, f64>,
 }
 
-/// Everything that users call.
+/// Returns all events of users.
 pub(super) fn events(draw: &Draw, ids: &Ids<'_>, nodes: &Nodes) -> Vec<Timed> {
     let mut events = match draw.profile {
         Profile::Rest => starts(draw, ids, nodes),
@@ -49,7 +49,7 @@ pub(super) fn events(draw: &Draw, ids: &Ids<'_>, nodes: &Nodes) -> Vec<Timed> {
     events
 }
 
-/// One rotation after the other, each through before the next begins.
+/// Returns key rotations. Each one finishes before the next begins.
 fn rotations(draw: &Draw, ids: &Ids<'_>, nodes: &Nodes) -> Vec<Timed> {
     let Some(&rate) = ids.faults.get("rotation") else { return Vec::new() };
     let mut random = draw.stream("users rotation");
@@ -66,12 +66,12 @@ fn rotations(draw: &Draw, ids: &Ids<'_>, nodes: &Nodes) -> Vec<Timed> {
     events
 }
 
-/// A key, as random as everything here.
+/// Generates a key from the seed.
 pub(super) fn key(random: &mut Random) -> Key {
     Key::new(std::array::from_fn(|_| random.bits() as u8))
 }
 
-/// Every child is started once, early on; nothing else.
+/// Starts every child once, early in the run.
 fn starts(draw: &Draw, ids: &Ids<'_>, nodes: &Nodes) -> Vec<Timed> {
     let mut random = draw.stream("users");
     let mut at = Duration::from_secs(3).min(draw.duration / 4);
@@ -114,7 +114,7 @@ fn daily_life(draw: &Draw, ids: &Ids<'_>, nodes: &Nodes) -> Vec<Timed> {
     events
 }
 
-/// What users seldom do.
+/// Adds one occurrence of an unusual user behaviour.
 fn unusual(name: &str, at: Duration, ids: &Ids<'_>, nodes: &Nodes, random: &mut Random, events: &mut Vec<Timed>) {
     let up = nodes.up(at);
     let (on, other) = (one_of(random, &up), one_of(random, &up));
@@ -133,12 +133,12 @@ fn unusual(name: &str, at: Duration, ids: &Ids<'_>, nodes: &Nodes, random: &mut 
             push(every * 2, Act::Terminate { id, on, replicated: 0 });
         }
         "storm" => push(Duration::ZERO, Act::Storm { spec: ids.spec(&id, 0), id, on: vec![on, other], count, every }),
-        // A child of its own, so that all that happens to it is known.
+        // Use a separate child, so that its whole history is known.
         "errands" => {
             let (on, users) = (up.iter().map(|&name| name.to_owned()).collect(), random.between(1, 3));
             push(Duration::ZERO, Act::Errands { spec: ids.spec(&unique, 0), id: unique, on, users, count });
         }
-        // Some at once, some one after the other.
+        // Some are concurrent, and some sequential.
         "sets" => {
             for _ in 0..count.min(8) {
                 let (on, after) = (one_of(random, &up), round(random.duration(Range::millis(0, 20))));
@@ -146,7 +146,7 @@ fn unusual(name: &str, at: Duration, ids: &Ids<'_>, nodes: &Nodes, random: &mut 
                 push(after * random.below(4) as u32, Act::Apply { id: unique.clone(), on, revision, count: 5 });
             }
         }
-        // Of several nodes, in bursts, and some with little time.
+        // Bursts from several nodes, some with short timeouts.
         "asks" => {
             for _ in 0..6 {
                 let (id, on) = (format!("child-{}", random.below(ids.count)), one_of(random, &up));
@@ -154,13 +154,13 @@ fn unusual(name: &str, at: Duration, ids: &Ids<'_>, nodes: &Nodes, random: &mut 
                 let (count, every) = (count * 2, round(random.duration(Range::millis(0, 20))));
                 push(Duration::ZERO, Act::Ask { id, on, count, every, within });
             }
-            // Some go on, whatever happens meanwhile.
+            // These calls continue through whatever happens next.
             for on in &up {
                 let (id, on, within) = (id.clone(), (*on).to_owned(), Duration::from_secs(1));
                 push(Duration::ZERO, Act::Ask { id, on, count: count * 10, every: Duration::from_millis(150), within });
             }
         }
-        // Mostly through one node. What differs from the others is refused, or placed without them.
+        // Mostly through one node. A child that differs from the others is refused, or placed without them.
         "groups" => {
             for number in 0..count.min(12) {
                 let id = format!("{unique}-{number}");
@@ -197,7 +197,7 @@ fn unusual(name: &str, at: Duration, ids: &Ids<'_>, nodes: &Nodes, random: &mut 
     }
 }
 
-/// The number of the child that the `init` of a child calls. Two in three have one, and its number is lower: there are no cycles.
+/// Returns the number of the child that this child's `init` calls. Two in three call one with a lower number, so there are no cycles.
 fn needed_by(id: &str) -> Option<usize> {
     let number: usize = id.strip_prefix("child-")?.parse().ok()?;
     (!number.is_multiple_of(3)).then_some(number / 4)
@@ -208,7 +208,7 @@ fn one_of(random: &mut Random, names: &[&str]) -> String {
 }
 
 impl Ids<'_> {
-    /// The spec of an id: its kind and policies follow from the id, so that a variant differs in its arguments only.
+    /// Returns the spec of an id. Kind and policies follow from the id, so variants differ only in their arguments.
     fn spec(&self, id: &str, variant: usize) -> SpecPlan {
         let has = |name: &str| self.faults.contains_key(name);
         let number = XxHash3_64::oneshot(id.as_bytes()) % 12;
@@ -227,7 +227,7 @@ impl Ids<'_> {
         };
         let mut node_selector = BTreeMap::new();
         if has("mixed-labels") && XxHash3_64::oneshot_with_seed(1, id.as_bytes()).is_multiple_of(3) {
-            // Other arguments may be wanted elsewhere.
+            // A variant may require another zone.
             let zone = if variant.is_multiple_of(2) { "even" } else { "odd" };
             node_selector.insert("zone".into(), zone.into());
         }

@@ -1,4 +1,4 @@
-//! Hand-made overlaps: which are excused, which must have ended?
+//! Synthetic overlaps: which are excused, and which must have ended?
 
 use haulout::{Event, Outcome};
 
@@ -7,7 +7,7 @@ use crate::NodeIdx;
 use crate::checker::history::FaultKind;
 use crate::invariants::testing::{Hand, at, instance, spec};
 
-/// Node 0 runs x from second 1 on, node 1 from 100 to 104 besides.
+/// Node 0 runs x from second 1, and node 1 also runs it from 100 to 104.
 fn twice() -> Hand {
     let mut hand = Hand::new(3);
     hand.run("x", 0, 1, 104).run("x", 1, 100, 104);
@@ -22,7 +22,7 @@ fn is_excused(hand: &Hand) -> bool {
 fn an_overlap_between_nodes_that_know_each_other_is_a_violation_even_under_a_fault() {
     let mut hand = twice();
     hand.up(0, 1, 1).up(1, 0, 1).cut(0, 1, 90, 110);
-    let violation = overlaps_are_excused(&hand.facts()).expect_err("nobody held the other for down");
+    let violation = overlaps_are_excused(&hand.facts()).expect_err("neither considered the other down");
     assert_eq!((violation.at, violation.node), (at(100), Some(NodeIdx(1))));
     assert!(violation.detail.contains("x ran on n0"), "{}", violation.detail);
 }
@@ -37,7 +37,7 @@ fn a_death_that_one_of_the_two_had_seen_excuses_an_overlap_if_a_fault_can_have_l
         }
         assert!(!is_excused(&hand), "no fault touched them");
         assert!(!is_excused(hand.cut(2, 2, 80, 96)), "a fault elsewhere");
-        assert!(!is_excused(hand.cut(2, 0, 80, 96)), "one between one of them and a third, which they must bear");
+        assert!(!is_excused(hand.cut(2, 0, 80, 96)), "they must tolerate a fault towards a third node");
         assert!(is_excused(hand.cut(1, 0, 80, 96)));
         assert_eq!(excuse_of(&hand.facts(), &[None, None], &hand.journal.overlaps()[0]), Some(Cause::DeclaredDown));
     }
@@ -63,8 +63,8 @@ fn a_newcomer_that_never_met_the_runner_is_excused_once_the_runner_has_seen_it_g
     assert!(!is_excused(&met), "the newcomer had met the runner and saw no death");
 }
 
-/// Goal: a permission from before a death is worth nothing when its life is over. Method: the earlier runner had held
-/// the later one for down, which went on counting it among the members; the later run begins sooner and later.
+/// Goal: a permission from before a death excuses nothing once it has expired. Method: the earlier node declared the later one down,
+/// which still counts it as a member. The later run begins before and after the expiry.
 #[test]
 fn an_old_permission_excuses_an_overlap_only_as_long_as_it_lives() {
     let overlaps = |began: u64| {
@@ -74,8 +74,8 @@ fn an_old_permission_excuses_an_overlap_only_as_long_as_it_lives() {
         hand
     };
     assert!(is_excused(&overlaps(100)));
-    assert!(!is_excused(&overlaps(103)), "whoever stood still forgets what it was permitted");
-    assert!(is_excused(overlaps(103).down(1, 0, 101)), "unless it holds the other one for down");
+    assert!(!is_excused(&overlaps(103)), "a paused node discards its permissions");
+    assert!(is_excused(overlaps(103).down(1, 0, 101)), "unless it considers the other one down");
 }
 
 #[test]
@@ -100,7 +100,7 @@ fn a_member_that_left_an_ask_unanswered_excuses_the_run_that_its_node_told_of_an
 fn strangers_are_excused_only_while_a_fault_kept_them_apart_or_took_away_who_knew_both() {
     let mut hand = twice();
     assert!(!is_excused(&hand));
-    assert!(is_excused(hand.cut(0, 2, 90, 110)), "the third could not tell one of the other");
+    assert!(is_excused(hand.cut(0, 2, 90, 110)), "the third could not introduce them");
     let mut newcomer = twice();
     newcomer.crash(2, 95);
     assert!(!is_excused(&newcomer), "both have been there for long");

@@ -1,4 +1,4 @@
-//! Converged listings of a small cluster, as they are and bent by hand.
+//! Converged listings of a small cluster, both unchanged and tampered with.
 
 use std::time::Duration;
 
@@ -33,15 +33,15 @@ fn a_child_that_runs_elsewhere_or_nowhere_is_misplaced() {
     let other = ["a", "b"].into_iter().find(|name| children[0].node.as_deref() != Some(name)).expect("one of two");
     let right = children[0].clone();
     children[0].node = Some(other.into());
-    assert!(check(&children).expect_err("moved").contains("belongs to"));
+    assert!(check(&children).expect_err("moved").contains("belongs on"));
     children[0] = right;
     children[0].node = None;
     children[0].state = ChildState::Unplaced(haulout::Unplaced::UnknownKind);
     assert!(check(&children).expect_err("unplaced").contains("could run it"));
 }
 
-/// Goal: a run on a node that has not joined its scope is seen. Method: the node that runs a child of the second scope is
-/// said, from then on, to join the first only.
+/// Goal: a run on a node that has not joined its scope is detected. Method: after a node runs a child of the second scope, its options
+/// are changed to join only the first.
 #[test]
 fn a_run_on_a_node_outside_its_scope_is_seen() {
     let mut cluster = Cluster::new(Options { scopes: vec!["second".into()], ..Options::seeded(3) });
@@ -58,7 +58,7 @@ fn a_run_on_a_node_outside_its_scope_is_seen() {
     assert_eq!(broken(&cluster), Err("runs-where-joined"));
 }
 
-/// Goal: a join moves what it must and nothing else. Method: a real join, then its result bent by hand.
+/// Goal: a join moves what it must and nothing else. Method: a real join, and then tampered results.
 #[test]
 fn a_planned_change_moves_exactly_the_children_whose_owner_it_changes() {
     let (mut cluster, children) = cluster();
@@ -77,14 +77,14 @@ fn a_planned_change_moves_exactly_the_children_whose_owner_it_changes() {
     let kept = after.children.iter().position(|child| !moved(&child)).expect("some stayed");
     let mut bent = after.clone();
     bent.children[kept].node = Some("d".into());
-    assert!(minimum_moves(&before, &bent).expect_err("it moved").detail.contains("without need"));
+    assert!(minimum_moves(&before, &bent).expect_err("it moved").detail.contains("unnecessarily"));
     let mut bent = after;
     bent.children[kept].epoch.run += 1;
-    assert!(minimum_moves(&before, &bent).expect_err("it began anew").detail.contains("began anew"));
+    assert!(minimum_moves(&before, &bent).expect_err("it restarted").detail.contains("restarted"));
 }
 
-/// Goal: a run that went on under a later life of the same spec is judged by who declined that one. Method: the journal
-/// of one run and of two declines, written by hand.
+/// Goal: a run that continued under a later version with the same spec is checked against the declines of that version. Method: a
+/// synthetic journal with one run and two declines.
 #[test]
 fn a_run_belongs_to_the_life_it_was_started_for_or_to_a_later_one_that_somebody_declined() {
     let (cluster, children) = cluster();
@@ -105,16 +105,16 @@ fn a_run_belongs_to_the_life_it_was_started_for_or_to_a_later_one_that_somebody_
     let alive = run(&members[0], 5, 10, None);
     let declined = |member: usize, birth| run(&members[member], birth, 7, Some(Ending::Declined));
     let empty = Vec::<String>::new();
-    assert_eq!(names(&[declined(1, 4), alive.clone()]), std::slice::from_ref(&empty), "an earlier life is over");
+    assert_eq!(names(&[declined(1, 4), alive.clone()]), std::slice::from_ref(&empty), "an earlier version is over");
     assert_eq!(names(&[declined(1, 5), alive.clone()]), [["b".to_owned()]], "its own");
     assert_eq!(names(&[declined(1, 8), alive.clone()]), [empty.clone(), vec!["b".to_owned()]], "a later one");
     assert_eq!(
         names(&[declined(0, 5), alive.clone()]),
         std::slice::from_ref(&empty),
-        "who runs it has declined another of that birth"
+        "its node has declined another version with that logical clock"
     );
     let mut apart = run(&members[0], 4, 9, None);
     apart.instance = InstanceId::new(1);
     let alive_here = |runs: &[Run]| Runs::new(runs, members).alive.get(&children[0].id).map(|run| run.epoch.birth);
-    assert_eq!(alive_here(&[alive, apart]), Some(5), "who is no member may run another life of it");
+    assert_eq!(alive_here(&[alive, apart]), Some(5), "a non-member may run another version");
 }

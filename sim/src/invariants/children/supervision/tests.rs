@@ -1,4 +1,4 @@
-//! Hand-made runs that fail, are stopped, or begin again.
+//! Synthetic runs that fail, are stopped, or start again.
 
 use haulout::{ChildSpec, Outcome, Restart};
 
@@ -7,7 +7,7 @@ use crate::NodeIdx;
 use crate::checker::history::FaultKind;
 use crate::invariants::testing::{Hand, at, spec};
 
-/// Runs on node 0 that fail: from and to, in seconds.
+/// Creates failing runs on node 0, from their start and end in seconds.
 fn failing(child: &ChildSpec, runs: &[(u64, u64)]) -> Hand {
     let mut hand = Hand::new(2);
     for &(from, to) in runs {
@@ -84,8 +84,8 @@ fn a_run_after_the_child_was_done_or_with_an_old_number_is_found_unless_a_fault_
     assert!(no_rerun(&ended.facts(), Wrong::Epoch).is_ok(), "nobody was left to remember");
 }
 
-/// A Transient child runs on node 0 from `began`, and with the same number on node 1 from second 300. The first run succeeds at
-/// `until`, unless that is 0.
+/// A Transient child runs on node 0 from `began`, and with the same epoch on node 1 from second 300. The first run succeeds at `until`,
+/// unless that is 0.
 fn repeated(began: u64, until: u64) -> Hand {
     let (mut hand, child) = (Hand::new(3), spec("x").restart(Restart::Transient));
     hand.all_meet();
@@ -94,8 +94,8 @@ fn repeated(began: u64, until: u64) -> Hand {
     hand
 }
 
-/// Goal: a takeover is judged unless the crash came before the news could get out. Method: node 0 crashes at second 299, long after
-/// its run began or was done, or a second after.
+/// Goal: a takeover is judged unless the crash came before the information could spread. Method: node 0 crashes at second 299, either
+/// long after its run began or completed, or one second after.
 #[test]
 fn a_crash_excuses_only_what_the_node_had_no_time_to_send() {
     let after_crash =
@@ -106,8 +106,8 @@ fn a_crash_excuses_only_what_the_node_had_no_time_to_send() {
     }
 }
 
-/// Goal: a cut excuses only what it kept from the later node. Method: cuts to a third node, between the two after the news was out,
-/// and between the two before that, with and without a third node that passes it on.
+/// Goal: a cut excuses only what it kept from the later node. Method: cuts to a third node, between the two after the information has
+/// spread, and between the two before that, with and without a third node that relays it.
 #[test]
 fn a_cut_excuses_only_what_the_later_node_could_not_hear() {
     let is_excused = |cuts: &[(usize, usize, u64)]| {
@@ -123,8 +123,8 @@ fn a_cut_excuses_only_what_the_later_node_could_not_hear() {
     assert!(is_excused(&[(0, 1, 90), (0, 2, 90)]));
 }
 
-/// Goal: restarts are counted anew after a child has been on another node, and only then. Method: three restarts, a pause in which
-/// a member goes, and one more restart; the run after the pause is told that it has moved, or that it follows a failure here.
+/// Goal: the restart count resets after a child has been on another node, and only then. Method: three restarts, a backoff during which
+/// a member goes down, and one more restart. The start reason after the backoff is either a move or a local failure.
 #[test]
 fn restarts_are_counted_anew_when_a_child_comes_back() {
     let judge = |reason: StartReason| {
@@ -137,8 +137,8 @@ fn restarts_are_counted_anew_when_a_child_comes_back() {
     assert!(!judge(StartReason::Restarted { after: Outcome::Error("tired".into()) }));
 }
 
-/// Goal: two lives of one birth and one spec are not taken for one. Method: a child runs again with an old number; while
-/// that one ran, another node was asked for the same child, one that had heard of the first start or one that stood still.
+/// Goal: two versions with the same logical clock and spec are not mistaken for one. Method: a child runs again with an old epoch. In
+/// between, it was also started on another node, which either knew of the first start or was paused.
 #[test]
 fn a_start_on_a_node_that_had_not_heard_of_the_first_may_have_made_another_life() {
     let again = |pause: bool| {

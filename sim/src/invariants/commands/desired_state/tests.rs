@@ -1,4 +1,4 @@
-//! Hand-made calls and runs: what must be there, what must not, what may not have been answered?
+//! Synthetic commands and runs: which children must exist, which must not, and which replies are impossible?
 
 use haulout::{Event, Outcome};
 
@@ -6,7 +6,7 @@ use super::*;
 use crate::checker::history::FaultKind;
 use crate::invariants::testing::{Hand, at, spec};
 
-/// Everybody who may be in the core.
+/// All nodes that may be in the core.
 const ALL: [NodeIdx; 3] = [NodeIdx(0), NodeIdx(1), NodeIdx(2)];
 
 fn is_lost_to(core: &[NodeIdx], hand: &Hand) -> bool {
@@ -28,7 +28,7 @@ fn back(hand: &Hand) -> bool {
     is_back_at(&ALL, hand)
 }
 
-/// Goal: who stays cut off for ever is not judged by. Method: node 2 is alone from before its calls on.
+/// Goal: the core need not know what only a permanently cut-off node knows. Method: node 2 is isolated before its commands.
 #[test]
 fn what_only_those_outside_the_core_know_the_core_need_not_know() {
     let mut hand = Hand::new(3);
@@ -78,8 +78,8 @@ fn a_start_may_go_with_its_only_knower_or_be_beaten_or_done() {
     assert!(!lost(&done));
 }
 
-/// Goal: the end of one life excuses no other life of that id. Method: a start loses, or its child completes; then the id is started
-/// again.
+/// Goal: the end of one version excuses no other version of that id. Method: a start loses, or its child completes. Then the id is
+/// started again.
 #[test]
 fn a_later_start_is_judged_whatever_became_of_earlier_ones() {
     let mut beaten = Hand::new(3);
@@ -91,8 +91,8 @@ fn a_later_start_is_judged_whatever_became_of_earlier_ones() {
     assert!(!lost(&done) && lost(done.start(0, "x", 300)));
 }
 
-/// Goal: beyond a split a start may lose to a life that is terminated before the sides meet; without the split it can't.
-/// Method: nodes 0 and 1 start and terminate, node 2 starts after that, cut off or not.
+/// Goal: across a split, a start may lose to a version that is terminated before the sides meet. Without a split it can't. Method:
+/// nodes 0 and 1 start and terminate, and then node 2 starts, cut off or not.
 #[test]
 fn a_start_may_lose_unseen_to_one_beyond_a_split_that_was_terminated() {
     for is_split in [true, false] {
@@ -124,12 +124,12 @@ fn no_run_of_a_life_begins_where_its_terminate_must_be_known() {
     let mut late = Hand::new(3);
     late.start(0, "x", 100).run("x", 1, 101, 201).terminate(0, "x", 200);
     late.run_of(&spec("x"), 2, (2, 0), (500, 501), Outcome::Stopped);
-    assert!(!check(&late), "another life");
+    assert!(!check(&late), "another version");
     assert!(check(late.run_of(&spec("x"), 2, (1, 0), (502, 503), Outcome::Stopped)));
     let mut twins = Hand::new(3);
     twins.start(0, "x", 100).start(1, "x", 100).run("x", 1, 101, 201).terminate(0, "x", 200);
     twins.run_of(&spec("x"), 2, (1, 0), (500, 501), Outcome::Stopped);
-    assert!(!check(&twins), "two starts may share birth and spec");
+    assert!(!check(&twins), "two starts may share logical clock and spec");
 }
 
 #[test]
@@ -151,8 +151,8 @@ fn a_call_finds_what_the_call_before_it_has_left() {
     assert!(!check(elsewhere.start(0, "x", 100).ask_terminate(1, "x", 110, not_found)), "another node");
 }
 
-/// Goal: what is asked in one instant is asked one after the other. Method: a second terminate searches elsewhere, and is
-/// answered when it has found the life of a start that came after it.
+/// Goal: commands at the same instant are sent one after another. Method: a second terminate searches other nodes, and is answered when
+/// it finds the version from a later start.
 #[test]
 fn a_call_of_the_same_instant_may_be_overtaken_by_a_later_one() {
     let mut hand = Hand::new(2);
@@ -181,8 +181,8 @@ fn a_run_has_a_spec_that_somebody_asked_for_before() {
     assert!(check(refused.run("x", 0, 101, 0).ask_start(1, "x", 90, Some(Reply::Started(Ok(false))))));
 }
 
-/// Goal: a start-up child needs no start to be there, and is gone once somebody removed it. Method: the same child listed
-/// or not, terminated or not, brought along or not.
+/// Goal: a start-up child exists without a start, and is gone once it is terminated. Method: one child, varying whether it is in the
+/// listing, terminated, and a start-up child.
 #[test]
 fn a_startup_child_stands_until_somebody_terminates_it() {
     let child = spec("x");
@@ -202,8 +202,8 @@ fn a_startup_child_stands_until_somebody_terminates_it() {
     assert_eq!(judge(&hand, false, true), (false, false));
 }
 
-/// Goal: who takes over after a crash has heard from the terminator. Method: node 1 dies with the child that node 0 has
-/// terminated before, and node 2 runs it again; then the same with each thing changed that leaves it open.
+/// Goal: a node that takes over after a crash has learnt of the terminate. Method: node 1 dies with a child that node 0 terminated
+/// earlier, and node 2 runs it again. Then the same with each excuse in turn.
 #[test]
 fn nobody_takes_over_what_a_member_knows_to_be_over() {
     let taken_over = |terminated: u64, counts: bool| {
@@ -227,11 +227,11 @@ fn nobody_takes_over_what_a_member_knows_to_be_over() {
     silent.tell(2, 300, Event::StartedUnconfirmed { id: run.id, epoch: run.epoch, silent: Vec::new() });
     assert!(!check(&silent), "the terminator did not answer");
     silent.run("x", 2, 310, 0);
-    assert!(!check(&silent), "and whoever starts it again after a failure need not ask again");
+    assert!(!check(&silent), "and a restart after a failure need not ask again");
 }
 
-/// Goal: who joins has learnt what is there before it accepts anything. Method: node 2 comes at 300 and is asked to start
-/// what node 0 has started before.
+/// Goal: a joining node learns the existing children before it accepts commands. Method: node 2 joins at 300 and is asked to start a
+/// child that node 0 started earlier.
 #[test]
 fn a_newcomer_accepts_nothing_anew_that_everybody_knows() {
     let joined = |first: u64, fresh: bool| {

@@ -1,4 +1,4 @@
-//! Hand-made calls, each answered a second after it was made: is there an order that agrees with the answers?
+//! Synthetic commands, each answered a second after it was sent: does some order agree with the replies?
 
 use haulout::proto::{Command, Reply};
 use haulout::{Event, Outcome, TerminateError};
@@ -13,7 +13,7 @@ fn is_broken(hand: &Hand, listed: Option<&[&str]>) -> bool {
     orders_exist(&hand.facts(), listed.map(|_| &ids)).is_err()
 }
 
-/// Only a node can say where a child runs.
+/// Returns a reply with a location, which only a real node can construct.
 fn seen_running() -> Reply {
     let mut cluster = Cluster::new(Options::seeded(1));
     let node = cluster.add_node("a");
@@ -23,13 +23,13 @@ fn seen_running() -> Reply {
     cluster.wait(request)
 }
 
-/// A start that found the child there.
+/// Adds a start that found the child.
 fn find(hand: &mut Hand, node: usize, called: u64) {
     hand.ask_start(node, "x", called, Some(Reply::Started(Ok(false))));
 }
 
-/// Goal: whoever calls after a terminate was answered finds nothing, wherever; who calls before may find either. Method: a start on
-/// another node after the answer and before it, and the same after a fault.
+/// Goal: a command on any node after a terminate was answered finds nothing. An earlier one may find either. Method: a start on another
+/// node after the reply and before it, and the same after a fault.
 #[test]
 fn after_a_terminate_nobody_finds_the_child() {
     let play = |called: u64, is_cut: bool| {
@@ -44,8 +44,8 @@ fn after_a_terminate_nobody_finds_the_child() {
     assert_eq!((play(512, false), play(510, false), play(512, true)), (true, false, false));
 }
 
-/// Goal: plain starts may cross each other, but not a terminate. Method: two nodes start one child; then a third ends it, and it is
-/// listed in the end, or not.
+/// Goal: plain starts may be concurrent with each other, but a terminate sees them all. Method: several nodes start one child, then one
+/// terminates it. The child is in the final listing or not.
 #[test]
 fn starts_may_cross_and_a_terminate_ends_all() {
     let mut hand = Hand::new(3);
@@ -55,8 +55,8 @@ fn starts_may_cross_and_a_terminate_ends_all() {
     assert!(is_broken(&hand, Some(&["x"])) && !is_broken(&hand, Some(&[])));
 }
 
-/// Goal: an awaited start is seen by everybody, a plain one need not be. Method: a terminate elsewhere finds nothing after a start
-/// that crossed it, after one, and after an awaited one; a second start elsewhere is new.
+/// Goal: every node sees an awaited start, but not necessarily a plain one. Method: a second start on another node succeeds as new,
+/// after each of the two.
 #[test]
 fn an_awaited_start_is_seen_everywhere() {
     let play = |is_awaited: bool| {
@@ -72,7 +72,7 @@ fn an_awaited_start_is_seen_everywhere() {
     assert_eq!((play(false), play(true)), (false, true));
 }
 
-/// Goal: a child that is told to have ended is gone for everybody. Method: a start finds it after the event, and before.
+/// Goal: a child that is reported as completed is gone on every node. Method: a start finds it after the event, and before.
 #[test]
 fn after_its_end_was_told_nobody_finds_a_child() {
     let play = |called: u64| {
@@ -86,7 +86,8 @@ fn after_its_end_was_told_nobody_finds_a_child() {
     assert_eq!((play(524), play(526)), (false, true));
 }
 
-/// Goal: who finds nothing to terminate says what was true. Method: after an awaited end, and while the child is there for all.
+/// Goal: a terminate that finds nothing must be right. Method: once after an acknowledged terminate, and once while all nodes know the
+/// child.
 #[test]
 fn not_found_is_an_answer_like_any_other() {
     let play = |is_ended: bool| {
@@ -101,8 +102,8 @@ fn not_found_is_an_answer_like_any_other() {
     assert_eq!((play(false), play(true)), (true, false));
 }
 
-/// Goal: a search that gives up says so. Method: more calls than it orders; and twenty starts that cross, of which no order explains
-/// that the child is gone.
+/// Goal: a search that gives up is counted. Method: more commands than it orders, and twenty concurrent starts of which no order
+/// explains that the child is gone.
 #[test]
 fn a_search_that_gives_up_counts_the_case_as_undecided() {
     let cases = |starts: usize| {

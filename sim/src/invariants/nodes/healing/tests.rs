@@ -1,4 +1,4 @@
-//! What is pending, and what stirs at rest.
+//! Pending commands, and activity in a cluster that should be idle.
 
 use haulout::proto::Command;
 
@@ -14,7 +14,7 @@ fn a_call_may_die_with_its_node_but_not_be_forgotten() {
     assert!(unanswered(&hand.history).next().is_none());
     let id = crate::invariants::testing::spec("x").id().clone();
     hand.call(1, 110, Command::WaitUntilRunning { scope: scope(), id }, None);
-    assert!(unanswered(&hand.history).next().is_none(), "whoever waits may wait for ever");
+    assert!(unanswered(&hand.history).next().is_none(), "a wait may last forever");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Hand-made views of members: who came back, who was wronged?
+//! Synthetic views of members: which ones came back, and which were wrongly declared down?
 
 use super::*;
 use crate::checker::scope_view::View;
@@ -20,8 +20,7 @@ fn whoever_comes_up_again_has_taken_a_new_identity_each_time() {
     assert!(returns_are_renewed(&hand.facts()).is_err(), "one identity is good for one return");
 }
 
-/// Goal: what a process told in the very moment in which it died is not ascribed to the one that began then. Method: both see the
-/// same member come up.
+/// Goal: an event at the instant of a process's death is not attributed to its successor. Method: both see the same member come up.
 #[test]
 fn what_was_told_in_the_last_moment_of_a_life_is_of_that_life() {
     let mut hand = Hand::new(2);
@@ -53,8 +52,8 @@ fn an_identity_is_changed_only_after_somebody_declared_it_down_and_as_often() {
     assert!(renewals_were_forced(&hand.facts()).is_err(), "a storm of renewals");
 }
 
-/// Goal: a node may have to pass the identity of a process that had its address for a moment. Method: one did, and nobody told of a
-/// death of the node itself.
+/// Goal: a node may have to supersede the identity of a process that briefly shared its address. Method: there was one, and no death of
+/// the node itself was reported.
 #[test]
 fn a_second_process_at_an_address_leaves_an_identity_there() {
     let mut hand = Hand::new(3);
@@ -125,7 +124,7 @@ fn whoever_is_said_to_have_crashed_has_ended_or_was_out_of_reach_of_two() {
     let mut lost = Hand::new(3);
     lost.fault(rejects(0, 1), 190, 210).fault(rejects(2, 1), 190, 210).cut(0, 1, 190, 210).cut(2, 1, 190, 210);
     assert_eq!(said(&mut lost), None);
-    // Of four, three were asked; one of them was a member that nobody knew to be dead.
+    // Three of four members were asked. One of them may have been dead without any node knowing.
     for (there_was_a_fourth, verdict) in [(false, broken), (true, None)] {
         let mut few = Hand::new(6);
         few.fault(rejects(0, 1), 190, 210).fault(rejects(2, 1), 190, 210).cut(0, 1, 190, 210).cut(2, 1, 190, 210);
@@ -140,7 +139,7 @@ fn whoever_is_said_to_have_crashed_has_ended_or_was_out_of_reach_of_two() {
             "the third may not have been heard"
         );
     }
-    // An overloaded node hears late that it was refused.
+    // A slow node learns late that it was refused.
     for (slow, verdict) in [(false, broken), (true, None)] {
         let mut late = Hand::new(3);
         late.fault(rejects(0, 1), 100, 110).fault(rejects(2, 1), 100, 110).cut(0, 1, 90, 210).cut(2, 1, 90, 210);
@@ -149,7 +148,7 @@ fn whoever_is_said_to_have_crashed_has_ended_or_was_out_of_reach_of_two() {
         }
         assert_eq!(said(&mut late), verdict);
     }
-    // A second process at an address has the links of the first one.
+    // A second process at an address uses the links of the first.
     for (machine, verdict) in [(3, None), (4, broken)] {
         let mut twin = Hand::new(3);
         twin.fault(FaultKind::Twin(NodeIdx(3), NodeIdx(1)), 1, 210);
@@ -157,8 +156,8 @@ fn whoever_is_said_to_have_crashed_has_ended_or_was_out_of_reach_of_two() {
     }
 }
 
-/// Goal: a member that is listed with what it said in another scope, or never, is seen. Method: a node with other weights in
-/// two scopes, as it is, and as if its users had asked for something else in one of them.
+/// Goal: a member that is listed with settings from another scope is detected. Method: a node with different weights in two scopes,
+/// unchanged and with the weights swapped in its join commands.
 #[test]
 fn a_member_is_listed_in_each_scope_with_what_it_joined_it_with() {
     let mut cluster = Cluster::new(Options { scopes: vec!["second".into()], ..Options::seeded(1) });
