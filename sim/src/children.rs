@@ -226,7 +226,7 @@ impl Children {
         }
     }
 
-    pub(crate) fn begin(&mut self, node: NodeIdx, start: &StartChild, now: Time, timeout: Duration) -> Life {
+    pub(crate) fn begin(&mut self, node: NodeIdx, start: &StartChild, now: Time, timeout: Duration) -> SimulatedRun {
         let lacking = self.lacking.contains(&node).then(|| Plan::failing("the host lacks something"));
         let lacking = lacking.or_else(|| self.is_misread(node, &start.spec).then(|| Plan::declining(MISREAD)));
         let misreads_state = start.inherited.is_some() && self.misreading_states.contains(&node);
@@ -239,7 +239,7 @@ impl Children {
             by_args.or_else(by_kind).unwrap_or(&self.default)
         });
         self.abort_delay_max = self.abort_delay_max.max(plan.abort_delay);
-        Life::new(plan, &mut self.random, now, timeout)
+        SimulatedRun::new(plan, &mut self.random, now, timeout)
     }
 }
 
@@ -261,7 +261,7 @@ fn draw<'a>(random: &mut Random, plans: &'a [(u32, Plan)]) -> Option<&'a Plan> {
 
 /// A run in progress: a plan whose times have been sampled.
 #[derive(Debug)]
-pub(crate) struct Life {
+pub(crate) struct SimulatedRun {
     phase: Phase,
     /// When its next step is due, or `None` if it just keeps running.
     due: Option<Time>,
@@ -280,7 +280,7 @@ enum Phase {
     Stopping(Outcome),
 }
 
-impl Life {
+impl SimulatedRun {
     fn new(plan: &Plan, random: &mut Random, now: Time, timeout: Duration) -> Self {
         let mut start_delay = random.duration(plan.start_delay);
         let stop_delay = random.duration(plan.stop_delay);
@@ -296,7 +296,14 @@ impl Life {
             first = ChildEvent::Exited(Outcome::Error(Arc::from("init took longer than start_timeout")));
         }
         let due = Some(now + start_delay);
-        Life { phase: Phase::Starting(first), due, blocked: None, end, stop_delay, abort_delay: plan.abort_delay }
+        SimulatedRun {
+            phase: Phase::Starting(first),
+            due,
+            blocked: None,
+            end,
+            stop_delay,
+            abort_delay: plan.abort_delay,
+        }
     }
 
     pub(crate) fn due(&self) -> Option<Time> {
@@ -323,9 +330,7 @@ impl Life {
     pub(crate) fn stop(&mut self, now: Time, shutdown: Shutdown) {
         let (after, outcome) = match shutdown {
             Shutdown::Brutal => (self.abort_delay, Outcome::Aborted),
-            Shutdown::Timeout(patience) if patience < self.stop_delay => {
-                (patience + self.abort_delay, Outcome::Aborted)
-            }
+            Shutdown::Timeout(timeout) if timeout < self.stop_delay => (timeout + self.abort_delay, Outcome::Aborted),
             Shutdown::Timeout(_) | Shutdown::Infinity => (self.stop_delay, Outcome::Stopped),
         };
         let at = now + after;
@@ -376,8 +381,8 @@ mod tests {
 
     const TIMEOUT: Duration = Duration::from_secs(30);
 
-    fn life(plan: &Plan) -> Life {
-        Life::new(plan, &mut Random::stream(1, "test"), Time::ZERO, TIMEOUT)
+    fn life(plan: &Plan) -> SimulatedRun {
+        SimulatedRun::new(plan, &mut Random::stream(1, "test"), Time::ZERO, TIMEOUT)
     }
 
     fn ms(millis: u64) -> Time {

@@ -29,7 +29,7 @@ pub use faults::firewall::Firewall;
 pub use faults::name_service::NameService;
 pub use faults::packet_filters::{Sieve, Sifting, Topic};
 pub use faults::{Packet, Treatment};
-pub(crate) use options::Surroundings;
+pub(crate) use options::HostNetwork;
 #[cfg(feature = "cli")]
 pub(crate) use options::address;
 pub use options::{NodeOptions, Options, Resume};
@@ -75,7 +75,7 @@ const DATAGRAM_BYTES_MAX: usize = 1_472;
 pub struct Cluster {
     options: Options,
     now: Time,
-    queue: Queue<Happening>,
+    queue: Queue<Scheduled>,
     network: Network,
     processor: faults::cpu_contention::Processor,
     streams: Streams,
@@ -100,7 +100,7 @@ pub struct Cluster {
     clogs: faults::links::Clogs,
     timing: Random,
     hook: Option<faults::Hook>,
-    sieves: faults::packet_filters::Sieves,
+    sieves: faults::packet_filters::PacketFilters,
     /// Decodes the packets between nodes.
     observer: Codec,
     /// Every key that a node ever had.
@@ -126,7 +126,7 @@ struct Slot {
     name: String,
     addr: SocketAddr,
     options: NodeOptions,
-    surroundings: Surroundings,
+    host_network: HostNetwork,
     state: NodeState,
     boots: u32,
     process: Option<Process>,
@@ -186,7 +186,7 @@ struct Origin {
 }
 
 /// An event in the simulator's queue.
-enum Happening {
+enum Scheduled {
     Timer(NodeIdx, u32),
     Arrival {
         from: NodeIdx,
@@ -231,7 +231,7 @@ impl Cluster {
             clogs: faults::links::Clogs::default(),
             timing: Random::stream(options.seed, "timing"),
             hook: None,
-            sieves: faults::packet_filters::Sieves::new(options.seed),
+            sieves: faults::packet_filters::PacketFilters::new(options.seed),
             observer: Codec::plaintext(&options.config.cluster),
             keys: Vec::new(),
             asked: pulls::Asked::default(),
@@ -378,19 +378,19 @@ impl Cluster {
 
     /// Processes the next event. Returns `false` if there is none.
     pub fn step(&mut self) -> bool {
-        let Some((at, happening)) = self.queue.pop() else { return false };
+        let Some((at, scheduled)) = self.queue.pop() else { return false };
         self.now = self.now.max(at);
-        match happening {
-            Happening::Timer(node, boot) => self.timer_fires(node, boot),
-            Happening::Arrival { from, to, origin, bytes } => self.arrive(from, to, origin, bytes),
-            Happening::Stream(step) => self.stream_step(step),
-            Happening::Child(node, boot, run) => self.feed(node, boot, Input::Child(run)),
-            Happening::Report(node, boot, run, event) => self.feed(node, boot, Input::Report(run, event)),
-            Happening::Seeds(node, boot) => self.feed(node, boot, Input::Seeds),
-            Happening::Late(node, boot, input) => self.late_input(node, boot, *input),
-            Happening::Call(node, boot, due) => self.feed(node, boot, Input::Call(due)),
-            Happening::InitCall(node, boot, number, is_late) => self.feed(node, boot, Input::InitCall(number, is_late)),
-            Happening::Turn => self.processor_turns(),
+        match scheduled {
+            Scheduled::Timer(node, boot) => self.timer_fires(node, boot),
+            Scheduled::Arrival { from, to, origin, bytes } => self.arrive(from, to, origin, bytes),
+            Scheduled::Stream(step) => self.stream_step(step),
+            Scheduled::Child(node, boot, run) => self.feed(node, boot, Input::Child(run)),
+            Scheduled::Report(node, boot, run, event) => self.feed(node, boot, Input::Report(run, event)),
+            Scheduled::Seeds(node, boot) => self.feed(node, boot, Input::Seeds),
+            Scheduled::Late(node, boot, input) => self.late_input(node, boot, *input),
+            Scheduled::Call(node, boot, due) => self.feed(node, boot, Input::Call(due)),
+            Scheduled::InitCall(node, boot, number, is_late) => self.feed(node, boot, Input::InitCall(number, is_late)),
+            Scheduled::Turn => self.processor_turns(),
         }
         true
     }
@@ -534,7 +534,7 @@ impl Cluster {
         self.ends_replies(at, entry, &event);
         let process = self.slots[at.0].process.as_mut()?;
         if let Some(due) = process.child_due(run) {
-            self.queue.push(due, Happening::Child(at, boot, run));
+            self.queue.push(due, Scheduled::Child(at, boot, run));
         }
         Some(event)
     }
@@ -584,35 +584,35 @@ impl Cluster {
                 self.with_streams(|streams, world| streams.dial(world, end(conn), source, target));
             }
             Output::Frame { conn, bytes } => self.send_frame(end(conn), bytes),
-            Output::Close { conn } if self.parts_with(end(conn)) => {}
+            Output::Close { conn } if self.drain_if_for_calls(end(conn)) => {}
             Output::Close { conn } => self.close_stream(end(conn)),
             Output::ResolveSeeds => {
-                let delay = self.timing.duration(self.options.resolve_delay) + self.slots[at.0].surroundings.names.late;
-                self.queue.push(now + delay, Happening::Seeds(at, boot));
+                let delay = self.timing.duration(self.options.resolve_delay) + self.slots[at.0].host_network.names.late;
+                self.queue.push(now + delay, Scheduled::Seeds(at, boot));
             }
             Output::StartChild(start) => {
                 self.trace.show(now, at, "start", &(&start.id, start.run, start.epoch));
-                let life = self.begin_life(at, boot, &start);
+                let life = self.begin_run(at, boot, &start);
                 if let Some(process) = &mut self.slots[at.0].process {
                     process.begin_child(now, at, start, life, &mut self.journal);
                 }
             }
             Output::PrepareChild(start) => {
                 self.trace.show(now, at, "prepare", &(&start.id, start.run));
-                let life = self.begin_life(at, boot, &start);
+                let life = self.begin_run(at, boot, &start);
                 if let Some(process) = &mut self.slots[at.0].process {
                     process.prepare_child(start.run, start.spec.kind.clone(), life);
                 }
             }
             Output::PermitChild(start) => {
                 self.trace.show(now, at, "permit", &(&start.id, start.run, start.epoch));
-                self.queue.push(now, Happening::Child(at, boot, start.run));
+                self.queue.push(now, Scheduled::Child(at, boot, start.run));
                 if let Some(process) = &mut self.slots[at.0].process {
                     process.permit_child(now, at, start, &mut self.journal);
                 }
             }
             Output::ReadArguments { run, spec, .. } => {
-                self.queue.push(now, Happening::Report(at, boot, run, self.children.read(at, &spec)));
+                self.queue.push(now, Scheduled::Report(at, boot, run, self.children.read(at, &spec)));
             }
             Output::StopChild { run, shutdown, reason } => {
                 self.trace.show(now, at, "stop", &(run, shutdown));
@@ -620,12 +620,12 @@ impl Cluster {
                 let (process, journal) = (self.slots[at.0].process.as_mut(), &mut self.journal);
                 let how = (shutdown, &reason);
                 if let Some(due) = process.and_then(|process| process.stop_child(now, run, how, journal)) {
-                    self.queue.push(due, Happening::Child(at, boot, run));
+                    self.queue.push(due, Scheduled::Child(at, boot, run));
                 }
             }
             Output::Reply { request: LOOK, reply } => self.seen = Some(reply),
             Output::Reply { request, reply } if self.answered_init(request, &reply) => {}
-            Output::Reply { request, reply } if self.told_watcher(request, &reply) => {}
+            Output::Reply { request, reply } if self.answered_watch(request, &reply) => {}
             Output::Reply { request, reply } if self.found_child(at, request, &reply) => {}
             Output::Reply { request, reply } => {
                 self.trace.show(now, at, "reply", &(request, &reply));
@@ -683,7 +683,7 @@ impl Cluster {
         };
         let mut world = World { now: self.now, network: &mut self.network, host: &host };
         for (at, step) in call(&mut self.streams, &mut world) {
-            self.queue.push(at, Happening::Stream(step));
+            self.queue.push(at, Scheduled::Stream(step));
         }
     }
 
@@ -701,7 +701,7 @@ impl Cluster {
         };
         let planned = deadline.max(now) + late;
         process.timer = Some(planned);
-        self.queue.push(planned, Happening::Timer(at, process.boot));
+        self.queue.push(planned, Scheduled::Timer(at, process.boot));
     }
 
     fn timer_fires(&mut self, at: NodeIdx, boot: u32) {

@@ -50,7 +50,7 @@ enum Command {
 const USAGE: u8 = 64;
 
 fn main() -> ExitCode {
-    leave_quietly_when_nobody_reads();
+    exit_quietly_on_closed_stdout();
     let cli = match Cli::try_parse() {
         Ok(cli) => cli,
         Err(error) => {
@@ -83,7 +83,7 @@ fn main() -> ExitCode {
 }
 
 /// Exits successfully if the reader closes our output early, as in `haulout-sim … | head`.
-fn leave_quietly_when_nobody_reads() {
+fn exit_quietly_on_closed_stdout() {
     let hook = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
         let text = panic.payload().downcast_ref::<String>();

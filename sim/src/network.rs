@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use crate::NodeIdx;
 use crate::base::random::Random;
 pub use link::{Link, Severity};
-use rare_faults::Trouble;
+use rare_faults::RareFaults;
 
 /// The class of traffic that a cut affects.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -137,7 +137,7 @@ struct State {
     /// Overrides the default behaviour.
     own: Option<Box<Link>>,
     /// The state of the rare faults, if the link ever had any.
-    trouble: Option<Box<Trouble>>,
+    rare_faults: Option<Box<RareFaults>>,
 }
 
 /// One link and its current behaviour.
@@ -146,7 +146,7 @@ struct Open<'a> {
     cut: u8,
     link: &'a Link,
     /// `None` if the link has no rare faults.
-    trouble: Option<&'a mut Trouble>,
+    rare_faults: Option<&'a mut RareFaults>,
 }
 
 impl Network {
@@ -249,7 +249,7 @@ impl Network {
 
     /// Decides the fate of a datagram.
     pub fn datagram(&mut self, now: Time, from: NodeIdx, to: NodeIdx, bytes: usize) -> Fate {
-        let Open { random, cut, link, trouble } = self.open(from, to);
+        let Open { random, cut, link, rare_faults } = self.open(from, to);
         // Consume every random number for every datagram, so that changing one fault does not shift the others.
         let lost = random.chance(link.loss);
         let twice = random.chance(link.duplicate);
@@ -260,26 +260,26 @@ impl Network {
             (_, true) => Fate::Lost(LostTo::Noise),
             _ => Fate::Arrives(Arrival { after, again: twice.then_some(second), replay: None, damage: None }),
         };
-        match trouble {
+        match rare_faults {
             None => plain,
-            Some(trouble) => trouble.datagram(link, now, bytes, plain),
+            Some(rare_faults) => rare_faults.datagram(link, now, bytes, plain),
         }
     }
 
     /// Returns the delay of a TCP segment, including retransmissions.
     pub fn segment(&mut self, now: Time, from: NodeIdx, to: NodeIdx, bytes: usize) -> Duration {
-        let Open { random, link, trouble, .. } = self.open(from, to);
+        let Open { random, link, rare_faults, .. } = self.open(from, to);
         let delay = random.duration(link.delay);
         let repeated = retransmissions().take_while(|_| random.chance(link.loss)).last().unwrap_or_default();
-        let more = trouble.map(|trouble| trouble.segment(link, now, bytes, retransmissions()));
+        let more = rare_faults.map(|rare_faults| rare_faults.segment(link, now, bytes, retransmissions()));
         delay + repeated + more.unwrap_or_default()
     }
 
     /// Decides whether a connection is reset while it carries a frame. If so, returns how long each side takes to notice, the sender
     /// first.
     pub fn reset(&mut self, from: NodeIdx, to: NodeIdx) -> Option<[Duration; 2]> {
-        let Open { link, trouble, .. } = self.open(from, to);
-        trouble?.reset(link)
+        let Open { link, rare_faults, .. } = self.open(from, to);
+        rare_faults?.reset(link)
     }
 
     fn pairs(&self) -> impl Iterator<Item = (NodeIdx, NodeIdx, &State)> {
@@ -301,11 +301,11 @@ impl Network {
     fn open(&mut self, from: NodeIdx, to: NodeIdx) -> Open<'_> {
         let (from, to) = (self.machine(from), self.machine(to));
         let Network { seed, default, links, .. } = self;
-        let State { random, cut, own, trouble, .. } = state_in(links, *seed, from, to);
+        let State { random, cut, own, rare_faults, .. } = state_in(links, *seed, from, to);
         let link = own.as_deref().unwrap_or(default);
-        let troubled = || Box::new(Trouble::new(*seed, number(from, to)));
-        let trouble = (!link.is_plain()).then(|| &mut **trouble.get_or_insert_with(troubled));
-        Open { random, cut: *cut, link, trouble }
+        let new_rare_faults = || Box::new(RareFaults::new(*seed, number(from, to)));
+        let rare_faults = (!link.is_plain()).then(|| &mut **rare_faults.get_or_insert_with(new_rare_faults));
+        Open { random, cut: *cut, link, rare_faults }
     }
 }
 
@@ -321,7 +321,7 @@ fn state_in(links: &mut Vec<Vec<State>>, seed: u64, from: NodeIdx, to: NodeIdx) 
             clogged: false,
             rejects: false,
             own: None,
-            trouble: None,
+            rare_faults: None,
         }));
     }
     &mut row[to.0]

@@ -71,7 +71,7 @@ pub fn run(scenario: &Scenario, settings: Settings) -> Ran {
 pub fn run_with_cases(scenario: &Scenario, settings: Settings) -> (Ran, CaseCounts) {
     let began = Stopwatch::start();
     let mut runner = Runner::new(scenario, settings);
-    let ended = catch_unwind(AssertUnwindSafe(|| runner.play()));
+    let ended = catch_unwind(AssertUnwindSafe(|| runner.run_phases()));
     let mut violations = match ended {
         Ok(Ok(())) => Vec::new(),
         Ok(Err(violation)) => vec![violation],
@@ -173,7 +173,7 @@ impl<'a> Runner<'a> {
         }
     }
 
-    fn play(&mut self) -> Result<(), Violation> {
+    fn run_phases(&mut self) -> Result<(), Violation> {
         for (kind, plan) in &self.scenario.kinds {
             let runs = plan.runs.iter().map(|run| (run.odds, run.plan())).collect();
             self.cluster.children().plan_kind_among(kind, runs);
@@ -217,10 +217,10 @@ impl<'a> Runner<'a> {
             let from = self.cluster.now();
             self.cluster.run_for(self.bounds.rest);
             let is_replay = |fault: &Fault| matches!(fault.kind, FaultKind::Ghost(_)) && fault.from > from;
-            let has_stirred =
+            let has_changed =
                 self.cluster.journal().runs().iter().any(|run| run.began > from || run.ended > Some(from));
             // Healed links produce no new replays, so this loop ends.
-            if !has_stirred || !self.cluster.history().faults.iter().any(is_replay) {
+            if !has_changed || !self.cluster.history().faults.iter().any(is_replay) {
                 return Ok(children);
             }
             children = self.converge()?;

@@ -378,7 +378,7 @@ impl Scenario {
     }
 
     /// Returns the rules that are disabled at the start. If the scenario has a `deploy` event, nodes behave like 0.1.0 until then.
-    pub(crate) fn sabotage_at_first(&self) -> Rules {
+    pub(crate) fn initially_disabled_rules(&self) -> Rules {
         let is_later = self.events.iter().any(|timed| matches!(timed.act, Act::Deploy {}));
         self.beside(if is_later { FIRST_RELEASE } else { Rules::default() })
     }
@@ -436,7 +436,7 @@ impl Scenario {
                 .at(timed));
             }
             if let Act::Names { missing, .. } = &timed.act
-                && let Some(other) = missing.iter().find(|name| self.place_of_seed(name).is_none())
+                && let Some(other) = missing.iter().find(|name| self.seed_index(name).is_none())
             {
                 return Err(ScenarioError(format!("{other} is not a seed, so no node resolves its name")).at(timed));
             }
@@ -464,7 +464,7 @@ impl Scenario {
     }
 
     /// Returns the index of the seed with this name, if any.
-    pub(crate) fn place_of_seed(&self, name: &str) -> Option<usize> {
+    pub(crate) fn seed_index(&self, name: &str) -> Option<usize> {
         self.nodes().iter().take(self.cluster.seeds).position(|seed| seed.name == name)
     }
 

@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn things_come_by_time_and_those_of_one_moment_in_the_order_of_planning() {
+    fn events_are_ordered_by_time_and_then_by_insertion() {
         let mut queue = Queue::default();
         for (at, what) in [(5, 'c'), (1, 'a'), (5, 'd'), (3, 'b'), (5, 'e')] {
             queue.push(Time::from_nanos(at), what);

@@ -149,7 +149,7 @@ mod tests {
 
     /// Goal: a test over seeds always reports the same seed. Method: later seeds fail sooner than earlier ones.
     #[test]
-    fn of_several_seeds_that_fail_the_lowest_is_named() {
+    fn the_lowest_failing_seed_is_reported() {
         let slowly = |seed: u64| (0..(40 - seed) * 1_000).fold(seed, |sum, next| std::hint::black_box(sum ^ next));
         let said = message(|seed| assert!(seed % 7 != 6, "it was {} and {}", seed, slowly(seed) > 0));
         assert_eq!(said, "seed 6 of 1..=40: it was 6 and true");
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_taken_after_it_was_enough_but_what_is_under_way() {
+    fn only_work_in_progress_finishes_after_take_returns_false() {
         let mut taken = Vec::new();
         each(
             1,

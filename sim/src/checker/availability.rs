@@ -65,24 +65,24 @@ const END: Time = Time::from_nanos(u64::MAX);
 mod tests {
     use super::*;
     use crate::NodeIdx;
-    use crate::invariants::testing::{Hand, at};
+    use crate::invariants::testing::{Fixture, at};
 
     #[test]
-    fn duplicate_time_leaves_out_pauses_and_is_told_child_by_child() {
-        let mut hand = Hand::new(2);
-        hand.run("x", 0, 1, 104).run("x", 1, 100, 104).run("y", 0, 1, 12).run("y", 1, 10, 12).run("z", 0, 1, 9);
-        hand.history.begin_fault(FaultKind::Paused(NodeIdx(0)), at(90));
-        hand.history.end_faults(at(103), |_| true);
-        let times = duplicates(&hand.journal, &hand.history, at(1_000));
+    fn duplicate_time_excludes_pauses_and_is_reported_per_child() {
+        let mut fixture = Fixture::new(2);
+        fixture.run("x", 0, 1, 104).run("x", 1, 100, 104).run("y", 0, 1, 12).run("y", 1, 10, 12).run("z", 0, 1, 9);
+        fixture.history.begin_fault(FaultKind::Paused(NodeIdx(0)), at(90));
+        fixture.history.end_faults(at(103), |_| true);
+        let times = duplicates(&fixture.journal, &fixture.history, at(1_000));
         assert_eq!(times.iter().map(Duration::as_secs).collect::<Vec<_>>(), [1, 2]);
     }
 
     #[test]
-    fn orphan_time_is_the_gap_between_two_runs_that_nobody_asked_for() {
-        let mut hand = Hand::new(3);
-        hand.run("x", 0, 1, 100).run("x", 1, 50, 104).run("x", 2, 110, 0);
-        assert_eq!(orphans(&hand.journal, &hand.history), [Duration::from_secs(6)]);
-        hand.terminate(0, "x", 103);
-        assert_eq!(orphans(&hand.journal, &hand.history), []);
+    fn orphan_time_is_the_unrequested_downtime_between_two_runs() {
+        let mut fixture = Fixture::new(3);
+        fixture.run("x", 0, 1, 100).run("x", 1, 50, 104).run("x", 2, 110, 0);
+        assert_eq!(orphans(&fixture.journal, &fixture.history), [Duration::from_secs(6)]);
+        fixture.terminate(0, "x", 103);
+        assert_eq!(orphans(&fixture.journal, &fixture.history), []);
     }
 }

@@ -14,7 +14,7 @@ use crate::results::describe;
 use crate::{NodeIdx, NodeState};
 
 /// The interval between checks for convergence.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// At most this many nodes are asked for listings. Equal root hashes imply equal listings, except for what a node adds locally.
 const LISTINGS_COMPARED_MAX: usize = 16;
@@ -93,7 +93,7 @@ impl Cluster {
         let deadline = self.now() + within;
         loop {
             match self.settled_children() {
-                Err(_) if self.now() < deadline => self.run_for(LOOK_EVERY.min(deadline.since(self.now()))),
+                Err(_) if self.now() < deadline => self.run_for(CHECK_INTERVAL.min(deadline.since(self.now()))),
                 result => return result,
             }
         }
@@ -128,7 +128,7 @@ impl Cluster {
             if is_over(from) && is_over(self.silence_ends(core)) {
                 return Err(pending);
             }
-            self.run_for(LOOK_EVERY);
+            self.run_for(CHECK_INTERVAL);
         }
     }
 
@@ -204,7 +204,7 @@ impl Cluster {
                 Err(pending) => pending,
             };
             assert!(self.now() < deadline, "seed {}: not within {within:?}: {pending}", self.options().seed);
-            self.run_for(LOOK_EVERY.min(deadline.since(self.now())));
+            self.run_for(CHECK_INTERVAL.min(deadline.since(self.now())));
         }
     }
 

@@ -208,12 +208,12 @@ pub(crate) fn scope_of(command: &Command) -> Option<ScopeId> {
 }
 
 /// A node that finds no seed for 30 s forms its own cluster, even if names are still unresolved. Fast clocks shorten that a little.
-const NAMELESS_TOO_LONG: Duration = Duration::from_secs(29);
+const UNRESOLVED_SEEDS_MAX: Duration = Duration::from_secs(29);
 
 impl Fault {
     /// Whether the fault can disturb any node. Unresolved seed names do not, unless they outlast the time that a node waits for them.
     pub fn disturbs(&self) -> bool {
-        let is_long = || self.to.is_none_or(|to| to.since(self.from) >= NAMELESS_TOO_LONG);
+        let is_long = || self.to.is_none_or(|to| to.since(self.from) >= UNRESOLVED_SEEDS_MAX);
         !matches!(self.kind, FaultKind::Nameless(_)) || is_long()
     }
 

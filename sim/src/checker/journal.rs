@@ -227,7 +227,7 @@ impl Journal {
     pub(crate) fn signalled(&mut self, entry: usize, now: Time, shutdown: Shutdown) {
         let run = &mut self.runs[entry];
         let is_stricter = match run.signalled.zip(run.shutdown) {
-            Some((at, earlier)) => patience_until(now, shutdown) < patience_until(at, earlier),
+            Some((at, earlier)) => stop_deadline(now, shutdown) < stop_deadline(at, earlier),
             None => true,
         };
         if is_stricter {
@@ -264,10 +264,10 @@ impl Journal {
 }
 
 /// Returns the deadline of a run that was signalled to stop.
-fn patience_until(signalled: Time, shutdown: Shutdown) -> Time {
+fn stop_deadline(signalled: Time, shutdown: Shutdown) -> Time {
     match shutdown {
         Shutdown::Brutal => signalled,
-        Shutdown::Timeout(patience) => signalled + patience,
+        Shutdown::Timeout(timeout) => signalled + timeout,
         Shutdown::Infinity => Time::from_nanos(u64::MAX),
     }
 }
@@ -351,12 +351,12 @@ mod tests {
     #[test]
     fn of_several_signals_the_strictest_is_noted() {
         let mut journal = journal(&[("x", 0, 1, 0)]);
-        let patience = |secs| Shutdown::Timeout(Duration::from_secs(secs));
+        let timeout = |secs| Shutdown::Timeout(Duration::from_secs(secs));
         for (second, shutdown, noted) in [
             (10, Shutdown::Infinity, (10, Shutdown::Infinity)),
-            (11, patience(20), (11, patience(20))),
-            (12, patience(20), (11, patience(20))),
-            (13, patience(5), (13, patience(5))),
+            (11, timeout(20), (11, timeout(20))),
+            (12, timeout(20), (11, timeout(20))),
+            (13, timeout(5), (13, timeout(5))),
             (14, Shutdown::Brutal, (14, Shutdown::Brutal)),
         ] {
             journal.signalled(0, at(second), shutdown);

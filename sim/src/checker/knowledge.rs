@@ -139,17 +139,17 @@ impl<'a> Knowledge<'a> {
                     *heard = pull.at.min(*heard);
                 }
             }
-            let Some(teller) = self.life(instance) else { continue };
+            let Some(sender) = self.life(instance) else { continue };
             // No instance learns of it sooner than one window later.
-            let is_news = |open: &BTreeMap<_, Time>, life: &Life| {
+            let may_learn_sooner = |open: &BTreeMap<_, Time>, life: &Life| {
                 !known.contains_key(&life.instance)
                     && open.get(&life.instance).is_none_or(|&heard| heard > since + self.window)
             };
-            for hearer in self.lives.iter().filter(|life| life.to.is_none_or(|to| to >= since + self.window)) {
-                if is_news(&open, hearer)
-                    && let Some(heard) = self.heard(teller, hearer, since)
+            for receiver in self.lives.iter().filter(|life| life.to.is_none_or(|to| to >= since + self.window)) {
+                if may_learn_sooner(&open, receiver)
+                    && let Some(heard) = self.heard(sender, receiver, since)
                 {
-                    let entry = open.entry(hearer.instance).or_insert(heard);
+                    let entry = open.entry(receiver.instance).or_insert(heard);
                     *entry = heard.min(*entry);
                 }
             }
@@ -158,14 +158,14 @@ impl<'a> Knowledge<'a> {
     }
 
     /// Returns the end of the first undisturbed window between the two.
-    fn heard(&self, teller: &Life, hearer: &Life, since: Time) -> Option<Time> {
-        let pair = (teller.instance.min(hearer.instance), teller.instance.max(hearer.instance));
+    fn heard(&self, sender: &Life, receiver: &Life, since: Time) -> Option<Time> {
+        let pair = (sender.instance.min(receiver.instance), sender.instance.max(receiver.instance));
         let met = self.met.as_ref().map_or(Some(since), |met| met.get(&pair).copied());
         // A node that is not admitted receives nothing.
-        let mut from = since.max(hearer.entered?).max(met?);
-        let end = teller.to.unwrap_or(self.now).min(hearer.to.unwrap_or(self.now));
+        let mut from = since.max(receiver.entered?).max(met?);
+        let end = sender.to.unwrap_or(self.now).min(receiver.to.unwrap_or(self.now));
         // The spans are ordered by start, so one pass moves the window past each span that overlaps it.
-        for span in self.disturbances(teller.node, hearer.node).iter() {
+        for span in self.disturbances(sender.node, receiver.node).iter() {
             if span.from > from + self.window || from + self.window > end {
                 break;
             }
@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_is_let_in_late_hears_of_a_write_late() {
+    fn a_node_that_is_admitted_late_learns_of_a_write_late() {
         let mut history = history();
         history.lives[1].entered = Some(at(50));
         history.lives[2].entered = None;
@@ -262,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_never_met_the_writer_hears_of_a_write_through_others() {
+    fn a_node_that_never_met_the_writer_learns_of_a_write_through_others() {
         let history = history();
         let met = |pairs: &[(usize, usize, u64)]| {
             let meetings = pairs.iter().map(|&(a, b, when)| ((instance(a), instance(b)), at(when)));
@@ -276,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn whatever_disturbs_one_of_two_nodes_disturbs_their_talk() {
+    fn a_fault_on_either_node_delays_the_write() {
         let (a, b) = (NodeIdx(0), NodeIdx(1));
         let link = Link { delay: Range::millis(1, 60), ..Link::default() };
         for (kind, expected) in [
@@ -302,7 +302,7 @@ mod tests {
     }
 
     #[test]
-    fn a_writer_that_was_cut_off_until_it_crashed_took_its_write_along() {
+    fn a_write_is_lost_if_its_writer_is_cut_off_until_it_crashes() {
         let mut history = history();
         cut(&mut history, 0, 1, 5, 60);
         cut(&mut history, 2, 0, 5, 60);

@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn telling_takes_longer_than_a_fault_reaches_and_healing_longer_than_both() {
+    fn the_bounds_are_ordered() {
         let usual = bounds(&Config::default(), 10);
         assert!(usual.reach < usual.telling && usual.telling < usual.healing && usual.healing < usual.healing_max);
     }

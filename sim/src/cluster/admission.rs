@@ -42,14 +42,14 @@ impl Cluster {
     /// Whether a node can never be admitted: it is configured for another cluster, has only keys that this cluster never had, or loses
     /// its datagrams.
     pub fn is_stranger(&self, node: NodeIdx) -> bool {
-        let Slot { options, surroundings, .. } = &self.slots[node.0];
+        let Slot { options, host_network, .. } = &self.slots[node.0];
         let has_other_keys = match (&self.options.config.security, &options.config.security) {
             (Security::Keyring { .. }, Security::Keyring { keys, .. }) => {
                 keys.iter().all(|key| !self.keys.contains(key))
             }
             _ => false,
         };
-        options.config.cluster != self.options.config.cluster || has_other_keys || !surroundings.firewall.is_open()
+        options.config.cluster != self.options.config.cluster || has_other_keys || !host_network.firewall.is_open()
     }
 
     /// Records when a node first reports that it belongs to a cluster.

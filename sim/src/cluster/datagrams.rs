@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use haulout::proto::Time;
 
-use super::{Cluster, DATAGRAM_BYTES_MAX, Datagram, HOUR, Happening, Input, Origin, Treatment, faults};
+use super::{Cluster, DATAGRAM_BYTES_MAX, Datagram, HOUR, Input, Origin, Scheduled, Treatment, faults};
 use crate::NodeIdx;
 use crate::checker::history::FaultKind;
 use crate::network::{Arrival, Class, Damage, Fate, LostTo};
@@ -55,13 +55,13 @@ impl Cluster {
         let sent = self.now + extra;
         if let Some(again) = again {
             self.traffic.duplicated += 1;
-            self.queue.push(sent + again, Happening::Arrival { from, to, origin, bytes: bytes.clone() });
+            self.queue.push(sent + again, Scheduled::Arrival { from, to, origin, bytes: bytes.clone() });
         }
         if let Some(replay) = replay {
             self.traffic.replayed += 1;
             self.traffic.replayed_after_hours += u64::from(replay >= HOUR);
             let origin = Origin { counts: false, ..origin };
-            self.queue.push(sent + replay, Happening::Arrival { from, to, origin, bytes: bytes.clone() });
+            self.queue.push(sent + replay, Scheduled::Arrival { from, to, origin, bytes: bytes.clone() });
         }
         let origin = Origin { counts: origin.counts && damage.is_none(), ..origin };
         if let Some(damage) = damage.take() {
@@ -71,7 +71,7 @@ impl Cluster {
                 Damage::Truncated(_) => &mut self.traffic.truncated,
             } += 1;
         }
-        self.queue.push(sent + after, Happening::Arrival { from, to, origin, bytes });
+        self.queue.push(sent + after, Scheduled::Arrival { from, to, origin, bytes });
     }
 
     pub(super) fn arrive(&mut self, from: NodeIdx, to: NodeIdx, origin: Origin, bytes: Vec<u8>) {
@@ -86,13 +86,13 @@ impl Cluster {
         if origin.counts {
             self.note_contact(from, origin.boot, recipient);
         } else {
-            self.note_ghosts(origin.sent);
+            self.note_stale_replay(origin.sent);
         }
         self.deliver(self.source(from), recipient, bytes);
     }
 
     /// Records the replay of a packet from time `sent`, which may mention instances that have since ended.
-    pub(super) fn note_ghosts(&mut self, sent: Time) {
+    pub(super) fn note_stale_replay(&mut self, sent: Time) {
         let later = self.history.lives.iter().rev().take_while(|life| life.from > sent);
         let restarted: BTreeSet<NodeIdx> =
             later.map(|life| life.node).filter(|node| self.slots[node.0].boots > 1).collect();

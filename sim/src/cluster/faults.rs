@@ -16,7 +16,7 @@ use haulout::proto::{Birth, InstanceId, Node, Rule};
 use haulout::{ChildSpec, Config, Standing};
 
 use super::options::address;
-use super::{Clock, Cluster, NodeOptions, NodeState, Origin, Process, Resume, Slot, Surroundings};
+use super::{Clock, Cluster, HostNetwork, NodeOptions, NodeState, Origin, Process, Resume, Slot};
 use crate::NodeIdx;
 use crate::base::random::{Random, Range};
 use crate::checker::history::{FaultKind, Life, LifeEnd};
@@ -114,21 +114,21 @@ impl Cluster {
     /// If its configuration is invalid.
     #[track_caller]
     pub fn add_node_with(&mut self, name: &str, options: NodeOptions) -> NodeIdx {
-        self.add_node_within(Surroundings::default(), name, options)
+        self.add_node_within(HostNetwork::default(), name, options)
     }
 
     /// Like `add_node_with`, with a given name service and firewall.
     #[track_caller]
     pub(crate) fn add_node_within(
         &mut self,
-        surroundings: Surroundings,
+        host_network: HostNetwork,
         name: &str,
         mut options: NodeOptions,
     ) -> NodeIdx {
         let addr = address(NodeIdx(self.slots.len()));
         options.config.name = Some(name.into());
         options.config.bind = addr;
-        let node = self.push_slot(name, addr, options, surroundings);
+        let node = self.push_slot(name, addr, options, host_network);
         self.note_names(node, Duration::ZERO);
         self.by_addr.insert(addr, node);
         self.restart(node);
@@ -140,7 +140,7 @@ impl Cluster {
         name: &str,
         addr: SocketAddr,
         options: NodeOptions,
-        surroundings: Surroundings,
+        host_network: HostNetwork,
     ) -> NodeIdx {
         let node = NodeIdx(self.slots.len());
         let stream = |name| Random::numbered(self.options.seed, name, node.0 as u64);
@@ -148,7 +148,7 @@ impl Cluster {
             name: name.into(),
             addr,
             options,
-            surroundings,
+            host_network,
             state: NodeState::Down,
             boots: 0,
             process: None,
@@ -224,12 +224,12 @@ impl Cluster {
             Ok(machine) => machine,
             Err(error) => panic!("{}: {error}", slot.name),
         };
-        let desk = self.new_desk(&machine, instance);
+        let rpc_state = self.new_rpc_state(&machine, instance);
         let slot = &mut self.slots[node.0];
         slot.boots += 1;
         slot.state = NodeState::Up;
         slot.members.clear();
-        slot.process = Some(Process::new(machine, instance, slot.boots, clock, desk));
+        slot.process = Some(Process::new(machine, instance, slot.boots, clock, rpc_state));
         let joins = slot.options.joins;
         let told_before = slot.events.len();
         let life = Life { node, instance, from: self.now, told_before, entered: None, to: None, end: None };

@@ -22,9 +22,9 @@ impl Cluster {
 
     /// Remembers every key, so that the simulator can decrypt all packets.
     pub(super) fn note_keys(&mut self, keys: &[Key]) {
-        let news: Vec<_> = keys.iter().filter(|key| !self.keys.contains(key)).cloned().collect();
-        if !news.is_empty() {
-            self.keys.extend(news);
+        let added: Vec<_> = keys.iter().filter(|key| !self.keys.contains(key)).cloned().collect();
+        if !added.is_empty() {
+            self.keys.extend(added);
             self.observer.set_keys(&self.keys);
         }
     }

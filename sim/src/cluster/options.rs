@@ -148,7 +148,7 @@ pub struct NodeOptions {
 
 /// The network environment of a host. It persists across restarts.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Surroundings {
+pub(crate) struct HostNetwork {
     /// How the names of its seeds resolve.
     pub(crate) names: NameService,
     /// Which of its datagrams are dropped. Default: none.

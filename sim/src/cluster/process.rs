@@ -9,11 +9,11 @@ use haulout::proto::{
 use haulout::{Kind, Outcome, Shutdown, StopReason};
 
 use super::Clock;
-use super::workload::rpc::{Desk, Due};
+use super::workload::rpc::{Due, RpcState};
 use crate::NodeIdx;
 use crate::base::trace::At;
 use crate::checker::journal::{Ending, Journal, Run};
-use crate::children::{self, Children, Life};
+use crate::children::{self, Children, SimulatedRun};
 use crate::streams::Heard;
 
 /// An input of a node.
@@ -47,9 +47,9 @@ pub(super) struct Process {
     identity: Identity,
     pub(super) boot: u32,
     pub(super) clock: Clock,
-    runs: BTreeMap<RunId, (usize, Life)>,
+    runs: BTreeMap<RunId, (usize, SimulatedRun)>,
     /// Prepared runs that wait for their start permission.
-    early: BTreeMap<RunId, (Kind, Life)>,
+    early: BTreeMap<RunId, (Kind, SimulatedRun)>,
     /// The state that ended runs have handed over, until the node learns of their end.
     left: BTreeMap<RunId, Vec<u8>>,
     inbox: VecDeque<Input>,
@@ -69,11 +69,17 @@ pub(super) struct Process {
     millisecond: u64,
     inputs: u32,
     /// Its state for calls to children, if children reply.
-    pub(super) desk: Option<Box<Desk>>,
+    pub(super) rpc_state: Option<Box<RpcState>>,
 }
 
 impl Process {
-    pub(super) fn new(node: Node, instance: InstanceId, boot: u32, clock: Clock, desk: Option<Box<Desk>>) -> Self {
+    pub(super) fn new(
+        node: Node,
+        instance: InstanceId,
+        boot: u32,
+        clock: Clock,
+        rpc_state: Option<Box<RpcState>>,
+    ) -> Self {
         Process {
             identity: node.identity(),
             node,
@@ -93,7 +99,7 @@ impl Process {
             timer_is_late: false,
             millisecond: 0,
             inputs: 0,
-            desk,
+            rpc_state,
         }
     }
 
@@ -152,7 +158,14 @@ impl Process {
         );
     }
 
-    pub(super) fn begin_child(&mut self, now: Time, at: NodeIdx, start: StartChild, life: Life, journal: &mut Journal) {
+    pub(super) fn begin_child(
+        &mut self,
+        now: Time,
+        at: NodeIdx,
+        start: StartChild,
+        life: SimulatedRun,
+        journal: &mut Journal,
+    ) {
         let entry = journal.begin(Run {
             node: at,
             instance: self.instance,
@@ -178,7 +191,7 @@ impl Process {
         assert!(earlier.is_none(), "{at} used {:?} twice", start.run);
     }
 
-    pub(super) fn prepare_child(&mut self, run: RunId, kind: Kind, life: Life) {
+    pub(super) fn prepare_child(&mut self, run: RunId, kind: Kind, life: SimulatedRun) {
         self.early.insert(run, (kind, life));
     }
 
@@ -251,7 +264,7 @@ impl Process {
     }
 
     /// Returns a run, including one that is only prepared.
-    pub(super) fn life_mut(&mut self, run: RunId) -> Option<&mut Life> {
+    pub(super) fn run_mut(&mut self, run: RunId) -> Option<&mut SimulatedRun> {
         self.runs.get_mut(&run).map(|(_, life)| life).or(self.early.get_mut(&run).map(|(_, life)| life))
     }
 
@@ -282,7 +295,7 @@ mod tests {
     /// Goal: a process that is paused for long queues no more connections than its listen backlog allows. Method: a seed is paused
     /// while the other node dials it for ten minutes. Then it resumes, and both are members again.
     #[test]
-    fn a_paused_process_is_owed_no_more_streams_than_its_backlog_has() {
+    fn a_paused_process_queues_no_more_connections_than_its_backlog() {
         let mut cluster = Cluster::new(Options { listen_backlog: 3, ..Options::seeded(1) });
         let [a, _] = ["a", "b"].map(|name| cluster.add_node(name));
         cluster.converge(Duration::from_secs(30));

@@ -57,7 +57,7 @@ impl Detection {
         let rows = grid.run(self.jobs.unwrap_or_else(crew::cores), || bar.inc(1));
         bar.finish_and_clear();
         if self.json {
-            println!("{}", figures(&rows, &self.command()));
+            println!("{}", to_json(&rows, &self.command()));
         } else {
             println!("{}\n\n{}\n\n{}", text::head(&grid), text::table(&rows), self.command());
         }
@@ -81,7 +81,7 @@ impl Detection {
     }
 }
 
-fn figures(rows: &[Row], command: &str) -> serde_json::Value {
+fn to_json(rows: &[Row], command: &str) -> serde_json::Value {
     let rows = rows.iter().map(|Row { case, sample }| {
         let seconds = |percent| sample.noticed_within(percent).map(|took| took.as_secs_f64());
         json!({

@@ -64,7 +64,7 @@ impl Sweep {
             std::fs::write(file, page).map_err(|error| format!("can't write {}: {error}", file.display()))?;
         }
         if self.json {
-            println!("{}", figures(&grid, &rows, &self.command()));
+            println!("{}", to_json(&grid, &rows, &self.command()));
         } else {
             println!("{}", text::bars(&grid, &rows));
             println!("{}\n\n{}\n\n{}", text::head(&grid), text::table(&rows), self.command());
@@ -96,7 +96,7 @@ pub(crate) fn bar(clusters: u64) -> ProgressBar {
     ProgressBar::new(clusters).with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()))
 }
 
-fn figures(grid: &Grid, rows: &[Row], command: &str) -> serde_json::Value {
+fn to_json(grid: &Grid, rows: &[Row], command: &str) -> serde_json::Value {
     let rows = rows.iter().map(|row| {
         let medians =
             MEASURES.iter().enumerate().map(|(place, measure)| (measure.name.to_owned(), json!(row.median(place))));

@@ -41,7 +41,7 @@ const CALLS_PER_SECOND: u32 = 4;
 /// Under load, one node crashes per interval and restarts after half of it.
 const CRASH_INTERVAL: Duration = Duration::from_secs(60);
 /// How long a cluster may take to form and converge. This is far longer than any needs.
-const PATIENCE: Duration = Duration::from_secs(600);
+const CONVERGE_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// The measurements of one phase of a case.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -211,7 +211,7 @@ fn form(cluster: &mut Cluster, case: Case) -> Duration {
     for node in 0..case.nodes {
         cluster.add_node(&format!("node-{node}"));
     }
-    cluster.converge(PATIENCE);
+    cluster.converge(CONVERGE_TIMEOUT);
     Duration::ZERO
 }
 
@@ -221,14 +221,14 @@ fn start(cluster: &mut Cluster, case: Case) -> Duration {
         let _ = cluster.start(NodeIdx(child % case.nodes), spec(child));
     }
     cluster.run_for(Duration::from_secs(1));
-    cluster.converge(PATIENCE);
+    cluster.converge(CONVERGE_TIMEOUT);
     Duration::ZERO
 }
 
 /// Waits for convergence and checks every invariant, because checking is part of the cost of a run. Returns the time spent on the
 /// invariants.
 fn judge(cluster: &mut Cluster) -> Duration {
-    let converged = Listings::from([(cluster.scope(), cluster.converge(PATIENCE))]);
+    let converged = Listings::from([(cluster.scope(), cluster.converge(CONVERGE_TIMEOUT))]);
     let core = cluster.up();
     let bounds = Bounds::new(&Config::default(), core.len(), cluster.options().link);
     cluster.run_for(bounds.rest);

@@ -39,7 +39,7 @@ const BETWEEN_DEATHS: Range = Range::new(Duration::from_secs(2), Duration::from_
 /// A silent node counts as never detected if its children do not run elsewhere within this time.
 const NOTICED_WITHIN_MAX: Duration = Duration::from_secs(60);
 /// The polling interval for children running elsewhere.
-const LOOK: Duration = Duration::from_millis(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 /// An additional fault of the nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -187,25 +187,25 @@ impl Grid {
 
     fn measure(&self, case: Case, seed: u64) -> Sample {
         let config = Config { profile: self.timings, ..Config::default() };
-        let patience = Bounds::new(&config, case.nodes, Link::default()).healing_max;
+        let timeout = Bounds::new(&config, case.nodes, Link::default()).healing_max;
         let cluster = Cluster::new(Options { config, ..Options::seeded(seed) });
         let random = Random::stream(seed, "detection");
         let sample = Sample::default();
-        let mut course = Course { cluster, case, patience, random, troubles: Vec::new(), victim: None, sample };
+        let mut trial = Trial { cluster, case, timeout, random, troubles: Vec::new(), victim: None, sample };
         let share = (SMALL_NODES_MAX / case.nodes as f64).min(1.0) / self.clusters as f64;
         let seconds = self.node_hours * 3_600.0 / case.nodes as f64 * share;
         let deaths = (self.deaths as f64 * share).ceil() as u64;
-        course.run(Duration::from_secs_f64(seconds), deaths);
-        course.sample
+        trial.run(Duration::from_secs_f64(seconds), deaths);
+        trial.sample
     }
 }
 
 /// One cluster under measurement.
-struct Course {
+struct Trial {
     cluster: Cluster,
     case: Case,
     /// The time after which a cluster that does not converge is abandoned.
-    patience: Duration,
+    timeout: Duration,
     random: Random,
     /// When each node next pauses or resumes.
     troubles: Vec<(haulout::proto::Time, NodeIdx)>,
@@ -214,7 +214,7 @@ struct Course {
     sample: Sample,
 }
 
-impl Course {
+impl Trial {
     fn run(&mut self, watched: Duration, deaths: u64) {
         for node in 0..self.case.nodes {
             self.cluster.add_node(&format!("node-{node}"));
@@ -225,7 +225,7 @@ impl Course {
                 let _ = self.cluster.start(NodeIdx(child % self.case.nodes), spec);
             }
         }
-        if self.cluster.try_converge(self.patience).is_err() {
+        if self.cluster.try_converge(self.timeout).is_err() {
             self.sample.never += deaths;
             return;
         }
@@ -235,7 +235,7 @@ impl Course {
         for death in 0..deaths {
             self.one_falls_silent(death % 2 == 0);
             self.end_trouble();
-            if self.cluster.try_converge(self.patience).is_err() {
+            if self.cluster.try_converge(self.timeout).is_err() {
                 self.sample.never += deaths - death - 1;
                 return;
             }
@@ -318,7 +318,7 @@ impl Course {
             self.trouble_nodes();
             let next = self.troubles.iter().map(|&(at, _)| at).min().unwrap_or(until).min(until);
             let pause = next.since(self.cluster.now());
-            self.cluster.run_for(if is_timed { pause.min(LOOK) } else { pause });
+            self.cluster.run_for(if is_timed { pause.min(POLL_INTERVAL) } else { pause });
         }
         None
     }
@@ -358,7 +358,7 @@ mod tests {
 
     /// Goal: the results are plausible and repeatable. Method: a small cluster without loss, and one whose nodes pause.
     #[test]
-    fn silence_is_noticed_and_health_is_not_and_the_same_each_time() {
+    fn silent_nodes_are_detected_and_results_are_repeatable() {
         let grid = Grid {
             nodes: vec![3],
             losses: vec![0.0],

@@ -27,7 +27,7 @@ const STARTS: usize = 10;
 /// The minimum time for which idle traffic is measured.
 const REST_MIN: Duration = Duration::from_secs(20);
 /// The polling interval for the events that are timed.
-const LOOK: Duration = Duration::from_millis(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 /// A measured quantity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -159,25 +159,25 @@ impl Grid {
 pub fn measure(case: &Case, children: usize, timings: Profile, seed: u64) -> Sample {
     let config = Config { profile: timings, sync_interval: case.sync_interval, ..Config::default() };
     let link = Link { loss: case.loss, ..Link::default() };
-    let patience = Bounds::new(&config, case.nodes, link).healing_max;
+    let timeout = Bounds::new(&config, case.nodes, link).healing_max;
     let cluster = Cluster::new(Options { config, link, ..Options::seeded(seed) });
-    let mut course = Course { cluster, patience, sample: Sample::default() };
+    let mut trial = Trial { cluster, timeout, sample: Sample::default() };
     // A cluster that gets stuck is measured no further, and keeps its results so far.
-    let _ = course.run(case, children);
-    course.sample
+    let _ = trial.run(case, children);
+    trial.sample
 }
 
 /// One cluster under measurement.
-struct Course {
+struct Trial {
     cluster: Cluster,
-    patience: Duration,
+    timeout: Duration,
     sample: Sample,
 }
 
 /// A step exceeded every time bound.
 struct Never;
 
-impl Course {
+impl Trial {
     fn run(&mut self, case: &Case, children: usize) -> Result<(), Never> {
         for node in 0..case.nodes {
             self.cluster.add_node(&format!("node-{node}"));
@@ -283,17 +283,17 @@ impl Course {
     }
 
     fn converge(&mut self) -> Result<(), Never> {
-        self.cluster.try_converge(self.patience).map(|_| ()).map_err(|_| Never)
+        self.cluster.try_converge(self.timeout).map(|_| ()).map_err(|_| Never)
     }
 
     /// Runs until the condition holds, and returns how long that took.
     fn until(&mut self, holds: impl Fn(&Cluster) -> bool) -> Result<Duration, Never> {
         let from = self.cluster.now();
         while !holds(&self.cluster) {
-            if self.cluster.now().since(from) > self.patience {
+            if self.cluster.now().since(from) > self.timeout {
                 return Err(Never);
             }
-            self.cluster.run_for(LOOK);
+            self.cluster.run_for(POLL_INTERVAL);
         }
         Ok(self.cluster.now().since(from))
     }
@@ -342,7 +342,7 @@ mod tests {
     }
 
     #[test]
-    fn a_median_of_clusters_that_mostly_never_came_to_it_is_none() {
+    fn the_median_is_none_if_most_clusters_have_no_result() {
         let case = Case { nodes: 3, loss: 0.0, sync_interval: Duration::from_secs(1) };
         let row = |values: &[Option<f64>]| Row { case, samples: values.iter().map(|&value| [value; 8]).collect() };
         assert_eq!(row(&[Some(3.0), None, Some(1.0)]).median(KNOWN), Some(3.0));

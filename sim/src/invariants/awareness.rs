@@ -48,7 +48,7 @@ impl<'a> Awareness<'a> {
         let is_cut_off =
             || self.were_separated(earlier, later) || self.nobody_remembered_between(earlier.began, later.began);
         is_cut_off() && !self.has_heard(earlier, at, later)
-            || self.knowledge.may_be_two_lives(entries, earlier, later)
+            || self.knowledge.may_be_two_versions(entries, earlier, later)
             || self.may_be_delayed_twin(entries, earlier, later)
     }
 
@@ -96,17 +96,17 @@ impl<'a> Awareness<'a> {
     fn has_heard(&self, earlier: &Run, at: Time, later: &Run) -> bool {
         // The oldest answer that may have permitted the start.
         let asked = later.began - self.facts.bounds.permission;
-        let knew = |member: InstanceId| self.was_asked(member, later) && self.is_told(earlier, at, member, asked);
+        let knew = |member: InstanceId| self.was_asked(member, later) && self.must_know(earlier, at, member, asked);
         // Two nodes that ask each other can't both get permission, so the answer to the later one came after the earlier run.
         let have_asked_each_other = self.was_asked(earlier.instance, later) && self.was_asked(later.instance, earlier);
         have_asked_each_other
-            || self.is_told(earlier, at, later.instance, later.began)
+            || self.must_know(earlier, at, later.instance, later.began)
             || self.facts.history.lives.iter().any(|life| knew(life.instance))
     }
 
     /// Whether `member` knows at `by` what happened to a run at `at`: it ran the child itself, or the two nodes have since been in
     /// contact for as long as gossip takes.
-    fn is_told(&self, run: &Run, at: Time, member: InstanceId, by: Time) -> bool {
+    fn must_know(&self, run: &Run, at: Time, member: InstanceId, by: Time) -> bool {
         /// The distance between the starts of the intervals that are tried, and their maximum number.
         const STEP: Duration = Duration::from_secs(1);
         const SPANS_MAX: u32 = 60;

@@ -51,7 +51,7 @@ pub(crate) struct Facts<'a> {
     /// Runs that began without the permission of silent members.
     unconfirmed: BTreeMap<(InstanceId, &'a ChildId, Epoch), &'a [SilentMember]>,
     lives: BTreeMap<InstanceId, &'a Life>,
-    touched: Touched,
+    touched: FaultIntervals,
     /// Supplies the names of nodes. `None` for synthetic evidence.
     cluster: Option<&'a Cluster>,
 }
@@ -63,7 +63,7 @@ impl<'a> Facts<'a> {
             .nodes()
             .flat_map(|node| view.events(node).map(move |(before, at, event)| (node, before, at, event)));
         // Nodes outside the scope count too, because what they knew of other nodes may be lost with them.
-        let touched = Touched::new(cluster.history(), |node| cluster.is_stranger(node));
+        let touched = FaultIntervals::new(cluster.history(), |node| cluster.is_stranger(node));
         let facts = Facts::new(&view.journal, &view.history, touched, told, bounds, cluster.now());
         Facts { cluster: Some(cluster), ..facts }
     }
@@ -93,7 +93,7 @@ impl<'a> Facts<'a> {
     pub(super) fn new(
         journal: &'a Journal,
         history: &'a History,
-        touched: Touched,
+        touched: FaultIntervals,
         told: impl Iterator<Item = (NodeIdx, usize, Time, &'a Event)>,
         bounds: &'a Bounds,
         now: Time,
@@ -417,7 +417,7 @@ impl<'a> Facts<'a> {
 
 /// When faults were active, per node.
 #[derive(Debug, Default)]
-pub(super) struct Touched {
+pub(super) struct FaultIntervals {
     nodes: BTreeMap<NodeIdx, Spans>,
     /// Excludes faults of a single link.
     whole: BTreeMap<NodeIdx, Spans>,
@@ -430,10 +430,10 @@ pub(super) struct Touched {
     harm: Spans,
 }
 
-impl Touched {
+impl FaultIntervals {
     /// Indexes the faults of a history. The crash of a stranger affects no other node.
     pub(super) fn new(history: &History, is_stranger: impl Fn(NodeIdx) -> bool) -> Self {
-        let mut touched = Touched::default();
+        let mut touched = FaultIntervals::default();
         let nodes: BTreeSet<NodeIdx> = history.lives.iter().map(|life| life.node).collect();
         for fault in history.faults.iter().filter(|fault| fault.disturbs()) {
             let mut span = (fault.from, fault.to.unwrap_or(END));

@@ -179,7 +179,7 @@ pub(super) const ROWS: &[Row] = &[
         Safety,
         "desired state",
         "takers-ask-anew",
-        desired_state::whoever_takes_over_asks_anew,
+        desired_state::new_owners_ask_again,
         "a child is not taken over from a dead node if a member known to the new owner had already seen it terminated",
     ),
     row!(
@@ -240,7 +240,7 @@ pub(super) const ROWS: &[Row] = &[
         Safety,
         "membership",
         "blocked-ways-are-real",
-        membership::blocked_ways_are_told,
+        membership::blocked_paths_are_reported_truthfully,
         "no node reports that packets between it and a member do not arrive, unless a fault affected one of the two",
     ),
     row!(

@@ -6,7 +6,7 @@ use std::time::Duration;
 use haulout::proto::{Command, Epoch, InstanceId, Reply, RequestId, ScopeId, Time};
 use haulout::{ChildSpec, Config, Event, MemberInfo, Outcome, Profile, StartReason};
 
-use super::facts::{Facts, Touched};
+use super::facts::{Facts, FaultIntervals};
 use crate::checker::history::{Call, FaultKind, History, Life, LifeEnd};
 use crate::checker::journal::{Ending, Journal, Run};
 use crate::checker::time_bounds::Bounds;
@@ -45,14 +45,14 @@ pub(crate) fn member(node: usize) -> MemberInfo {
 }
 
 /// A synthetic run of a cluster. Nodes are up from second 0, node n has instance n + 1, and the current time is 1,000 s.
-pub(crate) struct Hand {
+pub(crate) struct Fixture {
     pub(crate) journal: Journal,
     pub(crate) history: History,
     pub(crate) told: Vec<(NodeIdx, Time, Event)>,
     pub(crate) bounds: Bounds,
 }
 
-impl Hand {
+impl Fixture {
     pub(crate) fn new(nodes: usize) -> Self {
         let mut history = History::default();
         for node in 0..nodes {
@@ -67,12 +67,12 @@ impl Hand {
             ..Config::default()
         };
         let bounds = Bounds::new(&config, nodes, Link::default());
-        Hand { journal: Journal::default(), history, told: Vec::new(), bounds }
+        Fixture { journal: Journal::default(), history, told: Vec::new(), bounds }
     }
 
     pub(crate) fn facts(&self) -> Facts<'_> {
         let told = self.told.iter().enumerate().map(|(before, (node, at, event))| (*node, before, *at, event));
-        let touched = Touched::new(&self.history, |_| false);
+        let touched = FaultIntervals::new(&self.history, |_| false);
         Facts::new(&self.journal, &self.history, touched, told, &self.bounds, at(1_000))
     }
 

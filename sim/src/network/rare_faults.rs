@@ -15,7 +15,7 @@ const PERIOD_MIN: Duration = Duration::from_millis(1);
 
 /// The state of the rare faults of one link.
 #[derive(Debug)]
-pub(super) struct Trouble {
+pub(super) struct RareFaults {
     tails: Random,
     replays: Random,
     corruptions: Random,
@@ -26,10 +26,10 @@ pub(super) struct Trouble {
     line: Line,
 }
 
-impl Trouble {
+impl RareFaults {
     pub(super) fn new(seed: u64, link: u64) -> Self {
         let stream = |name: &str| Random::numbered(seed, name, link);
-        Trouble {
+        RareFaults {
             tails: stream("link tails"),
             replays: stream("link replays"),
             corruptions: stream("link corruptions"),

@@ -318,13 +318,13 @@ pub(crate) fn event(cluster: &Cluster, event: &Event) -> (String, Option<ChildId
 /// Names a member, with the number of its instance if its node had several.
 fn life_of(cluster: &Cluster, member: &haulout::MemberInfo) -> String {
     match cluster.named(&member.name) {
-        Some(node) => life_named(cluster, node, member.instance),
+        Some(node) => instance_named(cluster, node, member.instance),
         None => member.name.to_string(),
     }
 }
 
 /// Names a node, with the number of an instance if it had several.
-pub(crate) fn life_named(cluster: &Cluster, node: NodeIdx, instance: haulout::InstanceId) -> String {
+pub(crate) fn instance_named(cluster: &Cluster, node: NodeIdx, instance: haulout::InstanceId) -> String {
     let lives = cluster.history().lives.iter().filter(|life| life.node == node);
     let instances: Vec<_> = lives.map(|life| life.instance).collect();
     match instances.iter().position(|&other| other == instance) {

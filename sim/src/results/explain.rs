@@ -72,7 +72,7 @@ impl Story {
     /// Adds the starts and ends of these nodes.
     fn tell_lives(&mut self, cluster: &Cluster, nodes: &[NodeIdx]) {
         for life in cluster.history().lives.iter().filter(|life| nodes.contains(&life.node)) {
-            let name = describe::life_named(cluster, life.node, life.instance);
+            let name = describe::instance_named(cluster, life.node, life.instance);
             self.context(life.from, format!("{name} was started (instance {}).", life.instance));
             let Some((to, end)) = life.to.zip(life.end) else { continue };
             let runs = cluster.journal().runs().iter();
@@ -107,7 +107,7 @@ impl Story {
                 }
             }
         }
-        for cut in cuts.iter().filter(|cut| !cut.is_told_by_another(nodes)) {
+        for cut in cuts.iter().filter(|cut| !cut.is_reported_for_peer(nodes)) {
             cut.tell(cluster, self);
         }
     }
@@ -138,7 +138,7 @@ impl Cuts {
     }
 
     /// Whether this is a cut between two nodes that is already reported for the other one.
-    fn is_told_by_another(&self, nodes: &[NodeIdx]) -> bool {
+    fn is_reported_for_peer(&self, nodes: &[NodeIdx]) -> bool {
         let others: BTreeSet<NodeIdx> = self.outbound.iter().chain(&self.inbound).copied().collect();
         others.len() == 1 && others.iter().all(|other| *other < self.node && nodes.contains(other))
     }

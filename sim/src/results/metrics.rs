@@ -100,7 +100,7 @@ const DAY: Duration = Duration::from_secs(86_400);
 const YEAR_MS: u64 = 31_557_600_000;
 
 /// Counts the faults of each kind, and the starts and ends of instances.
-fn struck(history: &History) -> BTreeMap<&'static str, u64> {
+fn fault_counts(history: &History) -> BTreeMap<&'static str, u64> {
     let all = [
         "fault_cut",
         "fault_clog",
@@ -121,7 +121,7 @@ fn struck(history: &History) -> BTreeMap<&'static str, u64> {
         "leaves",
         "joins",
     ];
-    let mut struck: BTreeMap<&'static str, u64> = all.into_iter().map(|name| (name, 0)).collect();
+    let mut fault_counts: BTreeMap<&'static str, u64> = all.into_iter().map(|name| (name, 0)).collect();
     let faults = history.faults.iter().map(|fault| match fault.kind {
         FaultKind::Cut(..) => "fault_cut",
         FaultKind::Rejects(..) => "fault_reject",
@@ -149,8 +149,8 @@ fn struck(history: &History) -> BTreeMap<&'static str, u64> {
         LifeEnd::Left => "leaves",
     });
     let joins = history.lives.iter().filter(|life| life.from > Time::ZERO).map(|_| "joins");
-    faults.chain(long).chain(ends).chain(joins).for_each(|name| *struck.entry(name).or_default() += 1);
-    struck
+    faults.chain(long).chain(ends).chain(joins).for_each(|name| *fault_counts.entry(name).or_default() += 1);
+    fault_counts
 }
 
 /// A node that settles this much later in one scope than in another has asked different members, or has retried.
@@ -186,7 +186,7 @@ impl Tally {
         let lives = history.lives.iter();
         let mut coverage = Coverage(cluster.total_stats().counters().collect());
         coverage.0.extend(cluster.traffic().injected());
-        coverage.0.extend(struck(history));
+        coverage.0.extend(fault_counts(history));
         let is_years_off = |node: &NodeIdx| cluster.wall_offset_ms(*node).unsigned_abs() >= YEAR_MS;
         coverage.0.insert("clocks_years_off", cluster.nodes().filter(is_years_off).count() as u64);
         coverage.0.extend(in_two_scopes(cluster));

@@ -13,13 +13,13 @@ use crate::cluster::Cluster;
 use crate::scenario::{Act, SpecPlan};
 
 /// A user that has waited this long for a reply moves on.
-const PATIENCE: Duration = Duration::from_secs(10);
+const REPLY_TIMEOUT: Duration = Duration::from_secs(10);
 /// How soon a user sees a reply. This is less than the delay of a message.
 const SEEN_WITHIN: Duration = Duration::from_micros(20);
 
 /// The users of all `errands` events.
 #[derive(Default)]
-pub(super) struct Errands {
+pub(super) struct Sessions {
     users: BTreeMap<(usize, usize), User>,
 }
 
@@ -31,7 +31,7 @@ struct User {
     waits: Option<(Request, bool)>,
 }
 
-impl Errands {
+impl Sessions {
     /// Sends a user's next command if the last one was answered. Returns when to poll again, or `None` when the user is done.
     pub(super) fn go_on(
         &mut self,
@@ -47,7 +47,7 @@ impl Errands {
             let node = cluster.call_of(request).node;
             match cluster.reply(request) {
                 // Polling backs off, or it would cost more than everything else.
-                None if waited < PATIENCE => return Some(SEEN_WITHIN.max(waited / 8)),
+                None if waited < REPLY_TIMEOUT => return Some(SEEN_WITHIN.max(waited / 8)),
                 None => cluster.cancel(request),
                 Some(Reply::Started(Ok(_))) if awaits_run => {
                     let id = ChildId::new(id).ok()?;

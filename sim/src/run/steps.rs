@@ -7,12 +7,12 @@ use std::time::Duration;
 use haulout::proto::{ChildSet, Command, Fanout, FaultSites, Reply, ScopeId, Time};
 use haulout::{ChildId, ChildSpec, Key, Security};
 
-use super::client_sessions::Errands;
+use super::client_sessions::Sessions;
 use super::startup;
 use crate::base::event_queue::Queue;
 use crate::base::random::Random;
 use crate::base::trace::TraceText;
-use crate::cluster::{Cluster, Firewall, NameService, NodeState, Options, Sieve, Surroundings};
+use crate::cluster::{Cluster, Firewall, HostNetwork, NameService, NodeState, Options, Sieve};
 use crate::network::{Class, Link};
 use crate::scenario::{Act, Direction, How, LinkName, NodePlan, Scenario, SpecPlan, Timed, Wrong};
 use crate::{NodeIdx, Request};
@@ -37,7 +37,7 @@ pub(super) struct Steps {
     ring: Vec<Key>,
     /// The three keyrings that each rotation gives to every node in turn.
     rotations: BTreeMap<usize, [Vec<Key>; 3]>,
-    errands: Errands,
+    sessions: Sessions,
     /// The service version of nodes that start now.
     version: usize,
 }
@@ -70,7 +70,7 @@ enum Step {
     /// The next command of a storm.
     Storm(usize, usize),
     /// Polls a client session for its reply.
-    Errand(usize, usize),
+    Session(usize, usize),
     /// A user calls a child.
     Ask(usize),
     /// One of several nodes goes down.
@@ -106,7 +106,7 @@ pub(super) fn options(scenario: &Scenario, trace: TraceText) -> Options {
         link: scenario.network,
         timer_lateness: scenario.cluster.timer_lateness,
         resume: scenario.cluster.resume,
-        sabotage: scenario.sabotage_at_first(),
+        sabotage: scenario.initially_disabled_rules(),
         fault_sites: scenario
             .sites()
             .into_iter()
@@ -138,7 +138,7 @@ pub(super) fn add(
     options.clock_ahead = plan.clock_ahead;
     options.drift_ppm = plan.drift_ppm;
     options.wall_offset_ms = plan.wall_offset_ms;
-    cluster.add_node_within(Surroundings { names, ..Surroundings::default() }, &plan.name, options)
+    cluster.add_node_within(HostNetwork { names, ..HostNetwork::default() }, &plan.name, options)
 }
 
 impl Steps {
@@ -164,7 +164,7 @@ impl Steps {
                 _ => Vec::new(),
             },
             rotations: BTreeMap::new(),
-            errands: Errands::default(),
+            sessions: Sessions::default(),
             version: 0,
         }
     }
@@ -213,7 +213,7 @@ impl Steps {
             }
             Step::Flap(number) => self.flap(cluster, number),
             Step::Storm(number, call) => self.storm(cluster, number, call),
-            Step::Errand(number, user) => self.errand(cluster, number, user),
+            Step::Session(number, user) => self.poll_session(cluster, number, user),
             Step::Ask(number) => self.ask(cluster, number),
             Step::Go(number, node) => self.go(cluster, number, node),
             Step::ComeBack(number, node) => self.come_back(cluster, number, node),
@@ -236,7 +236,7 @@ impl Steps {
         let Timed { scope, act, .. } = self.scenario.events[number].clone();
         match &act {
             Act::Storm { .. } => self.storm(cluster, number, 0),
-            Act::Errands { users, .. } => (0..*users).for_each(|user| self.errand(cluster, number, user)),
+            Act::Errands { users, .. } => (0..*users).for_each(|user| self.poll_session(cluster, number, user)),
             Act::Ask { count, every, .. } => {
                 (0..*count as u32).for_each(|ask| self.after(cluster, *every * ask, Step::Ask(number)));
             }
@@ -358,8 +358,8 @@ impl Steps {
             Wrong::IncomingDatagrams => firewall.incoming = true,
             Wrong::TranslatedDatagrams => firewall.translated = true,
         }
-        let surroundings = Surroundings { firewall, ..Surroundings::default() };
-        self.extras.insert(number, cluster.add_node_within(surroundings, &name, options));
+        let host_network = HostNetwork { firewall, ..HostNetwork::default() };
+        self.extras.insert(number, cluster.add_node_within(host_network, &name, options));
     }
 
     /// Whether an event added this process with its own key, which rotations leave alone.
@@ -383,7 +383,7 @@ impl Steps {
             if !missing.is_empty() {
                 let end = lasting.map_or(self.scenario.duration, |lasting| *at + lasting);
                 names.missing_until = names.missing_until.max(Time::ZERO + end);
-                names.missing.extend(missing.iter().filter_map(|seed| self.scenario.place_of_seed(seed)));
+                names.missing.extend(missing.iter().filter_map(|seed| self.scenario.seed_index(seed)));
             }
         }
         names.missing.sort_unstable();
@@ -443,11 +443,11 @@ impl Steps {
         }
     }
 
-    fn errand(&mut self, cluster: &mut Cluster, number: usize, user: usize) {
+    fn poll_session(&mut self, cluster: &mut Cluster, number: usize, user: usize) {
         let Timed { scope, act, .. } = &self.scenario.events[number];
         let scope = scope_of(cluster, scope);
-        if let Some(after) = self.errands.go_on(cluster, scope, act, (number, user)) {
-            self.after(cluster, after, Step::Errand(number, user));
+        if let Some(after) = self.sessions.go_on(cluster, scope, act, (number, user)) {
+            self.after(cluster, after, Step::Session(number, user));
         }
     }
 
@@ -503,7 +503,7 @@ impl Steps {
                 if cluster.state(node) == NodeState::Up && self.leaves.get(&node).is_some_and(is_refused) {
                     self.leaves.insert(node, cluster.leave(node));
                 }
-                self.after(cluster, LEAVE_LOOK, Step::ComeBack(number, node));
+                self.after(cluster, LEAVE_POLL_INTERVAL, Step::ComeBack(number, node));
             }
         }
     }
@@ -597,7 +597,7 @@ impl Steps {
 }
 
 /// The polling interval for a leaving node that is due to restart.
-const LEAVE_LOOK: Duration = Duration::from_millis(50);
+const LEAVE_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 type Ends = Vec<(NodeIdx, NodeIdx)>;
 

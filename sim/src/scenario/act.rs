@@ -684,7 +684,7 @@ mod shutdown_text {
         match shutdown {
             Shutdown::Brutal => serializer.serialize_str("brutal"),
             Shutdown::Infinity => serializer.serialize_str("infinity"),
-            Shutdown::Timeout(patience) => span::serialize(patience, serializer),
+            Shutdown::Timeout(timeout) => span::serialize(timeout, serializer),
         }
     }
 
@@ -692,7 +692,7 @@ mod shutdown_text {
         match String::deserialize(deserializer)?.as_str() {
             "brutal" => Ok(Shutdown::Brutal),
             "infinity" => Ok(Shutdown::Infinity),
-            patience => span::parse(patience).map(Shutdown::Timeout).map_err(D::Error::custom),
+            timeout => span::parse(timeout).map(Shutdown::Timeout).map_err(D::Error::custom),
         }
     }
 }

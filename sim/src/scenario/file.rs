@@ -14,7 +14,7 @@ impl FromStr for Scenario {
     /// Parses and validates a scenario.
     fn from_str(text: &str) -> Result<Self, ScenarioError> {
         let mut scenario: Scenario = toml::from_str(text).map_err(|error| explain(&error, text))?;
-        seal_with_own_keys(&mut scenario.config.security);
+        use_fixed_key(&mut scenario.config.security);
         // Events at the same time keep their order.
         scenario.events.sort_by_key(|timed| timed.at);
         scenario.check()?;
@@ -43,7 +43,7 @@ pub(super) fn suggest(message: &str) -> String {
 }
 
 /// Replaces a key file or variable with a fixed key. The simulator reads nothing but its scenario, and any one key will do.
-fn seal_with_own_keys(security: &mut Security) {
+fn use_fixed_key(security: &mut Security) {
     if let Security::Keyring { keys, file, env } = security
         && (file.take().is_some() | env.take().is_some())
         && keys.is_empty()

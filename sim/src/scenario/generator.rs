@@ -112,10 +112,10 @@ impl Draw {
             config.profile = haulout::Profile::Lan;
         }
         let mut plan = nodes::Nodes::new(self, &faults, count, &config);
-        let mut plotted = fault_patterns::events(self, &faults, &mut plan);
-        plotted.extend(long.into_iter().flat_map(|long| long.events(self, &mut plan)));
+        let mut patterns = fault_patterns::events(self, &faults, &mut plan);
+        patterns.extend(long.into_iter().flat_map(|long| long.events(self, &mut plan)));
         let mut events = network::events(self, &faults, &plan.names(), &config);
-        events.extend(plotted);
+        events.extend(patterns);
         events.extend(plan.events());
         if faults.contains_key("upgrade") {
             events.extend(self.upgrade(&plan.names(), &faults));
@@ -174,7 +174,7 @@ impl Draw {
             }
         }
         if self.profile == Profile::Swarm {
-            self.add_up_to_the_least(&mut faults);
+            self.fill_up_to_minimum(&mut faults);
         }
         faults.extend(self.faults.iter().map(|(name, number)| (name.clone(), *number)));
         faults.retain(|_, number| *number > 0.0);
@@ -199,7 +199,7 @@ impl Draw {
         [Timed::new(Duration::ZERO, Act::Deploy {})].into_iter().chain(later).collect()
     }
 
-    fn add_up_to_the_least(&self, faults: &mut BTreeMap<String, f64>) {
+    fn fill_up_to_minimum(&self, faults: &mut BTreeMap<String, f64>) {
         let mut random = self.stream("more faults");
         // Process faults do not count, because they may find no node that can be spared.
         let lasting = |name: &str| {
@@ -563,7 +563,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fault_that_is_given_takes_the_place_of_a_drawn_one() {
+    fn a_given_fault_overrides_a_generated_one() {
         let given = BTreeMap::from([("loss".into(), 0.33), ("crash".into(), 0.0)]);
         let draw = Draw { faults: given, profile: Profile::Storm, ..Draw::seeded(9) };
         assert_eq!(draw.scenario().network.loss, 0.33);
@@ -571,7 +571,7 @@ mod tests {
     }
 
     #[test]
-    fn a_scenario_at_rest_has_no_fault_and_the_default_configuration() {
+    fn the_rest_profile_has_no_faults_and_the_default_configuration() {
         let scenario = Draw { profile: Profile::Rest, nodes: Some(4), ..Draw::seeded(3) }.scenario();
         assert_eq!((scenario.network, scenario.nodes().len()), (Link::default(), 4));
         assert!(scenario.events.iter().all(|timed| timed.act.is_call()));

@@ -9,7 +9,7 @@ use haulout::proto::wire::Message;
 
 use crate::NodeIdx;
 use crate::checker::history::FaultKind;
-use crate::cluster::{Cluster, Happening, Input, NodeState};
+use crate::cluster::{Cluster, Input, NodeState, Scheduled};
 use crate::streams::Heard;
 
 /// The demand of nodes is measured over this many seconds.
@@ -124,7 +124,7 @@ impl Cluster {
         let cost = Duration::from_secs(MEASURED).div_f64(needed as f64 * part);
         self.processor.cost = Some(cost);
         if is_idle {
-            self.queue.push(self.now + cost, Happening::Turn);
+            self.queue.push(self.now + cost, Scheduled::Turn);
         }
     }
 
@@ -143,7 +143,7 @@ impl Cluster {
         self.processor.cost = self.processor.cost.filter(|cost| next.is_some() || *cost != ENOUGH);
         if let Some(cost) = self.processor.cost {
             let weight = next.as_ref().map_or(1, |(.., input)| weight(&self.observer, input));
-            self.queue.push(self.now + cost * weight, Happening::Turn);
+            self.queue.push(self.now + cost * weight, Scheduled::Turn);
         }
         let Some((at, boot, input)) = next else { return };
         let slot = &mut self.slots[at.0];

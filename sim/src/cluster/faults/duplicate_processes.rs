@@ -32,8 +32,8 @@ impl Cluster {
         let twins = slots[of.0].twins.get_or_insert_with(|| Box::new(Twins { nodes: Vec::new(), random: random() }));
         twins.nodes.push(twin);
         self.network.share_machine(twin, of);
-        let surroundings = self.slots[of.0].surroundings.clone();
-        self.push_slot(&name, addr, node_options, surroundings);
+        let host_network = self.slots[of.0].host_network.clone();
+        self.push_slot(&name, addr, node_options, host_network);
         self.history.begin_fault(FaultKind::Twin(of, twin), self.now);
         self.boot(twin);
         twin

@@ -32,27 +32,27 @@ impl Firewall {
 impl Cluster {
     /// Puts a host behind a firewall, which persists across restarts.
     pub fn set_firewall(&mut self, node: NodeIdx, firewall: Firewall) {
-        self.slots[node.0].surroundings.firewall = firewall;
+        self.slots[node.0].host_network.firewall = firewall;
     }
 
     /// Returns the source address of a node's datagrams, as peers see it.
     pub(in crate::cluster) fn source(&self, node: NodeIdx) -> SocketAddr {
         let addr = self.slots[node.0].addr;
-        if self.slots[node.0].surroundings.firewall.translated { outside(addr) } else { addr }
+        if self.slots[node.0].host_network.firewall.translated { outside(addr) } else { addr }
     }
 
     /// Returns the node that a datagram to this address reaches, unless a firewall drops it.
     pub(in crate::cluster) fn destination(&self, to: SocketAddr) -> Option<NodeIdx> {
         let find = |addr, translated| {
             let node = self.by_addr.get(&addr).copied();
-            node.filter(|node: &NodeIdx| self.slots[node.0].surroundings.firewall.translated == translated)
+            node.filter(|node: &NodeIdx| self.slots[node.0].host_network.firewall.translated == translated)
         };
         find(to, false).or_else(|| find(outside(to), true))
     }
 
     /// Whether the firewalls of both nodes let a datagram through that is sent now.
     pub(in crate::cluster) fn passes(&mut self, from: NodeIdx, to: NodeIdx) -> bool {
-        let [sender, receiver] = [from, to].map(|node| self.slots[node.0].surroundings.firewall);
+        let [sender, receiver] = [from, to].map(|node| self.slots[node.0].host_network.firewall);
         if sender.outgoing {
             return false;
         }

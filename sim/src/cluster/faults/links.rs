@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::NodeIdx;
 use crate::checker::history::FaultKind;
-use crate::cluster::{Cluster, Happening, Origin};
+use crate::cluster::{Cluster, Origin, Scheduled};
 use crate::network::{Class, Link, LostTo};
 
 /// How many bytes of datagrams wait for a clogged link.
@@ -105,7 +105,7 @@ impl Cluster {
         self.trace.show(self.now, from, "unclogged", &to);
         self.history.end_faults(self.now, |kind| kind == FaultKind::Clogged(from, to));
         for Waiting { from, to, origin, bytes } in self.clogs.remove(&self.machines(from, to)).unwrap_or_default() {
-            self.queue.push(self.now, Happening::Arrival { from, to, origin, bytes });
+            self.queue.push(self.now, Scheduled::Arrival { from, to, origin, bytes });
         }
         self.with_streams(|streams, world| streams.unclogged(world, from, to));
     }

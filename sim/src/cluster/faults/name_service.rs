@@ -30,18 +30,18 @@ impl Cluster {
     /// Changes how the seeds of a node resolve, from its next lookup on. The setting persists across restarts.
     pub fn set_name_service(&mut self, node: NodeIdx, names: NameService) {
         self.trace.show(self.now, node, "names", &names);
-        let before = std::mem::replace(&mut self.slots[node.0].surroundings.names, names);
+        let before = std::mem::replace(&mut self.slots[node.0].host_network.names, names);
         self.note_names(node, before.late);
     }
 
     /// Returns the name service of a node.
     pub(crate) fn name_service(&self, node: NodeIdx) -> &NameService {
-        &self.slots[node.0].surroundings.names
+        &self.slots[node.0].host_network.names
     }
 
     /// Records until when a node may be told that names are missing. Lookups in flight are answered `late` later.
     pub(in crate::cluster) fn note_names(&mut self, node: NodeIdx, late: Duration) {
-        let (now, names) = (self.now, &self.slots[node.0].surroundings.names);
+        let (now, names) = (self.now, &self.slots[node.0].host_network.names);
         let (kind, is_missing) = (FaultKind::Nameless(node), names.missing_until > now);
         let until = names.missing_until.max(now) + names.late.max(late);
         let mut faults = self.history.faults.iter_mut().rev();
@@ -56,7 +56,7 @@ impl Cluster {
     pub(in crate::cluster) fn answer_lookups(&mut self, at: NodeIdx) {
         let (now, slot) = (self.now, &mut self.slots[at.0]);
         let Some(process) = slot.process.as_mut() else { return };
-        let (local, seeds, names) = (process.local(now), &slot.options.config.seeds, &slot.surroundings.names);
+        let (local, seeds, names) = (process.local(now), &slot.options.config.seeds, &slot.host_network.names);
         let lookup = |seed: usize| names.knows(seed, now).then(|| seeds[seed].parse().ok()).flatten();
         let found: Vec<Option<SocketAddr>> = (0..seeds.len()).map(lookup).collect();
         let addrs: Vec<SocketAddr> = found.iter().flatten().copied().collect();
@@ -83,7 +83,7 @@ mod tests {
 
     use super::*;
     use crate::Options;
-    use crate::cluster::Surroundings;
+    use crate::cluster::HostNetwork;
 
     /// Goal: a seed with a missing name is found later, and the other one at once. Method: a new node can resolve a seed that is down,
     /// but not yet the one that is alive.
@@ -95,7 +95,7 @@ mod tests {
         cluster.crash(a);
         let missing_until = cluster.now() + Duration::from_secs(10);
         let names = NameService { missing_until, missing: vec![b.0], ..NameService::default() };
-        let c = cluster.add_node_within(Surroundings { names, ..Surroundings::default() }, "c", cluster.node_options());
+        let c = cluster.add_node_within(HostNetwork { names, ..HostNetwork::default() }, "c", cluster.node_options());
         let standing = |cluster: &Cluster| cluster.node(c).map(haulout::proto::Node::standing);
         cluster.run_for(Duration::from_secs(9));
         assert_eq!(standing(&cluster), Some(Standing::Looking));

@@ -86,14 +86,14 @@ impl Sieve {
 }
 
 /// The packet filters of a cluster, with their own random stream.
-pub(in crate::cluster) struct Sieves {
+pub(in crate::cluster) struct PacketFilters {
     all: Vec<Sieve>,
     random: Random,
 }
 
-impl Sieves {
+impl PacketFilters {
     pub(in crate::cluster) fn new(seed: u64) -> Self {
-        Sieves { all: Vec::new(), random: Random::stream(seed, "sieves") }
+        PacketFilters { all: Vec::new(), random: Random::stream(seed, "sieves") }
     }
 
     /// Decides what happens to a packet.
@@ -183,7 +183,7 @@ mod tests {
     /// Goal: a filter drops the selected packets and is recorded as a fault. Method: starts are copied, then dropped, and the cluster
     /// converges after the filter is removed.
     #[test]
-    fn a_sieve_loses_what_it_was_told_to_lose_and_is_on_record() {
+    fn a_filter_drops_the_selected_packets_and_is_recorded() {
         let mut cluster = Cluster::new(Options::seeded(3));
         let [a, b] = ["a", "b"].map(|name| cluster.add_node(name));
         cluster.converge(Duration::from_secs(30));

@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::NodeIdx;
 use crate::base::random::Range;
 use crate::checker::history::FaultKind;
-use crate::cluster::{Cluster, Happening, Input, NodeState};
+use crate::cluster::{Cluster, Input, NodeState, Scheduled};
 
 impl Cluster {
     /// Makes a node slow, or fast again with `None`. All its inputs, from the network, users, timers and children, are delayed by
@@ -35,7 +35,7 @@ impl Cluster {
         process.late_until = due;
         process.late += 1;
         process.timer_is_late |= matches!(input, Input::Timer);
-        self.queue.push(due, Happening::Late(at, boot, Box::new(input)));
+        self.queue.push(due, Scheduled::Late(at, boot, Box::new(input)));
     }
 
     /// Advances a child at once, and returns the report for its node. Only that report is delayed.

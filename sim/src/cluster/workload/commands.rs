@@ -11,14 +11,14 @@ use crate::cluster::{Cluster, Input};
 
 /// A handle to wait for the reply to a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[must_use = "wait for the answer, or say that nobody does"]
+#[must_use = "wait for the reply, or discard it explicitly"]
 pub struct Request(pub RequestId);
 
 /// The request id of the simulator's own queries. The ids of users' commands count from 0.
 pub(in crate::cluster) const LOOK: RequestId = RequestId(u64::MAX);
 
 /// How long the simulator waits for a reply. This exceeds every timeout of a node.
-const PATIENCE: Duration = Duration::from_secs(300);
+const REPLY_TIMEOUT: Duration = Duration::from_secs(300);
 
 impl Cluster {
     /// Sends a command to a node. If the node is down, the reply is `NodeGone` at once.
@@ -57,7 +57,7 @@ impl Cluster {
     #[track_caller]
     pub fn wait(&mut self, request: Request) -> Reply {
         let what = format!("an answer to {:?}", self.call_of(request).command);
-        self.expect(PATIENCE, &what, |cluster| cluster.reply(request).is_some());
+        self.expect(REPLY_TIMEOUT, &what, |cluster| cluster.reply(request).is_some());
         self.reply(request).expect("just seen").clone()
     }
 
@@ -197,7 +197,7 @@ impl Cluster {
         let now = self.now;
         let name = self.slots[node.0].name.clone();
         let Some(call) = self.history.calls.get_mut(request.0 as usize) else {
-            panic!("{name} answered {request:?}, which nobody asked");
+            panic!("{name} answered {request:?}, which was never sent");
         };
         assert!(call.node == node, "{name} answered {request:?}, which was asked elsewhere");
         assert!(call.answer.is_none(), "{name} answered {:?} twice: {:?}, {reply:?}", call.command, call.answer);

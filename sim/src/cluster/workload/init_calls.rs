@@ -9,8 +9,8 @@ use haulout::proto::{Command, InstanceId, Reply, RequestId, RunId, ScopeId, Star
 use haulout::{ChildId, Spec};
 
 use crate::NodeIdx;
-use crate::children::Life;
-use crate::cluster::{Cluster, Happening};
+use crate::children::SimulatedRun;
+use crate::cluster::{Cluster, Scheduled};
 
 /// The first request id of these calls.
 const INIT_CALLS: u64 = 1 << 59;
@@ -44,23 +44,23 @@ impl Cluster {
     }
 
     /// Plans and schedules a run that begins now.
-    pub(in crate::cluster) fn begin_life(&mut self, node: NodeIdx, boot: u32, start: &StartChild) -> Life {
+    pub(in crate::cluster) fn begin_run(&mut self, node: NodeIdx, boot: u32, start: &StartChild) -> SimulatedRun {
         let mut life = self.children.begin(node, start, self.now, self.slots[node.0].options.config.start_timeout);
         self.call_in_init(node, boot, start, &mut life);
-        self.queue.push(life.due().unwrap_or(self.now), Happening::Child(node, boot, start.run));
+        self.queue.push(life.due().unwrap_or(self.now), Scheduled::Child(node, boot, start.run));
         life
     }
 
     /// Blocks a run if its `init` calls a child.
-    fn call_in_init(&mut self, node: NodeIdx, boot: u32, start: &StartChild, life: &mut Life) {
+    fn call_in_init(&mut self, node: NodeIdx, boot: u32, start: &StartChild, life: &mut SimulatedRun) {
         let (Some(to), Some(instance)) = (needed_by(&start.spec), self.instance(node)) else { return };
         if !life.block(self.now, WITHIN) {
             return;
         }
         let (scope, run, number) = (start.scope, start.run, self.init_calls.len());
         self.init_calls.push(InitCall { node, instance, scope, to, from: self.now, ended: None, boot, run });
-        self.queue.push(self.now, Happening::InitCall(node, boot, number, false));
-        self.queue.push(self.now + WITHIN, Happening::InitCall(node, boot, number, true));
+        self.queue.push(self.now, Scheduled::InitCall(node, boot, number, false));
+        self.queue.push(self.now + WITHIN, Scheduled::InitCall(node, boot, number, true));
     }
 
     /// Begins a call, or times it out.
@@ -69,7 +69,7 @@ impl Cluster {
         if is_late {
             self.init_calls[number].ended.get_or_insert(self.now);
         }
-        self.tell_node(call.node, |node, local| match is_late {
+        self.with_node(call.node, |node, local| match is_late {
             true => node.cancel(request),
             false => {
                 node.note_dependency(local, call.run, call.scope, &call.to);
@@ -84,9 +84,9 @@ impl Cluster {
         let Some(call) = number.and_then(|number| self.init_calls.get_mut(number)) else { return false };
         self.trace.show(self.now, call.node, "init called", &(&call.to, reply));
         call.ended.get_or_insert(self.now);
-        let life = self.slots[call.node.0].process.as_mut().and_then(|process| process.life_mut(call.run));
+        let life = self.slots[call.node.0].process.as_mut().and_then(|process| process.run_mut(call.run));
         if let Some(due) = life.and_then(|life| life.unblock(self.now)) {
-            self.queue.push(due, Happening::Child(call.node, call.boot, call.run));
+            self.queue.push(due, Scheduled::Child(call.node, call.boot, call.run));
         }
         true
     }

@@ -14,7 +14,7 @@ use haulout::{CallError, ChildId, Unavailable, Undelivered};
 
 use crate::NodeIdx;
 use crate::base::random::{Random, Range};
-use crate::cluster::{Cluster, Happening, Input};
+use crate::cluster::{Cluster, Input, Scheduled};
 use crate::streams::End;
 
 /// The first request id for locating children. The ids of users' commands count from 0.
@@ -82,7 +82,7 @@ pub(in crate::cluster) enum Due {
 }
 
 /// The state of one process for all calls.
-pub(in crate::cluster) struct Desk {
+pub(in crate::cluster) struct RpcState {
     calls: Calls<usize, Waits>,
     lines: BTreeMap<ConnId, (Seals, Incoming)>,
     numbers: BTreeMap<usize, CallNo>,
@@ -110,9 +110,9 @@ struct Reader {
     stops: bool,
 }
 
-impl Desk {
+impl RpcState {
     fn new(node: &Node, instance: InstanceId, rules: haulout::proto::Rules) -> Self {
-        Desk {
+        RpcState {
             calls: Calls::new(instance, rules).choking_at(CHOKED_BYTES),
             lines: BTreeMap::new(),
             numbers: BTreeMap::new(),
@@ -166,8 +166,8 @@ impl Cluster {
             self.watch_child(node, scope, id);
         }
         self.asks.push(Ask { node, instance, to, asked: self.now, until, heard: 0, taken: Vec::new(), ended: None });
-        self.queue.push(until - within / 10, Happening::Call(node, boot, Due::Withdraw(number)));
-        self.queue.push(until, Happening::Call(node, boot, Due::GiveUp(number)));
+        self.queue.push(until - within / 10, Scheduled::Call(node, boot, Due::Withdraw(number)));
+        self.queue.push(until, Scheduled::Call(node, boot, Due::GiveUp(number)));
         self.feed(node, boot, Input::Call(Due::Ask(number)));
     }
 
@@ -177,18 +177,18 @@ impl Cluster {
     }
 
     /// Creates the call state of a new process, if children reply.
-    pub(in crate::cluster) fn new_desk(&self, node: &Node, instance: InstanceId) -> Option<Box<Desk>> {
-        self.children_reply.then(|| Box::new(Desk::new(node, instance, self.options.sabotage)))
+    pub(in crate::cluster) fn new_rpc_state(&self, node: &Node, instance: InstanceId) -> Option<Box<RpcState>> {
+        self.children_reply.then(|| Box::new(RpcState::new(node, instance, self.options.sabotage)))
     }
 
     /// Applies `act` to the call state of a process, and carries out its outputs.
-    fn with_calls(&mut self, at: NodeIdx, act: impl FnOnce(&mut Desk, Time, CheckMark<'_>)) {
+    fn with_calls(&mut self, at: NodeIdx, act: impl FnOnce(&mut RpcState, Time, CheckMark<'_>)) {
         let Some(process) = self.slots[at.0].process.as_mut() else { return };
         let local = process.local(self.now);
-        let Some(desk) = &mut process.desk else { return };
-        act(desk, local, &knows(&process.node));
+        let Some(rpc_state) = &mut process.rpc_state else { return };
+        act(rpc_state, local, &knows(&process.node));
         while let Some(process) = self.slots[at.0].process.as_mut()
-            && let Some(output) = process.desk.as_mut().and_then(|desk| desk.calls.poll_output())
+            && let Some(output) = process.rpc_state.as_mut().and_then(|rpc_state| rpc_state.calls.poll_output())
         {
             let boot = process.boot;
             self.do_for_calls(at, boot, output);
@@ -197,7 +197,7 @@ impl Cluster {
 
     fn do_for_calls(&mut self, at: NodeIdx, boot: u32, output: CallOutput<usize, Waits>) {
         let now = self.now;
-        let due = |due| Happening::Call(at, boot, due);
+        let due = |due| Scheduled::Call(at, boot, due);
         match output {
             CallOutput::Seek { to, not, pause } => self.queue.push(now + pause, due(Due::Seek(to, not))),
             CallOutput::Wake(Waits::Run(to)) => self.queue.push(now, due(Due::Work(to))),
@@ -212,9 +212,9 @@ impl Cluster {
                 assert!(ask.ended.is_none(), "{ask:?} ends twice");
                 ask.ended = Some((now, result));
             }
-            CallOutput::Dial(host) => self.tell_node(at, |node, local| node.dial_for_calls(local, host)),
+            CallOutput::Dial(host) => self.with_node(at, |node, local| node.dial_for_calls(local, host)),
             CallOutput::Outrun { to, epoch } => {
-                self.tell_node(at, |node, local| node.outrun(local, to.scope(), to.id(), epoch));
+                self.with_node(at, |node, local| node.outrun(local, to.scope(), to.id(), epoch));
             }
             CallOutput::Failed { .. } => unreachable!("no client dials a simulated node"),
             CallOutput::Check { .. } => unreachable!("simulated streams send no keepalives"),
@@ -225,7 +225,7 @@ impl Cluster {
     /// Whether a node has declared a member down and the member has not rejoined.
     fn has_declared_down(&self, at: NodeIdx, member: InstanceId) -> bool {
         self.slots[at.0].process.as_ref().is_some_and(|process| {
-            process.desk.as_ref().is_some_and(|desk| desk.declared_down.contains(&member))
+            process.rpc_state.as_ref().is_some_and(|rpc_state| rpc_state.declared_down.contains(&member))
                 && process.node.active().iter().all(|active| active.instance != member)
         })
     }
@@ -234,20 +234,20 @@ impl Cluster {
     pub(in crate::cluster) fn follow_node_in_calls(&mut self, at: NodeIdx) -> bool {
         let Some(process) = self.slots[at.0].process.as_mut() else { return false };
         let local = process.local(self.now);
-        let Some(desk) = &mut process.desk else { return false };
-        if desk.drains && desk.calls.is_drained() {
-            desk.drains = false;
+        let Some(rpc_state) = &mut process.rpc_state else { return false };
+        if rpc_state.drains && rpc_state.calls.is_drained() {
+            rpc_state.drains = false;
             process.node.calls_drained(local);
             return true;
         }
-        if desk.is_held && local < process.node.requests_allowed_until() {
-            desk.is_held = false;
-            self.with_calls(at, |desk, local, _| desk.calls.release_requests(local));
+        if rpc_state.is_held && local < process.node.requests_allowed_until() {
+            rpc_state.is_held = false;
+            self.with_calls(at, |rpc_state, local, _| rpc_state.calls.release_requests(local));
         }
         false
     }
 
-    pub(in crate::cluster) fn tell_node(&mut self, at: NodeIdx, tell: impl FnOnce(&mut Node, Time)) {
+    pub(in crate::cluster) fn with_node(&mut self, at: NodeIdx, tell: impl FnOnce(&mut Node, Time)) {
         if let Some(process) = self.slots[at.0].process.as_mut() {
             let local = process.local(self.now);
             tell(&mut process.node, local);
@@ -258,21 +258,21 @@ impl Cluster {
     fn end_calls_on(&mut self, at: NodeIdx, boot: u32, conn: ConnId) {
         self.close_stream(End { node: at, boot, conn });
         self.calls_closed(at, conn);
-        self.tell_node(at, |node, local| node.handle_stream(local, conn, StreamEvent::Closed));
+        self.with_node(at, |node, local| node.handle_stream(local, conn, StreamEvent::Closed));
     }
 
     fn send_calls(&mut self, at: NodeIdx, conn: ConnId) {
         while let Some(process) = self.slots[at.0].process.as_mut()
             && let (local, boot) = (process.local(self.now), process.boot)
-            && let Some(desk) = &mut process.desk
-            && let Some(mut frame) = desk.calls.next_frame(local, conn, || Waits::Sender(conn))
-            && let Some((seals, _)) = desk.lines.get_mut(&conn)
+            && let Some(rpc_state) = &mut process.rpc_state
+            && let Some(mut frame) = rpc_state.calls.next_frame(local, conn, || Waits::Sender(conn))
+            && let Some((seals, _)) = rpc_state.lines.get_mut(&conn)
         {
             seals.sending.seal(&mut frame);
             let is_full = frame.len() >= FULL_FRAME_BYTES;
             self.send_frame(End { node: at, boot, conn }, frame);
             if is_full {
-                return self.queue.push(self.now + FRAME_TIME, Happening::Call(at, boot, Due::Send(conn)));
+                return self.queue.push(self.now + FRAME_TIME, Scheduled::Call(at, boot, Due::Send(conn)));
             }
         }
     }
@@ -281,53 +281,57 @@ impl Cluster {
     pub(in crate::cluster) fn follow_calls(&mut self, at: NodeIdx, boot: u32, output: Output) {
         match output {
             Output::Calls { conn, peer, abilities, seals, .. } => {
-                self.with_calls(at, |desk, local, _| {
-                    desk.lines.insert(conn, (seals, Incoming::default()));
+                self.with_calls(at, |rpc_state, local, _| {
+                    rpc_state.lines.insert(conn, (seals, Incoming::default()));
                     match conn.is_accepted() {
-                        true => desk.calls.accepted(conn, peer, abilities),
-                        false => desk.calls.opened(local, peer, conn, abilities),
+                        true => rpc_state.calls.accepted(conn, peer, abilities),
+                        false => rpc_state.calls.opened(local, peer, conn, abilities),
                     }
                 });
                 self.send_calls(at, conn);
             }
-            Output::CallFrame { conn, bytes } => self.hear_calls(at, boot, conn, &bytes),
-            Output::NoCalls { host } => self.with_calls(at, |desk, local, _| desk.calls.unreachable(local, host)),
+            Output::CallFrame { conn, bytes } => self.receive_call_frame(at, boot, conn, &bytes),
+            Output::NoCalls { host } => {
+                self.with_calls(at, |rpc_state, local, _| rpc_state.calls.unreachable(local, host))
+            }
             Output::MemberDown { member, has_left } => {
                 let mut lingering = Vec::new();
-                self.with_calls(at, |desk, local, _| {
+                self.with_calls(at, |rpc_state, local, _| {
                     match has_left {
-                        true => desk.declared_down.remove(&member),
-                        false => desk.declared_down.insert(member),
+                        true => rpc_state.declared_down.remove(&member),
+                        false => rpc_state.declared_down.insert(member),
                     };
-                    lingering = desk.calls.member_down(local, member, has_left);
+                    lingering = rpc_state.calls.member_down(local, member, has_left);
                 });
                 for conn in lingering {
-                    self.queue.push(self.now + LINGER, Happening::Call(at, boot, Due::Abort(conn)));
+                    self.queue.push(self.now + LINGER, Scheduled::Call(at, boot, Due::Abort(conn)));
                 }
             }
             Output::DrainCalls => {
                 let mut accepted = Vec::new();
-                self.with_calls(at, |desk, _, _| (desk.drains, accepted) = (true, desk.calls.drain()));
+                self.with_calls(at, |rpc_state, _, _| (rpc_state.drains, accepted) = (true, rpc_state.calls.drain()));
                 for conn in accepted {
-                    self.parts_with(End { node: at, boot, conn });
+                    self.drain_if_for_calls(End { node: at, boot, conn });
                 }
             }
             _ => {}
         }
     }
 
-    fn hear_calls(&mut self, at: NodeIdx, boot: u32, conn: ConnId, frame: &[u8]) {
+    fn receive_call_frame(&mut self, at: NodeIdx, boot: u32, conn: ConnId, frame: &[u8]) {
         let mut is_broken = false;
-        self.with_calls(at, |desk, local, check_mark| {
-            let Some((seals, incoming)) = desk.lines.get_mut(&conn) else { return };
+        self.with_calls(at, |rpc_state, local, check_mark| {
+            let Some((seals, incoming)) = rpc_state.lines.get_mut(&conn) else { return };
             let (mut opened, mut questions, mut answers) = (Vec::new(), Vec::new(), Vec::new());
             let read = seals.hearing.open(frame, &mut opened).and_then(|()| match conn.is_accepted() {
                 true => incoming.read(&opened, |question: Question| questions.push(question)),
                 false => incoming.read(&opened, |answer: Answer| answers.push(answer)),
             });
             is_broken = read.is_err();
-            questions.into_iter().for_each(|question| desk.calls.handle_question(local, conn, question, check_mark));
-            answers.into_iter().for_each(|answer| desk.calls.handle_answer(local, conn, answer));
+            questions
+                .into_iter()
+                .for_each(|question| rpc_state.calls.handle_question(local, conn, question, check_mark));
+            answers.into_iter().for_each(|answer| rpc_state.calls.handle_answer(local, conn, answer));
         });
         if is_broken {
             self.end_calls_on(at, boot, conn);
@@ -336,20 +340,20 @@ impl Cluster {
 
     /// Handles the end of a connection, which may have been one for calls.
     pub(in crate::cluster) fn calls_closed(&mut self, at: NodeIdx, conn: ConnId) {
-        self.with_calls(at, |desk, local, _| {
-            if desk.lines.remove(&conn).is_some() {
-                desk.calls.closed(local, conn);
+        self.with_calls(at, |rpc_state, local, _| {
+            if rpc_state.lines.remove(&conn).is_some() {
+                rpc_state.calls.closed(local, conn);
             }
         });
     }
 
     /// Starts to drain a connection that a node closes, if it is one for calls. Returns whether it is.
-    pub(in crate::cluster) fn parts_with(&mut self, end: End) -> bool {
+    pub(in crate::cluster) fn drain_if_for_calls(&mut self, end: End) -> bool {
         let process = self.slots[end.node.0].process.as_ref();
-        let desk = process.and_then(|process| process.desk.as_ref());
-        let is_for_calls = desk.is_some_and(|desk| desk.lines.contains_key(&end.conn));
+        let rpc_state = process.and_then(|process| process.rpc_state.as_ref());
+        let is_for_calls = rpc_state.is_some_and(|rpc_state| rpc_state.lines.contains_key(&end.conn));
         if is_for_calls {
-            self.with_calls(end.node, |desk, local, _| desk.calls.part(local, end.conn));
+            self.with_calls(end.node, |rpc_state, local, _| rpc_state.calls.part(local, end.conn));
             if end.conn.is_accepted() {
                 self.linger(end, false);
             }
@@ -359,14 +363,14 @@ impl Cluster {
 
     /// Closes a draining inbound connection once it has been idle for a while.
     fn linger(&mut self, End { node, boot, conn }: End, was_idle: bool) {
-        let desk = self.slots[node.0].process.as_ref().and_then(|process| process.desk.as_ref());
-        let Some(desk) = desk.filter(|desk| desk.lines.contains_key(&conn)) else { return };
-        let is_idle = desk.calls.is_idle(conn);
+        let rpc_state = self.slots[node.0].process.as_ref().and_then(|process| process.rpc_state.as_ref());
+        let Some(rpc_state) = rpc_state.filter(|rpc_state| rpc_state.lines.contains_key(&conn)) else { return };
+        let is_idle = rpc_state.calls.is_idle(conn);
         if is_idle && was_idle {
             return self.end_calls_on(node, boot, conn);
         }
         let pause = if is_idle { LINGER } else { LINGER / 10 };
-        self.queue.push(self.now + pause, Happening::Call(node, boot, Due::Linger(conn, is_idle)));
+        self.queue.push(self.now + pause, Scheduled::Call(node, boot, Due::Linger(conn, is_idle)));
     }
 
     /// Takes a scheduled step in the calls of a process.
@@ -378,42 +382,44 @@ impl Cluster {
                 self.asks_heard += 1;
                 self.asks[number].heard = self.asks_heard;
                 self.trace.show(self.now, at, "ask", &(number, &to));
-                self.with_calls(at, |desk, local, check_mark| {
+                self.with_calls(at, |rpc_state, local, check_mark| {
                     let to = Target::new(to.0, to.1);
-                    if desk.held.insert(to.clone()) {
-                        desk.calls.hold(&to);
+                    if rpc_state.held.insert(to.clone()) {
+                        rpc_state.calls.hold(&to);
                     }
-                    let call = desk.calls.call((local, local + left), &to, request(number), number, check_mark);
-                    desk.numbers.insert(number, call);
+                    let call = rpc_state.calls.call((local, local + left), &to, request(number), number, check_mark);
+                    rpc_state.numbers.insert(number, call);
                 });
             }
-            Due::Withdraw(number) => self.with_calls(at, |desk, local, _| {
-                if let Some(&call) = desk.numbers.get(&number) {
-                    desk.calls.withdraw(local, call);
+            Due::Withdraw(number) => self.with_calls(at, |rpc_state, local, _| {
+                if let Some(&call) = rpc_state.numbers.get(&number) {
+                    rpc_state.calls.withdraw(local, call);
                 }
             }),
-            Due::GiveUp(number) => self.with_calls(at, |desk, local, _| {
-                if let Some(call) = desk.numbers.remove(&number) {
-                    desk.calls.give_up(local, call);
+            Due::GiveUp(number) => self.with_calls(at, |rpc_state, local, _| {
+                if let Some(call) = rpc_state.numbers.remove(&number) {
+                    rpc_state.calls.give_up(local, call);
                 }
             }),
             Due::Seek(to, not) => self.seek_child(at, boot, to, not),
             Due::SeekAgain(request) => {
                 let process = self.slots[at.0].process.as_mut();
                 let sought =
-                    process.and_then(|process| Some((process.desk.as_mut()?.seeks.remove(&request)?, process)));
+                    process.and_then(|process| Some((process.rpc_state.as_mut()?.seeks.remove(&request)?, process)));
                 if let Some((to, process)) = sought {
                     process.node.cancel(request);
-                    self.with_calls(at, |desk, local, _| desk.calls.sought_in_vain(local, &to));
+                    self.with_calls(at, |rpc_state, local, _| rpc_state.calls.sought_in_vain(local, &to));
                 }
             }
             Due::Watch(number) => self.watch_on(number),
             Due::Work(to) => self.work(at, boot, to),
             Due::Reply(to, entry) => {
-                self.with_calls(at, |desk, local, _| {
-                    let Some(reader) = desk.runs.get_mut(&to).filter(|reader| reader.entry == entry) else { return };
+                self.with_calls(at, |rpc_state, local, _| {
+                    let Some(reader) = rpc_state.runs.get_mut(&to).filter(|reader| reader.entry == entry) else {
+                        return;
+                    };
                     if let Some((back, bytes)) = reader.busy.take() {
-                        desk.calls.reply(local, back, Ok(body(entry, bytes).into()));
+                        rpc_state.calls.reply(local, back, Ok(body(entry, bytes).into()));
                     }
                 });
                 self.work(at, boot, to);
@@ -425,8 +431,8 @@ impl Cluster {
             Due::Linger(conn, was_idle) => self.linger(End { node: at, boot, conn }, was_idle),
             Due::Abort(conn) => {
                 let process = self.slots[at.0].process.as_ref();
-                let desk = process.and_then(|process| process.desk.as_ref());
-                if desk.is_some_and(|desk| desk.lines.contains_key(&conn)) {
+                let rpc_state = process.and_then(|process| process.rpc_state.as_ref());
+                if rpc_state.is_some_and(|rpc_state| rpc_state.lines.contains_key(&conn)) {
                     self.end_calls_on(at, boot, conn);
                 }
             }
@@ -436,16 +442,17 @@ impl Cluster {
     fn seek_child(&mut self, at: NodeIdx, boot: u32, to: Target, not: Option<Epoch>) {
         let Some(process) = self.slots[at.0].process.as_mut() else { return };
         if let Some(found) = process.node.host_of(to.scope(), to.id(), not) {
-            return self.with_calls(at, |desk, local, check_mark| desk.calls.found(local, &to, found, check_mark));
+            return self
+                .with_calls(at, |rpc_state, local, check_mark| rpc_state.calls.found(local, &to, found, check_mark));
         }
         let local = process.local(self.now);
-        let Some(desk) = &mut process.desk else { return };
-        let request = RequestId(SEEKS + desk.sought);
-        desk.sought += 1;
+        let Some(rpc_state) = &mut process.rpc_state else { return };
+        let request = RequestId(SEEKS + rpc_state.sought);
+        rpc_state.sought += 1;
         let command = Command::Seek { scope: to.scope(), id: to.id().clone(), not };
-        desk.seeks.insert(request, to);
+        rpc_state.seeks.insert(request, to);
         process.node.command(local, request, command);
-        self.queue.push(self.now + SEEK_MAX, Happening::Call(at, boot, Due::SeekAgain(request)));
+        self.queue.push(self.now + SEEK_MAX, Scheduled::Call(at, boot, Due::SeekAgain(request)));
     }
 
     /// Handles the reply to a search for a child. Returns `false` if the request is not such a search.
@@ -458,9 +465,9 @@ impl Cluster {
             Reply::Unavailable(why) => Err((*why).into()),
             _ => Err(Undelivered::from(Unavailable::NodeGone)),
         };
-        self.with_calls(at, |desk, local, check_mark| {
-            if let Some(to) = desk.seeks.remove(&request) {
-                desk.calls.found(local, &to, found, check_mark);
+        self.with_calls(at, |rpc_state, local, check_mark| {
+            if let Some(to) = rpc_state.seeks.remove(&request) {
+                rpc_state.calls.found(local, &to, found, check_mark);
             }
         });
         true
@@ -470,38 +477,43 @@ impl Cluster {
     fn work(&mut self, at: NodeIdx, boot: u32, to: Target) {
         let Some(process) = &self.slots[at.0].process else { return };
         let (mut taken, allowed_until, reply_bytes) = (None, process.node.requests_allowed_until(), self.reply_bytes);
-        self.with_calls(at, |desk, local, _| {
-            let Some(reader) = desk.runs.get_mut(&to).filter(|reader| reader.busy.is_none() && !reader.stops) else {
+        self.with_calls(at, |rpc_state, local, _| {
+            let Some(reader) = rpc_state.runs.get_mut(&to).filter(|reader| reader.busy.is_none() && !reader.stops)
+            else {
                 return;
             };
             if local >= allowed_until {
-                desk.is_held = true;
-                return desk.calls.hold_requests(&to, reader.mark, Waits::Run(to.clone()));
+                rpc_state.is_held = true;
+                return rpc_state.calls.hold_requests(&to, reader.mark, Waits::Run(to.clone()));
             }
-            if let Some(Taken { back, request }) = desk.calls.take(local, &to, reader.mark, || Waits::Run(to.clone())) {
+            if let Some(Taken { back, request }) =
+                rpc_state.calls.take(local, &to, reader.mark, || Waits::Run(to.clone()))
+            {
                 let usual = if number_in(&request.body) % 5 == 4 { LARGE_BYTES } else { 0 };
                 reader.busy = Some((back, reply_bytes.unwrap_or(usual)));
-                let range = if desk.random.chance(0.03) { LONG_WORK } else { WORK };
-                taken = Some((number_in(&request.body), reader.entry, desk.random.duration(range)));
+                let range = if rpc_state.random.chance(0.03) { LONG_WORK } else { WORK };
+                taken = Some((number_in(&request.body), reader.entry, rpc_state.random.duration(range)));
             }
         });
         if let Some((number, entry, lasting)) = taken {
             self.trace.show(self.now, at, "took", &(number, entry));
             self.asks[number].taken.push((self.now, entry));
-            self.queue.push(self.now + lasting, Happening::Call(at, boot, Due::Reply(to, entry)));
+            self.queue.push(self.now + lasting, Scheduled::Call(at, boot, Due::Reply(to, entry)));
         }
     }
 
     /// Opens the inbox of a run that has started.
     pub(in crate::cluster) fn opens_inbox(&mut self, at: NodeIdx, boot: u32, run: RunId) {
-        let Some(process) = self.slots[at.0].process.as_mut().filter(|process| process.desk.is_some()) else { return };
+        let Some(process) = self.slots[at.0].process.as_mut().filter(|process| process.rpc_state.is_some()) else {
+            return;
+        };
         let Some(entry) = process.entry_of(run) else { return };
         let run = &self.journal.runs()[entry];
         let Some(mark) = process.node.own_run(run.scope, &run.id) else { return };
         let to = Target::new(run.scope, run.id.clone());
-        self.with_calls(at, |desk, local, _| {
-            desk.runs.insert(to.clone(), Reader { entry, mark, busy: None, stops: false });
-            desk.calls.open_inbox(local, to.clone(), mark);
+        self.with_calls(at, |rpc_state, local, _| {
+            rpc_state.runs.insert(to.clone(), Reader { entry, mark, busy: None, stops: false });
+            rpc_state.calls.open_inbox(local, to.clone(), mark);
         });
         self.work(at, boot, to);
     }
@@ -524,20 +536,20 @@ impl Cluster {
     fn close_inbox(&mut self, at: NodeIdx, entry: usize, has_ended: bool) {
         let run = &self.journal.runs()[entry];
         let to = Target::new(run.scope, run.id.clone());
-        self.with_calls(at, |desk, local, _| {
-            let Some(reader) = desk.runs.get_mut(&to).filter(|reader| reader.entry == entry) else { return };
+        self.with_calls(at, |rpc_state, local, _| {
+            let Some(reader) = rpc_state.runs.get_mut(&to).filter(|reader| reader.entry == entry) else { return };
             reader.stops = true;
-            desk.calls.close_inbox(local, &to, reader.mark, false);
+            rpc_state.calls.close_inbox(local, &to, reader.mark, false);
             if has_ended {
                 let busy = reader.busy.take();
-                desk.runs.remove(&to);
-                busy.into_iter().for_each(|(back, _)| desk.calls.reply(local, back, Err(Ended::Dropped)));
+                rpc_state.runs.remove(&to);
+                busy.into_iter().for_each(|(back, _)| rpc_state.calls.reply(local, back, Err(Ended::Dropped)));
             }
         });
     }
 
     /// Notifies the callers of a node's children that the node is leaving.
     pub(in crate::cluster) fn ends_calls(&mut self, at: NodeIdx) {
-        self.with_calls(at, |desk, local, _| desk.calls.leave(local));
+        self.with_calls(at, |rpc_state, local, _| rpc_state.calls.leave(local));
     }
 }

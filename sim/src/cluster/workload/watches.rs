@@ -5,7 +5,7 @@ use haulout::{ChildId, ChildStatus};
 
 use super::rpc::Due;
 use crate::NodeIdx;
-use crate::cluster::{Cluster, Happening};
+use crate::cluster::{Cluster, Scheduled};
 
 /// The first request id of watches. The ids of users' commands count from 0.
 const WATCHES: u64 = 1 << 60;
@@ -38,7 +38,7 @@ impl Cluster {
     pub fn watch_child(&mut self, node: NodeIdx, scope: ScopeId, id: &ChildId) {
         let Some(process) = &self.slots[node.0].process else { return };
         let (instance, boot, of) = (process.instance, process.boot, (scope, id.clone()));
-        self.queue.push(self.now, Happening::Call(node, boot, Due::Watch(self.watches.len())));
+        self.queue.push(self.now, Scheduled::Call(node, boot, Due::Watch(self.watches.len())));
         self.watches.push(Watch { node, instance, of, told: Vec::new(), is_refused: false, boot });
     }
 
@@ -51,11 +51,11 @@ impl Cluster {
     pub(in crate::cluster) fn watch_on(&mut self, number: usize) {
         let watch = &self.watches[number];
         let command = Command::Watch { scope: watch.of.0, id: watch.of.1.clone(), known: watch.last().cloned() };
-        self.tell_node(watch.node, |node, local| node.command(local, RequestId(WATCHES + number as u64), command));
+        self.with_node(watch.node, |node, local| node.command(local, RequestId(WATCHES + number as u64), command));
     }
 
     /// Handles the reply to a watch. Returns `false` if the request is not a watch.
-    pub(in crate::cluster) fn told_watcher(&mut self, request: RequestId, reply: &Reply) -> bool {
+    pub(in crate::cluster) fn answered_watch(&mut self, request: RequestId, reply: &Reply) -> bool {
         let Some(number) = request.0.checked_sub(WATCHES).and_then(|number| usize::try_from(number).ok()) else {
             return false;
         };
@@ -63,7 +63,7 @@ impl Cluster {
         self.trace.show(self.now, watch.node, "watched", &(&watch.of.1, reply));
         if let Reply::Status(status) = reply {
             watch.told.push((self.now, ChildStatus::clone(status)));
-            self.queue.push(self.now, Happening::Call(watch.node, watch.boot, Due::Watch(number)));
+            self.queue.push(self.now, Scheduled::Call(watch.node, watch.boot, Due::Watch(number)));
         } else {
             watch.is_refused = true;
         }

@@ -7,7 +7,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use super::growth::until_running;
-use super::{PATIENCE, spec};
+use super::{CONVERGE_TIMEOUT, spec};
 use crate::cluster::{Cluster, NodeOptions, Options, Treatment};
 use crate::{Link, NodeIdx};
 
@@ -22,7 +22,7 @@ const START_INTERVAL: Duration = Duration::from_millis(50);
 /// The window in which arrivals are counted. A busy node needs about this long until it reads its socket again.
 const BURST: Duration = Duration::from_millis(1);
 /// How many small datagrams fit into a Linux socket buffer of the default size (208 KiB), at 768 bytes each.
-const BURST_BAR: u32 = 277;
+const BUFFER_DATAGRAMS: u32 = 277;
 /// The pause after a phase, so that its effects do not count towards the next one.
 const CALM: Duration = Duration::from_secs(15);
 
@@ -63,7 +63,7 @@ impl fmt::Display for Failover {
         write!(
             f,
             "{} children run again after {:.2} s; {} datagrams, {:.0} per member, max {}, max {} in {BURST:?} (a socket buffer \
-             holds {BURST_BAR}); {} rounds voided",
+             holds {BUFFER_DATAGRAMS}); {} rounds voided",
             self.children,
             self.took.as_secs_f64(),
             self.datagrams_total,
@@ -100,7 +100,7 @@ pub fn measure(nodes: usize, mut over: impl FnMut(&str)) -> Asking {
     for node in 1..nodes {
         add_node(&mut cluster, node, WEIGHT);
     }
-    cluster.converge(PATIENCE);
+    cluster.converge(CONVERGE_TIMEOUT);
     over("formed");
     let children = 2 * nodes;
     for child in 0..children {
@@ -126,7 +126,7 @@ fn add_node(cluster: &mut Cluster, number: usize, weight: u16) -> NodeIdx {
 }
 
 fn settle(cluster: &mut Cluster) {
-    cluster.converge(PATIENCE);
+    cluster.converge(CONVERGE_TIMEOUT);
     cluster.run_for(CALM);
 }
 
@@ -165,7 +165,7 @@ fn fail_over(cluster: &mut Cluster, lost: &[NodeIdx]) -> Failover {
     lost.iter().for_each(|&node| cluster.crash(node));
     let up = cluster.up();
     while cluster.journal().alive().filter(|run| run.started.is_some()).count() < running {
-        assert!(cluster.now().since(from) < PATIENCE, "not all children run again");
+        assert!(cluster.now().since(from) < CONVERGE_TIMEOUT, "not all children run again");
         cluster.run_for(BURST);
         let mut sent = sent.borrow_mut();
         up.iter().for_each(|node| burst_max = burst_max.max(sent[node.0].1));

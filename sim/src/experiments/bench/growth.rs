@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use super::{Case, PATIENCE, Stopwatch, spec, work};
+use super::{CONVERGE_TIMEOUT, Case, Stopwatch, spec, work};
 use crate::NodeIdx;
 use crate::cluster::{Cluster, NodeState, Options, Traffic};
 
@@ -15,7 +15,7 @@ const MEASURED: Duration = Duration::from_secs(20);
 /// The pause after a phase, so that its effects do not count towards the next one.
 const CALM: Duration = Duration::from_secs(15);
 /// The polling interval for the end of a phase.
-const LOOK: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// In a rolling restart, the time from a node's stop to its restart, and from there to the stop of the next node.
 const RESTART_AFTER: Duration = Duration::from_millis(200);
 
@@ -129,7 +129,7 @@ pub fn measure(nodes: usize, children: usize, report: impl FnMut(&str, &Phase)) 
         for node in 0..nodes {
             cluster.add_node(&format!("node-{node}"));
         }
-        cluster.converge(PATIENCE);
+        cluster.converge(CONVERGE_TIMEOUT);
     });
     let start = measured.phase("start", |cluster| {
         for child in 0..children {
@@ -145,7 +145,7 @@ pub fn measure(nodes: usize, children: usize, report: impl FnMut(&str, &Phase)) 
         (0..nodes).step_by(10).for_each(|node| cluster.crash(NodeIdx(node)));
         until_running(cluster, children);
         failover = cluster.now().since(from);
-        cluster.converge(PATIENCE);
+        cluster.converge(CONVERGE_TIMEOUT);
     });
     (0..nodes).step_by(10).for_each(|node| measured.cluster.restart(NodeIdx(node)));
     measured.settle();
@@ -189,7 +189,7 @@ impl<R: FnMut(&str, &Phase)> Measured<R> {
     }
 
     fn settle(&mut self) {
-        self.cluster.converge(PATIENCE);
+        self.cluster.converge(CONVERGE_TIMEOUT);
         self.cluster.run_for(CALM);
         debug_assert_eq!(self.cluster.up().len(), self.nodes);
     }
@@ -207,17 +207,17 @@ impl Phase {
 }
 
 pub(super) fn until_running(cluster: &mut Cluster, children: usize) {
-    let deadline = cluster.now() + PATIENCE;
+    let deadline = cluster.now() + CONVERGE_TIMEOUT;
     while cluster.journal().alive().filter(|run| run.started.is_some()).count() < children {
         assert!(cluster.now() < deadline, "not all children run");
-        cluster.run_for(LOOK);
+        cluster.run_for(POLL_INTERVAL);
     }
 }
 
 /// Makes a node leave, and restarts it a moment later.
 fn roll(cluster: &mut Cluster, node: NodeIdx) {
     let _ = cluster.leave(node);
-    cluster.expect(PATIENCE, "to leave", |cluster| cluster.state(node) == NodeState::Down);
+    cluster.expect(CONVERGE_TIMEOUT, "to leave", |cluster| cluster.state(node) == NodeState::Down);
     cluster.run_for(RESTART_AFTER);
     cluster.restart(node);
     cluster.run_for(RESTART_AFTER);

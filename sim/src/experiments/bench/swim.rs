@@ -23,7 +23,7 @@ use crate::network::{Fate, Link, Network};
 const WARM_UP: Duration = Duration::from_secs(30);
 
 /// An event in the queue.
-enum Happening {
+enum Scheduled {
     Timer(NodeIdx, Timer<Identity>),
     Arrival(NodeIdx, Vec<u8>),
 }
@@ -56,7 +56,7 @@ type Node = Foca<Identity, PostcardCodec, ChaCha8Rng, NoCustomBroadcast>;
 struct Swim {
     now: Time,
     nodes: Vec<Node>,
-    queue: Queue<Happening>,
+    queue: Queue<Scheduled>,
     network: Network,
     by_addr: BTreeMap<SocketAddr, NodeIdx>,
     collected: Collected,
@@ -103,15 +103,15 @@ impl Swim {
     fn run_for(&mut self, duration: Duration) {
         let until = self.now + duration;
         while self.queue.next_at().is_some_and(|at| at <= until) {
-            let Some((at, happening)) = self.queue.pop() else { break };
+            let Some((at, scheduled)) = self.queue.pop() else { break };
             self.now = at;
             // An error only means that a probe was superseded. Foca carries on.
-            let at = match happening {
-                Happening::Timer(at, timer) => {
+            let at = match scheduled {
+                Scheduled::Timer(at, timer) => {
                     let _ = self.nodes[at.0].handle_timer(timer, &mut self.collected);
                     at
                 }
-                Happening::Arrival(at, bytes) => {
+                Scheduled::Arrival(at, bytes) => {
                     let _ = self.nodes[at.0].handle_data(&bytes, &mut self.collected);
                     at
                 }
@@ -123,14 +123,14 @@ impl Swim {
 
     fn drain(&mut self, at: NodeIdx) {
         for (after, timer) in self.collected.timers.drain(..) {
-            self.queue.push(self.now + after, Happening::Timer(at, timer));
+            self.queue.push(self.now + after, Scheduled::Timer(at, timer));
         }
         for (to, range) in self.collected.packets.drain(..) {
             self.datagrams += 1;
             let Some(&to) = self.by_addr.get(&to.addr) else { continue };
             if let Fate::Arrives(arrival) = self.network.datagram(self.now, at, to, range.len()) {
                 let bytes = self.collected.bytes[range].to_vec();
-                self.queue.push(self.now + arrival.after, Happening::Arrival(to, bytes));
+                self.queue.push(self.now + arrival.after, Scheduled::Arrival(to, bytes));
             }
         }
         self.collected.bytes.clear();

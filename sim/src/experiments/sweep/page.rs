@@ -3,7 +3,7 @@
 
 use std::fmt::Write;
 
-use super::text::{figure, head, percent};
+use super::text::{format_value, head, percent};
 use super::{Grid, MEASURES, Measure, Row};
 use crate::scenario::span;
 
@@ -61,7 +61,7 @@ fn plots(grid: &Grid, rows: &[Row], place: usize, measure: &Measure) -> String {
         let bottom = TOP + PLOT_HEIGHT;
         add(&mut svg, format_args!("<text x=\"{left}\" y=\"13\">{nodes} nodes</text>\n"));
         for (share, y) in [(0.0, bottom), (0.5, bottom - PLOT_HEIGHT / 2.0), (1.0, TOP)] {
-            let (right, label) = (left + PLOT_WIDTH - 20.0, figure(Some(most * share)));
+            let (right, label) = (left + PLOT_WIDTH - 20.0, format_value(Some(most * share)));
             add(&mut svg, format_args!("<line class=\"axis\" x1=\"{left}\" y1=\"{y}\" x2=\"{right}\" y2=\"{y}\"/>\n"));
             add(
                 &mut svg,
@@ -102,7 +102,7 @@ fn line(points: &[(f64, f64, f64)], colour: &str, what: &str, unit: &str) -> Str
     let mut svg =
         format!("<polyline fill=\"none\" stroke=\"{colour}\" stroke-width=\"2\" points=\"{}\"/>\n", path.join(" "));
     for (x, y, value) in points {
-        let value = figure(Some(*value));
+        let value = format_value(Some(*value));
         add(
             &mut svg,
             format_args!(
@@ -125,7 +125,7 @@ fn table(rows: &[Row]) -> String {
         let (nodes, loss, sync_interval) =
             (row.case.nodes, percent(row.case.loss), span::format(row.case.sync_interval));
         add(&mut text, format_args!("\n<tr><td>{nodes}<td>{loss}<td>{sync_interval}"));
-        (0..MEASURES.len()).for_each(|place| add(&mut text, format_args!("<td>{}", figure(row.median(place)))));
+        (0..MEASURES.len()).for_each(|place| add(&mut text, format_args!("<td>{}", format_value(row.median(place)))));
     }
     text.push_str("</table>");
     text
@@ -155,7 +155,7 @@ mod tests {
 
     /// Goal: the page is self-contained and shows every result. Method: synthetic results, one of them missing.
     #[test]
-    fn a_page_shows_every_figure_and_needs_nothing_else() {
+    fn a_page_shows_every_result_and_is_self_contained() {
         let grid = Grid {
             sync_intervals: vec![Duration::from_secs(1), Duration::from_secs(30)],
             nodes: vec![3, 10],

@@ -20,7 +20,7 @@ pub fn table(rows: &[Row]) -> String {
         let (loss, sync_interval) = (percent(row.case.loss), span::format(row.case.sync_interval));
         add(&mut text, format_args!("\n| {:>5} | {loss:>4} | {sync_interval:>13} |", row.case.nodes));
         for (place, measure) in MEASURES.iter().enumerate() {
-            let value = figure(row.median(place));
+            let value = format_value(row.median(place));
             let width = measure.name.len() + measure.unit.len() + 3;
             add(&mut text, format_args!(" {value:>width$} |"));
         }
@@ -38,7 +38,13 @@ pub fn bars(grid: &Grid, rows: &[Row]) -> String {
         let most = rows.iter().filter_map(|row| row.median(place)).fold(0.0, f64::max);
         add(
             &mut text,
-            format_args!("{}: {}; full bar: {} {}\n", measure.name, measure.about, figure(Some(most)), measure.unit),
+            format_args!(
+                "{}: {}; full bar: {} {}\n",
+                measure.name,
+                measure.about,
+                format_value(Some(most)),
+                measure.unit
+            ),
         );
         add(&mut text, format_args!("{:>10}", "nodes/loss"));
         columns.iter().for_each(|(nodes, loss)| {
@@ -72,7 +78,7 @@ fn bar(value: f64, most: f64, width: usize) -> String {
 }
 
 /// Formats a value with about three significant digits.
-pub(super) fn figure(value: Option<f64>) -> String {
+pub(super) fn format_value(value: Option<f64>) -> String {
     match value {
         None => "never".into(),
         Some(value) if value >= 99.5 => format!("{value:.0}"),
@@ -111,8 +117,8 @@ mod tests {
     }
 
     #[test]
-    fn figures_have_three_digits_or_so() {
-        let shown = [None, Some(0.0), Some(0.0023), Some(0.5), Some(12.34), Some(1_234.5)].map(figure);
+    fn values_have_about_three_significant_digits() {
+        let shown = [None, Some(0.0), Some(0.0023), Some(0.5), Some(12.34), Some(1_234.5)].map(format_value);
         assert_eq!(shown, ["never", "0.00", "0.0023", "0.50", "12.3", "1234"]);
         assert_eq!([0.0, 0.05, 0.125].map(percent), ["0%", "5%", "12.5%"]);
     }

@@ -74,19 +74,19 @@ mod tests {
     use haulout::Outcome;
 
     use super::*;
-    use crate::invariants::testing::{Hand, at, spec};
+    use crate::invariants::testing::{Fixture, at, spec};
 
     /// Goal: a child that stops before its stage is detected, unless the earlier stages have timed out. Method: two children on a node
     /// that leaves at second 100 with a timeout of 40 s.
     #[test]
-    fn who_goes_before_its_turn_is_noticed() {
+    fn a_child_that_stops_before_its_stage_is_detected() {
         let judge = |first_ended: u64, second_told: u64| {
-            let mut hand = Hand::new(2);
+            let mut fixture = Fixture::new(2);
             let first = spec("first").leave_stage(-1).expect("room for a stage");
-            hand.run_of(&first, 0, (1, 0), (10, first_ended), Outcome::Stopped).run("second", 0, 10, second_told);
-            hand.call(0, 100, Command::Leave { timeout: Duration::from_secs(40) }, None);
-            hand.journal.give_away(1, at(second_told));
-            lower_stages_go_first(&hand.facts(), &hand.journal).is_ok()
+            fixture.run_of(&first, 0, (1, 0), (10, first_ended), Outcome::Stopped).run("second", 0, 10, second_told);
+            fixture.call(0, 100, Command::Leave { timeout: Duration::from_secs(40) }, None);
+            fixture.journal.give_away(1, at(second_told));
+            lower_stages_go_first(&fixture.facts(), &fixture.journal).is_ok()
         };
         assert!(judge(110, 110) && judge(110, 115), "in order");
         assert!(!judge(110, 109) && !judge(0, 101), "too early");
@@ -97,13 +97,18 @@ mod tests {
     #[test]
     fn a_late_stage_has_its_share_of_the_time() {
         let judge = |second_told: u64| {
-            let mut hand = Hand::new(2);
+            let mut fixture = Fixture::new(2);
             let staged = |id, stage| spec(id).leave_stage(stage).expect("room for a stage");
-            hand.run_of(&staged("first", -1), 0, (1, 0), (10, 0), Outcome::Stopped).run("second", 0, 10, second_told);
-            hand.run_of(&staged("third", 1), 0, (1, 0), (101, 0), Outcome::Stopped);
-            hand.call(0, 100, Command::Leave { timeout: Duration::from_secs(40) }, None);
-            hand.journal.give_away(1, at(second_told));
-            lower_stages_go_first(&hand.facts(), &hand.journal).is_ok()
+            fixture.run_of(&staged("first", -1), 0, (1, 0), (10, 0), Outcome::Stopped).run(
+                "second",
+                0,
+                10,
+                second_told,
+            );
+            fixture.run_of(&staged("third", 1), 0, (1, 0), (101, 0), Outcome::Stopped);
+            fixture.call(0, 100, Command::Leave { timeout: Duration::from_secs(40) }, None);
+            fixture.journal.give_away(1, at(second_told));
+            lower_stages_go_first(&fixture.facts(), &fixture.journal).is_ok()
         };
         assert!(judge(114) && !judge(112));
     }
@@ -112,14 +117,14 @@ mod tests {
     #[test]
     fn a_child_that_backs_off_has_a_stage() {
         let judge = |failed: u64| {
-            let mut hand = Hand::new(2);
-            hand.bounds.backoff_max = Duration::from_secs(8);
+            let mut fixture = Fixture::new(2);
+            fixture.bounds.backoff_max = Duration::from_secs(8);
             let staged = |id, stage| spec(id).leave_stage(stage).expect("room for a stage");
-            hand.run_of(&staged("first", -1), 0, (1, 0), (10, 0), Outcome::Stopped).run("second", 0, 10, 114);
-            hand.run_of(&staged("third", 1), 0, (1, 0), (11, failed), Outcome::Error("tired".into()));
-            hand.call(0, 100, Command::Leave { timeout: Duration::from_secs(40) }, None);
-            hand.journal.give_away(1, at(114));
-            lower_stages_go_first(&hand.facts(), &hand.journal).is_ok()
+            fixture.run_of(&staged("first", -1), 0, (1, 0), (10, 0), Outcome::Stopped).run("second", 0, 10, 114);
+            fixture.run_of(&staged("third", 1), 0, (1, 0), (11, failed), Outcome::Error("tired".into()));
+            fixture.call(0, 100, Command::Leave { timeout: Duration::from_secs(40) }, None);
+            fixture.journal.give_away(1, at(114));
+            lower_stages_go_first(&fixture.facts(), &fixture.journal).is_ok()
         };
         assert!(judge(95) && !judge(80));
     }

@@ -91,12 +91,12 @@ mod tests {
     use super::*;
     use crate::NodeIdx;
     use crate::checker::history::{FaultKind, LifeEnd};
-    use crate::invariants::testing::{Hand, at, instance, spec};
+    use crate::invariants::testing::{Fixture, at, instance, spec};
 
     /// Goal: a child that does not wait is detected, unless a fault explains it. Method: its node leaves at second 100, and it starts
     /// on a node that placement ranks lower.
     #[test]
-    fn whoever_does_not_wait_is_noticed() {
+    fn a_child_that_does_not_wait_is_detected() {
         let judge = |began: u64, wait: u64, fault: Option<FaultKind>| {
             // Choose an id for which placement prefers the first node.
             let is_first =
@@ -104,15 +104,15 @@ mod tests {
             let ids: Vec<String> = (0..9).map(|number| format!("x{number}")).collect();
             let id = ids.iter().find(is_first).expect("an id");
             let child = spec(id).wait_for_node(Duration::from_secs(wait)).expect("room for it");
-            let mut hand = Hand::new(2);
-            hand.up(0, 1, 1).up(1, 0, 1);
-            hand.history.end_life(instance(0), at(100), LifeEnd::Left);
-            hand.run_of(&child, 0, (1, 1), (10, 100), Outcome::Stopped);
-            hand.run_of(&child, 1, (1, 2), (began, 0), Outcome::Stopped);
+            let mut fixture = Fixture::new(2);
+            fixture.up(0, 1, 1).up(1, 0, 1);
+            fixture.history.end_life(instance(0), at(100), LifeEnd::Left);
+            fixture.run_of(&child, 0, (1, 1), (10, 100), Outcome::Stopped);
+            fixture.run_of(&child, 1, (1, 2), (began, 0), Outcome::Stopped);
             if let Some(fault) = fault {
-                hand.fault(fault, 99, 99);
+                fixture.fault(fault, 99, 99);
             }
-            nobody_starts_what_waits(&hand.facts()).is_ok()
+            nobody_starts_what_waits(&fixture.facts()).is_ok()
         };
         assert!(!judge(101, 30, None) && !judge(128, 30, None));
         assert!(judge(130, 30, None) && judge(101, 1, None));

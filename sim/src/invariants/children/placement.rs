@@ -113,7 +113,7 @@ impl<'a> Runs<'a> {
 
     /// Returns the members that declined each version that a run may belong to, beginning with the version it was started for. If
     /// another version with the same spec has won since, the run continued as that one, but its epoch still shows the first.
-    fn lives(&self, run: &'a Run) -> impl Iterator<Item = Vec<&'a MemberInfo>> {
+    fn versions(&self, run: &'a Run) -> impl Iterator<Item = Vec<&'a MemberInfo>> {
         let all = self.declined.get(&run.id).map_or(&[][..], Vec::as_slice);
         // Two concurrent starts may have the same logical clock. A member that declined one and then ran the other has not declined
         // this one.
@@ -164,7 +164,7 @@ fn judge_place(child: &ChildInfo, members: &Members<'_>, runs: &Runs<'_>) -> Opt
             let owner = |life: Vec<&MemberInfo>| {
                 members.owner(&child.id, has_home(&run.spec), &life, |member| is_able(&run.spec, member))
             };
-            let owners: Vec<_> = runs.lives(run).map(owner).collect();
+            let owners: Vec<_> = runs.versions(run).map(owner).collect();
             // Such an owner leaves children where they run, whichever node comes next.
             if owners.iter().flatten().any(|owner| may_refuse(owner)) {
                 return None;

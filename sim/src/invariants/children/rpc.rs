@@ -145,8 +145,8 @@ fn never_go_back(asked: &Asked<'_>) -> Checked {
             let [(_, before, _), (at, now, ask)] = pair else { continue };
             cases.judged += 1;
             let (before, now) = (&asked.runs[*before], &asked.runs[*now]);
-            let is_same_life = before.epoch.birth == now.epoch.birth && before.epoch.birth != 0;
-            let is_older = is_same_life && now.epoch.run < before.epoch.run;
+            let is_same_version = before.epoch.birth == now.epoch.birth && before.epoch.birth != 0;
+            let is_older = is_same_version && now.epoch.run < before.epoch.run;
             // Regardless of epochs, this run ended before the other one began.
             let was_over = now.ended.is_some_and(|ended| ended < before.began);
             if is_older || was_over {
@@ -176,16 +176,16 @@ mod tests {
 
     use super::*;
     use crate::NodeIdx;
-    use crate::invariants::testing::{Hand, at, instance, scope, spec};
+    use crate::invariants::testing::{Fixture, at, instance, scope, spec};
 
     type End = Option<(u64, Result<usize, CallError>)>;
 
     /// Goal: each invariant detects its own violation and no other. Method: a child runs on node 1 and then on node 2. Two requests
     /// vary in the runs that took them and in their results.
     #[test]
-    fn what_is_promised_of_calls_is_judged() {
-        let mut hand = Hand::new(3);
-        hand.run("x", 1, 10, 20).run("x", 2, 21, 0);
+    fn each_invariant_of_calls_detects_its_own_violation() {
+        let mut fixture = Fixture::new(3);
+        fixture.run("x", 1, 10, 20).run("x", 2, 21, 0);
         let ask = |heard: usize, taken: &[(u64, usize)], ended: End| Ask {
             node: NodeIdx(0),
             instance: instance(0),
@@ -197,7 +197,7 @@ mod tests {
             ended: ended.map(|(second, result)| (at(second), result)),
         };
         let judge = |first: Ask, second: Ask| {
-            let asked = Asked { asks: vec![&first, &second], runs: hand.journal.runs() };
+            let asked = Asked { asks: vec![&first, &second], runs: fixture.journal.runs() };
             [are_taken_once(&asked), are_true(&asked), are_in_order(&asked), never_go_back(&asked)]
                 .map(|held| held.is_ok())
         };

@@ -26,7 +26,7 @@ fn starts_are_explained(facts: &Facts<'_>) -> Checked {
         let latest = || earlier.iter().rev().take(100).copied();
         if let Some(before) = latest().next() {
             // The case is excused if reporting no previous run would have been.
-            cases.judges(is_same_life(before, run) && may_be_unknown(facts, &awareness, before, run));
+            cases.judges(is_same_version(before, run) && may_be_unknown(facts, &awareness, before, run));
         }
         if !is_explained(facts, &awareness, run, latest) {
             let before = latest().next().map_or("there was no previous run".into(), |before| {
@@ -41,7 +41,7 @@ fn starts_are_explained(facts: &Facts<'_>) -> Checked {
 }
 
 /// A start-up child that is listed again is a new version with the same logical clock. Its run numbers begin in a higher range.
-fn is_same_life(one: &Run, other: &Run) -> bool {
+fn is_same_version(one: &Run, other: &Run) -> bool {
     let life = |run: &Run| (run.epoch.birth, if run.epoch.birth == 0 { run.epoch.run >> 16 } else { 0 });
     life(one) == life(other) && one.spec == other.spec
 }
@@ -77,7 +77,7 @@ fn is_explained<'a, I: Iterator<Item = &'a Run>>(
             is_named(before, from) && (!crashed || has_gone() || may_err())
         }),
         StartReason::FirstKnown => earlier()
-            .filter(|before| is_same_life(before, run))
+            .filter(|before| is_same_version(before, run))
             .all(|before| may_be_unknown(facts, awareness, before, run)),
         StartReason::Updated | StartReason::Unknown => earlier().next().is_some(),
         _ => false,
@@ -88,7 +88,7 @@ fn is_explained<'a, I: Iterator<Item = &'a Run>>(
 mod tests {
     use super::*;
     use crate::NodeIdx;
-    use crate::invariants::testing::Hand;
+    use crate::invariants::testing::Fixture;
 
     /// Goal: a start reason that names a nonexistent run, or omits an existing one, is detected. Method: a child runs on node 0 and
     /// then on node 1, with each reason.
@@ -108,11 +108,11 @@ mod tests {
             (StartReason::FirstKnown, false),
             (StartReason::Unknown, true),
         ] {
-            let mut hand = Hand::new(3);
-            hand.up(1, 0, 1);
-            hand.run("x", 0, 500, 600).run("x", 1, 601, 0);
-            hand.journal.explain(1, reason.clone());
-            assert_eq!(starts_are_explained(&hand.facts()).is_ok(), is_true, "{reason}");
+            let mut fixture = Fixture::new(3);
+            fixture.up(1, 0, 1);
+            fixture.run("x", 0, 500, 600).run("x", 1, 601, 0);
+            fixture.journal.explain(1, reason.clone());
+            assert_eq!(starts_are_explained(&fixture.facts()).is_ok(), is_true, "{reason}");
         }
     }
 }

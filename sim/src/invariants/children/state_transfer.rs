@@ -95,18 +95,18 @@ fn has_waited_for(facts: &Facts<'_>, last: &Run, run: &Run) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::invariants::testing::Hand;
+    use crate::invariants::testing::Fixture;
 
     /// Goal: state that is lost in a move, or is too old, is detected. Method: a child runs on three nodes in turn.
     #[test]
     fn a_state_is_that_of_the_run_before() {
         let judge = |inherited: Option<usize>| {
-            let mut hand = Hand::new(3);
-            hand.run("x", 0, 100, 200).run("x", 1, 201, 300).run("x", 2, 301, 0);
-            hand.journal.explain(2, StartReason::Moved { from: "n1".into() });
-            [0, 1].into_iter().for_each(|place| hand.journal.leave(place));
-            inherited.into_iter().for_each(|from| hand.journal.inherit(2, from));
-            states_are_of_the_run_before(&hand.facts(), &hand.journal, |_| true).is_ok()
+            let mut fixture = Fixture::new(3);
+            fixture.run("x", 0, 100, 200).run("x", 1, 201, 300).run("x", 2, 301, 0);
+            fixture.journal.explain(2, StartReason::Moved { from: "n1".into() });
+            [0, 1].into_iter().for_each(|place| fixture.journal.leave(place));
+            inherited.into_iter().for_each(|from| fixture.journal.inherit(2, from));
+            states_are_of_the_run_before(&fixture.facts(), &fixture.journal, |_| true).is_ok()
         };
         assert_eq!([Some(1), Some(0), None].map(judge), [true, false, false]);
     }

@@ -160,14 +160,14 @@ fn stops_are_timely(facts: &Facts<'_>, abort_delay_max: Duration) -> Checked {
         if let Some(shutdown) = run.shutdown.filter(|shutdown| *shutdown != run.spec.shutdown) {
             return violation(format!("{} was stopped by {shutdown:?} and not by {:?}", run.id, run.spec.shutdown));
         }
-        let patience = match run.spec.shutdown {
-            Shutdown::Timeout(patience) => patience,
+        let timeout = match run.spec.shutdown {
+            Shutdown::Timeout(timeout) => timeout,
             Shutdown::Brutal => Duration::ZERO,
             Shutdown::Infinity => continue,
         };
         let ended = run.ended.unwrap_or(facts.now);
         let paused = || paused_within(facts.history, run.node, signalled, ended);
-        let budget = patience + abort_delay_max;
+        let budget = timeout + abort_delay_max;
         let took = ended.since(signalled);
         if took > budget && took.saturating_sub(paused()) > budget {
             return violation(format!(

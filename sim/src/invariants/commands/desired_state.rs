@@ -86,7 +86,7 @@ impl<'a> Knowledge<'a> {
 
     /// Whether, between two runs of a child, a start may have created a second version with the same logical clock and spec, on a node
     /// that did not know of the first.
-    pub(in crate::invariants) fn may_be_two_lives(&self, all: &[Entry<'_>], earlier: &Run, later: &Run) -> bool {
+    pub(in crate::invariants) fn may_be_two_versions(&self, all: &[Entry<'_>], earlier: &Run, later: &Run) -> bool {
         let made = || all.iter().filter(|entry| entry.may_have_made() == Some(&*later.spec));
         let is_between = |entry: &&Entry<'_>| entry.done() >= earlier.began && entry.call.called <= later.began;
         made().filter(is_between).any(|second| {
@@ -164,10 +164,10 @@ pub(in crate::invariants) fn no_resurrection(evidence: &Evidence<'_>) -> Checked
 }
 
 pub(in crate::invariants) fn terminated_stays_terminated(evidence: &Evidence<'_>) -> Checked {
-    no_run_of_a_terminated_life(&Facts::of(evidence.view, evidence.bounds))
+    no_run_of_a_terminated_version(&Facts::of(evidence.view, evidence.bounds))
 }
 
-pub(in crate::invariants) fn whoever_takes_over_asks_anew(evidence: &Evidence<'_>) -> Checked {
+pub(in crate::invariants) fn new_owners_ask_again(evidence: &Evidence<'_>) -> Checked {
     takers_ask_anew(&Facts::of(evidence.view, evidence.bounds))
 }
 
@@ -277,7 +277,7 @@ fn terminated_children_are_gone(facts: &Facts<'_>, end: &AtEnd<'_>) -> Checked {
 ///
 /// A version is identified by its logical clock and spec. Two starts with equal specs on nodes that did not know each other may share
 /// both, so such versions are skipped.
-fn no_run_of_a_terminated_life(facts: &Facts<'_>) -> Checked {
+fn no_run_of_a_terminated_version(facts: &Facts<'_>) -> Checked {
     let mut cases = Cases::default();
     let knowledge = Knowledge::new(facts);
     let calls = by_child(facts.history);
@@ -306,10 +306,11 @@ fn no_run_of_a_terminated_life(facts: &Facts<'_>) -> Checked {
             };
             // A case is the terminate of a version that has run.
             if let Some(last) = before.last() {
-                cases.judges(!knew(last) || !is_one_life(entries, last, &knowledge));
+                cases.judges(!knew(last) || !is_one_version(entries, last, &knowledge));
             }
             for run in after {
-                if knew(run) && knowledge.told(end, run.instance, run.began) && is_one_life(entries, run, &knowledge) {
+                if knew(run) && knowledge.told(end, run.instance, run.began) && is_one_version(entries, run, &knowledge)
+                {
                     let detail = format!("{id} ran again as {} after that version was terminated", run.epoch);
                     return Err(Violation::safety("terminated-stays-terminated", run.began, detail)
                         .on(run.node)
@@ -407,7 +408,7 @@ fn newcomers_know(facts: &Facts<'_>) -> Checked {
 }
 
 /// Whether no two starts can have created versions with the spec and logical clock of this run.
-fn is_one_life(entries: &[Entry<'_>], run: &Run, knowledge: &Knowledge<'_>) -> bool {
+fn is_one_version(entries: &[Entry<'_>], run: &Run, knowledge: &Knowledge<'_>) -> bool {
     let made: Vec<_> = entries.iter().filter(|entry| entry.may_have_made() == Some(&*run.spec)).collect();
     let differ = |one: &Entry<'_>, other: &Entry<'_>| {
         one.done() != END && knowledge.reaches(one.instance, one.done(), other.instance, other.call.called)

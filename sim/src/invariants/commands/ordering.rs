@@ -108,14 +108,14 @@ struct State<'a> {
 }
 
 /// The times when a member may have been lost, cut off or new, so that a later command need not see an earlier one.
-pub(in crate::invariants) struct Unrest<'a> {
+pub(in crate::invariants) struct Disturbances<'a> {
     facts: &'a Facts<'a>,
     changes: Vec<Time>,
 }
 
-impl<'a> Unrest<'a> {
+impl<'a> Disturbances<'a> {
     pub(in crate::invariants) fn new(facts: &'a Facts<'a>) -> Self {
-        Unrest { facts, changes: facts.changes() }
+        Disturbances { facts, changes: facts.changes() }
     }
 
     pub(in crate::invariants) fn was_between(&self, from: Time, to: Time) -> bool {
@@ -139,7 +139,7 @@ struct Search<'a> {
 }
 
 impl<'a> Search<'a> {
-    fn new(mut ops: Vec<Op<'a>>, unrest: &Unrest<'_>, is_there: Option<bool>) -> Self {
+    fn new(mut ops: Vec<Op<'a>>, unrest: &Disturbances<'_>, is_there: Option<bool>) -> Self {
         ops.sort_by_key(|op| (op.answered, op.place));
         let mut before: Vec<u128> = Vec::new();
         for later in &ops {
@@ -246,7 +246,7 @@ fn orders_exist(facts: &Facts<'_>, listed: Option<&BTreeSet<&ChildId>>) -> Check
     for (id, op) in ends(facts) {
         children.entry(id).or_default().iter_mut().for_each(|ops| ops.push(op));
     }
-    let unrest = Unrest::new(facts);
+    let unrest = Disturbances::new(facts);
     for (id, ops) in children {
         let Some(ops) = ops.filter(|_| !startup.contains_key(id)) else {
             cases.excused += 1;
@@ -269,7 +269,7 @@ fn orders_exist(facts: &Facts<'_>, listed: Option<&BTreeSet<&ChildId>>) -> Check
         if !has_order {
             let detail = format!(
                 "the commands about {id} were answered as if they had been sent in another order: {}",
-                told(&search.ops, facts)
+                describe_ops(&search.ops, facts)
             );
             let (at, node) = last.unwrap_or((END, NodeIdx(0)));
             return Err(Violation::safety("calls-keep-order", at, detail).on(node).of(id));
@@ -279,7 +279,7 @@ fn orders_exist(facts: &Facts<'_>, listed: Option<&BTreeSet<&ChildId>>) -> Check
 }
 
 /// Describes the operations in the order of their replies, for the violation message.
-fn told(ops: &[Op<'_>], facts: &Facts<'_>) -> String {
+fn describe_ops(ops: &[Op<'_>], facts: &Facts<'_>) -> String {
     let args = |spec: &Spec| String::from_utf8_lossy(&spec.args).chars().take(8).collect::<String>();
     let word = |did: &Did<'_>| match did {
         Did::Started(spec) => format!("started as {:?}", args(spec)),

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use haulout::ChildId;
 use haulout::proto::{ChildSet, Command, Reply};
 
-use super::ordering::Unrest;
+use super::ordering::Disturbances;
 use crate::checker::history::{Call, History};
 use crate::checker::verdict::Violation;
 use crate::invariants::facts::Facts;
@@ -32,7 +32,7 @@ pub(in crate::invariants) fn sets_are_exact(evidence: &Evidence<'_>) -> Checked 
     let Some(converged) = evidence.converged else { return Ok(Cases::default()) };
     let (view, now) = (evidence.view, evidence.view.cluster.now());
     let facts = Facts::of(view, evidence.bounds);
-    let unrest = Unrest::new(&facts);
+    let unrest = Disturbances::new(&facts);
     for calls in applied(&view.history).into_values() {
         let first = calls.iter().map(|(_, call)| call.called).min();
         let writers = calls.iter().filter(|(_, call)| may_have_written(call));

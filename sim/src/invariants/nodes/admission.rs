@@ -64,7 +64,7 @@ fn may_run_nothing<'a>(
         began_alone && !standing.any(|(_, standing)| *standing == Standing::Member)
     };
     if is_stranger || is_alone() {
-        let seed = passed_over(view, facts, life, entered)?;
+        let seed = reachable_seed(view, facts, life, entered)?;
         return Some(format!("which formed its own cluster although it could reach {}", cluster.name(seed)));
     }
     let holder = namesake(view, facts, life, entered)?;
@@ -72,7 +72,7 @@ fn may_run_nothing<'a>(
 }
 
 /// Returns a seed that belonged to a cluster and was reachable for the whole time before a node formed its own.
-fn passed_over<'a>(
+fn reachable_seed<'a>(
     view: &View<'a>,
     facts: &LazyCell<Facts<'a>, impl FnOnce() -> Facts<'a>>,
     life: &Life,
@@ -140,7 +140,7 @@ mod tests {
     use haulout::proto::{Rule, Rules};
     use haulout::{ChildSpec, Config, Key, Security};
 
-    use crate::cluster::{Cluster, Firewall, NameService, NodeOptions, Options, Surroundings};
+    use crate::cluster::{Cluster, Firewall, HostNetwork, NameService, NodeOptions, Options};
     use crate::invariants::check_safety;
 
     use super::*;
@@ -154,7 +154,7 @@ mod tests {
     /// Runs two members and a new node with a start-up child for 45 s. The caller misconfigures the new node and disables rules.
     fn judged(
         sabotage: Rules,
-        spoil: impl FnOnce(&mut NodeOptions, &mut Surroundings),
+        spoil: impl FnOnce(&mut NodeOptions, &mut HostNetwork),
     ) -> (Cluster, Result<(), Violation>) {
         let config = Config { security: ring(7), ..Config::default() };
         let mut cluster = Cluster::new(Options { config, sabotage, ..Options::seeded(1) });
@@ -164,7 +164,7 @@ mod tests {
         cluster.converge(Duration::from_secs(30));
         let children = vec![ChildSpec::raw(SEAL, "kind", Vec::new()).expect("a spec")];
         let mut options = NodeOptions { children, ..cluster.node_options() };
-        let mut around = Surroundings::default();
+        let mut around = HostNetwork::default();
         spoil(&mut options, &mut around);
         cluster.add_node_within(around, "c", options);
         cluster.run_for(Duration::from_secs(45));
@@ -172,7 +172,7 @@ mod tests {
         (cluster, verdict)
     }
 
-    fn broken(sabotage: Rules, spoil: impl FnOnce(&mut NodeOptions, &mut Surroundings)) -> String {
+    fn broken(sabotage: Rules, spoil: impl FnOnce(&mut NodeOptions, &mut HostNetwork)) -> String {
         let violation = judged(sabotage, spoil).1.expect_err("it was not kept out");
         assert_eq!(violation.invariant, "runs-where-joined");
         violation.detail
@@ -182,7 +182,7 @@ mod tests {
     /// of misconfiguration.
     #[test]
     fn a_node_that_is_kept_out_may_run_nothing() {
-        let wrongs: [fn(&mut NodeOptions, &mut Surroundings); 3] = [
+        let wrongs: [fn(&mut NodeOptions, &mut HostNetwork); 3] = [
             |options, _| options.config.cluster = "another".into(),
             |options, _| options.config.security = ring(9),
             |_, around| around.firewall.outgoing = true,
@@ -210,7 +210,7 @@ mod tests {
 
     /// Goal: a node that finds no seed for 30 s may form its own cluster. Method: the name service resolves none of them for longer.
     #[test]
-    fn whoever_is_not_told_of_a_seed_may_begin_alone() {
+    fn a_node_that_resolves_no_seed_may_form_its_own_cluster() {
         let missing_until = Time::ZERO + Duration::from_secs(600);
         let names = NameService { missing_until, ..NameService::default() };
         let (cluster, verdict) = judged(Rules::default(), |_, around| around.names = names);

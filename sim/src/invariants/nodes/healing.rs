@@ -103,17 +103,18 @@ pub fn unanswered(history: &History) -> impl Iterator<Item = &Call> {
 
 pub(in crate::invariants) fn rests(evidence: &Evidence<'_>) -> Checked {
     match evidence.converged {
-        Some(_) => nothing_stirs(&evidence.view.journal, evidence.core, evidence.bounds, evidence.view.cluster.now()),
+        Some(_) => nothing_changes(&evidence.view.journal, evidence.core, evidence.bounds, evidence.view.cluster.now()),
         None => Ok(Cases::default()),
     }
 }
 
 /// Checks that no run begins or ends in the idle core. Nodes that stay cut off are exempt, because they keep detecting deaths.
-fn nothing_stirs(journal: &Journal, core: &[NodeIdx], bounds: &Bounds, now: Time) -> Checked {
+fn nothing_changes(journal: &Journal, core: &[NodeIdx], bounds: &Bounds, now: Time) -> Checked {
     let since = now - bounds.rest;
     for run in journal.runs().iter().filter(|run| core.contains(&run.node)) {
-        let stirs = [("began", Some(run.began)), ("ended", run.ended)];
-        if let Some((what, at)) = stirs.into_iter().find_map(|(what, at)| Some((what, at.filter(|at| *at > since)?))) {
+        let changes = [("began", Some(run.began)), ("ended", run.ended)];
+        if let Some((what, at)) = changes.into_iter().find_map(|(what, at)| Some((what, at.filter(|at| *at > since)?)))
+        {
             let detail = format!("{} {what} in a converged cluster", run.id);
             return Err(Violation::liveness("rests", at, detail).on(run.node).of(&run.id));
         }

@@ -40,7 +40,7 @@ const TAIL_THAT_SILENCES: f64 = 0.1;
 /// With this much loss on all links, a cluster loses five probes in a row once every few hours.
 const LOSS_THAT_BLOCKS: f64 = 0.02;
 
-pub(in crate::invariants) fn blocked_ways_are_told(evidence: &Evidence<'_>) -> Checked {
+pub(in crate::invariants) fn blocked_paths_are_reported_truthfully(evidence: &Evidence<'_>) -> Checked {
     let link = &evidence.view.cluster.options().link;
     // Connections that keep breaking, by resets or by damage, do not deliver either.
     let facts = Facts::of(evidence.view, evidence.bounds);

@@ -35,7 +35,7 @@ fn are_stopped(facts: &Facts<'_>) -> Checked {
                 overlap.to.is_none_or(|to| to >= told.at)
                     && cases.judges(!is_taken_over(facts, stale, other, pause, told.at))
                     && stale.ended.is_none_or(|ended| ended > told.at)
-                    && !is_told_by(stale, told.at)
+                    && !is_signalled_by(stale, told.at)
             });
             if let Some((_, told)) = goes_on {
                 let detail = format!(
@@ -78,7 +78,7 @@ fn is_taken_over(facts: &Facts<'_>, stale: &Run, other: &Run, pause: &Fault, at:
         && has_met()
 }
 
-fn is_told_by(run: &Run, at: Time) -> bool {
+fn is_signalled_by(run: &Run, at: Time) -> bool {
     run.signalled.is_some_and(|signalled| signalled <= at)
 }
 
@@ -86,26 +86,26 @@ fn is_told_by(run: &Run, at: Time) -> bool {
 mod tests {
     use super::*;
     use crate::NodeIdx;
-    use crate::invariants::testing::{Hand, at, spec};
+    use crate::invariants::testing::{Fixture, at, spec};
     use haulout::Outcome;
 
     /// Goal: a stale run that continues is detected, and nothing else is. Method: node 0 pauses and node 1 takes over. The stale run is
     /// stopped in time, too late, or need not be.
     #[test]
-    fn a_run_that_goes_on_after_its_node_was_given_up_is_found() {
-        let judge = |restart, stale_until: u64, change: &dyn Fn(&mut Hand)| {
-            let mut hand = Hand::new(2);
+    fn a_run_that_continues_after_its_node_was_declared_down_is_detected() {
+        let judge = |restart, stale_until: u64, change: &dyn Fn(&mut Fixture)| {
+            let mut fixture = Fixture::new(2);
             let child = spec("x").restart(restart);
-            hand.up(0, 1, 1);
-            hand.run_of(&child, 0, (1, 0), (50, stale_until), Outcome::Stopped);
-            hand.run_of(&child, 1, (1, 0), (110, 0), Outcome::Stopped);
-            hand.fault(FaultKind::Paused(NodeIdx(0)), 100, 120);
-            change(&mut hand);
-            are_stopped(&hand.facts())
+            fixture.up(0, 1, 1);
+            fixture.run_of(&child, 0, (1, 0), (50, stale_until), Outcome::Stopped);
+            fixture.run_of(&child, 1, (1, 0), (110, 0), Outcome::Stopped);
+            fixture.fault(FaultKind::Paused(NodeIdx(0)), 100, 120);
+            change(&mut fixture);
+            are_stopped(&fixture.facts())
         };
         let told = |second| {
-            move |hand: &mut Hand| {
-                hand.tell(0, second, Event::Rejoined);
+            move |fixture: &mut Fixture| {
+                fixture.tell(0, second, Event::Rejoined);
             }
         };
         let goes_on = judge(Restart::Permanent, 130, &told(121)).expect_err("it goes on for nine seconds");

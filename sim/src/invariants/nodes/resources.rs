@@ -45,7 +45,7 @@ mod tests {
     /// Goal: full and non-empty tables are detected. Method: an idle cluster, then one with commands in progress, checked against an
     /// artificially low limit.
     #[test]
-    fn what_is_under_way_is_seen_and_at_rest_there_is_nothing() {
+    fn work_in_progress_is_detected_and_an_idle_cluster_has_none() {
         let mut cluster = Cluster::new(Options::seeded(1));
         let [a, b] = ["a", "b"].map(|name| cluster.add_node(name));
         let children = cluster.converge(Duration::from_secs(30));

@@ -122,7 +122,7 @@ fn is_about(call: &Call, id: &ChildId) -> bool {
 
 fn tell_call(story: &mut Story, cluster: &Cluster, call: &Call) {
     let name = match call.instance {
-        Some(instance) => describe::life_named(cluster, call.node, instance),
+        Some(instance) => describe::instance_named(cluster, call.node, instance),
         None => format!("{} (down)", cluster.name(call.node)),
     };
     let answer = match &call.answer {
@@ -139,7 +139,7 @@ fn tell_call(story: &mut Story, cluster: &Cluster, call: &Call) {
 
 fn tell_run(story: &mut Story, view: &View<'_>, run: &Run) {
     let cluster = view.cluster;
-    let name = describe::life_named(cluster, run.node, run.instance);
+    let name = describe::instance_named(cluster, run.node, run.instance);
     let epoch = run.epoch;
     let up = match (run.started, run.ended) {
         (Some(started), _) => format!("; it was up after {}", short(started.since(run.began))),

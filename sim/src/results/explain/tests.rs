@@ -9,7 +9,7 @@ use crate::checker::verdict::Violation;
 /// Goal: the story of a child that was on both sides of a cut says so. Method: cut its runner off until the others
 /// have started it too, then mend.
 #[test]
-fn the_story_of_a_child_tells_calls_runs_cuts_beliefs_and_duplicates_in_order() {
+fn the_history_of_a_child_has_commands_runs_cuts_views_and_duplicates_in_order() {
     let mut cluster = Cluster::new(Options::seeded(3));
     let nodes = ["a", "b", "c"].map(|name| cluster.add_node(name));
     let start = cluster.start(nodes[0], ChildSpec::raw("x", "kind", vec![1]).expect("a spec"));

@@ -54,10 +54,10 @@ pub(super) fn events(draw: &Draw, faults: &BTreeMap<String, f64>, nodes: &mut No
         {
             let random = random.fork();
             let name = format!("{name}-{number}");
-            let mut plot =
-                Plot { draw, faults, nodes, random, at, name, events: Vec::new(), newcomers: &mut newcomers };
-            plot.play();
-            events.append(&mut plot.events);
+            let mut pattern =
+                Pattern { draw, faults, nodes, random, at, name, events: Vec::new(), newcomers: &mut newcomers };
+            pattern.generate();
+            events.append(&mut pattern.events);
         }
     }
     events.retain(|timed| timed.at <= draw.duration);
@@ -65,7 +65,7 @@ pub(super) fn events(draw: &Draw, faults: &BTreeMap<String, f64>, nodes: &mut No
 }
 
 /// A pattern that is being generated.
-struct Plot<'a> {
+struct Pattern<'a> {
     draw: &'a Draw,
     faults: &'a BTreeMap<String, f64>,
     nodes: &'a mut Nodes,
@@ -82,8 +82,8 @@ const fn ms(millis: u64) -> Duration {
     Duration::from_millis(millis)
 }
 
-impl Plot<'_> {
-    fn play(&mut self) {
+impl Pattern<'_> {
+    fn generate(&mut self) {
         let mut up: Vec<String> = self.nodes.up(self.at).into_iter().map(String::from).collect();
         // Shuffle the nodes, so that roles can be assigned by position.
         for place in (1..up.len()).rev() {

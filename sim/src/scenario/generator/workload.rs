@@ -35,7 +35,7 @@ pub(super) struct Ids<'a> {
 pub(super) fn events(draw: &Draw, ids: &Ids<'_>, nodes: &Nodes) -> Vec<Timed> {
     let mut events = match draw.profile {
         Profile::Rest => starts(draw, ids, nodes),
-        _ => daily_life(draw, ids, nodes),
+        _ => ordinary_commands(draw, ids, nodes),
     };
     for name in ["conflict", "storm", "churn", "bulk", "huge-spec", "errands", "sets", "groups", "asks"] {
         let Some(&rate) = ids.faults.get(name) else { continue };
@@ -86,7 +86,7 @@ fn starts(draw: &Draw, ids: &Ids<'_>, nodes: &Nodes) -> Vec<Timed> {
     events
 }
 
-fn daily_life(draw: &Draw, ids: &Ids<'_>, nodes: &Nodes) -> Vec<Timed> {
+fn ordinary_commands(draw: &Draw, ids: &Ids<'_>, nodes: &Nodes) -> Vec<Timed> {
     let mut random = draw.stream("users");
     let rate = 60.0 * (ids.count * CALLS_PER_CHILD) as f64 / draw.duration.as_secs_f64().max(1.0);
     let mut events = Vec::new();

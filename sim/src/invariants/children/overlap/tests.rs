@@ -5,24 +5,24 @@ use haulout::{Event, Outcome};
 use super::*;
 use crate::NodeIdx;
 use crate::checker::history::FaultKind;
-use crate::invariants::testing::{Hand, at, instance, spec};
+use crate::invariants::testing::{Fixture, at, instance, spec};
 
 /// Node 0 runs x from second 1, and node 1 also runs it from 100 to 104.
-fn twice() -> Hand {
-    let mut hand = Hand::new(3);
-    hand.run("x", 0, 1, 104).run("x", 1, 100, 104);
-    hand
+fn twice() -> Fixture {
+    let mut fixture = Fixture::new(3);
+    fixture.run("x", 0, 1, 104).run("x", 1, 100, 104);
+    fixture
 }
 
-fn is_excused(hand: &Hand) -> bool {
-    overlaps_are_excused(&hand.facts()).is_ok()
+fn is_excused(fixture: &Fixture) -> bool {
+    overlaps_are_excused(&fixture.facts()).is_ok()
 }
 
 #[test]
 fn an_overlap_between_nodes_that_know_each_other_is_a_violation_even_under_a_fault() {
-    let mut hand = twice();
-    hand.up(0, 1, 1).up(1, 0, 1).cut(0, 1, 90, 110);
-    let violation = overlaps_are_excused(&hand.facts()).expect_err("neither considered the other down");
+    let mut fixture = twice();
+    fixture.up(0, 1, 1).up(1, 0, 1).cut(0, 1, 90, 110);
+    let violation = overlaps_are_excused(&fixture.facts()).expect_err("neither considered the other down");
     assert_eq!((violation.at, violation.node), (at(100), Some(NodeIdx(1))));
     assert!(violation.detail.contains("x ran on n0"), "{}", violation.detail);
 }
@@ -30,16 +30,19 @@ fn an_overlap_between_nodes_that_know_each_other_is_a_violation_even_under_a_fau
 #[test]
 fn a_death_that_one_of_the_two_had_seen_excuses_an_overlap_if_a_fault_can_have_led_to_it() {
     for (by, of) in [(1, 0), (0, 1)] {
-        let mut hand = twice();
-        hand.up(0, 1, 0).down(by, of, if by == 0 { 1 } else { 95 });
+        let mut fixture = twice();
+        fixture.up(0, 1, 0).down(by, of, if by == 0 { 1 } else { 95 });
         if by == 1 {
-            hand.told.insert(0, (NodeIdx(1), at(0), Event::MemberUp(crate::invariants::testing::member(0))));
+            fixture.told.insert(0, (NodeIdx(1), at(0), Event::MemberUp(crate::invariants::testing::member(0))));
         }
-        assert!(!is_excused(&hand), "no fault touched them");
-        assert!(!is_excused(hand.cut(2, 2, 80, 96)), "a fault elsewhere");
-        assert!(!is_excused(hand.cut(2, 0, 80, 96)), "they must tolerate a fault towards a third node");
-        assert!(is_excused(hand.cut(1, 0, 80, 96)));
-        assert_eq!(excuse_of(&hand.facts(), &[None, None], &hand.journal.overlaps()[0]), Some(Cause::DeclaredDown));
+        assert!(!is_excused(&fixture), "no fault touched them");
+        assert!(!is_excused(fixture.cut(2, 2, 80, 96)), "a fault elsewhere");
+        assert!(!is_excused(fixture.cut(2, 0, 80, 96)), "they must tolerate a fault towards a third node");
+        assert!(is_excused(fixture.cut(1, 0, 80, 96)));
+        assert_eq!(
+            excuse_of(&fixture.facts(), &[None, None], &fixture.journal.overlaps()[0]),
+            Some(Cause::DeclaredDown)
+        );
     }
     let mut back = twice();
     back.up(0, 1, 0).up(1, 0, 0).down(1, 0, 90).up(1, 0, 99).cut(0, 1, 80, 96);
@@ -52,12 +55,12 @@ fn a_death_that_one_of_the_two_had_seen_excuses_an_overlap_if_a_fault_can_have_l
 
 #[test]
 fn a_newcomer_that_never_met_the_runner_is_excused_once_the_runner_has_seen_it_go() {
-    let mut hand = twice();
-    hand.up(0, 1, 0).cut(0, 1, 80, 96);
-    assert!(!is_excused(&hand), "the runner still counted it among the members, and the two could talk");
+    let mut fixture = twice();
+    fixture.up(0, 1, 0).cut(0, 1, 80, 96);
+    assert!(!is_excused(&fixture), "the runner still counted it among the members, and the two could talk");
     assert!(is_excused(twice().up(0, 1, 0).cut(0, 1, 80, 110)), "they were on two sides of a partition");
-    assert!(is_excused(hand.down(0, 1, 95)));
-    assert!(!is_excused(hand.up(0, 1, 99)), "it had come back");
+    assert!(is_excused(fixture.down(0, 1, 95)));
+    assert!(!is_excused(fixture.up(0, 1, 99)), "it had come back");
     let mut met = twice();
     met.up(0, 1, 0).up(1, 0, 0).down(0, 1, 95).cut(0, 1, 80, 110);
     assert!(!is_excused(&met), "the newcomer had met the runner and saw no death");
@@ -68,10 +71,10 @@ fn a_newcomer_that_never_met_the_runner_is_excused_once_the_runner_has_seen_it_g
 #[test]
 fn an_old_permission_excuses_an_overlap_only_as_long_as_it_lives() {
     let overlaps = |began: u64| {
-        let mut hand = Hand::new(2);
-        hand.run("x", 0, 99, 120).run("x", 1, began, 120);
-        hand.up(0, 1, 0).up(1, 0, 0).down(0, 1, 98).fault(FaultKind::Paused(NodeIdx(1)), 90, 99);
-        hand
+        let mut fixture = Fixture::new(2);
+        fixture.run("x", 0, 99, 120).run("x", 1, began, 120);
+        fixture.up(0, 1, 0).up(1, 0, 0).down(0, 1, 98).fault(FaultKind::Paused(NodeIdx(1)), 90, 99);
+        fixture
     };
     assert!(is_excused(&overlaps(100)));
     assert!(!is_excused(&overlaps(103)), "a paused node discards its permissions");
@@ -79,9 +82,9 @@ fn an_old_permission_excuses_an_overlap_only_as_long_as_it_lives() {
 }
 
 #[test]
-fn a_member_that_left_an_ask_unanswered_excuses_the_run_that_its_node_told_of_and_no_other() {
-    let mut hand = twice();
-    hand.up(0, 1, 0).up(1, 0, 0).fault(FaultKind::Paused(NodeIdx(0)), 95, 101);
+fn an_unanswered_ask_excuses_only_the_run_that_was_reported_as_unconfirmed() {
+    let mut fixture = twice();
+    fixture.up(0, 1, 0).up(1, 0, 0).fault(FaultKind::Paused(NodeIdx(0)), 95, 101);
     let told = |run: u32, silent: usize| Event::StartedUnconfirmed {
         id: spec("x").id().clone(),
         epoch: haulout::proto::Epoch { birth: 1, run },
@@ -91,16 +94,16 @@ fn a_member_that_left_an_ask_unanswered_excuses_the_run_that_its_node_told_of_an
             instance: instance(silent),
         }],
     };
-    hand.tell(1, 100, told(1, 0)).tell(1, 100, told(2, 2));
-    assert!(!is_excused(&hand), "another run, another member");
-    assert!(is_excused(hand.tell(1, 100, told(2, 0))));
+    fixture.tell(1, 100, told(1, 0)).tell(1, 100, told(2, 2));
+    assert!(!is_excused(&fixture), "another run, another member");
+    assert!(is_excused(fixture.tell(1, 100, told(2, 0))));
 }
 
 #[test]
 fn strangers_are_excused_only_while_a_fault_kept_them_apart_or_took_away_who_knew_both() {
-    let mut hand = twice();
-    assert!(!is_excused(&hand));
-    assert!(is_excused(hand.cut(0, 2, 90, 110)), "the third could not introduce them");
+    let mut fixture = twice();
+    assert!(!is_excused(&fixture));
+    assert!(is_excused(fixture.cut(0, 2, 90, 110)), "the third could not introduce them");
     let mut newcomer = twice();
     newcomer.crash(2, 95);
     assert!(!is_excused(&newcomer), "both have been there for long");
@@ -111,29 +114,29 @@ fn strangers_are_excused_only_while_a_fault_kept_them_apart_or_took_away_who_kne
 
 #[test]
 fn a_restart_in_place_by_one_that_was_declared_down_is_excused_like_its_first_run() {
-    let mut hand = Hand::new(2);
+    let mut fixture = Fixture::new(2);
     let failed = Outcome::Error("tired".into());
-    hand.run_of(&spec("x"), 0, (1, 1), (1, 90), failed).run_of(&spec("x"), 1, (1, 2), (95, 0), Outcome::Success);
-    hand.run_of(&spec("x"), 0, (1, 2), (100, 0), Outcome::Success);
-    hand.up(0, 1, 0).up(1, 0, 0).down(1, 0, 94);
-    assert!(!is_excused(&hand));
-    assert!(is_excused(hand.cut(0, 1, 80, 99)));
+    fixture.run_of(&spec("x"), 0, (1, 1), (1, 90), failed).run_of(&spec("x"), 1, (1, 2), (95, 0), Outcome::Success);
+    fixture.run_of(&spec("x"), 0, (1, 2), (100, 0), Outcome::Success);
+    fixture.up(0, 1, 0).up(1, 0, 0).down(1, 0, 94);
+    assert!(!is_excused(&fixture));
+    assert!(is_excused(fixture.cut(0, 1, 80, 99)));
 }
 
 #[test]
 fn a_node_never_runs_a_child_twice_whatever_happens() {
-    let mut hand = Hand::new(1);
-    hand.run("x", 0, 1, 0).run("x", 0, 5, 0).cut(0, 0, 1, 900);
-    assert!(!is_excused(&hand));
+    let mut fixture = Fixture::new(1);
+    fixture.run("x", 0, 1, 0).run("x", 0, 5, 0).cut(0, 0, 1, 900);
+    assert!(!is_excused(&fixture));
 }
 
 #[test]
 fn an_overlap_ends_within_the_bound_after_the_last_fault_that_disturbed_the_two() {
-    let bound = Hand::new(2).bounds.resolving.as_secs();
+    let bound = Fixture::new(2).bounds.resolving.as_secs();
     let lasting = |until: u64| {
-        let mut hand = Hand::new(3);
-        hand.run("x", 0, 1, 0).run("x", 1, 100, until).cut(0, 2, 90, 200);
-        overlaps_are_resolved(&hand.facts()).map(drop).map_err(|violation| violation.at)
+        let mut fixture = Fixture::new(3);
+        fixture.run("x", 0, 1, 0).run("x", 1, 100, until).cut(0, 2, 90, 200);
+        overlaps_are_resolved(&fixture.facts()).map(drop).map_err(|violation| violation.at)
     };
     assert_eq!(lasting(199), Ok(()));
     assert_eq!(lasting(200 + bound), Ok(()));

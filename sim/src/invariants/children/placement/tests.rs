@@ -71,22 +71,22 @@ fn a_planned_change_moves_exactly_the_children_whose_owner_it_changes() {
     assert!(minimum_moves(&before, &after).is_ok());
     let moved = |child: &&ChildInfo| child.node.as_deref() == Some("d");
     let taken = after.children.iter().position(|child| moved(&child)).expect("the newcomer owns some");
-    let mut bent = after.clone();
-    bent.children[taken].node = before.children[taken].node.clone();
-    assert!(minimum_moves(&before, &bent).expect_err("it stayed").detail.contains("belongs elsewhere"));
+    let mut tampered = after.clone();
+    tampered.children[taken].node = before.children[taken].node.clone();
+    assert!(minimum_moves(&before, &tampered).expect_err("it stayed").detail.contains("belongs elsewhere"));
     let kept = after.children.iter().position(|child| !moved(&child)).expect("some stayed");
-    let mut bent = after.clone();
-    bent.children[kept].node = Some("d".into());
-    assert!(minimum_moves(&before, &bent).expect_err("it moved").detail.contains("unnecessarily"));
-    let mut bent = after;
-    bent.children[kept].epoch.run += 1;
-    assert!(minimum_moves(&before, &bent).expect_err("it restarted").detail.contains("restarted"));
+    let mut tampered = after.clone();
+    tampered.children[kept].node = Some("d".into());
+    assert!(minimum_moves(&before, &tampered).expect_err("it moved").detail.contains("unnecessarily"));
+    let mut tampered = after;
+    tampered.children[kept].epoch.run += 1;
+    assert!(minimum_moves(&before, &tampered).expect_err("it restarted").detail.contains("restarted"));
 }
 
 /// Goal: a run that continued under a later version with the same spec is checked against the declines of that version. Method: a
 /// synthetic journal with one run and two declines.
 #[test]
-fn a_run_belongs_to_the_life_it_was_started_for_or_to_a_later_one_that_somebody_declined() {
+fn a_run_belongs_to_its_own_version_or_to_a_later_declined_one() {
     let (cluster, children) = cluster();
     let members = cluster.members(cluster.up()[0]);
     let started: Vec<Run> = cluster.journal().runs().iter().filter(|run| run.id == children[0].id).cloned().collect();
@@ -100,7 +100,7 @@ fn a_run_belongs_to_the_life_it_was_started_for_or_to_a_later_one_that_somebody_
     let names = |runs: &[Run]| -> Vec<Vec<String>> {
         let alive = runs.iter().find(|run| run.is_alive()).expect("one runs");
         let all = Runs::new(runs, members);
-        all.lives(alive).map(|life| life.iter().map(|member| member.name.to_string()).collect()).collect()
+        all.versions(alive).map(|life| life.iter().map(|member| member.name.to_string()).collect()).collect()
     };
     let alive = run(&members[0], 5, 10, None);
     let declined = |member: usize, birth| run(&members[member], birth, 7, Some(Ending::Declined));

@@ -5,15 +5,15 @@ use haulout::{ChildSpec, Outcome, Restart};
 use super::*;
 use crate::NodeIdx;
 use crate::checker::history::FaultKind;
-use crate::invariants::testing::{Hand, at, spec};
+use crate::invariants::testing::{Fixture, at, spec};
 
 /// Creates failing runs on node 0, from their start and end in seconds.
-fn failing(child: &ChildSpec, runs: &[(u64, u64)]) -> Hand {
-    let mut hand = Hand::new(2);
+fn failing(child: &ChildSpec, runs: &[(u64, u64)]) -> Fixture {
+    let mut fixture = Fixture::new(2);
     for &(from, to) in runs {
-        hand.run_of(child, 0, (1, 0), (from, to), Outcome::Error("tired".into()));
+        fixture.run_of(child, 0, (1, 0), (from, to), Outcome::Error("tired".into()));
     }
-    hand
+    fixture
 }
 
 #[test]
@@ -23,17 +23,17 @@ fn restarts_beyond_the_limit_wait_and_each_time_longer() {
     let fourth = [(10, 11), (11, 12), (12, 13), (13, 14), (14, 15)];
     assert!(check(&fourth), "a fourth at once");
     for (jump, excuses) in [(9, false), (11, true), (14, true)] {
-        let mut hand = failing(&spec("x"), &fourth);
-        hand.fault(FaultKind::ClockJump(NodeIdx(0)), jump, jump);
-        let judged = restarts_are_rare_or_late(&hand.facts(), |_| 0);
+        let mut fixture = failing(&spec("x"), &fourth);
+        fixture.fault(FaultKind::ClockJump(NodeIdx(0)), jump, jump);
+        let judged = restarts_are_rare_or_late(&fixture.facts(), |_| 0);
         assert_eq!(judged.is_ok(), excuses, "to its clock the window may be over: it jumps at {jump}");
     }
     assert!(!check(&[(10, 13), (13, 16), (16, 19), (19, 22), (22, 25)]), "fewer than three in five seconds");
     assert!(check(&[(10, 11), (11, 12), (12, 13), (13, 14), (17, 18), (21, 22)]), "the second pause is no longer");
     assert!(!check(&[(10, 11), (11, 12), (12, 13), (13, 14), (17, 18), (24, 25)]));
     for (seen, excuses) in [(9, false), (14, true), (16, false)] {
-        let mut hand = failing(&spec("x"), &fourth);
-        let judged = restarts_are_rare_or_late(&hand.down(0, 1, seen).facts(), |_| 0).is_ok();
+        let mut fixture = failing(&spec("x"), &fourth);
+        let judged = restarts_are_rare_or_late(&fixture.down(0, 1, seen).facts(), |_| 0).is_ok();
         assert_eq!(judged, excuses, "it may have been another node's for a moment: at {seen}");
     }
     let mut never = spec("y").max_restarts(0, Duration::from_secs(5));
@@ -48,13 +48,13 @@ fn restarts_beyond_the_limit_wait_and_each_time_longer() {
 #[test]
 fn a_stop_takes_no_longer_than_its_budget_and_is_as_the_spec_says() {
     let stopped = |ended: u64, shutdown: Shutdown| {
-        let mut hand = Hand::new(1);
-        hand.run("x", 0, 1, 0);
-        hand.journal.signalled(0, at(100), shutdown);
-        hand.journal.end(0, at(ended), Ending::Exited(Outcome::Stopped));
-        hand
+        let mut fixture = Fixture::new(1);
+        fixture.run("x", 0, 1, 0);
+        fixture.journal.signalled(0, at(100), shutdown);
+        fixture.journal.end(0, at(ended), Ending::Exited(Outcome::Stopped));
+        fixture
     };
-    let check = |hand: &Hand| stops_are_timely(&hand.facts(), Duration::from_secs(1)).is_err();
+    let check = |fixture: &Fixture| stops_are_timely(&fixture.facts(), Duration::from_secs(1)).is_err();
     assert!(!check(&stopped(106, Shutdown::default())), "five seconds, and one after the abort");
     assert!(check(&stopped(107, Shutdown::default())));
     assert!(!check(stopped(107, Shutdown::default()).fault(FaultKind::Paused(NodeIdx(0)), 101, 103)));
@@ -65,9 +65,9 @@ fn a_stop_takes_no_longer_than_its_budget_and_is_as_the_spec_says() {
 fn a_run_after_the_child_was_done_or_with_an_old_number_is_found_unless_a_fault_explains_it() {
     let child = spec("x").restart(Restart::Transient);
     let two = |first: Outcome, run: u32| {
-        let mut hand = Hand::new(2);
-        hand.run_of(&child, 0, (1, 1), (100, 110), first).run_of(&child, 1, (1, run), (120, 130), Outcome::Success);
-        hand
+        let mut fixture = Fixture::new(2);
+        fixture.run_of(&child, 0, (1, 1), (100, 110), first).run_of(&child, 1, (1, run), (120, 130), Outcome::Success);
+        fixture
     };
     let moved = two(Outcome::Stopped, 2);
     assert!(no_rerun(&moved.facts(), Wrong::Done).is_ok() && no_rerun(&moved.facts(), Wrong::Epoch).is_ok());
@@ -86,12 +86,12 @@ fn a_run_after_the_child_was_done_or_with_an_old_number_is_found_unless_a_fault_
 
 /// A Transient child runs on node 0 from `began`, and with the same epoch on node 1 from second 300. The first run succeeds at `until`,
 /// unless that is 0.
-fn repeated(began: u64, until: u64) -> Hand {
-    let (mut hand, child) = (Hand::new(3), spec("x").restart(Restart::Transient));
-    hand.all_meet();
-    hand.run_of(&child, 0, (1, 1), (began, until), Outcome::Success);
-    hand.run_of(&child, 1, (1, 1), (300, 0), Outcome::Success);
-    hand
+fn repeated(began: u64, until: u64) -> Fixture {
+    let (mut fixture, child) = (Fixture::new(3), spec("x").restart(Restart::Transient));
+    fixture.all_meet();
+    fixture.run_of(&child, 0, (1, 1), (began, until), Outcome::Success);
+    fixture.run_of(&child, 1, (1, 1), (300, 0), Outcome::Success);
+    fixture
 }
 
 /// Goal: a takeover is judged unless the crash came before the information could spread. Method: node 0 crashes at second 299, either
@@ -111,11 +111,11 @@ fn a_crash_excuses_only_what_the_node_had_no_time_to_send() {
 #[test]
 fn a_cut_excuses_only_what_the_later_node_could_not_hear() {
     let is_excused = |cuts: &[(usize, usize, u64)]| {
-        let mut hand = repeated(100, 0);
+        let mut fixture = repeated(100, 0);
         for &(one, other, from) in cuts {
-            hand.cut(one, other, from, 400).down(one, other, from + 5).down(other, one, from + 5);
+            fixture.cut(one, other, from, 400).down(one, other, from + 5).down(other, one, from + 5);
         }
-        no_rerun(&hand.facts(), Wrong::Epoch).is_ok()
+        no_rerun(&fixture.facts(), Wrong::Epoch).is_ok()
     };
     assert!(!is_excused(&[(0, 2, 90)]) && !is_excused(&[(1, 2, 90)]), "the two can talk");
     assert!(!is_excused(&[(0, 1, 200), (0, 2, 200)]), "it had heard by then");
@@ -128,10 +128,11 @@ fn a_cut_excuses_only_what_the_later_node_could_not_hear() {
 #[test]
 fn restarts_are_counted_anew_when_a_child_comes_back() {
     let judge = |reason: StartReason| {
-        let mut hand = failing(&spec("x"), &[(100, 101), (101, 102), (102, 103), (103, 104), (104, 105), (105, 106)]);
-        hand.journal.explain(4, reason);
-        hand.journal.explain(5, StartReason::Restarted { after: Outcome::Error("tired".into()) });
-        restarts_are_rare_or_late(&hand.down(0, 1, 104).facts(), |_| 0).is_ok()
+        let mut fixture =
+            failing(&spec("x"), &[(100, 101), (101, 102), (102, 103), (103, 104), (104, 105), (105, 106)]);
+        fixture.journal.explain(4, reason);
+        fixture.journal.explain(5, StartReason::Restarted { after: Outcome::Error("tired".into()) });
+        restarts_are_rare_or_late(&fixture.down(0, 1, 104).facts(), |_| 0).is_ok()
     };
     assert!(judge(StartReason::Moved { from: "n1".into() }));
     assert!(!judge(StartReason::Restarted { after: Outcome::Error("tired".into()) }));
@@ -142,14 +143,14 @@ fn restarts_are_counted_anew_when_a_child_comes_back() {
 #[test]
 fn a_start_on_a_node_that_had_not_heard_of_the_first_may_have_made_another_life() {
     let again = |pause: bool| {
-        let (mut hand, child) = (Hand::new(3), spec("x"));
-        hand.start(0, "x", 90).start(2, "x", 200);
-        hand.run_of(&child, 1, (1, 1), (100, 110), Outcome::Stopped);
-        hand.run_of(&child, 1, (1, 1), (320, 0), Outcome::Stopped);
+        let (mut fixture, child) = (Fixture::new(3), spec("x"));
+        fixture.start(0, "x", 90).start(2, "x", 200);
+        fixture.run_of(&child, 1, (1, 1), (100, 110), Outcome::Stopped);
+        fixture.run_of(&child, 1, (1, 1), (320, 0), Outcome::Stopped);
         if pause {
-            hand.fault(FaultKind::Paused(NodeIdx(2)), 50, 300);
+            fixture.fault(FaultKind::Paused(NodeIdx(2)), 50, 300);
         }
-        no_rerun(&hand.facts(), Wrong::Epoch)
+        no_rerun(&fixture.facts(), Wrong::Epoch)
     };
     assert!(again(false).is_err() && again(true).is_ok());
 }
@@ -157,15 +158,15 @@ fn a_start_on_a_node_that_had_not_heard_of_the_first_may_have_made_another_life(
 #[test]
 fn what_still_runs_when_its_node_has_left_is_found() {
     let left = |ending: Ending| {
-        let mut hand = Hand::new(2);
-        hand.run("x", 0, 1, 0);
-        hand.journal.end(0, at(50), ending);
-        hand.history.end_life(crate::invariants::testing::instance(0), at(50), LifeEnd::Left);
-        hand
+        let mut fixture = Fixture::new(2);
+        fixture.run("x", 0, 1, 0);
+        fixture.journal.end(0, at(50), ending);
+        fixture.history.end_life(crate::invariants::testing::instance(0), at(50), LifeEnd::Left);
+        fixture
     };
     assert!(nothing_is_left_behind(&left(Ending::Killed).facts()).is_err());
     assert!(nothing_is_left_behind(&left(Ending::Exited(Outcome::Stopped)).facts()).is_ok());
-    let mut crashed = Hand::new(1);
+    let mut crashed = Fixture::new(1);
     crashed.run("x", 0, 1, 0).crash(0, 50);
     crashed.journal.end(0, at(50), Ending::Killed);
     assert!(nothing_is_left_behind(&crashed.facts()).is_ok());
@@ -175,9 +176,9 @@ fn what_still_runs_when_its_node_has_left_is_found() {
 fn a_temporary_run_that_is_told_to_stop_for_no_reason_is_found() {
     let child = spec("x").restart(Restart::Temporary);
     let stopped = || {
-        let mut hand = Hand::new(2);
-        hand.start(0, "x", 5).run_of(&child, 0, (1, 1), (10, 20), Outcome::Stopped);
-        hand
+        let mut fixture = Fixture::new(2);
+        fixture.start(0, "x", 5).run_of(&child, 0, (1, 1), (10, 20), Outcome::Stopped);
+        fixture
     };
     assert!(staying_runs_are_not_moved(&stopped().facts()).is_err());
     assert!(staying_runs_are_not_moved(&stopped().terminate(1, "x", 19).facts()).is_ok());

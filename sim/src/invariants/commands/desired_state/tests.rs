@@ -4,76 +4,76 @@ use haulout::{Event, Outcome};
 
 use super::*;
 use crate::checker::history::FaultKind;
-use crate::invariants::testing::{Hand, at, spec};
+use crate::invariants::testing::{Fixture, at, spec};
 
 /// All nodes that may be in the core.
 const ALL: [NodeIdx; 3] = [NodeIdx(0), NodeIdx(1), NodeIdx(2)];
 
-fn is_lost_to(core: &[NodeIdx], hand: &Hand) -> bool {
+fn is_lost_to(core: &[NodeIdx], fixture: &Fixture) -> bool {
     let end = AtEnd { listed: BTreeSet::new(), startup: &[], core };
-    acknowledged_starts_stand(&hand.facts(), &end).is_err()
+    acknowledged_starts_stand(&fixture.facts(), &end).is_err()
 }
 
-fn is_back_at(core: &[NodeIdx], hand: &Hand) -> bool {
+fn is_back_at(core: &[NodeIdx], fixture: &Fixture) -> bool {
     let child = spec("x");
     let end = AtEnd { listed: BTreeSet::from([child.id()]), startup: &[], core };
-    terminated_children_are_gone(&hand.facts(), &end).is_err()
+    terminated_children_are_gone(&fixture.facts(), &end).is_err()
 }
 
-fn lost(hand: &Hand) -> bool {
-    is_lost_to(&ALL, hand)
+fn lost(fixture: &Fixture) -> bool {
+    is_lost_to(&ALL, fixture)
 }
 
-fn back(hand: &Hand) -> bool {
-    is_back_at(&ALL, hand)
+fn back(fixture: &Fixture) -> bool {
+    is_back_at(&ALL, fixture)
 }
 
 /// Goal: the core need not know what only a permanently cut-off node knows. Method: node 2 is isolated before its commands.
 #[test]
 fn what_only_those_outside_the_core_know_the_core_need_not_know() {
-    let mut hand = Hand::new(3);
-    hand.cut(0, 2, 250, 1_000).cut(1, 2, 250, 1_000);
-    hand.start(2, "x", 300);
-    assert!(lost(&hand) && !is_lost_to(&ALL[..2], &hand));
-    let mut hand = Hand::new(3);
-    hand.start(0, "x", 100);
-    hand.cut(0, 2, 250, 1_000).cut(1, 2, 250, 1_000);
-    hand.terminate(2, "x", 300);
-    assert!(back(&hand) && !is_back_at(&ALL[..2], &hand));
+    let mut fixture = Fixture::new(3);
+    fixture.cut(0, 2, 250, 1_000).cut(1, 2, 250, 1_000);
+    fixture.start(2, "x", 300);
+    assert!(lost(&fixture) && !is_lost_to(&ALL[..2], &fixture));
+    let mut fixture = Fixture::new(3);
+    fixture.start(0, "x", 100);
+    fixture.cut(0, 2, 250, 1_000).cut(1, 2, 250, 1_000);
+    fixture.terminate(2, "x", 300);
+    assert!(back(&fixture) && !is_back_at(&ALL[..2], &fixture));
 }
 
 #[test]
 fn a_start_stands_and_a_terminate_by_somebody_who_knew_it_ends_it() {
-    let mut hand = Hand::new(3);
-    assert!(!lost(&hand) && back(&hand), "never started");
-    hand.start(0, "x", 100);
-    assert!(lost(&hand) && !back(&hand));
-    hand.terminate(1, "x", 200);
-    assert!(!lost(&hand) && back(&hand));
-    hand.start(2, "x", 300);
-    assert!(lost(&hand) && !back(&hand));
+    let mut fixture = Fixture::new(3);
+    assert!(!lost(&fixture) && back(&fixture), "never started");
+    fixture.start(0, "x", 100);
+    assert!(lost(&fixture) && !back(&fixture));
+    fixture.terminate(1, "x", 200);
+    assert!(!lost(&fixture) && back(&fixture));
+    fixture.start(2, "x", 300);
+    assert!(lost(&fixture) && !back(&fixture));
 }
 
 #[test]
 fn calls_that_cross_each_other_leave_it_open() {
-    let mut hand = Hand::new(3);
-    hand.start(0, "x", 100).ask_terminate(1, "x", 100, Some(Reply::Terminated(Err(TerminateError::NotFound))));
-    assert!(!lost(&hand) && !back(&hand), "it may have met the start elsewhere");
-    hand.start(0, "x", 300);
-    assert!(lost(&hand));
-    hand.ask_terminate(1, "x", 400, None);
-    assert!(!lost(&hand) && !back(&hand), "unanswered: done or not");
+    let mut fixture = Fixture::new(3);
+    fixture.start(0, "x", 100).ask_terminate(1, "x", 100, Some(Reply::Terminated(Err(TerminateError::NotFound))));
+    assert!(!lost(&fixture) && !back(&fixture), "it may have met the start elsewhere");
+    fixture.start(0, "x", 300);
+    assert!(lost(&fixture));
+    fixture.ask_terminate(1, "x", 400, None);
+    assert!(!lost(&fixture) && !back(&fixture), "unanswered: done or not");
 }
 
 #[test]
 fn a_start_may_go_with_its_only_knower_or_be_beaten_or_done() {
-    let mut hand = Hand::new(3);
-    assert!(!lost(hand.start(0, "x", 100).crash(0, 105)));
-    assert!(lost(hand.start(1, "x", 200).crash(1, 260)), "the third node has heard of it");
+    let mut fixture = Fixture::new(3);
+    assert!(!lost(fixture.start(0, "x", 100).crash(0, 105)));
+    assert!(lost(fixture.start(1, "x", 200).crash(1, 260)), "the third node has heard of it");
     let event = Event::StartLost { id: spec("x").id().clone(), lost: Box::new(spec("x").spec().clone()) };
-    assert!(lost(hand.tell(2, 210, event.clone())), "another node's start has lost");
-    assert!(!lost(hand.tell(1, 210, event)));
-    let mut done = Hand::new(3);
+    assert!(lost(fixture.tell(2, 210, event.clone())), "another node's start has lost");
+    assert!(!lost(fixture.tell(1, 210, event)));
+    let mut done = Fixture::new(3);
     done.start(0, "x", 100).run_of(&spec("x"), 1, (1, 1), (101, 110), Outcome::Success);
     assert!(!lost(&done));
 }
@@ -82,11 +82,11 @@ fn a_start_may_go_with_its_only_knower_or_be_beaten_or_done() {
 /// started again.
 #[test]
 fn a_later_start_is_judged_whatever_became_of_earlier_ones() {
-    let mut beaten = Hand::new(3);
+    let mut beaten = Fixture::new(3);
     let event = Event::StartLost { id: spec("x").id().clone(), lost: Box::new(spec("x").spec().clone()) };
     beaten.start(0, "x", 100).tell(0, 102, event).terminate(0, "x", 200);
     assert!(!lost(&beaten) && lost(beaten.start(0, "x", 300)));
-    let mut done = Hand::new(3);
+    let mut done = Fixture::new(3);
     done.start(0, "x", 100).run_of(&spec("x"), 1, (1, 1), (101, 110), Outcome::Success);
     assert!(!lost(&done) && lost(done.start(0, "x", 300)));
 }
@@ -96,13 +96,13 @@ fn a_later_start_is_judged_whatever_became_of_earlier_ones() {
 #[test]
 fn a_start_may_lose_unseen_to_one_beyond_a_split_that_was_terminated() {
     for is_split in [true, false] {
-        let mut hand = Hand::new(3);
+        let mut fixture = Fixture::new(3);
         if is_split {
-            hand.cut(0, 2, 90, 210).cut(1, 2, 90, 210);
+            fixture.cut(0, 2, 90, 210).cut(1, 2, 90, 210);
         }
-        hand.terminate(0, "x", 150).start(2, "x", 200);
-        assert!(lost(&hand), "nobody else started it");
-        let mut beaten = Hand::new(3);
+        fixture.terminate(0, "x", 150).start(2, "x", 200);
+        assert!(lost(&fixture), "nobody else started it");
+        let mut beaten = Fixture::new(3);
         if is_split {
             beaten.cut(0, 2, 90, 210).cut(1, 2, 90, 210);
         }
@@ -112,21 +112,21 @@ fn a_start_may_lose_unseen_to_one_beyond_a_split_that_was_terminated() {
 }
 
 #[test]
-fn no_run_of_a_life_begins_where_its_terminate_must_be_known() {
-    let check = |hand: &Hand| no_run_of_a_terminated_life(&hand.facts()).is_err();
-    let mut hand = Hand::new(3);
-    hand.start(0, "x", 100).run("x", 1, 101, 201).terminate(0, "x", 200);
-    assert!(!check(&hand));
-    let mut soon = hand;
+fn no_run_of_a_version_begins_where_its_terminate_must_be_known() {
+    let check = |fixture: &Fixture| no_run_of_a_terminated_version(&fixture.facts()).is_err();
+    let mut fixture = Fixture::new(3);
+    fixture.start(0, "x", 100).run("x", 1, 101, 201).terminate(0, "x", 200);
+    assert!(!check(&fixture));
+    let mut soon = fixture;
     soon.run_of(&spec("x"), 2, (1, 0), (202, 204), Outcome::Stopped);
     assert!(!check(&soon), "it need not have been told yet");
     assert!(check(soon.run_of(&spec("x"), 0, (1, 0), (205, 206), Outcome::Stopped)), "the terminator itself");
-    let mut late = Hand::new(3);
+    let mut late = Fixture::new(3);
     late.start(0, "x", 100).run("x", 1, 101, 201).terminate(0, "x", 200);
     late.run_of(&spec("x"), 2, (2, 0), (500, 501), Outcome::Stopped);
     assert!(!check(&late), "another version");
     assert!(check(late.run_of(&spec("x"), 2, (1, 0), (502, 503), Outcome::Stopped)));
-    let mut twins = Hand::new(3);
+    let mut twins = Fixture::new(3);
     twins.start(0, "x", 100).start(1, "x", 100).run("x", 1, 101, 201).terminate(0, "x", 200);
     twins.run_of(&spec("x"), 2, (1, 0), (500, 501), Outcome::Stopped);
     assert!(!check(&twins), "two starts may share logical clock and spec");
@@ -134,20 +134,20 @@ fn no_run_of_a_life_begins_where_its_terminate_must_be_known() {
 
 #[test]
 fn a_call_finds_what_the_call_before_it_has_left() {
-    let check = |hand: &Hand| answers_follow_from_earlier_ones(&hand.facts()).is_err();
+    let check = |fixture: &Fixture| answers_follow_from_earlier_ones(&fixture.facts()).is_err();
     let started = |fresh: bool| Some(Reply::Started(Ok(fresh)));
-    let mut fine = Hand::new(2);
+    let mut fine = Fixture::new(2);
     fine.start(0, "x", 100).ask_start(0, "x", 110, started(false)).terminate(0, "x", 120).start(0, "x", 130);
     assert!(!check(&fine));
-    let mut forgotten = Hand::new(2);
+    let mut forgotten = Fixture::new(2);
     assert!(check(forgotten.start(0, "x", 100).start(0, "x", 110)));
     assert!(!check(forgotten.ask_terminate(1, "x", 105, None)), "a call elsewhere crossed them");
-    let mut zombie = Hand::new(2);
+    let mut zombie = Fixture::new(2);
     assert!(check(zombie.start(0, "x", 100).terminate(0, "x", 110).ask_start(0, "x", 120, started(false))));
-    let mut missing = Hand::new(2);
+    let mut missing = Fixture::new(2);
     let not_found = Some(Reply::Terminated(Err(TerminateError::NotFound)));
     assert!(check(missing.start(0, "x", 100).ask_terminate(0, "x", 110, not_found.clone())));
-    let mut elsewhere = Hand::new(2);
+    let mut elsewhere = Fixture::new(2);
     assert!(!check(elsewhere.start(0, "x", 100).ask_terminate(1, "x", 110, not_found)), "another node");
 }
 
@@ -155,29 +155,29 @@ fn a_call_finds_what_the_call_before_it_has_left() {
 /// it finds the version from a later start.
 #[test]
 fn a_call_of_the_same_instant_may_be_overtaken_by_a_later_one() {
-    let mut hand = Hand::new(2);
-    hand.start(0, "x", 100).terminate(0, "x", 100).terminate(0, "x", 100).start(0, "x", 100);
-    for (place, call) in hand.history.calls.iter_mut().enumerate() {
+    let mut fixture = Fixture::new(2);
+    fixture.start(0, "x", 100).terminate(0, "x", 100).terminate(0, "x", 100).start(0, "x", 100);
+    for (place, call) in fixture.history.calls.iter_mut().enumerate() {
         call.answer.iter_mut().filter(|_| place != 2).for_each(|(answered, _)| *answered = at(100));
     }
-    assert!(answers_follow_from_earlier_ones(&hand.facts()).is_ok());
-    hand.history.calls.pop();
+    assert!(answers_follow_from_earlier_ones(&fixture.facts()).is_ok());
+    fixture.history.calls.pop();
     assert!(
-        answers_follow_from_earlier_ones(&hand.facts()).is_err(),
+        answers_follow_from_earlier_ones(&fixture.facts()).is_err(),
         "without the later start there was nothing to find"
     );
 }
 
 #[test]
 fn a_run_has_a_spec_that_somebody_asked_for_before() {
-    let check = |hand: &Hand| specs_were_asked_for(&hand.history, hand.journal.runs()).is_err();
-    let mut hand = Hand::new(2);
-    hand.run("x", 0, 101, 0);
-    assert!(check(&hand));
-    assert!(!check(hand.start(1, "x", 100)));
-    let mut late = Hand::new(2);
+    let check = |fixture: &Fixture| specs_were_asked_for(&fixture.history, fixture.journal.runs()).is_err();
+    let mut fixture = Fixture::new(2);
+    fixture.run("x", 0, 101, 0);
+    assert!(check(&fixture));
+    assert!(!check(fixture.start(1, "x", 100)));
+    let mut late = Fixture::new(2);
     assert!(check(late.run("x", 0, 101, 0).start(1, "x", 102)));
-    let mut refused = Hand::new(2);
+    let mut refused = Fixture::new(2);
     assert!(check(refused.run("x", 0, 101, 0).ask_start(1, "x", 90, Some(Reply::Started(Ok(false))))));
 }
 
@@ -186,20 +186,20 @@ fn a_run_has_a_spec_that_somebody_asked_for_before() {
 #[test]
 fn a_startup_child_stands_until_somebody_terminates_it() {
     let child = spec("x");
-    let judge = |hand: &Hand, is_listed: bool, is_startup: bool| {
+    let judge = |fixture: &Fixture, is_listed: bool, is_startup: bool| {
         let listed = if is_listed { BTreeSet::from([child.id()]) } else { BTreeSet::new() };
         let startup = if is_startup { std::slice::from_ref(child.id()) } else { &[] };
         let end = AtEnd { listed, startup, core: &ALL };
-        let facts = hand.facts();
+        let facts = fixture.facts();
         (acknowledged_starts_stand(&facts, &end).is_err(), terminated_children_are_gone(&facts, &end).is_err())
     };
-    let mut hand = Hand::new(3);
-    assert_eq!(judge(&hand, true, false), (false, true), "nobody started it");
-    assert_eq!(judge(&hand, true, true), (false, false));
-    assert_eq!(judge(&hand, false, true), (true, false), "nobody ended it");
-    hand.terminate(1, "x", 200);
-    assert_eq!(judge(&hand, true, true), (false, true), "it is back");
-    assert_eq!(judge(&hand, false, true), (false, false));
+    let mut fixture = Fixture::new(3);
+    assert_eq!(judge(&fixture, true, false), (false, true), "nobody started it");
+    assert_eq!(judge(&fixture, true, true), (false, false));
+    assert_eq!(judge(&fixture, false, true), (true, false), "nobody ended it");
+    fixture.terminate(1, "x", 200);
+    assert_eq!(judge(&fixture, true, true), (false, true), "it is back");
+    assert_eq!(judge(&fixture, false, true), (false, false));
 }
 
 /// Goal: a node that takes over after a crash has learnt of the terminate. Method: node 1 dies with a child that node 0 terminated
@@ -207,17 +207,17 @@ fn a_startup_child_stands_until_somebody_terminates_it() {
 #[test]
 fn nobody_takes_over_what_a_member_knows_to_be_over() {
     let taken_over = |terminated: u64, counts: bool| {
-        let mut hand = Hand::new(3);
-        hand.start(0, "x", 100).run("x", 1, 101, 0).terminate(0, "x", terminated);
-        hand.journal.end(0, at(250), Ending::Killed);
-        hand.crash(1, 250);
+        let mut fixture = Fixture::new(3);
+        fixture.start(0, "x", 100).run("x", 1, 101, 0).terminate(0, "x", terminated);
+        fixture.journal.end(0, at(250), Ending::Killed);
+        fixture.crash(1, 250);
         if counts {
-            hand.up(2, 0, 1);
+            fixture.up(2, 0, 1);
         }
-        hand.run("x", 2, 300, 0);
-        hand
+        fixture.run("x", 2, 300, 0);
+        fixture
     };
-    let check = |hand: &Hand| takers_ask_anew(&hand.facts()).is_err();
+    let check = |fixture: &Fixture| takers_ask_anew(&fixture.facts()).is_err();
     assert!(check(&taken_over(200, true)));
     assert!(!check(&taken_over(260, true)), "it ended after the crash");
     assert!(!check(&taken_over(200, false)), "the taker did not count the terminator");
@@ -235,12 +235,12 @@ fn nobody_takes_over_what_a_member_knows_to_be_over() {
 #[test]
 fn a_newcomer_accepts_nothing_anew_that_everybody_knows() {
     let joined = |first: u64, fresh: bool| {
-        let mut hand = Hand::new(3);
-        hand.history.lives[2].from = at(300);
-        hand.start(0, "x", first).ask_start(2, "x", 310, Some(Reply::Started(Ok(fresh))));
-        hand
+        let mut fixture = Fixture::new(3);
+        fixture.history.lives[2].from = at(300);
+        fixture.start(0, "x", first).ask_start(2, "x", 310, Some(Reply::Started(Ok(fresh))));
+        fixture
     };
-    let check = |hand: &Hand| newcomers_know(&hand.facts()).is_err();
+    let check = |fixture: &Fixture| newcomers_know(&fixture.facts()).is_err();
     assert!(check(&joined(100, true)));
     assert!(!check(&joined(100, false)), "it knew");
     assert!(!check(&joined(299, true)), "acknowledged only when it came");
@@ -249,7 +249,7 @@ fn a_newcomer_accepts_nothing_anew_that_everybody_knows() {
     let mut seedless = joined(100, true);
     seedless.history.lives[1].to = Some(at(250));
     assert!(!check(&seedless), "the only seed may be down");
-    let mut ended = Hand::new(3);
+    let mut ended = Fixture::new(3);
     ended.history.lives[2].from = at(300);
     ended.start(0, "x", 100).terminate(1, "x", 200).start(2, "x", 310);
     assert!(!check(&ended), "it was over");

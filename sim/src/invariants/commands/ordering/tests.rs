@@ -4,13 +4,13 @@ use haulout::proto::{Command, Reply};
 use haulout::{Event, Outcome, TerminateError};
 
 use super::*;
-use crate::invariants::testing::{Hand, scope, spec};
+use crate::invariants::testing::{Fixture, scope, spec};
 use crate::{Cluster, Options};
 
-fn is_broken(hand: &Hand, listed: Option<&[&str]>) -> bool {
+fn is_broken(fixture: &Fixture, listed: Option<&[&str]>) -> bool {
     let ids: Vec<_> = listed.unwrap_or_default().iter().map(|id| spec(id)).collect();
     let ids: BTreeSet<&ChildId> = ids.iter().map(|spec| spec.id()).collect();
-    orders_exist(&hand.facts(), listed.map(|_| &ids)).is_err()
+    orders_exist(&fixture.facts(), listed.map(|_| &ids)).is_err()
 }
 
 /// Returns a reply with a location, which only a real node can construct.
@@ -24,8 +24,8 @@ fn seen_running() -> Reply {
 }
 
 /// Adds a start that found the child.
-fn find(hand: &mut Hand, node: usize, called: u64) {
-    hand.ask_start(node, "x", called, Some(Reply::Started(Ok(false))));
+fn find(fixture: &mut Fixture, node: usize, called: u64) {
+    fixture.ask_start(node, "x", called, Some(Reply::Started(Ok(false))));
 }
 
 /// Goal: a command on any node after a terminate was answered finds nothing. An earlier one may find either. Method: a start on another
@@ -33,13 +33,13 @@ fn find(hand: &mut Hand, node: usize, called: u64) {
 #[test]
 fn after_a_terminate_nobody_finds_the_child() {
     let play = |called: u64, is_cut: bool| {
-        let mut hand = Hand::new(3);
-        hand.start(0, "x", 500).terminate(1, "x", 510);
-        find(&mut hand, 2, called);
+        let mut fixture = Fixture::new(3);
+        fixture.start(0, "x", 500).terminate(1, "x", 510);
+        find(&mut fixture, 2, called);
         if is_cut {
-            hand.cut(0, 1, 509, 510);
+            fixture.cut(0, 1, 509, 510);
         }
-        is_broken(&hand, None)
+        is_broken(&fixture, None)
     };
     assert_eq!((play(512, false), play(510, false), play(512, true)), (true, false, false));
 }
@@ -48,11 +48,11 @@ fn after_a_terminate_nobody_finds_the_child() {
 /// terminates it. The child is in the final listing or not.
 #[test]
 fn starts_may_cross_and_a_terminate_ends_all() {
-    let mut hand = Hand::new(3);
-    hand.start(0, "x", 500).start(1, "x", 500).start(2, "x", 501);
-    assert!(!is_broken(&hand, Some(&["x"])) && is_broken(&hand, Some(&[])));
-    hand.terminate(2, "x", 510);
-    assert!(is_broken(&hand, Some(&["x"])) && !is_broken(&hand, Some(&[])));
+    let mut fixture = Fixture::new(3);
+    fixture.start(0, "x", 500).start(1, "x", 500).start(2, "x", 501);
+    assert!(!is_broken(&fixture, Some(&["x"])) && is_broken(&fixture, Some(&[])));
+    fixture.terminate(2, "x", 510);
+    assert!(is_broken(&fixture, Some(&["x"])) && !is_broken(&fixture, Some(&[])));
 }
 
 /// Goal: every node sees an awaited start, but not necessarily a plain one. Method: a second start on another node succeeds as new,
@@ -60,14 +60,14 @@ fn starts_may_cross_and_a_terminate_ends_all() {
 #[test]
 fn an_awaited_start_is_seen_everywhere() {
     let play = |is_awaited: bool| {
-        let mut hand = Hand::new(3);
-        hand.start(0, "x", 500);
+        let mut fixture = Fixture::new(3);
+        fixture.start(0, "x", 500);
         if is_awaited {
             let id = spec("x").id().clone();
-            hand.call(0, 502, Command::WaitUntilRunning { scope: scope(), id }, Some(seen_running()));
+            fixture.call(0, 502, Command::WaitUntilRunning { scope: scope(), id }, Some(seen_running()));
         }
-        hand.start(1, "x", 510);
-        is_broken(&hand, None)
+        fixture.start(1, "x", 510);
+        is_broken(&fixture, None)
     };
     assert_eq!((play(false), play(true)), (false, true));
 }
@@ -76,12 +76,12 @@ fn an_awaited_start_is_seen_everywhere() {
 #[test]
 fn after_its_end_was_told_nobody_finds_a_child() {
     let play = |called: u64| {
-        let mut hand = Hand::new(3);
+        let mut fixture = Fixture::new(3);
         let child = spec("x");
-        hand.start(0, "x", 500).run_of(&child, 0, (1, 0), (501, 520), Outcome::Success);
-        hand.tell(0, 525, Event::ChildCompleted { id: child.id().clone(), outcome: Outcome::Success });
-        find(&mut hand, 1, called);
-        is_broken(&hand, None)
+        fixture.start(0, "x", 500).run_of(&child, 0, (1, 0), (501, 520), Outcome::Success);
+        fixture.tell(0, 525, Event::ChildCompleted { id: child.id().clone(), outcome: Outcome::Success });
+        find(&mut fixture, 1, called);
+        is_broken(&fixture, None)
     };
     assert_eq!((play(524), play(526)), (false, true));
 }
@@ -91,13 +91,13 @@ fn after_its_end_was_told_nobody_finds_a_child() {
 #[test]
 fn not_found_is_an_answer_like_any_other() {
     let play = |is_ended: bool| {
-        let mut hand = Hand::new(3);
-        hand.start(0, "x", 500);
+        let mut fixture = Fixture::new(3);
+        fixture.start(0, "x", 500);
         if is_ended {
-            hand.terminate(1, "x", 510);
+            fixture.terminate(1, "x", 510);
         }
-        hand.ask_terminate(2, "x", 520, Some(Reply::Terminated(Err(TerminateError::NotFound))));
-        is_broken(&hand, None)
+        fixture.ask_terminate(2, "x", 520, Some(Reply::Terminated(Err(TerminateError::NotFound))));
+        is_broken(&fixture, None)
     };
     assert_eq!((play(false), play(true)), (true, false));
 }
@@ -107,9 +107,9 @@ fn not_found_is_an_answer_like_any_other() {
 #[test]
 fn a_search_that_gives_up_counts_the_case_as_undecided() {
     let cases = |starts: usize| {
-        let mut hand = Hand::new(starts);
-        (0..starts).for_each(|node| _ = hand.start(node, "x", 500));
-        orders_exist(&hand.facts(), Some(&BTreeSet::new())).map(|cases| (cases.judged, cases.undecided))
+        let mut fixture = Fixture::new(starts);
+        (0..starts).for_each(|node| _ = fixture.start(node, "x", 500));
+        orders_exist(&fixture.facts(), Some(&BTreeSet::new())).map(|cases| (cases.judged, cases.undecided))
     };
     assert!(cases(3).is_err());
     assert_eq!([cases(20), cases(CALLS_MAX + 1)], [Ok((0, 1)), Ok((0, 1))]);
