@@ -18,6 +18,7 @@ mod kinds;
 mod leaving;
 mod listings;
 mod moves;
+mod paused_time;
 mod preparing;
 mod processes;
 mod restarts;
