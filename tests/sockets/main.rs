@@ -11,6 +11,7 @@ mod calls;
 mod chaos;
 mod children;
 mod clients;
+mod connection_faults;
 mod crashes;
 mod dependencies;
 mod holding;

@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use tokio::io::copy_bidirectional;
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
@@ -13,21 +14,34 @@ use super::free_addr;
 /// Passes connections, and the datagrams of one other node, until it is dropped.
 pub(crate) struct Relay {
     pub(crate) addr: SocketAddr,
-    freeze: Arc<Notify>,
+    faults: Arc<Faults>,
     _tasks: JoinSet<()>,
+}
+
+#[derive(Default)]
+struct Faults {
+    freeze: Notify,
+    drops_packets: AtomicBool,
 }
 
 impl Relay {
     pub(crate) async fn to(node: SocketAddr) -> Relay {
-        let (addr, freeze, mut tasks) = (free_addr(), Arc::new(Notify::new()), JoinSet::new());
+        let (addr, faults, mut tasks) = (free_addr(), Arc::<Faults>::default(), JoinSet::new());
         tasks.spawn(pass_datagrams(UdpSocket::bind(addr).await.unwrap(), node));
-        tasks.spawn(pass_connections(TcpListener::bind(addr).await.unwrap(), node, freeze.clone()));
-        Relay { addr, freeze, _tasks: tasks }
+        tasks.spawn(pass_connections(TcpListener::bind(addr).await.unwrap(), node, faults.clone()));
+        Relay { addr, faults, _tasks: tasks }
     }
 
     /// The connections that are open now stay open, and carry nothing any more. New ones work.
     pub(crate) fn freeze(&self) {
-        self.freeze.notify_waiters();
+        self.faults.freeze.notify_waiters();
+    }
+
+    /// Like [`freeze`](Self::freeze), but the node's packets are not even acknowledged, as if the peers had lost power.
+    #[cfg(target_os = "linux")]
+    pub(crate) fn vanish(&self) {
+        self.faults.drops_packets.store(true, Ordering::SeqCst);
+        self.freeze();
     }
 }
 
@@ -41,17 +55,23 @@ async fn pass_datagrams(socket: UdpSocket, node: SocketAddr) {
     }
 }
 
-async fn pass_connections(listener: TcpListener, node: SocketAddr, freeze: Arc<Notify>) {
+async fn pass_connections(listener: TcpListener, node: SocketAddr, faults: Arc<Faults>) {
     let mut connections = JoinSet::new();
     while let Ok((mut near, _)) = listener.accept().await {
         let Ok(mut far) = TcpStream::connect(node).await else { continue };
-        let freeze = freeze.clone();
+        let faults = faults.clone();
         connections.spawn(async move {
             tokio::select! {
                 biased;
-                () = freeze.notified() => std::future::pending().await,
-                _ = copy_bidirectional(&mut near, &mut far) => {}
+                () = faults.freeze.notified() => {}
+                _ = copy_bidirectional(&mut near, &mut far) => return,
             }
+            if faults.drops_packets.load(Ordering::SeqCst) {
+                // A socket filter of one instruction, `ret #0`, accepts no packet.
+                #[cfg(target_os = "linux")]
+                socket2::SockRef::from(&far).attach_filter(&[socket2::SockFilter::new(6, 0, 0, 0)]).unwrap();
+            }
+            std::future::pending().await
         });
     }
 }
