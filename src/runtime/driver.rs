@@ -517,15 +517,7 @@ impl Driver {
                     }
                 }
             }
-            Inbound::Frame(conn, bytes) if self.upgrades.get(&conn).is_some_and(|upgrade| upgrade.is_closing) => {
-                self.upgrades.entry(conn).and_modify(|upgrade| upgrade.early.push(bytes));
-            }
-            Inbound::Frame(conn, bytes) if self.connections.is_open(conn) => {
-                self.node.write().handle_stream(now, conn, StreamEvent::Frame(&bytes));
-                if self.connections.is_untrusted(conn) && self.node.read().has_shaken_hands(conn) {
-                    self.connections.trust(conn);
-                }
-            }
+            Inbound::Frame(conn, bytes) if self.connections.is_open(conn) => self.on_frame(now, conn, &bytes),
             // Closed by this side meanwhile.
             Inbound::Connected(_) | Inbound::Frame(..) => {}
             Inbound::Closed(conn, ending) => {
@@ -559,6 +551,19 @@ impl Driver {
         }
     }
 
+    fn on_frame(&mut self, now: Time, conn: ConnId, frame: &[u8]) {
+        let mut node = self.node.write();
+        let was_open = node.has_shaken_hands(conn);
+        node.handle_stream(now, conn, StreamEvent::Frame(frame));
+        let has_opened = !was_open && node.has_shaken_hands(conn);
+        drop(node);
+        if has_opened {
+            self.connections.trust(conn);
+            // An upgrade must be registered before the next input, which may be the next frame, a new keyring or the connection's end.
+            self.perform_outputs(now);
+        }
+    }
+
     /// Does everything that the state machine wants done.
     fn flush(&mut self) {
         loop {
@@ -574,12 +579,7 @@ impl Driver {
                     self.counted.datagrams_unsent += 1;
                 }
             }
-            loop {
-                // On a line of its own: the lock is free while the output is performed.
-                let Some(output) = self.node.write().poll_output() else { break };
-                idle = false;
-                self.perform(now, output);
-            }
+            idle &= !self.perform_outputs(now);
             if self.exit.drains_calls && self.dispatcher.with(|calls, _| calls.is_drained()) {
                 self.exit.drains_calls = false;
                 self.node.write().calls_drained(now);
@@ -588,6 +588,17 @@ impl Driver {
                 self.dispatcher.allow_requests_until(until);
                 return self.tasks.wake_batches.end_turn(now);
             }
+        }
+    }
+
+    /// Performs all pending outputs, and returns whether there were any.
+    fn perform_outputs(&mut self, now: Time) -> bool {
+        let mut has_performed = false;
+        loop {
+            // On a line of its own: the lock is free while the output is performed.
+            let Some(output) = self.node.write().poll_output() else { return has_performed };
+            has_performed = true;
+            self.perform(now, output);
         }
     }
 

@@ -146,11 +146,6 @@ impl Connections {
         Some(conn)
     }
 
-    /// Whether a stream's other end still has to shake hands, as far as this knows.
-    pub(crate) fn is_untrusted(&self, conn: ConnId) -> bool {
-        self.conns.get(&conn).is_some_and(|open| open.trusted.is_some())
-    }
-
     /// The other end of a stream has shaken hands: it may send large frames.
     pub(crate) fn trust(&mut self, conn: ConnId) {
         if let Some(trusted) = self.conns.get_mut(&conn).and_then(|open| open.trusted.take()) {

@@ -2,9 +2,9 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
-use tokio::io::copy_bidirectional;
+use tokio::io::{AsyncReadExt, AsyncWriteExt, copy_bidirectional};
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
@@ -22,6 +22,7 @@ pub(crate) struct Relay {
 struct Faults {
     freeze: Notify,
     drops_packets: AtomicBool,
+    cuts_left: AtomicUsize,
 }
 
 impl Relay {
@@ -43,6 +44,11 @@ impl Relay {
         self.faults.drops_packets.store(true, Ordering::SeqCst);
         self.freeze();
     }
+
+    /// Closes each of the next `count` connections right after the node's first frame.
+    pub(crate) fn cut_handshakes(&self, count: usize) {
+        self.faults.cuts_left.store(count, Ordering::SeqCst);
+    }
 }
 
 async fn pass_datagrams(socket: UdpSocket, node: SocketAddr) {
@@ -59,8 +65,13 @@ async fn pass_connections(listener: TcpListener, node: SocketAddr, faults: Arc<F
     let mut connections = JoinSet::new();
     while let Ok((mut near, _)) = listener.accept().await {
         let Ok(mut far) = TcpStream::connect(node).await else { continue };
+        let is_cut = faults.cuts_left.load(Ordering::SeqCst) > 0;
+        faults.cuts_left.fetch_sub(is_cut.into(), Ordering::SeqCst);
         let faults = faults.clone();
         connections.spawn(async move {
+            if is_cut {
+                return drop(cut_handshake(near, far).await);
+            }
             tokio::select! {
                 biased;
                 () = faults.freeze.notified() => {}
@@ -74,4 +85,22 @@ async fn pass_connections(listener: TcpListener, node: SocketAddr, faults: Arc<F
             std::future::pending().await
         });
     }
+}
+
+/// Passes one frame each way and closes the connection.
+async fn cut_handshake(mut near: TcpStream, mut far: TcpStream) -> std::io::Result<()> {
+    far.write_all(&read_frame(&mut near).await?).await?;
+    let answer = read_frame(&mut far).await?;
+    // The frame and the FIN arrive in one segment.
+    #[cfg(target_os = "linux")]
+    socket2::SockRef::from(&near).set_tcp_cork(true)?;
+    near.write_all(&answer).await?;
+    near.shutdown().await
+}
+
+async fn read_frame(from: &mut TcpStream) -> std::io::Result<Vec<u8>> {
+    let length = from.read_u32().await?;
+    let mut frame = length.to_be_bytes().to_vec();
+    from.take(length.into()).read_to_end(&mut frame).await?;
+    Ok(frame)
 }

@@ -110,9 +110,7 @@ async fn a_stranger_sends_no_large_frame_before_it_has_shaken_hands() {
     frames::encode(&[2; 100_000], &mut bytes);
     polite.write_all(&bytes).await.unwrap();
     assert!(matches!(bench.inbound().await, Inbound::Frame(_, bytes) if bytes.len() == 100));
-    assert!(bench.connections.is_untrusted(conn));
     bench.connections.trust(conn);
-    assert!(!bench.connections.is_untrusted(conn));
     assert!(matches!(bench.inbound().await, Inbound::Frame(_, bytes) if bytes.len() == 100_000));
 }
 
