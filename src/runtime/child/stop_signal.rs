@@ -145,8 +145,10 @@ impl StopSignal {
 
     /// Wakes everybody who waits, to look again at something else than the order.
     pub(crate) fn wake(&self) {
-        let wakers: Wakers = self.inner().wakers.iter_mut().map(Option::take).collect();
-        wakers.into_iter().flatten().for_each(Waker::wake);
+        // Each slot stays occupied, or a new future would take it while its owner still has the index.
+        let take = |waker: &mut Waker| std::mem::replace(waker, Waker::noop().clone());
+        let wakers: SmallVec<[Waker; 1]> = self.inner().wakers.iter_mut().flatten().map(take).collect();
+        wakers.into_iter().for_each(Waker::wake);
     }
 
     /// What the run was told when it was to end.
@@ -351,5 +353,19 @@ mod tests {
             assert_eq!(signal.get(), StopLevel::Abort);
             assert_eq!(signal.notice(), Some(StopNotice { reason: notice(1).reason, ..notice(secs) }));
         }
+    }
+
+    /// Goal: after a wake-up without a signal, each future keeps its own slot. Method: a second future starts to wait before the woken one
+    /// is polled again.
+    #[test]
+    fn a_wake_up_without_a_signal_frees_no_slot() {
+        let (signal, counters) = (StopSignal::new(), [(); 2].map(|()| Arc::new(Counter::default())));
+        let (mut first, mut second) = (signal.stopping(), signal.stopping());
+        assert!(poll(&mut first, &counters[0]).is_pending());
+        signal.wake();
+        assert!(poll(&mut second, &counters[1]).is_pending());
+        assert!(poll(&mut first, &counters[0]).is_pending());
+        signal.raise(StopLevel::Stop, notice(1)).wake();
+        assert_eq!(counters.each_ref().map(|counter| counter.0.load(Ordering::SeqCst)), [2, 1]);
     }
 }
