@@ -1,18 +1,18 @@
-//! Lines of the log, written where they can stop nobody.
+//! Logging that never blocks the protocol loop.
 //!
-//! A `tracing` subscriber is the user's code, and may block: on a full pipe, say, which is the standard output of a process whose
-//! reader is slow. So a thread that must not stop hands its lines over, with all that is in them, and another one writes them. Where
-//! nothing was arranged for a thread, in tests and in the simulator, its lines are written at once.
+//! A `tracing` subscriber is user code and may block, for example when standard output is a full pipe. A thread that must not block
+//! therefore passes each line, with its values, to another thread that writes it. Threads that have not set this up, as in tests and the
+//! simulator, write their lines directly.
 //!
-//! A thread-local default subscriber could do the same with less, but once there has been any, `tracing` no longer forwards to the
-//! `log` crate, in the whole process.
+//! A thread-local default subscriber would be simpler, but once one has been set, `tracing` stops forwarding to the `log` crate in the
+//! whole process.
 
 use std::cell::OnceCell;
 
 use tracing::Level;
 use tracing::level_filters::{LevelFilter, STATIC_MAX_LEVEL};
 
-/// A line with everything that is in it; called, it writes itself.
+/// A log line with its captured values. Calling it writes the line.
 pub(crate) type Line = Box<dyn FnOnce() + Send>;
 
 thread_local! {
@@ -57,8 +57,8 @@ macro_rules! line {
 }
 pub(crate) use line;
 
-/// Whether anybody may want lines of this level: a `tracing` subscriber or, where there is none, the logger of the `log` crate, to
-/// which `tracing` forwards if its feature `log` is on.
+/// Whether this level is enabled, in a `tracing` subscriber or, if there is none, in the logger of the `log` crate. `tracing` forwards to
+/// that logger if its `log` feature is on.
 #[inline]
 pub(crate) fn is_on(level: Level) -> bool {
     let wanted = LevelFilter::current();
@@ -76,19 +76,19 @@ fn is_forwarded(level: Level) -> bool {
     level <= log::STATIC_MAX_LEVEL && level <= log::max_level()
 }
 
-/// Hands a line over to whoever takes those of this thread, or writes it.
+/// Passes a line to this thread's sink, or writes it directly if there is none.
 pub(crate) fn write(line: impl FnOnce() + Send + 'static) {
-    // While a thread ends it has no taker any more.
+    // The sink is already gone while a thread exits.
     let _ = SINK.try_with(|sink| match sink.get() {
         Some(take) => take(Box::new(line)),
         None => line(),
     });
 }
 
-/// From now on the lines of this thread go there, and are not written by it.
+/// Sends all further lines of this thread to `take` instead of writing them.
 ///
 /// # Panics
-/// If that was arranged before: a thread has one life.
+/// If this thread already has a sink.
 #[cfg(feature = "runtime")]
 pub(crate) fn redirect_to(take: impl Fn(Line) + 'static) {
     SINK.with(|sink| assert!(sink.set(Box::new(take)).is_ok(), "the lines of this thread go elsewhere already"));
@@ -96,7 +96,7 @@ pub(crate) fn redirect_to(take: impl Fn(Line) + 'static) {
 
 #[cfg(test)]
 mod tests {
-    /// Goal: a line that nobody wants costs nothing. Method: what would be in it can't be had; no test here has a subscriber.
+    /// Goal: a disabled line costs nothing. Method: evaluating its value would panic, and no test here has a subscriber.
     #[test]
     fn nothing_is_copied_for_a_line_that_nobody_wants() {
         let have = || -> u32 { unreachable!("it is not wanted") };

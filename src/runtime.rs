@@ -1,4 +1,4 @@
-//! The tokio side: handles, sockets, timers, child tasks. It makes no decision of the protocol; those are in `proto`.
+//! The tokio side: handles, sockets, timers and child tasks. All protocol decisions are made in `proto`.
 
 pub(crate) mod api;
 pub(crate) mod child;

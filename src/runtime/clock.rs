@@ -1,12 +1,10 @@
-//! The one clock of a node, which never runs backwards and, where the system offers that, counts suspension; and the one timer
-//! of the protocol loop, which rings when the next thing is due.
+//! The monotonic clock of a node, which includes suspended time where the system supports that, and the timer of the protocol loop.
 //!
-//! An idle node does little else than wait for that timer. Those of tokio are made for thousands of them: one that is more than
-//! 64 ms away wakes its thread once on the way, and each that is set makes the thread write to itself and wake from that. Where
-//! the system offers a timer of its own, a new deadline costs one system call and nothing else.
+//! An idle node does little but wait for that timer. tokio's timers are designed for thousands of deadlines: one that is more than 64 ms
+//! away wakes its thread once on the way, and setting one makes the thread wake itself through a write. With a system timer, a new deadline
+//! costs one system call.
 //!
-//! `--cfg haulout_not_linux` builds on Linux what other systems get, so that it is linted and tested there too; `.ci/run` does
-//! that.
+//! `--cfg haulout_not_linux` builds the portable implementation on Linux, so that `.ci/run` can lint and test it.
 
 #[cfg(all(any(target_os = "linux", target_os = "android"), not(haulout_not_linux)))]
 #[path = "clock/linux.rs"]
@@ -17,7 +15,7 @@ mod system;
 
 pub(crate) use system::{Clock, DueTimer};
 
-/// The wall clock in milliseconds since the Unix epoch, only for showing "since when".
+/// Returns the wall-clock time in milliseconds since the Unix epoch. It is used for display only.
 #[allow(clippy::disallowed_methods, reason = "shown to people; no decision rests on it")]
 pub(crate) fn wall_ms() -> u64 {
     let since_epoch = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
@@ -46,7 +44,7 @@ mod tests {
         assert!(last > Time::ZERO);
     }
 
-    /// It rings, and something else happens first.
+    /// Lets the timer fire while nobody waits for it.
     async fn ring_unheard(timer: &mut DueTimer, clock: &Clock) {
         timer.set(clock, Some(clock.now() + Duration::from_millis(1)));
         let mut other = DueTimer::new().expect("a timer");
@@ -59,9 +57,8 @@ mod tests {
         rung.poll(&mut Context::from_waker(Waker::noop())) == Poll::Ready(())
     }
 
-    /// Goal: it rings no sooner than it was set to, again for each setting, at once for what is over, and not when it is
-    /// switched off; one ring that nobody heard makes it ring early once and not miss the next. Method: it is set to a few times
-    /// in turn, the last but one farther away than the test lasts.
+    /// Goal: the timer fires once for each setting and never early, at once for a past deadline, and not when it is disarmed. A missed
+    /// expiry causes one early wake-up, but no lost one. Method: a sequence of deadlines, one of them beyond the end of the test.
     #[tokio::test]
     async fn it_rings_when_it_was_set_to_and_not_before() {
         let clock = Clock::start();

@@ -1,11 +1,10 @@
-//! Finds out whether the nodes of a configuration can reach each other, before anything rests on it or when something is
-//! wrong. The program `haulout-doctor` is made of this; a service that keeps its configuration elsewhere can call it.
+//! Checks whether the nodes of a configuration can reach each other, before a deployment or for troubleshooting. The program
+//! `haulout-doctor` is built on this module. A service that keeps its configuration elsewhere can call it directly.
 //!
-//! [`check`] takes the place of the node that the configuration is for, examines the seeds and the members that they
-//! tell of, and becomes a member of nothing. A node that runs is looked at from outside: its port for TCP, the handshake
-//! (cluster, versions, key, name), datagrams there and back up to the largest, its clock. Where [`serve`] runs in place of
-//! a node it also examines who asks in its turn, at the address that the other one advertises, and sends back what it
-//! found. Both need what a node needs: the configuration, and the keys.
+//! [`check`] stands in for the configured node and examines the seeds and the members that they report, without joining the cluster. It
+//! tests each running node from outside: its TCP port, the handshake (cluster, versions, key, name), UDP round trips up to the largest
+//! datagram, and its clock. If [`serve`] runs in place of a node, it also examines the checking host at its advertised address and sends
+//! the findings back. Both need the node's configuration and keys.
 
 mod endpoint;
 mod examination;
@@ -27,28 +26,28 @@ use crate::config::Config;
 use crate::error::StartNodeError;
 use crate::runtime::net::seeds::{local_among, reachable, resolve};
 
-/// How many addresses one check looks at. A cluster that is larger is looked at from several nodes.
+/// The most addresses that one check examines. Check a larger cluster from several nodes.
 const ADDRS_MAX: usize = 256;
 
-/// What was looked at.
+/// The subject of a [`Finding`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Check {
-    /// Whether this node's own address is free for it.
+    /// Whether this node's address is free.
     Address,
-    /// Whether a seed has an address.
+    /// Whether a seed resolves to an address.
     Seed,
-    /// Whether a port takes a TCP stream.
+    /// Whether a port accepts TCP connections.
     Tcp,
-    /// Whether who answers there is of this cluster: its name, version, placement and key, and the name of this node.
+    /// Whether the peer accepts this node: cluster name, version, placement function, key and node name.
     Handshake,
-    /// Whether small datagrams come there and back.
+    /// Whether small datagrams make the round trip.
     Udp,
-    /// Whether the largest datagrams do, of 1,400 bytes.
+    /// Whether the largest datagrams, of 1,400 bytes, make the round trip.
     Size,
-    /// How far the clocks are apart, which nothing but timestamps in listings depends on.
+    /// The offset between the clocks. It affects only the timestamps in listings.
     Clock,
-    /// Whether the way back could be examined.
+    /// Whether the reverse direction could be examined.
     Return,
 }
 
@@ -67,14 +66,14 @@ impl fmt::Display for Check {
     }
 }
 
-/// What a look came to.
+/// The result of a check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Outcome {
-    /// It is as it should be.
+    /// The check passed.
     Passed,
-    /// It is not, and a cluster would suffer from it.
+    /// The check found a problem that would affect a cluster.
     Failed,
-    /// It could not be looked at, which says nothing about it.
+    /// The check could not be made, so the result is unknown.
     Skipped,
 }
 
@@ -88,20 +87,20 @@ impl fmt::Display for Outcome {
     }
 }
 
-/// One line of what was found.
+/// One line of the doctor's report.
 ///
-/// As text, `FAILED  udp        to 10.0.0.11:7946: no answer to 5 datagrams; ...`: the outcome, the check, the way, and
-/// what to do.
+/// It is displayed as `FAILED  udp        to 10.0.0.11:7946: no answer to 5 datagrams; ...`: the outcome, the check, the direction and the
+/// remedy.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Finding {
-    /// What was looked at.
+    /// What was checked.
     pub check: Check,
-    /// What it came to.
+    /// The result.
     pub outcome: Outcome,
-    /// Which way: `here`, or `to` or `from` an address.
+    /// The direction: `here`, or `to` or `from` an address.
     pub way: String,
-    /// What was found and, where it failed or was skipped, what to do.
+    /// What was found and, if the check failed or was skipped, what to do.
     pub detail: String,
 }
 
@@ -121,14 +120,14 @@ impl fmt::Display for Finding {
     }
 }
 
-/// Examines the nodes of a configuration from where its node runs, or is to run.
+/// Examines the nodes of a configuration, from the host on which its node runs or will run.
 ///
-/// Calls `tell` with each finding, in order, and returns how many failed. While the port of the configuration is free it is
-/// taken for as long as this goes on. Some seconds, however many seeds do not answer; at most 256 addresses are looked at.
+/// Calls `report` with each finding, in order, and returns the number of failed checks. If the configured port is free, it is bound during
+/// the check. A check takes a few seconds regardless of how many seeds do not answer, and examines at most 256 addresses.
 ///
 /// # Errors
-/// [`StartNodeError`] where a node could not start with this configuration for other reasons than that its port is in use,
-/// which is what it is while the node runs.
+/// [`StartNodeError`] if a node could not start with this configuration. A port that is in use is not an error, because the node may be
+/// running.
 ///
 /// # Example
 /// ```no_run
@@ -148,7 +147,7 @@ pub async fn check(config: Config, mut report: impl FnMut(&Finding)) -> Result<u
     };
     note(&endpoint.describe());
     let endpoint = Arc::new(endpoint);
-    // What is found of others on their request is theirs to print.
+    // A peer that asks to be examined prints the findings itself.
     let (found, _) = mpsc::unbounded_channel();
     tokio::select! {
         () = examine_all(&endpoint, seeds, &mut note) => {}
@@ -157,12 +156,12 @@ pub async fn check(config: Config, mut report: impl FnMut(&Finding)) -> Result<u
     Ok(failed)
 }
 
-/// Takes the place of the node of a configuration, for [`check`]s elsewhere to examine, and examines each of them in turn.
+/// Stands in for the configured node, so that [`check`] on other hosts can examine this one, and examines each of those hosts in return.
 ///
-/// Calls `tell` with each finding. Does not return: drop it to end it.
+/// Calls `report` with each finding. It runs until it is dropped.
 ///
 /// # Errors
-/// [`StartNodeError`] where the node could not start with this configuration, and where it runs already.
+/// [`StartNodeError`] if the node could not start with this configuration, or is already running.
 pub async fn serve(config: Config, mut report: impl FnMut(&Finding)) -> Result<(), StartNodeError> {
     let addr = config.bind;
     let (endpoint, Some(listener)) = Endpoint::open(config)? else {
@@ -183,7 +182,7 @@ pub async fn serve(config: Config, mut report: impl FnMut(&Finding)) -> Result<(
     Ok(())
 }
 
-/// The seeds first, then the members that they tell of.
+/// Examines the seeds, and then the members that they report.
 async fn examine_all(endpoint: &Arc<Endpoint>, seeds: Vec<String>, note: &mut impl FnMut(&Finding)) {
     let mut known = BTreeSet::from([endpoint.addr()]);
     let mut next = BTreeSet::new();
@@ -221,7 +220,7 @@ async fn examine_all(endpoint: &Arc<Endpoint>, seeds: Vec<String>, note: &mut im
     }
 }
 
-/// In the order of the addresses.
+/// Examines addresses concurrently, and returns the results in the same order.
 async fn examine_at_once(endpoint: &Arc<Endpoint>, addrs: Vec<SocketAddr>) -> Vec<Examined> {
     let mut tasks = JoinSet::new();
     for (place, addr) in addrs.into_iter().enumerate() {

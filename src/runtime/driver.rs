@@ -1,11 +1,11 @@
-//! The protocol loop: feeds the state machine what happened, does what it says, waits for the next thing.
+//! The protocol loop: feeds inputs to the state machine, performs its outputs, and waits for the next input or deadline.
 //!
-//! It runs on a thread of its own, with a tokio runtime of its own, because it must never be held up: on a shared
-//! runtime a child that blocks its thread may hold the loop's task or the I/O driver with it. A task that was just woken
-//! waits in a slot of its worker from which no other worker can take it.
+//! It has its own thread and tokio runtime, because it must never be delayed. On a shared runtime, a child that blocks its thread could
+//! also hold up the loop's task or the I/O driver: a task that was just woken waits in a slot of its worker, from which no other worker can
+//! steal it.
 //!
-//! Nor does it touch anything that a user can hold: couriers bring lists of members, lines of the log and figures to where users
-//! have them. Events and answers it sends itself, since sending them waits for nobody.
+//! The loop also touches nothing that user code can block. Worker threads deliver member lists, log lines and metrics. The loop sends
+//! events and replies itself, because those channels never block.
 
 pub(crate) mod launch;
 pub(crate) mod loop_lag;
@@ -46,38 +46,37 @@ use crate::proto::{
 use crate::spec::Spec;
 use crate::status::{Event, Standing};
 
-/// How much of each input is taken before the state machine's outputs are drained: enough that one datagram carries
-/// many messages of a burst, little enough that answers are not held up for more than a few milliseconds.
+/// How many inputs of each kind are handled before the outputs are drained: enough that one datagram carries many messages of a burst, and
+/// few enough that replies wait only a few milliseconds.
 const BATCH_MAX: usize = 1_024;
 
-/// A wake-up this late means that the process was stopped or starved. What waits in the sockets is then read before
-/// timers are fired that it may have answered.
+/// A wake-up this late means that the process was paused or starved. The sockets are then read before timers fire, because they may hold
+/// the answers that the timers wait for.
 const LATE: Duration = Duration::from_millis(50);
 
-/// How long is read after a late wake-up before timers are fired all the same: enough for a full socket buffer, and far
-/// less than a probe waits for its answer.
+/// How long the sockets are read after a late wake-up before timers fire anyway: enough for a full socket buffer, and far less than a
+/// probe's timeout.
 const CATCH_UP_MAX: Duration = Duration::from_millis(50);
 
-/// How long datagrams, calls and frames of streams are taken, each, before the state machine's outputs are drained.
+/// How long datagrams, requests and frames are handled, each, before the outputs are drained.
 const BATCH_TIME_MAX: Duration = Duration::from_millis(5);
 
-/// How long streams may take to send what is queued when the node has left.
+/// How long connections may take to send their queues after the node has left.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// How soon a node that nobody holds any more tries again to leave.
+/// How soon a node without handles tries again to leave.
 const LEAVE_RETRY: Duration = Duration::from_secs(1);
 
-/// What is read of a datagram: one byte more than any honest one has, so that a longer one is refused by its length and costs
-/// no more than that.
+/// The read buffer for datagrams: one byte more than the largest valid one, so that a longer one is cheaply refused by its length.
 const READ_BYTES: usize = DATAGRAM_BYTES_MAX + 1;
 
-/// The request under which the loop itself makes the node leave; handles count up from 0.
+/// The request id with which the loop itself makes the node leave. Handles count up from 0.
 const OWN_LEAVE: RequestId = RequestId(u64::MAX);
 
-/// Why a child is declined that only other members can run.
+/// The reason for declining a child that only other members can run.
 const UNREGISTERED: &str = "its kind is not registered on this node";
 
-/// What the loop owns.
+/// The state of the protocol loop.
 pub(super) struct Driver {
     node: SharedState,
     name: Arc<str>,
@@ -88,15 +87,15 @@ pub(super) struct Driver {
     scratch: Vec<u8>,
     connections: Connections,
     dispatcher: Arc<Dispatcher>,
-    /// Streams that are on their way there.
+    /// Connections that are being passed to the dispatcher.
     upgrades: BTreeMap<ConnId, Upgrade>,
     seeds: Seeds,
     tasks: Tasks,
     scopes: BTreeMap<ScopeId, ScopeParts>,
     pending: BTreeMap<RequestId, Pending>,
-    /// When waits are given up.
+    /// The deadlines of pending requests.
     waits: BTreeSet<(Time, RequestId)>,
-    /// What this side counts, beside the state machine's own figures.
+    /// The metrics that the runtime counts, in addition to those of the state machine.
     counted: Stats,
     log: EventLog,
     event_queue: EventQueue,
@@ -105,7 +104,7 @@ pub(super) struct Driver {
     exit: Exit,
 }
 
-/// What goes to users of the whole node by way of couriers.
+/// The node-wide outputs that worker threads deliver to users.
 pub(super) struct Observers {
     log_writer: Rc<LogWriter>,
     standing: DeliveryQueue<Standing>,
@@ -124,7 +123,7 @@ impl Observers {
         Observers {
             log_writer,
             standing: workers.queue(move |now| {
-                // The first one may be known already.
+                // Receivers may have the first value already.
                 standing.send_if_modified(|known| std::mem::replace(known, now) != *known);
             }),
             #[cfg(feature = "metrics")]
@@ -135,13 +134,13 @@ impl Observers {
 
 /// Everything that can wake the loop, apart from datagrams.
 pub(super) struct Inputs {
-    /// Rings when something is due.
+    /// Fires at the next deadline.
     pub(super) timer: DueTimer,
     /// From handles; closed when all of them are dropped.
     pub(super) requests: mpsc::UnboundedReceiver<LoopRequest>,
     /// From runs of children.
     pub(super) reports: mpsc::UnboundedReceiver<(RunId, ChildEvent)>,
-    /// From streams.
+    /// From connections.
     pub(super) inbox: mpsc::Receiver<Inbound>,
     /// The other end of `inbox`.
     pub(super) inbox_sender: mpsc::Sender<Inbound>,
@@ -152,23 +151,23 @@ pub(super) struct Inputs {
 struct Pending {
     reply: oneshot::Sender<Reply>,
     deadline: Option<Time>,
-    /// The scope that was entered for a join, to be taken back if it is refused.
+    /// The scope that was registered for a join, and is removed if the join fails.
     joining: Option<ScopeId>,
 }
 
-/// How far the node is on its way out.
+/// The progress of leaving.
 #[derive(Default)]
 struct Exit {
     handles_gone: bool,
     runtime_gone: bool,
     leave_at: Option<Time>,
-    /// Whether the state machine waits to hear that the calls are drained.
+    /// Whether the state machine is waiting for the calls to drain.
     drains_calls: bool,
     left: bool,
     leave_replies: Vec<(oneshot::Sender<Reply>, Reply)>,
 }
 
-/// Calls to `leave` that are answered when the sockets are closed.
+/// The replies to `leave`, which are sent after the sockets are closed.
 pub(super) struct LeaveReplies(Vec<(oneshot::Sender<Reply>, Reply)>);
 
 impl LeaveReplies {
@@ -185,9 +184,9 @@ enum Wakeup {
     Report(RunId, ChildEvent),
     Inbound(Inbound),
     RuntimeGone,
-    /// A deadline that was waited for.
+    /// The timer has fired.
     Timer,
-    /// Datagrams or what is due, which are looked at anyway.
+    /// Datagrams or a deadline that has already passed. Every turn checks both.
     Other,
 }
 
@@ -238,8 +237,8 @@ impl Driver {
             let is_timer = matches!(wakeup, Wakeup::Timer);
             self.take(wakeup);
             if !is_timer {
-                // Lets the I/O driver and the streams bring what has come, so that one drain answers all of it. Most
-                // timers find nothing, and in an idle node this turn would cost as much as everything else.
+                // Lets the I/O driver and the connections deliver their input, so that one flush answers all of it. After a timer there is
+                // usually none, and in an idle node the yield would double the cost.
                 tokio::task::yield_now().await;
             }
             self.take_waiting();
@@ -253,7 +252,7 @@ impl Driver {
                 }
             }
             self.report_blocking_children(now, late.unwrap_or_default());
-            // By the time that was found not to be late: whoever is stopped right here finds it out in the next turn.
+            // Uses the time that was checked for lateness. A pause right here is noticed in the next turn.
             self.fire_timers(now);
             self.flush();
             self.send_queued_events(now);
@@ -263,10 +262,10 @@ impl Driver {
             self.publish(now);
         }
         self.tasks.wake_batches.finish();
-        // Nothing more is answered. Clients have to hear that while their streams stand, so that they ask elsewhere.
+        // Fails all pending requests. Clients must learn that while still connected, so that they try another node.
         drop((self.inputs.requests, self.pending));
         let written = tokio::time::timeout(event_queue::LOG_WAIT_MAX, self.observers.log_writer.done());
-        // However far the log has come, no event is lost.
+        // Events are delivered even if the log has not caught up.
         let _ =
             tokio::join!(self.dispatcher.finish(), self.connections.finish(FLUSH_TIMEOUT, self.inputs.inbox), written);
         while let Some((scope, event)) = self.event_queue.pop() {
@@ -302,7 +301,7 @@ impl Driver {
             _ = self.datagrams.readable() => Wakeup::Other,
             () = self.observers.log_writer.progress(), if !self.event_queue.is_empty() => Wakeup::Other,
             () = inputs.timer.rung(), if !is_due => Wakeup::Timer,
-            // Nobody has waited, so the I/O driver has not had its turn.
+            // Not `Timer`: the loop has not waited, so the I/O driver has not run.
             () = std::future::ready(()), if is_due => Wakeup::Other,
         }
     }
@@ -334,7 +333,7 @@ impl Driver {
         }
     }
 
-    /// Takes what else is there, a batch of each kind; how much it was.
+    /// Handles a batch of each kind of waiting input, and returns the total number.
     fn take_waiting(&mut self) -> usize {
         let now = self.clock.now();
         let began = now;
@@ -343,8 +342,8 @@ impl Driver {
             self.node.write().handle_stream(now, conn, StreamEvent::Closed);
         }
         let mut taken = self.take_datagrams() + self.take_reports(now);
-        // A call may list every child and a frame may hold a thousand messages, so these are bounded by time: probes
-        // must not wait for them.
+        // A request may list every child and a frame may hold a thousand messages. Both are bounded by time, so that probes do not wait for
+        // them.
         for _ in 0..BATCH_MAX {
             let now = self.clock.now();
             if now.since(began) >= BATCH_TIME_MAX {
@@ -364,7 +363,7 @@ impl Driver {
             self.on_inbound(now, inbound);
             taken += 1;
         }
-        // Children that have come up meanwhile need not be told as starting.
+        // Children that have started meanwhile need not be announced as starting.
         taken + self.take_reports(self.clock.now())
     }
 
@@ -379,7 +378,7 @@ impl Driver {
     async fn catch_up(&mut self, now: Time) {
         line!(NODE, [now], debug!(?now, "woken late; reading what waits before any timer fires"));
         while self.clock.now().since(now) < CATCH_UP_MAX {
-            // One turn for the I/O driver, and the next for the streams that it woke.
+            // One turn for the I/O driver, and one for the connections that it has woken.
             tokio::task::yield_now().await;
             tokio::task::yield_now().await;
             if self.take_waiting() == 0 {
@@ -388,8 +387,8 @@ impl Driver {
         }
     }
 
-    /// One system call for each: `recvmmsg` would read many, but needs unsafe code. What the kernel dropped for want of room is
-    /// not counted: it is told in a control message that std does not read, and in a file that takes a millisecond.
+    /// Reads waiting datagrams, with one system call each: `recvmmsg` would need unsafe code. Kernel drops are not counted, because they
+    /// are reported only in a control message that std does not read, and in a file that takes a millisecond to read.
     fn take_datagrams(&mut self) -> usize {
         let began = self.clock.now();
         for taken in 0..BATCH_MAX {
@@ -403,7 +402,7 @@ impl Driver {
                     self.node.write().handle_datagram(now, from, &self.scratch[..length]);
                 }
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return taken,
-                // An earlier datagram of ours could not be delivered; the socket is as good as before.
+                // An earlier datagram could not be delivered. The socket is still usable.
                 Err(error) => line!(NODE, [error = error.to_string()], trace!(%error, "receiving a datagram failed")),
             }
         }
@@ -461,7 +460,7 @@ impl Driver {
         }
     }
 
-    /// The scope is entered before the state machine knows of it, so that none of its outputs finds it missing.
+    /// Registers the scope before the state machine learns of it, so that all its outputs find it.
     fn on_join(
         &mut self,
         now: Time,
@@ -518,7 +517,7 @@ impl Driver {
                 }
             }
             Inbound::Frame(conn, bytes) if self.connections.is_open(conn) => self.on_frame(now, conn, &bytes),
-            // Closed by this side meanwhile.
+            // This node has closed the connection meanwhile.
             Inbound::Connected(_) | Inbound::Frame(..) => {}
             Inbound::Closed(conn, ending) => {
                 let mut event = StreamEvent::Closed;
@@ -564,10 +563,10 @@ impl Driver {
         }
     }
 
-    /// Does everything that the state machine wants done.
+    /// Sends all datagrams and performs all outputs of the state machine.
     fn flush(&mut self) {
         loop {
-            // Read anew: what was wanted may have taken long, and deadlines count from when something is sent.
+            // Read again in each pass: outputs may have taken long, and deadlines count from when a message is sent.
             let now = self.clock.now();
             let mut idle = true;
             while let Some(transmit) = self.node.write().poll_transmit(now) {
@@ -595,7 +594,7 @@ impl Driver {
     fn perform_outputs(&mut self, now: Time) -> bool {
         let mut has_performed = false;
         loop {
-            // On a line of its own: the lock is free while the output is performed.
+            // A separate statement, so that the lock is released before the output is performed.
             let Some(output) = self.node.write().poll_output() else { return has_performed };
             has_performed = true;
             self.perform(now, output);
@@ -651,7 +650,7 @@ impl Driver {
         }
     }
 
-    /// A stream for calls has ended before it could be one.
+    /// Cleans up after a connection for calls that ended before its upgrade was complete.
     fn upgrade_failed(&mut self, conn: ConnId) {
         if let Some(Upgrade { peer, .. }) = self.upgrades.remove(&conn)
             && !conn.is_accepted()
@@ -668,14 +667,14 @@ impl Driver {
         }
     }
 
-    /// Sends the events whose lines are written by now, or have waited for long enough.
+    /// Sends the events whose log lines are written, or that have waited long enough.
     fn send_queued_events(&mut self, now: Time) {
         while let Some((scope, event)) = self.event_queue.next(now, &self.observers.log_writer) {
             send(&self.scopes, scope, event);
         }
     }
 
-    /// Names the children that block a thread of the user's runtime.
+    /// Reports the children that block a thread of the user's runtime.
     fn report_blocking_children(&mut self, now: Time, late: Duration) {
         for (ctx, lasted) in self.tasks.blocking(now, late) {
             self.counted.blocks_noticed += 1;
@@ -716,11 +715,11 @@ impl Driver {
                 self.scopes.remove(&scope);
             }
         }
-        // Fails only if the caller has gone, whose cancellation is then on its way.
+        // Fails only if the caller is gone, in which case its cancellation is on the way.
         self.tasks.wake_batches.add(|_| drop(pending.reply.send(reply)));
     }
 
-    /// Leaves because nobody holds the node any more.
+    /// Makes the node leave because its handles or the user's runtime are gone.
     fn leave(&mut self, now: Time, timeout: Duration) {
         self.exit.leave_at = None;
         let timeout = if self.exit.runtime_gone { Duration::ZERO } else { timeout };
@@ -740,7 +739,7 @@ impl Driver {
                     )
                 );
             }
-            // A user's own call to leave is under way.
+            // The user's own call to `leave` is in progress.
             Reply::Left(Err(LeaveError::Unavailable(_))) | Reply::Unavailable(Unavailable::Leaving) => {}
             reply => {
                 line!(NODE, [reply], warn!(?reply, "this node could not leave and tries again; see the reply"));
@@ -749,7 +748,7 @@ impl Driver {
         self.exit.leave_at = Some(now + LEAVE_RETRY);
     }
 
-    /// Publishes every figure, once a second at most. An idle node wakes often enough by itself.
+    /// Publishes all metrics, at most once a second. It needs no timer, because even an idle node wakes often enough.
     #[cfg(feature = "metrics")]
     fn publish(&mut self, now: Time) {
         if self.observers.metrics.is_due(now) {
@@ -774,15 +773,15 @@ impl Driver {
     }
 }
 
-/// Sends an event to the users of a scope, which waits for none of them.
+/// Sends an event to the subscribers of a scope, without waiting.
 fn send(scopes: &BTreeMap<ScopeId, ScopeParts>, scope: ScopeId, event: Event) {
     if let Some(parts) = scopes.get(&scope) {
-        // Fails only if nobody listens.
+        // Fails only if there are none.
         let _ = parts.events.send(event);
     }
 }
 
-/// How to run a child of a scope, if its kind is registered there.
+/// Returns the runner for a child, if its kind is registered in the scope.
 fn runner_of<'a>(
     scopes: &'a BTreeMap<ScopeId, ScopeParts>,
     scope: ScopeId,

@@ -1,8 +1,8 @@
-//! Calls to children: the handle that calls, the inbox of a child that answers, and the streams between their nodes.
+//! Calls to children: the caller's handle, the child's inbox, and the connections between their nodes.
 //!
-//! Which requests may have reached whom is decided in [`proto::calls`](crate::proto::rpc). Nothing here passes through the protocol
-//! loop but the question where a child runs and the handshake of a stream. Everything runs on the tokio runtime of the children, where
-//! those who call and those who answer are woken on the same threads.
+//! [`proto::rpc`](crate::proto::rpc) decides which requests may have been delivered. Only the lookup of a child's node and the handshake of
+//! a connection pass through the protocol loop. Everything else runs on the children's tokio runtime, so callers and children are woken on
+//! the same threads.
 
 mod call_each;
 mod child_ref;

@@ -1,8 +1,8 @@
-//! Children that block the thread on which they are polled, found without reading a clock in any poll.
+//! Detects children that block the thread on which they are polled, without reading a clock in any poll.
 //!
-//! Each thread that polls a child counts that, once before and once after. The protocol loop looks at the counts every now
-//! and then: whoever is in the same poll as before blocks its thread. So a poll costs two stores to memory of its own thread
-//! and no clock, 17 ns with the look-up of the thread (measured), however many children there are.
+//! Each thread increments a counter before and after it polls a child. The protocol loop samples the counters periodically: a thread that
+//! is still in the same poll is blocked. A poll thus costs two stores to memory of its own thread, 17 ns including the thread lookup
+//! (measured), regardless of the number of children.
 
 use std::cell::RefCell;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -11,23 +11,23 @@ use std::time::Duration;
 
 use crate::proto::{RunId, Time};
 
-/// From when on a poll is told of: far above what any poll should take, so that whoever is told has something to mend.
+/// A poll that lasts this long is reported. It is far above any normal poll, so a report always points to a real problem.
 const BLOCKING_THRESHOLD: Duration = Duration::from_secs(1);
 
-/// How often threads are looked at, at most. The loop wakes often enough by itself.
+/// The minimum interval between two samples. It needs no timer, because the loop wakes often enough.
 const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The threads on which children of one node are polled.
 #[derive(Debug, Default)]
 pub(crate) struct Polls {
-    /// Those that the loop has not seen yet.
+    /// Threads that the loop has not seen yet.
     new: Mutex<Vec<Weak<Thread>>>,
 }
 
-/// One of them; it alone writes.
+/// The counters of one thread. Only that thread writes them.
 #[derive(Debug, Default)]
 struct Thread {
-    /// Changes with every beginning and end of a poll, and is odd during one.
+    /// Incremented when a poll begins and when it ends, so it is odd during a poll.
     turn: AtomicU64,
     run: AtomicU64,
 }
@@ -36,10 +36,10 @@ thread_local! {
     static LOCAL: RefCell<Vec<(Weak<Polls>, Arc<Thread>)>> = const { RefCell::new(Vec::new()) };
 }
 
-/// One poll, until it is dropped.
+/// A guard that marks a poll in progress.
 struct Poll {
     thread: Arc<Thread>,
-    /// The run in whose poll this one began: a child may run others itself.
+    /// The run whose poll encloses this one: a child may poll other children.
     outer: Option<u64>,
 }
 
@@ -50,7 +50,7 @@ impl Polls {
         poll()
     }
 
-    /// `None` while this thread ends.
+    /// Returns `None` while this thread exits.
     fn begin(self: &Arc<Self>, run: RunId) -> Option<Poll> {
         let thread = LOCAL.try_with(|local| self.thread(&mut local.borrow_mut())).ok()?;
         let turn = thread.turn.load(Ordering::Relaxed);
@@ -82,7 +82,7 @@ impl Drop for Poll {
     }
 }
 
-/// What the protocol loop knows of these threads.
+/// The protocol loop's view of the polling threads.
 #[derive(Debug, Default)]
 pub(crate) struct Threads {
     polls: Arc<Polls>,
@@ -94,9 +94,9 @@ pub(crate) struct Threads {
 struct Seen {
     thread: Weak<Thread>,
     turn: u64,
-    /// Since when it is known to be in this turn.
+    /// When this value of `turn` was first seen.
     since: Time,
-    /// After how long it was told of.
+    /// The duration in the last report.
     reported: Duration,
 }
 
@@ -105,12 +105,12 @@ impl Threads {
         self.polls.clone()
     }
 
-    /// This process stood still: nobody is to blame for the time.
+    /// Restarts all measurements after the process was paused, which is not the fault of any child.
     pub(crate) fn discount_pause(&mut self, now: Time) {
         self.seen.iter_mut().for_each(|seen| seen.since = now);
     }
 
-    /// The runs that block a thread, and for how long at least; each again when that has doubled.
+    /// Returns the runs that block a thread, with a lower bound of the duration. A run is reported again each time the duration doubles.
     pub(crate) fn check(&mut self, now: Time) -> Vec<(RunId, Duration)> {
         if now.since(self.last_check) < CHECK_INTERVAL {
             return Vec::new();
@@ -150,8 +150,8 @@ mod tests {
         blocking.into_iter().map(|(run, lasted)| (run.0, lasted.as_secs_f64())).collect()
     }
 
-    /// Goal: one long poll is told of after a second and when it has doubled, many short ones are not, however often they are
-    /// seen. Method: looks at chosen times, in and between polls on this thread.
+    /// Goal: a long poll is reported after a second and again when its duration doubles; short polls never are. Method: sample at chosen
+    /// times, during and between polls on this thread.
     #[test]
     fn one_long_poll_is_told_of_and_many_short_ones_are_not() {
         let mut threads = Threads::default();
@@ -169,7 +169,7 @@ mod tests {
         assert_eq!(threads.check(at(60_000)), [], "it is over");
     }
 
-    /// Goal: a child that polls another one blocks in its own name again when that one is done. Method: one poll in another.
+    /// Goal: when a nested poll ends, blocking is attributed to the outer child again. Method: one poll inside another.
     #[test]
     fn a_poll_within_another_gives_the_blame_back() {
         let mut threads = Threads::default();
@@ -181,8 +181,8 @@ mod tests {
         });
     }
 
-    /// Goal: a process that stood still blames nobody, and threads that have ended are forgotten. Method: forgive during a
-    /// poll; polls on a thread that ends.
+    /// Goal: a process pause does not count as blocking, and threads that have exited are forgotten. Method: discount a pause during a
+    /// poll; poll on a thread that exits.
     #[test]
     fn standing_still_is_nobodys_fault_and_ended_threads_are_forgotten() {
         let mut threads = Threads::default();
@@ -194,7 +194,7 @@ mod tests {
             assert_eq!(seconds(threads.check(at(10_000))), [(1, 1.0)]);
         });
         std::thread::scope(|scope| {
-            // Joined, because a scope waits for what a thread does and not until it is gone.
+            // Joined explicitly, because a scope waits for the closure and not for the thread to exit.
             scope.spawn(|| polls.during(RunId(2), || {})).join().expect("it ends");
         });
         threads.check(at(20_000));

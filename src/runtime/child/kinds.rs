@@ -1,4 +1,4 @@
-//! How a node runs a kind of child: typed children and closures behind one function type.
+//! Runs typed children and closures behind one function type.
 
 use std::any::Any;
 use std::future::Future;
@@ -13,9 +13,9 @@ use super::tasks::{Report, supervise};
 use crate::runtime::codec::arguments;
 use crate::spec::{Forms, Spec};
 
-/// Runs a child as a task: in one allocation with its type's own future, of which children are mostly made.
+/// Spawns the task of a child. The child type's own future, which is most of a child's memory, shares the task's allocation.
 type Run = dyn Fn(&Handle, Report, Arc<Spec>) -> AbortHandle + Send + Sync;
-/// Says why arguments can't be read, if so.
+/// Checks that the arguments decode, and returns the reason if not.
 type Read = fn(&Spec) -> Result<(), String>;
 
 /// How to run children of a kind.
@@ -30,17 +30,16 @@ pub(crate) struct Runner {
 pub(crate) enum Failure {
     /// Its arguments do not decode.
     Declined(String),
-    /// `init` or `run` returned this.
+    /// `init` or `run` returned this error.
     Error(BoxError),
 }
 
-/// How to run children of type `C`.
+/// Returns the runner for children of type `C`.
 pub(crate) fn typed<C: Child>() -> Runner {
     equipped(|_: &mut C| {})
 }
 
-/// How to run children of type `C` that are given something when their arguments have been read. What gives it to them is
-/// copied into each, so it should be small.
+/// Returns a runner that calls `equip` on each child after decoding its arguments. `equip` is cloned for each run, so it should be small.
 pub(crate) fn equipped<C, E>(equip: E) -> Runner
 where
     C: Child,
@@ -64,7 +63,7 @@ where
     Runner { run: Arc::new(run), read: Some(|spec| arguments::read::<C>(Forms::of(&spec.args)).map(drop)) }
 }
 
-/// How to run children by a closure, which gets its arguments as bytes.
+/// Returns the runner for a closure, which receives its arguments as bytes.
 pub(crate) fn closure<F, Fut>(run: F) -> Runner
 where
     F: Fn(ChildContext, Bytes) -> Fut + Send + Sync + 'static,
@@ -84,12 +83,12 @@ where
     Runner { run: Arc::new(run), read: None }
 }
 
-/// What a closure gets: raw bytes as they are, and typed arguments as nodes of the first release would give them.
+/// Returns the arguments for a closure: raw bytes unchanged, and typed arguments in the encoding of 0.1.0.
 fn plain(args: &Bytes) -> Bytes {
     Forms::of(args).shortened().map_or_else(|| args.clone(), |plain| args.slice_ref(plain))
 }
 
-/// The message of a panic, where it has one.
+/// Returns the message of a panic, if it has one.
 pub(crate) fn panic_text(panic: &(dyn Any + Send)) -> &str {
     let text = panic.downcast_ref::<&'static str>().copied();
     text.or_else(|| panic.downcast_ref::<String>().map(String::as_str)).unwrap_or("a panic without a message")

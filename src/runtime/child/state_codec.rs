@@ -1,4 +1,4 @@
-//! What runs leave to the next ones of their children: typed values on the side of users, bytes on that of the protocol.
+//! Converts handed-over state between the user's types and the bytes that the protocol carries.
 
 use std::any::type_name;
 
@@ -20,14 +20,14 @@ impl StateType {
         &const { StateType { name: type_name::<S>, check: Check::of_reader::<S> } }
     }
 
-    /// How a value of type `S` is read back, if `S` is this type or a reference to it.
+    /// Returns the check that decodes a value of type `S`, if `S` is this type or a reference to it.
     fn check_of<S: ?Sized>(&self) -> Option<Check> {
         let name = type_name::<S>().trim_start_matches('&').trim_start_matches("mut ");
         (name == (self.name)()).then(self.check)
     }
 }
 
-/// Encodes a state. If it is of the type that the run has read, what the next run could not read is refused.
+/// Encodes a state. If it has the type that the run has read, a value that the next run could not decode is rejected.
 pub(crate) fn write<S: Serialize + ?Sized>(
     state: &S,
     read_as: Option<&StateType>,
@@ -46,7 +46,7 @@ pub(crate) fn write<S: Serialize + ?Sized>(
     Ok(written.into())
 }
 
-/// The value that was written, maybe by another version of the service.
+/// Decodes a state, which another version of the service may have written.
 pub(crate) fn read<S: DeserializeOwned>(state: &[u8]) -> Result<S, StateError> {
     values::read(state).map_err(|reason| StateError::Deserialize { type_name: type_name::<S>(), reason })
 }
@@ -59,8 +59,8 @@ mod tests {
 
     use super::*;
 
-    /// Goal: a later version of a service reads what an earlier one has left. Method: a type with one field more and one less, and one
-    /// that does not fit.
+    /// Goal: a later version of a service decodes the state of an earlier one. Method: a type with one field added and one removed, and an
+    /// incompatible type.
     #[test]
     fn another_version_reads_what_was_left() {
         #[derive(Serialize)]
@@ -90,7 +90,7 @@ mod tests {
         assert_eq!(write(&&state, Some(StateType::of::<Vec<std::net::IpAddr>>()), usize::MAX).unwrap(), released);
     }
 
-    /// Goal: the run that leaves a state learns that it can't be read. Method: a field that is never written and has no default.
+    /// Goal: a run learns that the state it hands over can't be decoded. Method: a field that is never written and has no default.
     #[test]
     fn unreadable_state_is_refused_by_its_field() {
         #[derive(Serialize, Deserialize)]

@@ -1,4 +1,4 @@
-//! What one run has done with state, and what the protocol has to hear of that when the run ends.
+//! Tracks what a run does with state, which is reported to the protocol when the run ends.
 
 use std::sync::Arc;
 
@@ -6,21 +6,21 @@ use bytes::Bytes;
 
 use crate::proto::ChildEvent;
 
-/// What a run has done with the state of the previous one.
+/// Whether a run has read the state of the previous run.
 #[derive(Debug, Default)]
 pub(crate) enum Reading {
-    /// It has not asked for it.
+    /// The run has not asked for it.
     #[default]
     Never,
-    /// It has asked, and there was none.
+    /// The run has asked, and there was none.
     Absent,
     /// Every attempt to decode it has failed, the last one with this error.
     Failed(Arc<str>),
-    /// It has decoded it.
+    /// The run has decoded it.
     Decoded,
 }
 
-/// See the module.
+/// The state that a run has read and handed over.
 #[derive(Debug, Default)]
 pub(crate) struct StateUse {
     reading: Reading,
@@ -29,23 +29,23 @@ pub(crate) struct StateUse {
 }
 
 impl StateUse {
-    /// The run has asked for its state. Returns whether for the first time.
+    /// Records that the run has asked for its state. Returns whether this was the first time.
     pub(crate) fn note_reading(&mut self, result: Reading) -> bool {
         !matches!(self.reading, Reading::Decoded)
             && matches!(std::mem::replace(&mut self.reading, result), Reading::Never)
     }
 
-    /// The run hands over a state. Returns the one that this replaces.
+    /// Stores a handed-over state, and returns the one that it replaces.
     pub(crate) fn hand_over(&mut self, state: Bytes) -> Option<Bytes> {
         self.handed_over.replace(state)
     }
 
-    /// The run has tried to hand over a state that is too large, or does not serialize.
+    /// Records that the run tried to hand over a state that is too large or does not serialize.
     pub(crate) fn note_refusal(&mut self) {
         self.is_refused = true;
     }
 
-    /// What to report before the end of the run. `has_failed`: it has returned an error, panicked, or was aborted.
+    /// Returns the event to report before the run's exit. `has_failed`: the run returned an error, panicked or was aborted.
     pub(crate) fn into_event(self, has_failed: bool) -> Option<ChildEvent> {
         match (self.handed_over, self.reading) {
             (Some(state), _) => Some(ChildEvent::Leaves(state)),

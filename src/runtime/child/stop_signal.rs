@@ -1,5 +1,6 @@
-//! What the supervisor wants of a run, and whoever waits to hear of it. Every child has one of these and nearly every
-//! child waits for it, so it is small: 16 bytes in what waits, where a future of `tokio::sync::Notify` takes 72.
+//! The stop signal of a run, with the other mutable state that shares its lock.
+//!
+//! Nearly every child waits for its signal, so the future is small: 16 bytes, where that of `tokio::sync::Notify` takes 72.
 
 use std::future::Future;
 use std::pin::{Pin, pin};
@@ -20,28 +21,28 @@ use crate::status::reasons::StopReason;
 /// What the supervisor wants of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum StopLevel {
-    /// To go on.
+    /// Keep running.
     Run = 0,
-    /// To end by itself.
+    /// Shut down gracefully.
     Stop = 1,
-    /// Aborted after it was told to stop, or instead.
+    /// Aborted, with or without a graceful stop before.
     Abort = 2,
     /// Aborted because its `init` took too long.
     StartTimeout = 3,
 }
 
-/// Who waits, each in a place of its own. Most children wait once.
+/// One slot for each future that waits. Most children have one.
 type Wakers = SmallVec<[Option<Waker>; 1]>;
 
-/// What goes with the order to end.
+/// The reason and deadline of a stop.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct StopNotice {
     pub(crate) reason: StopReason,
-    /// When the run is aborted; `None` if it has all the time that it needs.
+    /// When the run is aborted; `None` if there is no deadline.
     pub(crate) abort_at: Option<Time>,
 }
 
-/// What most runs have none of for as long as they last.
+/// State that most runs do not need while they are running, so it is allocated on demand.
 #[derive(Debug, Default)]
 struct Extras {
     notice: Option<StopNotice>,
@@ -49,14 +50,14 @@ struct Extras {
     inbox: InboxState,
 }
 
-/// Who reads the inbox of a run.
+/// The state of a run's inbox.
 #[derive(Debug, Default)]
 enum InboxState {
-    /// Nobody so far.
+    /// The run has not opened an inbox.
     #[default]
     Unopened,
     Open(InboxReader),
-    /// Nobody any more, but the run goes on. What it has dropped unread since then waits for its end.
+    /// The inbox is closed, but the run continues. Requests that it has dropped unread since then are kept until it ends.
     Closed(Vec<(Back, Ended)>),
     /// The run has ended.
     Ended {
@@ -66,7 +67,7 @@ enum InboxState {
 
 /// What becomes of a request that a run has dropped unread.
 pub(crate) enum Unread {
-    /// Its inbox decides, or passes it on to the next run.
+    /// The inbox answers it, or passes it on to the next run.
     ToInbox(Ended),
     /// The run has failed.
     Failed(Ended),
@@ -78,12 +79,12 @@ pub(crate) enum Unread {
 struct Inner {
     wakers: Wakers,
     extras: Option<Box<Extras>>,
-    /// From when the run is spawned until it is aborted.
+    /// Set from when the run is spawned until it is aborted.
     task: Option<AbortHandle>,
 }
 
-/// Those who have to hear of an order that was given. They are woken without the lock: a waker runs code of whoever waits.
-#[must_use = "nobody is woken, and nothing is aborted"]
+/// The tasks to wake or abort after the signal was raised. This happens outside the lock, because a waker can run user code.
+#[must_use = "no task is woken or aborted until `wake` is called"]
 pub(crate) struct PendingWakes {
     wakers: Wakers,
     to_abort: Option<AbortHandle>,
@@ -96,7 +97,7 @@ impl PendingWakes {
     }
 }
 
-/// The order that a run is under.
+/// Tells a run to stop.
 #[derive(Debug)]
 pub(crate) struct StopSignal {
     stop_level: AtomicU8,
@@ -117,14 +118,14 @@ impl StopSignal {
         }
     }
 
-    /// Gives an order to end. It only ever gets stricter; of several reasons the first one stays.
+    /// Raises the signal. The level never falls, and the first reason is kept.
     pub(crate) fn raise(&self, stop_level: StopLevel, notice: StopNotice) -> PendingWakes {
         let mut inner = self.inner();
         match &mut inner.extras.get_or_insert_default().notice {
             Some(known) => known.abort_at = notice.abort_at,
             none => *none = Some(notice),
         }
-        // Whoever sees the order finds the notice.
+        // The notice is stored first, so a task that sees the level finds it.
         self.stop_level.fetch_max(stop_level as u8, Ordering::AcqRel);
         PendingWakes {
             wakers: std::mem::take(&mut inner.wakers),
@@ -132,7 +133,7 @@ impl StopSignal {
         }
     }
 
-    /// The run has become this task. The order to abort it may have come before.
+    /// Stores the run's task, or aborts it if the abort came first.
     pub(crate) fn spawned(&self, task: AbortHandle) {
         let mut inner = self.inner();
         if self.get() < StopLevel::Abort {
@@ -143,7 +144,7 @@ impl StopSignal {
         }
     }
 
-    /// Wakes everybody who waits, to look again at something else than the order.
+    /// Wakes all waiting futures without raising the signal, so that they check another condition.
     pub(crate) fn wake(&self) {
         // Each slot stays occupied, or a new future would take it while its owner still has the index.
         let take = |waker: &mut Waker| std::mem::replace(waker, Waker::noop().clone());
@@ -151,22 +152,22 @@ impl StopSignal {
         wakers.into_iter().for_each(Waker::wake);
     }
 
-    /// What the run was told when it was to end.
+    /// Returns the reason and deadline, if the signal was raised.
     pub(crate) fn notice(&self) -> Option<StopNotice> {
         self.inner().extras.as_ref()?.notice.clone()
     }
 
-    /// Notes what the run does with state. What `note` returns is dropped without the lock, so it may be large.
+    /// Updates the run's record of state. The result of `note` is dropped outside the lock, so it may be large.
     pub(crate) fn use_state<T>(&self, note: impl FnOnce(&mut StateUse) -> T) -> T {
         note(&mut self.inner().extras.get_or_insert_default().state)
     }
 
-    /// What the run, which ends now, has done with state.
+    /// Takes the record of state when the run ends.
     pub(crate) fn take_state_use(&self) -> Option<StateUse> {
         Some(std::mem::take(&mut self.inner().extras.as_mut()?.state))
     }
 
-    /// Whoever reads the inbox from now on, in place of who did so before; `None` if it is closed.
+    /// Registers a new reader of the inbox, replacing the previous one. Returns `None` if the inbox is closed.
     pub(crate) fn open_inbox(&self, to: Target, run: RunMark) -> Option<InboxReader> {
         let mut inner = self.inner();
         let inbox = &mut inner.extras.get_or_insert_default().inbox;
@@ -180,10 +181,10 @@ impl StopSignal {
         Some(reader)
     }
 
-    /// Nobody reads the inbox any more; who did.
+    /// Closes the inbox, and returns its reader.
     pub(crate) fn close_inbox(&self) -> Option<InboxReader> {
         let mut inner = self.inner();
-        // A run that never took one needs no memory for that: what it was is gone with it.
+        // A run that never opened an inbox allocates nothing here.
         let extras = inner.extras.as_mut()?;
         if matches!(extras.inbox, InboxState::Closed(_) | InboxState::Ended { .. }) {
             return None;
@@ -194,7 +195,7 @@ impl StopSignal {
         }
     }
 
-    /// The run has ended. Returns who read its inbox, or what it has dropped unread since that was closed.
+    /// Marks the run as ended. Returns the reader of its inbox, or the requests that it has dropped unread since the inbox was closed.
     pub(crate) fn end_inbox(&self, has_failed: bool) -> (Option<InboxReader>, Vec<(Back, Ended)>) {
         let mut inner = self.inner();
         let inbox = inner.extras.as_mut().map(|extras| &mut extras.inbox);
@@ -206,7 +207,7 @@ impl StopSignal {
         }
     }
 
-    /// The run has dropped a request unread.
+    /// Decides what happens to a request that the run has dropped unread.
     pub(crate) fn leave_unread(&self, back: Back, how: Ended) -> Unread {
         match self.inner().extras.as_mut().map(|extras| &mut extras.inbox) {
             Some(InboxState::Closed(unread)) => {
@@ -218,7 +219,7 @@ impl StopSignal {
         }
     }
 
-    /// The place from which the inbox is read now.
+    /// Returns the generation of the current reader of the inbox.
     pub(crate) fn generation(&self) -> Option<u32> {
         match self.inner().extras.as_ref()?.inbox {
             InboxState::Open(InboxReader { generation, .. }) => Some(generation),
@@ -226,13 +227,13 @@ impl StopSignal {
         }
     }
 
-    /// Resolves when the run is to end, in whichever way.
+    /// Resolves when the signal is raised, at any level.
     pub(crate) fn stopping(&self) -> Stopping<'_> {
         Stopping { signal: self, slot: None }
     }
 
     fn inner(&self) -> MutexGuard<'_, Inner> {
-        // Nothing panics while it is held.
+        // Nothing panics while the lock is held.
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -240,7 +241,7 @@ impl StopSignal {
 /// See [`StopSignal::stopping`].
 pub(crate) struct Stopping<'a> {
     signal: &'a StopSignal,
-    /// Where its waker is kept.
+    /// The index of its waker.
     slot: Option<u32>,
 }
 
@@ -251,7 +252,7 @@ impl Future for Stopping<'_> {
         let signal = self.signal;
         let waker = cx.waker().clone();
         let mut inner = signal.inner();
-        // Looked at under the lock: an order that comes now finds the waker.
+        // Checked under the lock, so that a concurrent `raise` finds the waker.
         if signal.get() != StopLevel::Run {
             drop(inner);
             // A child that loops on this has to yield, or it could not even be aborted.
@@ -264,7 +265,7 @@ impl Future for Stopping<'_> {
             wakers.len() - 1
         });
         let old = wakers[slot].replace(waker);
-        // A waker that is dropped may run code as well.
+        // Dropping a waker can run user code too.
         drop(inner);
         drop(old);
         self.slot = Some(slot as u32);
@@ -275,7 +276,7 @@ impl Future for Stopping<'_> {
 impl Drop for Stopping<'_> {
     fn drop(&mut self) {
         let Some(slot) = self.slot else { return };
-        // Gone with all others if an order was given.
+        // The slot is gone if the signal was raised.
         let waker = self.signal.inner().wakers.get_mut(slot as usize).and_then(Option::take);
         drop(waker);
     }
@@ -307,8 +308,8 @@ mod tests {
         Pin::new(stopping).poll(&mut Context::from_waker(&counter.clone().into()))
     }
 
-    /// Goal: whoever waits is woken by the first order, once, and whoever comes later need not wait. Method: three wait,
-    /// one of them was polled twice, one is dropped before the order.
+    /// Goal: the first signal wakes each waiting future once, and later futures are ready at once. Method: three futures; one is polled
+    /// twice, and one is dropped before the signal.
     #[test]
     fn everybody_who_waits_is_woken_once() {
         let (signal, counters) = (StopSignal::new(), [(); 3].map(|()| Arc::new(Counter::default())));
@@ -328,8 +329,8 @@ mod tests {
         assert_eq!(counters.each_ref().map(|counter| counter.0.load(Ordering::SeqCst)), [1, 0, 1]);
     }
 
-    /// Goal: a child that waits anew for each piece of its work keeps no more wakers than it has futures that wait. Method:
-    /// a thousand futures one after the other beside one that stays.
+    /// Goal: a child that waits again for each piece of work keeps no more wakers than it has live futures. Method: a thousand futures in
+    /// sequence, beside one that stays.
     #[test]
     fn places_are_used_again() {
         let (signal, counter) = (StopSignal::new(), Arc::new(Counter::default()));
@@ -342,8 +343,7 @@ mod tests {
         assert_eq!(Arc::strong_count(&counter), 2);
     }
 
-    /// Goal: an order is never taken back, and the reason stays that of the first one, with the time that the last one leaves.
-    /// Method: milder ones after a strict one.
+    /// Goal: the level never falls, and the notice has the first reason and the last deadline. Method: lower levels after a high one.
     #[test]
     fn an_order_only_gets_stricter() {
         let signal = StopSignal::new();

@@ -1,7 +1,7 @@
-//! The runs of children on this node: one task each on the user's runtime, with its deadlines kept here.
+//! The runs of children on this node. Each is a task on the user's runtime; its deadlines are kept here.
 //!
-//! A run reports `Started` at most once and exactly one end, which is sent when its future has been dropped, however
-//! that came about. A run that nothing happens to costs nothing.
+//! A run reports `Started` at most once and its exit exactly once, after its future has been dropped for whatever reason. An idle run costs
+//! nothing.
 
 use std::collections::BTreeSet;
 use std::future::{Future, poll_fn};
@@ -29,26 +29,26 @@ use crate::spec::{Shutdown, Spec};
 use crate::status::Outcome;
 use crate::status::reasons::{StartReason, StopReason};
 
-/// The longest error text that is kept and sent to others.
+/// The longest error text that is stored and sent to other nodes.
 const ERROR_BYTES_MAX: usize = 256;
 
-/// A loop that is woken so late was held up by what held up the children too.
+/// A wake-up this late means that the whole process was paused, including the children.
 const PAUSE_THRESHOLD: Duration = Duration::from_millis(500);
 
-/// So much of what runs share is kept for later ones: more only where children come from more nodes than that.
+/// The size of the cache of [`StartInfo`]s. More are needed only if children arrive from more nodes than this.
 const START_INFOS_MAX: usize = 64;
 
-/// The runs of children on this node. Dropped, it aborts them: a node that is gone takes its children with it.
+/// The runs of children on this node. Dropping it aborts them, so children never outlive their node.
 #[derive(Debug)]
 pub(crate) struct Tasks {
     user: Handle,
     services: Arc<NodeServices>,
-    /// What runs share, the most frequent first.
+    /// A cache of the data that runs share, the most frequent first.
     start_infos: Vec<Arc<StartInfo>>,
     runs: Runs<Run>,
     deadlines: BTreeSet<(Time, RunId)>,
     threads: Threads,
-    /// Whoever starts and stops runs ends its turns.
+    /// The caller of `start` and `stop` must call `end_turn` on this.
     pub(crate) wake_batches: WakeBatches,
 }
 
@@ -96,13 +96,13 @@ impl Tasks {
         }
     }
 
-    /// Runs a child of the scope of this name.
+    /// Starts a run in the named scope.
     pub(crate) fn start(&mut self, now: Time, start: StartChild, runner: &Runner, scope: &Arc<str>) {
         let start_info = self.start_info(scope, &start);
         self.begin(now, start, runner, start_info);
     }
 
-    /// Runs the `init` of a child, which then waits until it is permitted to go on.
+    /// Runs the `init` of a child, which then waits for [`permit`](Self::permit).
     pub(crate) fn prepare(&mut self, now: Time, start: StartChild, runner: &Runner, scope: &Arc<str>) {
         let (scope, reason, services) = (scope.clone(), start.reason.clone(), self.services.clone());
         let start_info = StartInfo {
@@ -116,7 +116,7 @@ impl Tasks {
         self.begin(now, start, runner, Arc::new(start_info));
     }
 
-    /// Permits a run that was prepared.
+    /// Lets a prepared run continue.
     pub(crate) fn permit(&self, start: StartChild) {
         if let Some(run) = self.runs.get(start.run) {
             let StartChild { epoch, reason, inherited, state_status, .. } = start;
@@ -138,7 +138,7 @@ impl Tasks {
         self.runs.insert(start.run, Run { ctx, phase: Phase::Starting, deadline: Some(deadline) });
     }
 
-    /// What a run shares with others of its scope that were started for the same reason. Nearly all of them are.
+    /// Returns the data that a run shares with the others of its scope that have the same start reason, as nearly all do.
     fn start_info(&mut self, scope: &Arc<str>, start: &StartChild) -> Arc<StartInfo> {
         let (reason, state_status) = (&start.reason, start.state_status);
         let is_same = |start_info: &&Arc<StartInfo>| {
@@ -161,7 +161,7 @@ impl Tasks {
         start_info
     }
 
-    /// Finds out whether the arguments of a child can be read. That is code of users, so it is done on their runtime.
+    /// Checks that the arguments of a child decode. Decoding is user code, so it runs on the user's runtime.
     pub(crate) fn read(&self, run: RunId, runner: &Runner, spec: Arc<Spec>) {
         let Some(read) = runner.read else { return drop(self.services.reports.send((run, ChildEvent::Readable))) };
         let services = self.services.clone();
@@ -181,7 +181,7 @@ impl Tasks {
         let _ = self.services.reports.send((run, ChildEvent::Declined(shortened(why))));
     }
 
-    /// Stops a run by a shutdown policy; a later call with another policy overrides. A run that ended is no error.
+    /// Stops a run according to a shutdown policy. A later call overrides the policy. Does nothing if the run has ended.
     pub(crate) fn stop(&mut self, now: Time, run: RunId, shutdown: Shutdown, reason: StopReason) {
         let Some(Run { ctx, phase, deadline }) = self.runs.get_mut(run) else { return };
         let starting = *phase == Phase::Starting;
@@ -194,7 +194,7 @@ impl Tasks {
             Shutdown::Timeout(_) | Shutdown::Infinity => {
                 let abort_at = match shutdown {
                     Shutdown::Timeout(timeout) => Some(now + timeout),
-                    // However patient the policy, an `init` has its own bound.
+                    // `init` keeps its own deadline even with `Shutdown::Infinity`.
                     _ => deadline.filter(|_| starting),
                 };
                 let pending_wakes = ctx.raise(StopLevel::Stop, StopNotice { reason, abort_at });
@@ -206,7 +206,7 @@ impl Tasks {
         self.replace_deadline(run, old_deadline, new_deadline);
     }
 
-    /// Takes note of a report before it is passed on.
+    /// Updates phases and deadlines from a report, before the report goes to the state machine.
     pub(crate) fn observe(&mut self, run: RunId, event: &ChildEvent) {
         match event {
             ChildEvent::Readable
@@ -215,7 +215,7 @@ impl Tasks {
             | ChildEvent::StateUnreadable(_)
             | ChildEvent::StateRefused
             | ChildEvent::StateUnsaved => {}
-            // Whoever it waits for may take as long as that one's shutdown policy allows.
+            // A prepared run waits for the previous run, which may take as long as its shutdown policy allows.
             ChildEvent::Prepared => {
                 let deadline = self.runs.get_mut(run).and_then(|prepared| prepared.deadline.take());
                 self.replace_deadline(run, deadline, None);
@@ -244,8 +244,8 @@ impl Tasks {
         }
     }
 
-    /// The children that block a thread, and for how long at least: each after a second and whenever that has doubled. Call
-    /// it whenever the loop is awake, with how late it was woken: who stood still itself blames nobody.
+    /// Returns the children that block a thread, with a lower bound of the duration: after a second, and each time that doubles. Call it at
+    /// every wake-up of the loop with the lateness of that wake-up, so that a process pause is not counted.
     pub(crate) fn blocking(&mut self, now: Time, late: Duration) -> Vec<(ChildContext, Duration)> {
         if late >= PAUSE_THRESHOLD {
             self.threads.discount_pause(now);
@@ -254,12 +254,12 @@ impl Tasks {
         blocking.filter_map(|(run, lasted)| Some((self.runs.get(run)?.ctx.clone(), lasted))).collect()
     }
 
-    /// When [`handle_timeout`](Self::handle_timeout) is due.
+    /// Returns when [`handle_timeout`](Self::handle_timeout) is due.
     pub(crate) fn poll_timeout(&self) -> Option<Time> {
         self.deadlines.first().map(|(deadline, _)| *deadline)
     }
 
-    /// Aborts runs that were to be up, or to have ended, by now.
+    /// Aborts the runs that have missed their deadline to start or to stop.
     pub(crate) fn handle_timeout(&mut self, now: Time) {
         while let Some((deadline, run)) = self.deadlines.first().copied()
             && deadline <= now
@@ -273,7 +273,7 @@ impl Tasks {
                 [id = overdue.ctx.id().clone(), stop_level],
                 debug!(child = %id, ?stop_level, "a run is overdue and aborted")
             );
-            // Whoever was told to stop keeps that reason.
+            // A run that was already stopping keeps its reason.
             overdue
                 .ctx
                 .raise(stop_level, StopNotice { reason: StopReason::StartTimeout, abort_at: Some(deadline) })
@@ -291,7 +291,7 @@ impl Drop for Tasks {
     }
 }
 
-/// Runs a child to its end, as all that a task does. The report is dropped last, whatever happens to the rest.
+/// The whole task of a run. The report is dropped last, whatever happens to the child.
 #[allow(
     clippy::manual_async_fn,
     reason = "an `async fn` keeps what it is given twice, and there is a task for every child"
@@ -316,7 +316,7 @@ where
     }
 }
 
-/// Awaits a run, with its panic as an error.
+/// Awaits a run, and returns a panic as an error.
 fn caught<F>(
     mut run: Pin<&mut Option<F>>,
     report: &Report,
@@ -325,7 +325,7 @@ where
     F: Future<Output = Result<(), Failure>>,
 {
     poll_fn(move |cx| {
-        // It is there until it has ended.
+        // The future is present until it has completed.
         let poll = || run.as_mut().as_pin_mut().map_or(Poll::Ready(Ok(())), |run| run.poll(cx));
         match catch_unwind(AssertUnwindSafe(|| report.polled(poll))) {
             Ok(poll) => poll.map(Ok),
@@ -334,11 +334,11 @@ where
     })
 }
 
-/// Sends the end of a run, at the latest when it is dropped: with the task when that is aborted or its runtime shut down.
+/// Reports the exit of a run, at the latest when it is dropped: when the task is aborted or its runtime shuts down.
 pub(crate) struct Report {
     ctx: ChildContext,
     is_sent: bool,
-    /// What the child logs is in it. It belongs to the task alone, so that it also ends there.
+    /// The span around the child's log lines. Only the task owns it, so that it is also closed there.
     span: Option<Box<Span>>,
 }
 
@@ -403,7 +403,7 @@ impl Drop for Report {
     }
 }
 
-/// The text of an error, cut to what is kept of it.
+/// Truncates an error text to the length that is stored.
 pub(crate) fn shortened(text: &str) -> Arc<str> {
     let mut end = text.len().min(ERROR_BYTES_MAX);
     while !text.is_char_boundary(end) {

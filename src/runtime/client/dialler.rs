@@ -1,4 +1,4 @@
-//! What a client has in the place of a protocol loop: a task that finds a node whenever calls wait for one.
+//! The task that connects a client to a node whenever calls are waiting. It takes the place of the protocol loop.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -22,11 +22,11 @@ use crate::runtime::driver::launch;
 use crate::runtime::net::keyring;
 use crate::runtime::rpc::{Dispatcher, Gateway, Upgrade};
 
-/// How long a node may take to let a client in.
+/// How long a node may take to accept a client.
 const HANDSHAKE_MAX: Duration = Duration::from_secs(3);
-/// When it has taken so long, the next one is tried beside it.
+/// How long an attempt runs before the next one starts in parallel.
 const HEAD_START: Duration = Duration::from_millis(200);
-/// The pause after all were tried in vain.
+/// The pause after all seeds have failed.
 const PAUSE: Duration = Duration::from_millis(250);
 
 struct Dialler {
@@ -37,7 +37,7 @@ struct Dialler {
     dialled: u64,
 }
 
-/// Opens the first stream of a client, and sees to the next ones.
+/// Opens the first connection of a client, and spawns the task that opens later ones.
 pub(super) async fn connect(config: Config, scope: ScopeId) -> Result<Arc<Gateway>, ConnectError> {
     let Config { cluster, seeds, security, .. } = usable(config)?;
     let user = Handle::try_current().map_err(|_| StartNodeError::NoRuntime)?;
@@ -52,7 +52,7 @@ pub(super) async fn connect(config: Config, scope: ScopeId) -> Result<Arc<Gatewa
     Ok(Gateway::new(dispatcher, outage_receiver, to_loop))
 }
 
-/// What a client needs of a configuration, checked and with its keys.
+/// Validates the settings that a client uses, and loads its keys.
 fn usable(Config { cluster, seeds, security, .. }: Config) -> Result<Config, StartNodeError> {
     let mut config = Config { cluster, seeds, security, ..Config::default() };
     config.check()?;
@@ -83,7 +83,7 @@ impl Dialler {
                     }
                 }
                 LoopRequest::Command { command: Command::SetKeyring { keys }, reply, .. } => {
-                    // Fails only if nobody waits any more.
+                    // Fails only if the caller is gone.
                     let _ = reply.send(Reply::KeyringSet(self.set_keyring(keys)));
                 }
                 _ => {}
@@ -116,7 +116,7 @@ impl Dialler {
         Ok(())
     }
 
-    /// Tries the seeds and their addresses until one lets the client in; if none does, says what is wrong with each.
+    /// Tries the addresses of the seeds until one accepts the client. If none does, returns the error of each.
     async fn search(&self) -> Result<Opened, Arc<str>> {
         let (mut seeds, mut addrs) = (self.shuffled(self.seeds.clone()), Vec::new());
         let (mut steps, mut errors) = (JoinSet::new(), BTreeSet::new());
@@ -136,7 +136,7 @@ impl Dialler {
         }
     }
 
-    /// In another order for each client and search, so that clients spread over the nodes.
+    /// Shuffles differently for each client and search, so that clients spread over the nodes.
     fn shuffled<T: ToString>(&self, mut all: Vec<T>) -> Vec<T> {
         let seed = self.caller.instance.get() ^ self.dialled;
         all.sort_by_cached_key(|one| XxHash3_64::oneshot_with_seed(seed, one.to_string().as_bytes()));

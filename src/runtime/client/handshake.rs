@@ -1,4 +1,4 @@
-//! A client's side of the handshake: the three frames with which a member opens a stream for calls.
+//! The client's side of the handshake: the same three frames with which a member opens a connection for calls.
 
 use std::net::{SocketAddr, TcpStream};
 
@@ -21,7 +21,7 @@ const HUNG_UP: &str =
     "it has closed the stream without an answer: it is leaving or full, or of haulout 0.1.0, which takes no clients";
 const UNREADABLE: &str = "its answer can't be read: give this client all keys of the cluster, and check the port";
 
-/// Who a client is.
+/// The identity and credentials of a client.
 #[derive(Clone)]
 pub(super) struct Caller {
     pub(super) cluster: String,
@@ -30,12 +30,12 @@ pub(super) struct Caller {
     pub(super) instance: InstanceId,
 }
 
-/// A stream on which a node has let the client in.
+/// A connection on which a node has accepted the client.
 pub(super) struct Opened {
     pub(super) stream: TcpStream,
     pub(super) rest: BytesMut,
     pub(super) seals: Seals,
-    /// What the node can do.
+    /// The capabilities of the node.
     pub(super) abilities: Abilities,
 }
 
@@ -46,7 +46,7 @@ impl Caller {
         {
             return Err(BEYOND_LOOPBACK.into());
         }
-        // Each codec counts its nonces from the start, so each has a salt of its own.
+        // Each codec counts its nonces from the start, so each needs its own salt.
         let sender = Sender { instance: self.instance, salt: random()? };
         let mut codec = Codec::keyed(&self.cluster, self.security.keys().unwrap_or_default(), sender);
         let mut connection = FramedConnection::dial(addr).await?;
@@ -63,7 +63,7 @@ impl Caller {
         Ok(Opened { stream, rest, seals, abilities })
     }
 
-    /// What the node has drawn for this stream and what it can do, or why it refuses.
+    /// Returns the node's nonce for this connection and its capabilities, or the reason for its refusal.
     fn read_welcome(
         &self,
         codec: &Codec,

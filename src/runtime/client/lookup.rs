@@ -12,7 +12,7 @@ use crate::config::host_port::{HostPort, HostPortError};
 /// Long enough for a second name server to answer, which the usual resolvers ask after 5 s.
 const LOOKUP_MAX: Duration = Duration::from_secs(6);
 
-/// The addresses of a seed.
+/// Returns the addresses of a seed.
 #[allow(clippy::disallowed_methods, reason = "a lookup blocks, and can't be cancelled")]
 pub(super) async fn resolve(seed: &str) -> Result<Vec<SocketAddr>, String> {
     let place: HostPort = seed.parse().map_err(|error: HostPortError| error.to_string())?;

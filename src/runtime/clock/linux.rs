@@ -1,4 +1,4 @@
-//! Linux and Android: a clock that counts suspension, and a timer by that clock.
+//! Linux and Android: a clock that includes suspended time, and a timer on that clock.
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -13,7 +13,7 @@ use tokio::io::unix::AsyncFd;
 
 use crate::proto::Time;
 
-/// Tells the time since it was started.
+/// Measures the time since it was started.
 #[derive(Clone, Debug)]
 pub(crate) struct Clock {
     origin_nanos: u64,
@@ -29,7 +29,7 @@ impl Clock {
     }
 }
 
-/// `CLOCK_BOOTTIME`: a machine that slept must know how long it was away, which `Instant` does not tell.
+/// Reads `CLOCK_BOOTTIME`. A machine that was suspended must know for how long, and `Instant` omits that time.
 fn reading_nanos() -> u64 {
     let time = clock_gettime(ClockId::Boottime);
     let seconds = u64::try_from(time.tv_sec).unwrap_or(0);
@@ -37,19 +37,19 @@ fn reading_nanos() -> u64 {
     seconds.saturating_mul(1_000_000_000).saturating_add(nanos)
 }
 
-/// What is due within the same millisecond wakes the loop once.
+/// Deadlines within the same millisecond wake the loop once.
 const STEP_NANOS: u64 = 1_000_000;
 
-/// A timer of the system.
+/// A `timerfd`.
 #[derive(Debug)]
 pub(crate) struct DueTimer {
     timer: AsyncFd<OwnedFd>,
-    /// The step at which it rings; 0 if it does not.
+    /// The step at which it fires; 0 if it is disarmed.
     step: u64,
 }
 
 impl DueTimer {
-    /// One that is not set. By the clock that counts suspension, so that it rings at once after it.
+    /// Creates a disarmed timer. It uses the boot clock, so it fires immediately after a suspension.
     #[allow(
         deprecated,
         reason = "what replaces it came with tokio 1.54, and is unsafe, for descriptors that may be closed meanwhile; this one is owned"
@@ -60,7 +60,7 @@ impl DueTimer {
         Ok(DueTimer { timer: AsyncFd::with_interest(timer, Interest::READABLE)?, step: 0 })
     }
 
-    /// Rings at this time or up to a millisecond later; `None`: not at all.
+    /// Arms the timer for this time or up to a millisecond later. `None` disarms it.
     pub(crate) fn set(&mut self, clock: &Clock, due: Option<Time>) {
         let step = due.map_or(0, |due| clock.origin_nanos.saturating_add(due.as_nanos()).div_ceil(STEP_NANOS).max(1));
         if step == self.step {
@@ -70,22 +70,22 @@ impl DueTimer {
         let at = Duration::from_nanos(step.saturating_mul(STEP_NANOS));
         let once = Itimerspec {
             it_interval: Timespec::default(),
-            // All zeros switch it off.
+            // All zeros disarm it.
             it_value: Timespec::try_from(at).expect("five centuries of seconds fit"),
         };
         timerfd_settime(self.timer.get_ref(), TimerfdTimerFlags::ABSTIME, &once)
             .expect("a timer can be set to any time");
     }
 
-    /// Waits until it rings. It may ring early after a ring that nobody heard.
+    /// Waits until the timer fires. It may return early after an expiry that nobody waited for.
     pub(crate) async fn rung(&mut self) {
         match self.timer.readable().await {
-            // Setting it takes back what there is to be read, so nobody has to read it.
+            // Setting the timer resets its expiry count, so there is no need to read it.
             Ok(mut ready) => ready.clear_ready(),
-            // The runtime is being shut down, and this task with it.
+            // The runtime is shutting down and will drop this task.
             Err(_) => std::future::pending().await,
         }
-        // It rang early or in time: whatever is due next, the same again or not, it has to be set for.
+        // Early or not, the timer has to be set again, even for the same deadline.
         self.step = 0;
     }
 }

@@ -1,11 +1,11 @@
-//! Any system that Rust's standard library and tokio know.
+//! The portable clock and timer, from the standard library and tokio.
 
 use std::io;
 use std::time::{Duration, Instant};
 
 use crate::proto::Time;
 
-/// Tells the time since it was started. Whether that counts suspension is the system's business.
+/// Measures the time since it was started. Whether that includes suspended time depends on the system.
 #[derive(Clone, Debug)]
 pub(crate) struct Clock {
     origin: Instant,
@@ -22,24 +22,24 @@ impl Clock {
     }
 }
 
-/// A sleep of tokio.
+/// A tokio sleep.
 #[derive(Debug)]
 pub(crate) struct DueTimer {
     pause: Option<Duration>,
 }
 
 impl DueTimer {
-    /// One that is not set.
+    /// Creates a disarmed timer.
     pub(crate) fn new() -> io::Result<Self> {
         Ok(DueTimer { pause: None })
     }
 
-    /// Rings at this time or a little later; `None`: not at all.
+    /// Arms the timer for this time or slightly later. `None` disarms it.
     pub(crate) fn set(&mut self, clock: &Clock, due: Option<Time>) {
         self.pause = due.map(|due| due.since(clock.now()));
     }
 
-    /// Waits until it rings.
+    /// Waits until the timer fires.
     pub(crate) async fn rung(&mut self) {
         match self.pause {
             Some(pause) => tokio::time::sleep(pause).await,

@@ -1,6 +1,6 @@
-//! The arguments of typed children as bytes, and back: in two forms, postcard and one with the names of fields.
+//! Encodes and decodes the arguments of typed children, in two forms: plain (postcard) and named (with field names).
 //!
-//! How both stand in one string of bytes is in `src/spec/argument_forms.rs`.
+//! `src/spec/argument_forms.rs` defines how both are joined into one byte string.
 
 mod digest;
 mod named;
@@ -23,15 +23,15 @@ use crate::runtime::child::kinds::panic_text;
 use crate::spec::{ARGS_BYTES_MAX, ChildId, ChildSpec, Forms};
 
 impl ChildSpec {
-    /// A spec for a child of a typed kind: its kind is `C::KIND`, its arguments are `child`.
+    /// Creates a spec for a typed child, with the kind `C::KIND` and the arguments `child`.
     ///
-    /// The arguments are kept with the names of their fields, so that the type [may change](Child#how-arguments-may-change) in later
-    /// versions of the service. [`spec`](Self::spec) shows them without, in postcard. They are read back at once and compared with
-    /// `child`, so a value that no node could read is refused here. For a few fields that takes one to two microseconds.
+    /// The arguments are stored with their field names, so that the type [can change](Child#how-arguments-may-change) in later versions of
+    /// the service. [`spec`](Self::spec) shows them without names, in postcard. They are decoded immediately and compared with `child`, so
+    /// a value that no node could decode is rejected here. For a few fields that takes one to two microseconds.
     ///
     /// # Errors
-    /// [`SpecError`] if id or kind are empty or longer than 255 bytes, or the arguments do not serialize, take more than
-    /// 64 kB, or do not come back as they were ([`SpecError::NotReadBack`]).
+    /// [`SpecError`] if the id or kind is empty or longer than 255 bytes, or if the arguments do not serialize, exceed 64 kB, or do not
+    /// survive the round trip ([`SpecError::NotReadBack`]).
     ///
     /// # Example
     /// ```
@@ -62,7 +62,7 @@ impl ChildSpec {
             return ChildSpec::raw(id, C::KIND, Bytes::new());
         }
         let (plain, Named { bytes: named, order, .. }) = match (plain, named::write(child, digested)) {
-            // A type that tidies up does so in both forms. So postcard was misread, and a set had another order the second time.
+            // A type that normalises does so in both forms. So postcard was misread, and a set had another order the second time.
             (Some((_, Fidelity::Tidied)), Ok(named)) if named.fidelity == Fidelity::Same => (Vec::new(), named),
             (plain, Ok(named)) => (plain.map(|(plain, _)| plain).unwrap_or_default(), named),
             (Some((plain, _)), Err(_)) => return ChildSpec::raw(id, C::KIND, plain),
@@ -73,7 +73,7 @@ impl ChildSpec {
         if plain.is_empty() {
             return ChildSpec::raw(id, C::KIND, forms.joined());
         }
-        // The plain form has the order of maps, too.
+        // The plain form preserves the order of maps too.
         if forms.joined_len() > ARGS_BYTES_MAX && !forms.is_extended() {
             forms.order = None;
         }
@@ -82,10 +82,11 @@ impl ChildSpec {
         Ok(ChildSpec { names, ..ChildSpec::raw(id, C::KIND, Bytes::copy_from_slice(&plain))? })
     }
 
-    /// The child with the arguments of this spec, as [`new`](Self::new) took it. Fields that serde skips have their defaults.
+    /// Decodes the arguments of this spec into the value that was passed to [`new`](Self::new). Fields that serde skips have their
+    /// defaults.
     ///
     /// # Errors
-    /// [`SpecError::Deserialize`] if the kind is none of those of `C`, or the arguments are not of this type.
+    /// [`SpecError::Deserialize`] if the kind is not a current or former kind of `C`, or the arguments are not of this type.
     ///
     /// # Example
     /// ```
@@ -110,20 +111,21 @@ impl ChildSpec {
     }
 }
 
-/// Room for most arguments in one form, so that what is written need not move.
+/// Enough for most arguments in one form, so that the buffer need not grow.
 const USUAL_BYTES: usize = 128;
 
-/// How arguments came back.
+/// The result of a round trip.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Fidelity {
     Same,
-    /// Their type tidies up what it reads, by trimming a text for instance. Then the value is written in another way, and comes back as it
-    /// is. Where a field was left out and the next ones were read in its place, the same bytes are written again, or nothing comes back.
+    /// The type normalises what it decodes, for example by trimming a string. The decoded value then encodes to different bytes, and
+    /// survives a second round trip. In contrast, if a field was omitted and the following ones were read in its place, the same bytes are
+    /// written again or decoding fails.
     Tidied,
 }
 
-/// The arguments in postcard, if they come back. It is short, and the only form that nodes of the first release read. It has neither
-/// names nor types, so what is read has to be what was written.
+/// Encodes the arguments in postcard, if they survive the round trip. This form is short, and the only one that 0.1.0 reads. It has neither
+/// names nor types, so the decoded value has to be compared.
 fn write_plain<C: Child>(child: &C, digested: Option<Digested>) -> Option<(Vec<u8>, Fidelity)> {
     let write = |child: &C| postcard::to_extend(child, Vec::with_capacity(USUAL_BYTES)).ok();
     let written = write(child)?;
@@ -144,7 +146,7 @@ fn read_plain<C: Child>(bytes: &[u8]) -> Result<C, String> {
     })
 }
 
-/// A panic in somebody's `Deserialize` means what an error does.
+/// Treats a panic in the user's `Deserialize` as an error.
 fn guarded<C: Child, E: Display>(read: impl FnOnce() -> Result<C, E>) -> Result<C, String> {
     let failed = match catch_unwind(AssertUnwindSafe(read)) {
         Ok(Ok(child)) => return Ok(child),
@@ -154,7 +156,7 @@ fn guarded<C: Child, E: Display>(read: impl FnOnce() -> Result<C, E>) -> Result<
     Err(format!("arguments of kind {:?} {failed}", C::KIND))
 }
 
-/// Reads arguments, which another version of the service may have written: by the names of fields, where they are there.
+/// Decodes arguments, which another version of the service may have written. Uses the named form if there is one.
 pub(crate) fn read<C: Child>(forms: Forms<'_>) -> Result<C, String> {
     let read = match (forms.named, forms.plain) {
         (Some(named), _) => named::read(named, forms.order).map(|child| in_plain_order(forms, &child).unwrap_or(child)),
@@ -167,8 +169,8 @@ pub(crate) fn read<C: Child>(forms: Forms<'_>) -> Result<C, String> {
     read.map_err(|error| format!("{error}; give new fields #[serde(default)], or replace the child with or_update"))
 }
 
-/// The same child with its maps in the order of the plain form. That is the only place where a released node keeps the order, and it can
-/// be read as long as the type has not changed.
+/// Returns the same child with its maps in the order of the plain form. Nodes up to 0.1.1 keep the order only there, and that form decodes
+/// as long as the type has not changed.
 fn in_plain_order<C: Child>(forms: Forms<'_>, sorted: &C) -> Option<C> {
     let plain = forms.plain.filter(|_| forms.order.is_none())?;
     let read = || {

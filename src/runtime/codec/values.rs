@@ -4,11 +4,11 @@
 //! otherwise change:
 //!
 //! - MessagePack has one nil, for `None`, `Some(None)` and `Some(())`.
-//! - serde buffers what is under `tag`, `untagged` and `flatten`, and reads the buffer as human-readable. Types such as `IpAddr` then
-//!   expect another form than they wrote.
+//! - serde buffers the content of `tag`, `untagged` and `flatten`, and reads the buffer as human-readable. Types such as `IpAddr` then
+//!   expect a different form than they wrote.
 //!
-//! A serializer can't see how a place will be read. So the first value of a type that reaches such a [`Place`] is read back, which
-//! also finds what can't travel at all. The result is cached, and later values are written in one pass.
+//! A serializer can't see how a place will be read. So the first value of a type that reaches such a [`Place`] is read back, which also
+//! detects values that can't be encoded at all. The result is cached, and later values are written in one pass.
 
 mod cache;
 mod reader;
@@ -36,7 +36,7 @@ pub(crate) fn write<T: Serialize + DeserializeOwned>(value: &T) -> Result<Vec<u8
     write_cached(value, Check::of::<T>(), false)
 }
 
-/// The same without the cache: the bytes depend on nothing but the value, which is read back every time.
+/// Like [`write()`] without the cache: the bytes depend only on the value, which is read back every time.
 pub(crate) fn write_uncached<T: Serialize + DeserializeOwned>(value: &T) -> Result<Vec<u8>, String> {
     let marks = choose_marks(&|decide| writer::write(value, decide), Check::of::<T>())?;
     write_with(value, &marks)
@@ -50,7 +50,7 @@ pub(crate) fn write_for<T: Serialize + ?Sized>(value: &T, check: Option<Check>) 
     }
 }
 
-/// The same without any human-readable forms.
+/// Like [`write_for`] without a check, but omits all human-readable forms.
 pub(crate) fn write_compact<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>, String> {
     writer::write(value, &mut |place| Ok(place.risk == Risk::Nil))
 }
@@ -69,7 +69,7 @@ pub(crate) fn read<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
 /// Whether each place gets its mark.
 type Marks = BTreeMap<Place, bool>;
 
-/// Writes one value, with the marks that its argument decides on.
+/// Writes one value, with the marks that its argument selects.
 type Write<'a> = &'a dyn Fn(Decide<'_>) -> Result<Vec<u8>, String>;
 
 fn write_cached<T: Serialize + ?Sized>(value: &T, check: Check, mut is_new: bool) -> Result<Vec<u8>, String> {
@@ -96,7 +96,7 @@ fn write_with<T: Serialize + ?Sized>(value: &T, marks: &Marks) -> Result<Vec<u8>
 #[derive(Clone, Copy)]
 pub(crate) struct Check {
     read: fn(&[u8]) -> ReadBack,
-    /// Whether the type can be written again, so that [`ReadBack::places`] tells what was lost.
+    /// Whether the type can be serialized again, so that [`ReadBack::places`] shows what was lost.
     finds_places: bool,
 }
 
@@ -116,7 +116,7 @@ impl Check {
         Check { read, finds_places: true }
     }
 
-    /// For a type that is only known to implement `Deserialize`.
+    /// Returns the check for a type that is only known to implement `Deserialize`.
     pub(crate) fn of_reader<T: DeserializeOwned>() -> Self {
         Check { read: |bytes| read_back(bytes, |_: T| Ok(BTreeSet::new())), finds_places: false }
     }
@@ -189,9 +189,9 @@ enum Step {
 }
 
 impl Step {
-    /// The step to the value of an encoded map key.
+    /// Returns the step to the value of an encoded map key.
     fn of_key(key: &[u8]) -> Self {
-        /// Keys are data of users, and may have any length.
+        /// Keys are user data, and may have any length.
         const CHARS_MAX: usize = 64;
         let key = for_released([&EXTENDED, key].concat().into());
         let name = rmp_serde::from_slice::<&str>(&key).map(|name| name.chars().take(CHARS_MAX).collect());
@@ -200,7 +200,7 @@ impl Step {
     }
 }
 
-/// A path such as `steps[2].timeout`. A long one loses its beginning.
+/// Formats a path such as `steps[2].timeout`. A long one is truncated at the front.
 fn field_name(steps: &[Step]) -> String {
     const STEPS_MAX: usize = 16;
     let mut name = String::from(if steps.len() > STEPS_MAX { ".." } else { "" });

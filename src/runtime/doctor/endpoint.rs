@@ -1,4 +1,4 @@
-//! The binding of a node: its sockets, its keys, and the questions that are open.
+//! The doctor's network endpoint: the node's sockets and keys, and the UDP probes in flight.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -23,18 +23,18 @@ use crate::runtime::clock::{self, Clock};
 use crate::runtime::driver::launch;
 use crate::runtime::net::{keyring, sockets};
 
-/// How long one datagram may be on its way there and back: half a turn around the world and a slow host.
+/// The round-trip timeout of a datagram: enough for the other side of the world and a slow host.
 const ANSWER_MAX: Duration = Duration::from_millis(500);
 
-/// Long enough that no answer is longer, whatever addresses and numbers are in them.
+/// The smallest probe. No answer is longer, whatever addresses and numbers it contains.
 pub(super) const QUESTION_BYTES_MIN: usize = 128;
 
-/// See the module.
+/// Sends and receives packets in the name of the configured node.
 pub(super) struct Endpoint {
     pub(super) cluster: String,
     pub(super) name: String,
     pub(super) datagrams: UdpSocket,
-    /// Whether the sockets are at the node's own port, so that others can examine it.
+    /// Whether the sockets are bound to the node's own port, so that others can examine it.
     pub(super) has_port: bool,
     me: Identity,
     bound: SocketAddr,
@@ -43,22 +43,22 @@ pub(super) struct Endpoint {
     clock: Clock,
 }
 
-/// What is asked by datagrams.
+/// The UDP probes in flight.
 struct Questions {
     next: u64,
-    /// Where the clock of who answers goes.
+    /// Each sender receives the peer's wall-clock time.
     open: BTreeMap<u64, oneshot::Sender<u64>>,
 }
 
-/// What a datagram brought back.
+/// The result of a UDP probe.
 pub(super) struct Answer {
     pub(super) round_trip: Duration,
-    /// How far the clock that answered is ahead, in milliseconds, give or take the round trip.
+    /// How far the peer's clock is ahead, in milliseconds, accurate to the round-trip time.
     pub(super) ahead_ms: i128,
 }
 
 impl Endpoint {
-    /// Takes the node's port; another one, without a listener, if somebody has it.
+    /// Binds the node's port. If that is in use, binds another one and returns no listener.
     pub(super) fn open(mut config: Config) -> Result<(Endpoint, Option<TcpListener>), StartNodeError> {
         config.check()?;
         keyring::load(&mut config.security)?;
@@ -89,7 +89,7 @@ impl Endpoint {
         Ok((endpoint, has_port.then_some(opened.listener)))
     }
 
-    /// The address that others are told.
+    /// Returns the advertised address.
     pub(super) fn addr(&self) -> SocketAddr {
         self.me.addr
     }
@@ -108,7 +108,7 @@ impl Endpoint {
         }
     }
 
-    /// A packet that holds one message, filled up to so many bytes.
+    /// Builds a packet with one message, padded to `bytes`.
     pub(super) fn packet(&self, message: &impl Serialize, bytes: usize, binding: Binding) -> Vec<u8> {
         let mut codec = lock(&self.codec);
         let mut packet = Vec::new();
@@ -122,7 +122,7 @@ impl Endpoint {
         packet
     }
 
-    /// Who sent a packet, and the message in it. A first frame of another cluster says so itself.
+    /// Returns the sender of a packet and its message. Handshake frames are also read if they come from another cluster.
     pub(super) fn read<T: DeserializeOwned>(&self, packet: &[u8], binding: Binding) -> Result<(Identity, T), Refused> {
         let (codec, mut opened) = (lock(&self.codec), Vec::new());
         let packet = match binding {
@@ -133,16 +133,16 @@ impl Endpoint {
         Ok((packet.from.ok_or(Refused::Malformed)?, message))
     }
 
-    /// What binds the frames of one stream to it.
+    /// Generates the nonce that binds frames to one connection.
     pub(super) fn stream_nonce(&self) -> StreamNonce {
-        // Without random numbers there would be no station.
+        // `open` has shown that random numbers are available.
         launch::random().unwrap_or_default()
     }
 
-    /// Sends datagrams of so many bytes, one after the other, until one is answered by another of that size.
+    /// Sends datagrams of the given size, one at a time, until one is answered by a datagram of the same size.
     ///
     /// # Errors
-    /// What the operating system says about sending the last one.
+    /// The system's error for the last send.
     pub(super) async fn ask(&self, to: SocketAddr, bytes: usize, attempts: usize) -> io::Result<Option<Answer>> {
         debug_assert!((QUESTION_BYTES_MIN..=DATAGRAM_BYTES_MAX).contains(&bytes));
         let mut sent = Ok(None);
@@ -171,7 +171,7 @@ impl Endpoint {
         (number, answer)
     }
 
-    /// A datagram arrived; what to send back where it came from.
+    /// Handles a datagram, and returns the answer to send.
     pub(super) fn take_datagram(&self, bytes: &[u8]) -> Option<Vec<u8>> {
         match self.read(bytes, Binding::Datagram).ok()? {
             (_, Message::Examine(number)) if bytes.len() >= QUESTION_BYTES_MIN => {
@@ -180,7 +180,7 @@ impl Endpoint {
             }
             (_, Message::Examined(number, wall_ms)) => {
                 let answered = lock(&self.questions).open.remove(&number)?;
-                // Fails only if it came too late.
+                // Fails only if the answer came too late.
                 let _ = answered.send(wall_ms);
                 None
             }
@@ -189,7 +189,7 @@ impl Endpoint {
     }
 }
 
-/// Nothing here panics while it holds a lock, so that none can be poisoned half-way through a change.
+/// Ignores poisoning: nothing here panics while it holds a lock.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,4 +1,4 @@
-//! The examination of one address, from outside: what is tried there, in which order, and what each result means.
+//! The checks of one remote address: their order, and the meaning of each result.
 
 use std::io;
 use std::net::SocketAddr;
@@ -18,37 +18,36 @@ use crate::runtime::net::framed::FramedConnection;
 /// How long an answer to the handshake may take.
 const HANDSHAKE_MAX: Duration = Duration::from_secs(5);
 
-/// How long the other side may take to examine this one: everything it tries there, in vain.
+/// How long the peer may take to examine this host: enough for all its checks to time out.
 const RETURN_MAX: Duration = Duration::from_secs(45);
 
-/// Datagrams until one must be answered: of four sent over a network that loses a fifth, one in 130 times none arrives and
-/// returns.
+/// The number of probes before UDP counts as blocked. With four probes and 20 % loss, all round trips would fail once in 130 times.
 const ATTEMPTS: usize = 5;
 
-/// The same, for each size of which the largest is looked for.
+/// The number of probes for each size, in the search for the largest one.
 const SIZE_ATTEMPTS: usize = 2;
 
-/// How exactly the largest datagram that passes is found.
+/// The precision of that search.
 const SIZE_STEP_BYTES: usize = 16;
 
-/// What was found at one address.
+/// The findings for one address.
 pub(super) struct Examined {
     pub(super) findings: Vec<Finding>,
-    /// Members of which it told.
+    /// The members that the peer reported.
     pub(super) members: Vec<SocketAddr>,
 }
 
-/// How far a visit came.
+/// How far the TCP checks got.
 enum Visit {
-    /// Nobody took the stream.
+    /// The connection failed.
     Unreached,
-    /// Who did is no node that this one can speak with.
+    /// The handshake failed.
     Refused,
-    /// A node, or who takes the place of one.
+    /// A node, or a doctor in its place, completed the handshake.
     Welcomed { connection: FramedConnection, turn: Turn, members: Vec<SocketAddr> },
 }
 
-/// Looks at one address; `wants_return`: asks whoever is there to look back.
+/// Examines one address. With `wants_return`, asks the peer to examine this host too.
 pub(super) async fn examine(endpoint: &Endpoint, addr: SocketAddr, wants_return: bool) -> Examined {
     let mut notes = Notes { way: format!("to {addr}"), findings: Vec::new() };
     let visit = visit(endpoint, addr, &mut notes).await;
@@ -63,7 +62,7 @@ pub(super) async fn examine(endpoint: &Endpoint, addr: SocketAddr, wants_return:
     Examined { findings: notes.findings, members }
 }
 
-/// What is found at one address, while it is looked at.
+/// Collects the findings for one address.
 struct Notes {
     way: String,
     findings: Vec<Finding>,
@@ -125,7 +124,7 @@ fn explain_dial_error(addr: SocketAddr, error: &io::Error) -> String {
     }
 }
 
-/// What the other end says of itself, and how the frames that follow are sealed; or why not, with what to do.
+/// Returns the peer's Welcome and the binding of the following frames, or an error with its remedy.
 async fn shake_hands(endpoint: &Endpoint, connection: &mut FramedConnection) -> Result<(Welcome, Turn), String> {
     let ended = |error: Option<io::Error>| {
         let why = error.map_or("it ended the stream without an answer".to_owned(), |error| error.to_string());
@@ -205,7 +204,7 @@ async fn examine_datagrams(endpoint: &Endpoint, addr: SocketAddr, visit: &Visit,
     );
 }
 
-/// By halving what is between a size that passed and one that did not.
+/// Finds the largest datagram size that passes, by bisection.
 async fn largest_that_passes(endpoint: &Endpoint, addr: SocketAddr) -> usize {
     let (mut passes, mut fails) = (QUESTION_BYTES_MIN, DATAGRAM_BYTES_MAX);
     while fails - passes > SIZE_STEP_BYTES {
@@ -218,7 +217,7 @@ async fn largest_that_passes(endpoint: &Endpoint, addr: SocketAddr) -> usize {
     passes
 }
 
-/// Has this node examined from there, if who is there does that.
+/// Asks the peer to examine this host. Only a doctor does that.
 async fn examined_by(
     endpoint: &Endpoint,
     addr: SocketAddr,
@@ -245,7 +244,7 @@ async fn examined_by(
     }
 }
 
-/// Whoever sent it, it is one line.
+/// Removes control characters from a remote finding, so that it prints as one line.
 fn sanitized(finding: Finding, way: &str) -> Finding {
     let detail = finding.detail.chars().filter(|char| !char.is_control()).collect();
     Finding { way: way.to_owned(), detail, ..finding }

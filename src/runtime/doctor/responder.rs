@@ -1,6 +1,7 @@
-//! What the place of a node answers while it is taken: as a node would, and nothing that makes anybody believe that one runs.
+//! Answers the checks of other doctors as a node would, but never lets a node take this process for a member.
 //!
-//! An examination is asked for and answered on one stream, whose frames are sealed for it: no recording sends it anywhere.
+//! An examination is requested and answered on one connection, and its frames are bound to that connection. A replayed request therefore
+//! can't trigger one.
 
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
@@ -20,23 +21,23 @@ use crate::proto::wire::refusal_hint::Hint;
 use crate::proto::wire::{Message, Purpose, Welcome};
 use crate::runtime::net::framed::FramedConnection;
 
-/// Streams that are answered at once; more than one cluster's operators need.
+/// The limit of concurrent connections: more than the operators of one cluster need.
 const VISITS_MAX: usize = 64;
 
-/// How long one may last: an examination of the visitor, with everything that it may wait for.
+/// The time limit of a connection: enough to examine the peer, with all timeouts.
 const VISIT_MAX: Duration = Duration::from_secs(60);
 
 /// The largest datagram that the network can carry.
 const DATAGRAM_BYTES_MAX: usize = 64 * 1024;
 
-/// What is asked of somebody who takes the place of a node, after the handshake. A node ends the stream before that.
+/// A request to a doctor, after the handshake. A node closes the connection before that.
 #[derive(Serialize, Deserialize)]
 pub(super) enum Request {
-    /// Examine me at the address that I advertise, and send me your findings as the answer.
+    /// Examine the sender at its advertised address, and reply with the findings.
     ExamineMe,
 }
 
-/// Answers for as long as it is polled.
+/// Answers checks for as long as it is polled.
 pub(super) async fn respond(
     endpoint: &Arc<Endpoint>,
     listener: Option<TcpListener>,
@@ -51,7 +52,7 @@ pub(super) async fn respond(
                 if let Ok((length, from)) = received
                     && let Some(answer) = endpoint.take_datagram(&scratch[..length])
                 {
-                    // What is lost on its way is asked again.
+                    // The peer retries if this is lost.
                     let _ = endpoint.datagrams.send_to(&answer, from).await;
                 }
             }
@@ -71,12 +72,12 @@ async fn accept(listener: Option<&tokio::net::TcpListener>) -> Option<(TcpStream
     }
 }
 
-/// Answers one stream. It ends where the other end says something that has no place here.
+/// Serves one connection, and closes it on any unexpected message.
 async fn host(endpoint: Arc<Endpoint>, stream: TcpStream, found: mpsc::UnboundedSender<Finding>) -> Option<()> {
     let mut connection = FramedConnection::accepted(stream);
     let frame = connection.next().await.ok()??;
     let (visitor, hello) = match endpoint.read(&frame, Binding::Hello) {
-        // A node that dials must not take this for a member.
+        // A node that connects must not take this for a member.
         Ok((visitor, Message::Hello(hello))) if hello.purpose == Purpose::Examine => (visitor, hello),
         Ok(_) => return None,
         Err(refused) => {
@@ -95,7 +96,7 @@ async fn host(endpoint: Arc<Endpoint>, stream: TcpStream, found: mpsc::Unbounded
     }
     let turn = Turn { dialler: hello.nonce, acceptor: nonce, number: 0 };
     let frame = connection.next().await.ok()??;
-    // Sealed for this stream: whoever sends it is no recording.
+    // The frame is bound to this connection, so it is not a replay.
     let (_, Request::ExamineMe) = endpoint.read(&frame, Binding::Dialled(turn)).ok()?;
     let examined = examine(&endpoint, visitor.addr, false).await;
     for finding in &examined.findings {

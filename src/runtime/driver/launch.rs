@@ -1,4 +1,4 @@
-//! Starting a node: sockets, identity, and the thread of its protocol loop.
+//! Starts a node: its sockets, its identity and the thread of its protocol loop.
 
 use std::io;
 use std::net::SocketAddr;
@@ -33,10 +33,10 @@ use crate::runtime::observe::workers::Workers;
 use crate::runtime::rpc::Dispatcher;
 use crate::status::Standing;
 
-/// How long a node that has left waits for users who hold its couriers up, by a log that takes nothing for instance.
+/// How long a node that has left waits for worker threads that are blocked, for example by a log that accepts no lines.
 const WORKERS_FINISH_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// What handles need of a node that was started.
+/// What the handles of a started node need.
 pub(crate) struct Started {
     pub(crate) about: About,
     pub(crate) view: StateView,
@@ -45,7 +45,7 @@ pub(crate) struct Started {
     pub(crate) dispatcher: Arc<Dispatcher>,
 }
 
-/// Everything that the thread of a protocol loop takes with it.
+/// Everything that moves to the thread of the protocol loop.
 struct Launch {
     config: Config,
     choices: Choices,
@@ -54,13 +54,13 @@ struct Launch {
     birth: Birth,
     user: Handle,
     requests: mpsc::UnboundedReceiver<LoopRequest>,
-    /// Their other end, which does not keep the node.
+    /// A sender for `requests` that does not keep the node alive.
     to_loop: mpsc::WeakUnboundedSender<LoopRequest>,
     workers: Workers,
     ready: oneshot::Sender<Result<Started, StartNodeError>>,
 }
 
-/// Opens the sockets and starts the protocol loop; what the node is, where its calls go, and who brings things to its users.
+/// Opens the sockets and starts the protocol loop. Returns the node's shared parts, the sender for requests and the worker threads.
 pub(crate) async fn node(
     mut config: Config,
     choices: Choices,
@@ -95,8 +95,8 @@ pub(crate) async fn node(
     Ok((started, requests_sender, workers))
 }
 
-/// The address that others are told; a port of 0 in it means the bound port. Where every interface is bound and nothing is said,
-/// it is the one from which this host talks to others.
+/// Returns the address to advertise. Port 0 stands for the bound port. If all interfaces are bound and `advertise` is not set, the IP
+/// address is the source address of the default route.
 pub(crate) fn advertised(advertise: Option<SocketAddr>, bound: SocketAddr) -> Result<SocketAddr, StartNodeError> {
     let mut addr = advertise.unwrap_or(bound);
     if addr.port() == 0 {
@@ -129,10 +129,10 @@ fn spawn(launch: Launch) -> io::Result<()> {
     thread::Builder::new().name(name).spawn(move || run(launch)).map(drop)
 }
 
-/// If the loop panics, its sockets close and its children are aborted; the other nodes notice a crash like any other.
+/// Runs the loop. If it panics, the sockets close and the children are aborted, which other nodes see as an ordinary crash.
 fn run(launch: Launch) {
     let workers = launch.workers.clone();
-    // The last handle of a runtime that was shut down drops what its owner gave it, callbacks of threads for instance.
+    // Dropping the last handle of a runtime that was shut down drops user values, such as thread callbacks.
     let user = workers.defer_drop(launch.user.clone());
     let name = launch.config.name.clone().unwrap_or_else(|| launch.birth.addr.to_string());
     let span = NodeSpan::new(name.into());
@@ -165,7 +165,7 @@ fn run_loop(launch: Launch, span: NodeSpan, log_writer: Rc<LogWriter>) -> Option
         }
     };
     let leave_replies = runtime.block_on(drive(launch, span, log_writer));
-    // Closes the sockets. A look-up of a seed may still hang in the name service; it is not waited for.
+    // Closes the sockets, without waiting for a seed lookup that may still hang in the resolver.
     runtime.shutdown_background();
     leave_replies
 }
@@ -225,7 +225,7 @@ async fn drive(launch: Launch, span: NodeSpan, log_writer: Rc<LogWriter>) -> Opt
         (inputs, observers),
     );
     let name = about.name.clone();
-    // Fails if the caller gave up; the loop then finds that it has no handles, and leaves.
+    // Fails if the caller is gone. The loop then finds that it has no handles, and leaves.
     let _ = ready.send(Ok(Started { about, view, lag, standing: standing_seen, dispatcher }));
     let leave_replies = driver.run().await;
     sentinel.abort();
@@ -251,7 +251,7 @@ fn log_start(about: &About, buffer_bytes: usize, wanted: usize) {
     }
 }
 
-/// A task that only ends when the user's runtime is shut down, and what tells of that.
+/// Spawns a task that ends only when the user's runtime shuts down, and returns a receiver that is closed then.
 fn watch_runtime(user: &Handle) -> (tokio::task::AbortHandle, oneshot::Receiver<()>) {
     let (alive, gone) = oneshot::channel::<()>();
     let task = user.spawn(async move {
@@ -265,8 +265,8 @@ fn watch_runtime(user: &Handle) -> (tokio::task::AbortHandle, oneshot::Receiver<
 mod tests {
     use super::*;
 
-    /// Goal: others are told an address at which they can reach this node. Method: one that is given, and one that the host has to
-    /// know; where it has no way to others, the reason says what to set.
+    /// Goal: a node advertises an address at which others can reach it. Method: a configured address and one from the routing table. On a
+    /// host without a route, the error must name the setting.
     #[test]
     fn whoever_listens_everywhere_is_reached_where_it_talks_from() {
         let addr = |text: &str| text.parse::<SocketAddr>().unwrap();

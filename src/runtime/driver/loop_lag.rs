@@ -1,4 +1,4 @@
-//! Whether the protocol loop turns, for whoever asks from outside: without a lock, and without waiting for the loop.
+//! Measures the lag of the protocol loop from other threads, without a lock and without waiting for the loop.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -11,27 +11,27 @@ use crate::runtime::clock::Clock;
 #[derive(Clone, Debug)]
 pub(crate) struct LoopLag {
     clock: Clock,
-    /// While the loop waits: when it wakes at the latest. While it works: since when.
+    /// While the loop waits: its deadline. While it works: when it woke.
     due_at: Arc<AtomicU64>,
 }
 
 impl LoopLag {
-    /// Of a loop that begins now.
+    /// Creates the gauge for a loop that starts now.
     pub(crate) fn start(clock: &Clock) -> Self {
         LoopLag { clock: clock.clone(), due_at: Arc::new(AtomicU64::new(clock.now().as_nanos())) }
     }
 
-    /// The loop waits until then, or for a message.
+    /// Records that the loop waits for input, at most until the given time.
     pub(crate) fn note_waiting(&self, until: Option<Time>) {
         self.due_at.store(until.map_or(u64::MAX, Time::as_nanos), Ordering::Relaxed);
     }
 
-    /// The loop has woken.
+    /// Records that the loop has woken.
     pub(crate) fn note_working(&self, since: Time) {
         self.due_at.store(since.as_nanos(), Ordering::Relaxed);
     }
 
-    /// For how long the loop has been overdue; zero while it waits.
+    /// Returns how long the loop has been overdue; zero while it waits.
     pub(crate) fn lateness(&self) -> Duration {
         self.clock.now().since(Time::from_nanos(self.due_at.load(Ordering::Relaxed)))
     }
@@ -41,8 +41,8 @@ impl LoopLag {
 mod tests {
     use super::*;
 
-    /// Goal: a loop that waits is not late before its time, and one that works is late from when it woke. Method: times that are
-    /// over by a known span, and one that never comes.
+    /// Goal: a waiting loop is not late before its deadline, and a working one is late from when it woke. Method: times in the past by a
+    /// known amount, and one in the far future.
     #[test]
     fn a_loop_is_late_from_when_it_should_have_turned() {
         let clock = Clock::start();

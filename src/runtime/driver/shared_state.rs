@@ -1,20 +1,18 @@
-//! The state machine behind a lock, so that handles can read it without a trip to the protocol loop.
+//! The state machine behind a lock, so that handles can read it without a round trip to the protocol loop.
 //!
-//! The loop alone writes, and holds the lock only while it feeds the state machine or drains it, never while it waits.
-//! Nobody waits for the loop: a reader that finds it at work asks it instead. The loop may have to wait for a reader,
-//! so what is read under the lock is bounded, and nothing of the user's runs meanwhile. When the loop waits, no new
-//! reader gets in before it.
+//! Only the loop writes. It holds the lock while it feeds or drains the state machine, never while it waits. Readers never wait: one that
+//! finds the lock taken sends the loop a request instead. The loop may have to wait for a reader, so reads under the lock are bounded and
+//! run no user code. While the loop waits for the lock, no new reader gets it.
 //!
-//! If the scheduler takes a reader off its processor, the loop waits until it is back. None of the user's code runs under the lock,
-//! so nobody can hold it for longer.
+//! If a reader is preempted, the loop waits until it is scheduled again. Nothing can hold the lock for longer than that.
 //!
-//! A published copy of the state would need no lock, but memory for every child or a copy with every change.
+//! Publishing a copy of the state would need no lock, but would cost memory for every child or a copy for every change.
 
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard, Weak};
 
 use crate::proto::Node;
 
-/// The loop's end. When it is dropped there is nothing to read any more.
+/// The loop's access. Once it is dropped, views read nothing.
 #[derive(Debug)]
 pub(crate) struct SharedState(Arc<RwLock<Node>>);
 
@@ -27,29 +25,29 @@ impl SharedState {
         StateView(Arc::downgrade(&self.0))
     }
 
-    /// For looking on: does not wait for readers.
+    /// Locks for reading, which does not wait for other readers.
     pub(crate) fn read(&self) -> RwLockReadGuard<'_, Node> {
         // Only a panic of the loop poisons the lock, and ends the loop.
         self.0.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// For everything else.
+    /// Locks for writing.
     pub(crate) fn write(&self) -> RwLockWriteGuard<'_, Node> {
         self.0.write().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// A handle's end.
+/// A handle's read-only access.
 #[derive(Clone, Debug)]
 pub(crate) struct StateView(Weak<RwLock<Node>>);
 
 impl StateView {
-    /// Of no node.
+    /// Returns a view of no node.
     pub(crate) fn disconnected() -> Self {
         StateView(Weak::new())
     }
 
-    /// Reads at once, or not at all: if the loop is at work just now, is gone, or has panicked.
+    /// Reads without waiting. Returns `None` if the loop holds the lock, is gone or has panicked.
     pub(crate) fn peek<T>(&self, read: impl FnOnce(&Node) -> T) -> Option<T> {
         let state = self.0.upgrade()?;
         let node = state.try_read().ok()?;

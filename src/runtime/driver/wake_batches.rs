@@ -1,7 +1,7 @@
-//! What wakes tasks of the user's runtime, when there is much of it at once: starts, orders to stop, and answers.
+//! Batches the operations that wake tasks on the user's runtime: starts, stop signals and replies.
 //!
-//! Each task that is woken from outside may cost a system call and two changes of thread. So one task is woken, which wakes the others
-//! from within. The loop does not depend on it: what that task has not taken after a moment, the loop does itself.
+//! Waking a task from another thread may cost a system call and two context switches. So the loop wakes one task, which wakes the others
+//! from inside the runtime. The loop does not depend on that task: after a short time it runs the remaining jobs itself.
 
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -11,14 +11,14 @@ use tokio::runtime::Handle;
 
 use crate::proto::Time;
 
-/// So much of each turn of the loop is done at once: a single start and its answer wait for nothing.
+/// The number of jobs in each turn of the loop that run immediately, so that a single start and its reply are not delayed.
 const AT_ONCE_MAX: usize = 2;
-/// Longer than a busy runtime takes to get to a new task.
+/// Longer than a busy runtime takes to poll a new task.
 const FALLBACK_AFTER: Duration = Duration::from_millis(10);
 
 type Job = Box<dyn FnOnce(&Handle) + Send>;
 
-/// Jobs for whoever takes them first. The lock is never held while one is done.
+/// Jobs that the task or the loop runs, whichever comes first. The lock is never held while a job runs.
 #[derive(Default)]
 struct Offered(Mutex<Vec<Job>>);
 
@@ -33,13 +33,13 @@ impl Offered {
     }
 }
 
-/// See the module. Dropped, it does all that is left.
+/// Collects jobs into batches. Dropping it runs all remaining jobs.
 pub(crate) struct WakeBatches {
     user: Handle,
     done_at_once: usize,
     gathered: Vec<Job>,
     offered: Arc<Offered>,
-    /// When the loop does what is still offered.
+    /// When the loop runs the jobs that the task has not taken.
     due: Option<Time>,
 }
 
@@ -48,7 +48,7 @@ impl WakeBatches {
         WakeBatches { user, done_at_once: 0, gathered: Vec::new(), offered: Arc::default(), due: None }
     }
 
-    /// Does something now, or soon after [`end_turn`](Self::end_turn).
+    /// Runs a job now, or soon after [`end_turn`](Self::end_turn).
     pub(crate) fn add(&mut self, job: impl FnOnce(&Handle) + Send + 'static) {
         if self.done_at_once < AT_ONCE_MAX {
             self.done_at_once += 1;
@@ -58,7 +58,7 @@ impl WakeBatches {
         }
     }
 
-    /// Nothing more is added for now.
+    /// Submits the jobs of this turn as a batch.
     pub(crate) fn end_turn(&mut self, now: Time) {
         self.done_at_once = 0;
         if self.due.take_if(|due| *due <= now).is_some() {
@@ -78,12 +78,12 @@ impl WakeBatches {
         }
     }
 
-    /// When a turn has to end, whether anything else happens or not.
+    /// Returns when [`end_turn`](Self::end_turn) must be called even if nothing else happens.
     pub(crate) fn poll_timeout(&self) -> Option<Time> {
         self.due
     }
 
-    /// Does all that is left.
+    /// Runs all remaining jobs.
     pub(crate) fn finish(&mut self) {
         self.offered.jobs().append(&mut self.gathered);
         self.offered.run_all(&self.user);
@@ -108,8 +108,8 @@ mod tests {
 
     use super::*;
 
-    /// Goal: each job is done once and in order, whether the user's runtime runs, stands still or is gone. Method: a runtime that
-    /// runs only when the test lets it.
+    /// Goal: each job runs once and in order, whether the user's runtime is running, blocked or gone. Method: a runtime that runs only when
+    /// the test drives it.
     #[test]
     fn jobs_are_done_whatever_the_runtime_does() {
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();

@@ -1,7 +1,7 @@
-//! The streams of a node: dialling, accepting, and one task per stream that moves frames both ways.
+//! The TCP connections of a node: dialling, accepting, and one task per connection that moves frames both ways.
 //!
-//! The protocol loop never waits for a stream. What it sends is queued within a bound; what a stream brings waits in
-//! a bounded channel, and when that is full the stream is not read, so that a fast sender is slowed by TCP.
+//! The protocol loop never waits for a connection. Outgoing frames are queued up to a limit. Incoming frames wait in a bounded channel;
+//! while that is full the socket is not read, so TCP slows a fast sender down.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -25,73 +25,73 @@ use crate::config::Limits;
 use crate::logging::line;
 use crate::proto::{ConnId, HALF_OPEN_MAX, MAX_FRAME_BYTES};
 
-/// What waits for the protocol loop at most; with the largest frames it is 136 MiB, usually far less.
+/// The capacity of the channel to the protocol loop: 136 MiB with the largest frames, usually far less.
 pub(crate) const INBOX_MAX: usize = 128;
 
-/// A peer that does not take a connection in this time is better tried again later.
+/// The connect timeout. A peer that takes longer is better tried again later.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// How long a stream that was closed may take to send what is queued. A peer that takes nothing for so long is stopped or
-/// cut off, and must not hold a task, its backlog and a slot for ever.
+/// How long a closed connection may take to send its queue. A peer that reads nothing for this long is paused or unreachable, and must not
+/// hold a task, a backlog and a slot forever.
 const FLUSH_MAX: Duration = Duration::from_secs(5);
 
-/// How long a stream that this node closed is still read, so that what was sent last is not lost to a reset.
+/// How long a connection is still read after this node has closed it, so that a reset does not discard the last frames sent.
 const LINGER: Duration = Duration::from_secs(1);
 
-/// How often the operator is told of a shortage that lasts, and how long none may fail before the next one is another.
+/// How often lasting accept failures are logged, and after how long without a failure the next one counts as new.
 const WARN_INTERVAL: Duration = Duration::from_secs(60);
 const SHORTAGE_OVER: Duration = Duration::from_secs(1);
 
-/// The pause after an accept that failed for want of something, of file descriptors usually.
+/// The pause after a failed accept, which usually means that file descriptors have run out.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// How long a stream is idle before the kernel asks the other end for a sign of life. Firewalls forget connections that carry
-/// nothing, some after 350 seconds; two such signs come in that time.
+/// How long a connection is idle before the kernel sends a keepalive. Some firewalls forget idle connections after 350 seconds, and two
+/// keepalives fit into that time.
 const KEEPALIVE_IDLE: Duration = Duration::from_secs(150);
 
-/// Small frames are put together into writes of at least this size where enough are queued.
+/// Small frames are coalesced into writes of at least this size, if enough are queued.
 const WRITE_BYTES: usize = 128 * 1024;
 
-/// What tasks of the protocol loop's runtime bring to it.
+/// A message to the protocol loop from a task on its runtime.
 #[derive(Debug)]
 pub(crate) enum Inbound {
-    /// Somebody opened a stream.
+    /// A peer has opened a connection.
     Accepted { stream: TcpStream, from: SocketAddr },
-    /// A dialled stream is open.
+    /// A dialled connection is open.
     Connected(ConnId),
     /// A frame arrived.
     Frame(ConnId, Bytes),
-    /// A stream ended, other than by [`Connections::close`].
+    /// A connection ended, other than by [`Connections::close`].
     Closed(ConnId, Ending),
-    /// A stream that was [handed over](Connections::upgrade), with what was read of it behind the last whole frame.
+    /// A connection was [upgraded](Connections::upgrade). The buffer holds the bytes that were read but not delivered as frames.
     Upgraded(ConnId, std::net::TcpStream, BytesMut),
-    /// An attempt to resolve the seeds ended.
+    /// The lookup of a seed has finished.
     Seed(Resolved),
 }
 
-/// How a stream ended.
+/// How a connection ended.
 #[derive(Debug)]
 pub(crate) enum Ending {
-    /// It could not be opened: nobody listens there.
+    /// The peer's port refused it.
     Refused,
     /// The peer closed it, or the network did.
     Lost(io::Error),
     /// The peer announced a frame that is too large.
     Oversized(usize),
-    /// It goes on elsewhere; this was read behind the last whole frame.
+    /// It was upgraded. The buffer holds the bytes that were read but not delivered as frames.
     Upgraded(BytesMut),
 }
 
-/// The streams of a node, as the protocol loop sees them.
+/// The connections of a node, as the protocol loop sees them.
 #[derive(Debug)]
 pub(crate) struct Connections {
     inbox: mpsc::Sender<Inbound>,
     conns: BTreeMap<ConnId, Conn>,
-    /// Closed by this side for a reason that the state machine has not been told.
+    /// Connections that were closed here, and that the state machine does not know to be closed yet.
     broken: Vec<ConnId>,
     tasks: JoinSet<()>,
     accepted: u64,
-    /// Held once by this and once by each task of an accepted stream: its count is the number of those.
+    /// Each task of an accepted connection holds a clone, so the reference count is their number plus one.
     slots: Arc<()>,
     accepted_max: usize,
     backlog_bytes_max: usize,
@@ -102,9 +102,9 @@ struct Conn {
     queue: mpsc::UnboundedSender<Vec<u8>>,
     backlog_bytes: Arc<AtomicUsize>,
     task: AbortHandle,
-    /// To be told when the other end of an accepted stream has shaken hands.
+    /// Tells the task of an accepted connection that the peer has completed the handshake.
     trusted: Option<oneshot::Sender<()>>,
-    /// To be told when the stream is to go on elsewhere.
+    /// Tells the task to release the connection.
     upgrade_signal: Option<oneshot::Sender<()>>,
     has_sent: bool,
 }
@@ -118,19 +118,19 @@ impl Connections {
             tasks: JoinSet::new(),
             accepted: 0,
             slots: Arc::new(()),
-            // The state machine decides which half-open ones stay. Those that it throws out need room until they are gone.
+            // The state machine decides which half-open connections stay. Those that it evicts need room until they are gone.
             accepted_max: limits.streams_max + 2 * HALF_OPEN_MAX,
             backlog_bytes_max: limits.stream_backlog_bytes_max,
         }
     }
 
-    /// Brings every stream that is opened to this node to the inbox, until this is dropped.
+    /// Accepts connections and sends them to the inbox, until `self` is dropped.
     pub(crate) fn listen(&mut self, listener: TcpListener) {
         let inbox = self.inbox.clone();
         self.tasks.spawn(accept(listener, inbox));
     }
 
-    /// Takes in an accepted stream and names it; `None` where there are too many, and it is closed.
+    /// Registers an accepted connection and returns its id. If there are too many, closes it and returns `None`.
     pub(crate) fn accept(&mut self, stream: TcpStream) -> Option<ConnId> {
         if Arc::strong_count(&self.slots) > self.accepted_max {
             return None;
@@ -146,15 +146,15 @@ impl Connections {
         Some(conn)
     }
 
-    /// The other end of a stream has shaken hands: it may send large frames.
+    /// Allows large frames on a connection whose peer has completed the handshake.
     pub(crate) fn trust(&mut self, conn: ConnId) {
         if let Some(trusted) = self.conns.get_mut(&conn).and_then(|open| open.trusted.take()) {
-            // Fails only if the task has ended, which the inbox tells.
+            // Fails only if the task has ended, which it reports through the inbox.
             let _ = trusted.send(());
         }
     }
 
-    /// Opens a stream; [`Inbound::Connected`] or [`Inbound::Closed`] follows.
+    /// Opens a connection. [`Inbound::Connected`] or [`Inbound::Closed`] follows.
     pub(crate) fn connect(&mut self, conn: ConnId, to: SocketAddr) {
         self.add(conn, None, |link| async move {
             match dial(to).await {
@@ -188,19 +188,19 @@ impl Connections {
         );
     }
 
-    /// Gives a stream away when what is queued has been sent. [`Inbound::Upgraded`] follows all frames that were read, or
-    /// [`Inbound::Closed`] if it ends before.
+    /// Releases a connection for use by calls, once its queue is sent. [`Inbound::Upgraded`] follows after all frames that were read, or
+    /// [`Inbound::Closed`] if the connection ends first.
     pub(crate) fn upgrade(&mut self, conn: ConnId) {
         if let Some(open) = self.conns.get_mut(&conn)
             && let Some(upgrade_signal) = open.upgrade_signal.take()
         {
-            // In this order: who writes ends when the queue is gone, and must not take that for the end of the stream.
+            // In this order: the writer ends when the queue is dropped, which must not be mistaken for a close.
             let _ = upgrade_signal.send(());
             open.queue = mpsc::unbounded_channel().0;
         }
     }
 
-    /// Queues a frame. A stream whose peer takes too little is closed instead; see [`take_broken`](Self::take_broken).
+    /// Queues a frame. If the peer reads too slowly, closes the connection instead; see [`take_broken`](Self::take_broken).
     pub(crate) fn send(&mut self, conn: ConnId, frame: Vec<u8>) {
         let Some(open) = self.conns.get_mut(&conn) else { return };
         open.has_sent = true;
@@ -221,7 +221,7 @@ impl Connections {
             );
             self.abandon(conn);
         } else {
-            // Fails only if the task has ended, which the inbox tells.
+            // Fails only if the task has ended, which it reports through the inbox.
             let _ = open.queue.send(frame);
         }
     }
@@ -233,7 +233,7 @@ impl Connections {
         }
     }
 
-    /// Closes a stream after what is queued has been sent; at once where nothing ever was. Nothing more is heard of it.
+    /// Closes a connection after its queue is sent, or immediately if nothing was ever sent. No further events are reported for it.
     pub(crate) fn close(&mut self, conn: ConnId) {
         let Some(Conn { task, has_sent, .. }) = self.conns.remove(&conn) else { return };
         if !has_sent {
@@ -245,22 +245,22 @@ impl Connections {
         });
     }
 
-    /// Whether the state machine still wants to hear of this stream.
+    /// Whether the state machine still expects events for this connection.
     pub(crate) fn is_open(&self, conn: ConnId) -> bool {
         self.conns.contains_key(&conn)
     }
 
-    /// Forgets a stream that ended; `false` if it was closed before.
+    /// Forgets a connection that has ended. Returns `false` if it was already closed.
     pub(crate) fn ended(&mut self, conn: ConnId) -> bool {
         self.conns.remove(&conn).is_some()
     }
 
-    /// How many bytes wait to be sent, on all streams.
+    /// Returns the bytes queued on all connections.
     pub(crate) fn backlog_bytes(&self) -> usize {
         self.conns.values().map(|conn| conn.backlog_bytes.load(Ordering::Relaxed)).sum()
     }
 
-    /// Streams that [`send`](Self::send) closed since the last look.
+    /// Returns the connections that [`send`](Self::send) has closed since the last call.
     pub(crate) fn take_broken(&mut self) -> Vec<ConnId> {
         std::mem::take(&mut self.broken)
     }
@@ -284,9 +284,9 @@ impl Connections {
         }
     }
 
-    /// Stops accepting, sends what is queued on every stream, and waits for that, at most `within`.
+    /// Stops accepting and waits, at most `within`, until all queues are sent.
     pub(crate) async fn finish(mut self, within: Duration, inbox: mpsc::Receiver<Inbound>) {
-        // Readers that wait for room in the inbox end now, and so does the task that accepts.
+        // This ends the accept task, and unblocks readers that wait for room in the inbox.
         drop(inbox);
         self.conns.clear();
         let ended = timeout(within, async { while self.tasks.join_next().await.is_some() {} }).await;
@@ -296,17 +296,17 @@ impl Connections {
     }
 }
 
-/// A task's end of a stream.
+/// The task's side of a [`Conn`].
 struct Link {
     conn: ConnId,
     inbox: mpsc::Sender<Inbound>,
     queued: mpsc::UnboundedReceiver<Vec<u8>>,
     backlog_bytes: Arc<AtomicUsize>,
-    /// Rings when the stream is to go on elsewhere.
+    /// Resolves when the task is to release the connection.
     upgrade_requested: oneshot::Receiver<()>,
 }
 
-/// When streams could not be accepted.
+/// Rate-limits the warning about failed accepts.
 #[derive(Default)]
 struct Shortage {
     last: Option<Instant>,
@@ -314,7 +314,7 @@ struct Shortage {
 }
 
 impl Shortage {
-    /// Notes another failure. The first one of a shortage is told, and then one a minute.
+    /// Records a failure, and returns whether to log it: the first of a series, then one a minute.
     fn should_warn(&mut self, now: Instant) -> bool {
         let is_new = self.last.replace(now).is_none_or(|last| now.duration_since(last) > SHORTAGE_OVER);
         let is_due = is_new || self.warned.is_none_or(|warned| now.duration_since(warned) >= WARN_INTERVAL);
@@ -357,16 +357,16 @@ async fn accept(listener: TcpListener, inbox: mpsc::Sender<Inbound>) {
 
 pub(crate) async fn dial(to: SocketAddr) -> io::Result<TcpStream> {
     let stream = timeout(DIAL_TIMEOUT, TcpStream::connect(to)).await.map_err(|_| io::ErrorKind::TimedOut)??;
-    // On loopback a port that nobody listens on can connect to itself, if it is chosen as the local port too.
+    // On loopback, a connection to an unused port can connect to itself if that port is also chosen as the local one.
     if stream.local_addr()? == stream.peer_addr()? {
         return Err(io::ErrorKind::ConnectionRefused.into());
     }
     Ok(stream)
 }
 
-/// Neither setting decides whether the stream works, so a system that refuses one is let be.
+/// Sets the socket options. The connection works without them, so errors are ignored.
 pub(crate) fn prepare(stream: &TcpStream) {
-    // Frames are put together here, so the kernel need not wait for more.
+    // Frames are already coalesced here, so the kernel need not wait for more.
     let _ = stream.set_nodelay(true);
     let _ = SockRef::from(stream).set_tcp_keepalive(&TcpKeepalive::new().with_time(KEEPALIVE_IDLE));
 }
@@ -387,7 +387,7 @@ async fn serve(mut stream: TcpStream, link: Link, trust: Option<oneshot::Receive
             ending => ending,
         }
     };
-    // Either fails only if nobody is left to care.
+    // These sends fail only if the loop is gone.
     match ending {
         Some(Ending::Upgraded(rest)) => {
             let upgrade_signal = stream.into_std().map(|stream| Inbound::Upgraded(conn, stream, rest));
@@ -398,8 +398,8 @@ async fn serve(mut stream: TcpStream, link: Link, trust: Option<oneshot::Receive
     }
 }
 
-/// Reads until the stream ends. A stranger, whose trust is outstanding, may send frames of the size of a Hello; a larger one
-/// waits for the handshake that such frames must have led to.
+/// Reads until the connection ends. An untrusted peer may send frames up to the size of a Hello. A larger frame after those waits until the
+/// loop has accepted the handshake.
 async fn read_frames(
     mut reader: impl AsyncRead + Unpin,
     conn: ConnId,
@@ -408,7 +408,7 @@ async fn read_frames(
 ) -> Ending {
     let mut upgrade_signal = pin!(async move {
         if upgrade_requested.await.is_err() {
-            // It is closed instead.
+            // The connection is being closed instead.
             std::future::pending::<()>().await;
         }
     });
@@ -434,7 +434,7 @@ async fn read_frames(
                 Ok(Some(frame)) => {
                     has_spoken = true;
                     if inbox.send(Inbound::Frame(conn, frame)).await.is_err() {
-                        // The node ends; the writer is left to send what is queued.
+                        // The node is shutting down. The writer goes on sending its queue.
                         return std::future::pending().await;
                     }
                 }
@@ -452,7 +452,7 @@ async fn read_frames(
     }
 }
 
-/// Writes what is queued until this node closes the stream.
+/// Writes queued frames until this node closes the connection.
 async fn write_frames(
     mut writer: impl AsyncWrite + Unpin,
     mut queued: mpsc::UnboundedReceiver<Vec<u8>>,
@@ -477,8 +477,8 @@ async fn write_frames(
     Ok(())
 }
 
-/// Says that nothing more comes, and reads until the peer says so too: closing with something unread would reset the
-/// stream, and what was sent last with it.
+/// Shuts down the write half and reads until the peer does the same. Closing with unread data would reset the connection and discard the
+/// last frames sent.
 async fn discard(mut stream: TcpStream) {
     if stream.shutdown().await.is_ok() {
         let mut scratch = vec![0; 4_096];

@@ -1,4 +1,4 @@
-//! A stream without a protocol loop, frame by frame.
+//! A framed TCP connection for code that has no protocol loop: clients and the doctor.
 
 use std::io;
 use std::net::SocketAddr;
@@ -10,7 +10,7 @@ use tokio::net::TcpStream;
 use crate::runtime::net::connections;
 use crate::runtime::net::frames::{self, Decoder};
 
-/// See the module.
+/// Sends and receives one frame at a time.
 pub(crate) struct FramedConnection {
     stream: TcpStream,
     decoder: Decoder,
@@ -23,7 +23,7 @@ impl FramedConnection {
         Ok(FramedConnection { stream, decoder: Decoder::trusted() })
     }
 
-    /// Of somebody who may be anybody.
+    /// Wraps a connection from an untrusted peer.
     #[cfg(feature = "doctor")]
     pub(crate) fn accepted(stream: TcpStream) -> Self {
         FramedConnection { stream, decoder: Decoder::untrusted() }
@@ -33,7 +33,7 @@ impl FramedConnection {
         self.stream.local_addr()
     }
 
-    /// The stream, and what was read of it behind the last frame.
+    /// Returns the socket and the bytes that were read after the last frame.
     pub(crate) fn into_parts(self) -> io::Result<(std::net::TcpStream, BytesMut)> {
         Ok((self.stream.into_std()?, self.decoder.into_rest()))
     }
@@ -44,7 +44,7 @@ impl FramedConnection {
         self.stream.write_all(&bytes).await
     }
 
-    /// The next frame; `None` where the other end has said all.
+    /// Returns the next frame, or `None` if the peer has closed the connection.
     pub(crate) async fn next(&mut self) -> io::Result<Option<Bytes>> {
         loop {
             match self.decoder.next() {

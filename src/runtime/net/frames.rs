@@ -1,4 +1,4 @@
-//! Frames on a stream: a big-endian `u32` length, then that many bytes.
+//! Framing on TCP: a big-endian `u32` length, then that many bytes.
 
 use bytes::{Buf, Bytes, BytesMut};
 
@@ -6,16 +6,16 @@ use crate::proto::{HELLO_BYTES_MAX, MAX_FRAME_BYTES};
 
 const LENGTH_BYTES: usize = 4;
 
-/// How much is read at once, and the most that is set aside for a frame before its bytes have come.
+/// The size of one read, and the most that is reserved for a frame before its bytes arrive.
 pub(crate) const READ_BYTES: usize = 64 * 1024;
 
-/// The same for a stream whose other end has not shaken hands.
+/// The same, before the peer has completed the handshake.
 const UNTRUSTED_READ_BYTES: usize = LENGTH_BYTES + HELLO_BYTES_MAX;
 
-/// Cuts what is read from a stream into frames.
+/// Splits received bytes into frames.
 ///
-/// A length costs its sender nothing, so none is believed: one that is too large ends the stream before anything is
-/// allocated, and memory grows only with bytes that came.
+/// Announced lengths are not trusted. One that is too large ends the connection before anything is allocated, and memory grows only with
+/// the bytes received.
 #[derive(Debug)]
 pub(crate) struct Decoder {
     buffer: BytesMut,
@@ -23,45 +23,45 @@ pub(crate) struct Decoder {
     read_bytes: usize,
 }
 
-/// A frame was announced that is larger than any honest one, or than may come before a handshake.
+/// The peer announced a frame above the limit, which is lower before the handshake.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Oversized {
     pub(crate) announced: usize,
 }
 
 impl Decoder {
-    /// For a stream that this node dialled, or whose other end has shaken hands.
+    /// Creates a decoder for a connection that this node dialled, or whose peer has completed the handshake.
     pub(crate) fn trusted() -> Self {
         Decoder { buffer: BytesMut::new(), frame_bytes_max: MAX_FRAME_BYTES, read_bytes: READ_BYTES }
     }
 
-    /// For a stream that anybody may have opened: takes nothing that is larger than a Hello.
+    /// Creates a decoder for an unknown peer. It accepts no frame larger than a Hello.
     pub(crate) fn untrusted() -> Self {
         Decoder { buffer: BytesMut::new(), frame_bytes_max: HELLO_BYTES_MAX, read_bytes: UNTRUSTED_READ_BYTES }
     }
 
-    /// The other end has shaken hands; what was read stays.
+    /// Raises the limit after the handshake, and keeps the buffered bytes.
     pub(crate) fn trust(&mut self) {
         *self = Decoder { buffer: std::mem::take(&mut self.buffer), ..Decoder::trusted() };
     }
 
-    /// Where to put the next bytes read, with room for as much as is read at once.
+    /// Returns the read buffer, with room for one read.
     pub(crate) fn buffer(&mut self) -> &mut BytesMut {
         self.buffer.reserve(self.read_bytes);
         &mut self.buffer
     }
 
-    /// What is left behind the last whole frame.
+    /// Returns the bytes that have not been decoded.
     pub(crate) fn into_rest(self) -> BytesMut {
         self.buffer
     }
 
-    /// The same for who goes on with a stream from there.
+    /// Creates a decoder that continues with the result of [`into_rest`](Self::into_rest).
     pub(crate) fn resume(buffer: BytesMut) -> Self {
         Decoder { buffer, ..Decoder::trusted() }
     }
 
-    /// The next whole frame, if it is there.
+    /// Returns the next frame, if it is complete.
     pub(crate) fn next(&mut self) -> Result<Option<Bytes>, Oversized> {
         let Some(length) = self.buffer.first_chunk::<LENGTH_BYTES>() else { return Ok(None) };
         let announced = u32::from_be_bytes(*length) as usize;
@@ -76,13 +76,13 @@ impl Decoder {
     }
 }
 
-/// What is written before a frame. Its length was checked before it was queued.
+/// Returns the length prefix of a frame. The length was checked before the frame was queued.
 pub(crate) fn head(frame: &[u8]) -> [u8; LENGTH_BYTES] {
     debug_assert!(frame.len() <= MAX_FRAME_BYTES);
     (frame.len() as u32).to_be_bytes()
 }
 
-/// Appends a frame to what is to be written.
+/// Appends a frame with its prefix to `out`.
 pub(crate) fn encode(frame: &[u8], out: &mut Vec<u8>) {
     out.extend_from_slice(&head(frame));
     out.extend_from_slice(frame);

@@ -1,4 +1,4 @@
-//! Reading the keys of a keyring from where the configuration says that they are.
+//! Loads keys from the file and the environment variable that the configuration names.
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -11,7 +11,7 @@ use crate::config::{Security, words};
 use crate::error::StartNodeError;
 use crate::logging::line;
 
-/// Adds the keys of the file and of the variable to those that the configuration holds itself.
+/// Appends the keys from the file and the variable to those in the configuration.
 pub(crate) fn load(security: &mut Security) -> Result<(), StartNodeError> {
     let Security::Keyring { keys, file, env } = security else { return Ok(()) };
     if let Some(path) = &file {
@@ -34,7 +34,7 @@ fn from_file(path: &Path) -> Result<Vec<Key>, StartNodeError> {
     let read = || {
         let mut file = File::open(path)?;
         warn_of_readers(path, &file)?;
-        // Enough at once, so that no piece of a key stays behind where the text had to grow.
+        // Large enough to avoid reallocation, which would leave key material in freed memory.
         let mut bytes = Zeroizing::new(Vec::with_capacity(64 << 10));
         file.read_to_end(&mut bytes)?;
         Ok(bytes)
@@ -49,7 +49,7 @@ fn from_file(path: &Path) -> Result<Vec<Key>, StartNodeError> {
     keys.collect()
 }
 
-/// The text of a file as editors save it, or what else the file holds.
+/// Returns the text of a file without its byte order mark, or says what the file contains instead.
 fn decode(bytes: &[u8]) -> Result<&str, &'static str> {
     match std::str::from_utf8(bytes) {
         Ok(text) if !text.contains('\0') => Ok(text.trim_start_matches('\u{feff}')),
@@ -63,7 +63,7 @@ fn decode(bytes: &[u8]) -> Result<&str, &'static str> {
     }
 }
 
-/// Keys are for the nodes alone.
+/// Warns if the file is world-readable.
 #[cfg(unix)]
 fn warn_of_readers(path: &Path, file: &File) -> io::Result<()> {
     use std::os::unix::fs::PermissionsExt;
@@ -131,7 +131,7 @@ mod tests {
         assert_eq!(security.keys(), Some(&[key(1), key(2), key(3)][..]));
     }
 
-    /// Goal: files are read as editors and exports leave them. Method: one key, with what they put around it.
+    /// Goal: files are accepted as editors and exports write them. Method: one key, with the characters that they put around it.
     #[test]
     fn what_is_around_a_key_is_passed_over() {
         let text = key(2).to_base64();
@@ -149,7 +149,7 @@ mod tests {
         }
     }
 
-    /// Goal: what a file holds instead of keys is named. Method: what programs write who do not know of base64 or of UTF-8.
+    /// Goal: the error says what a file contains instead of keys. Method: the output of programs that do not use base64 or UTF-8.
     #[test]
     fn what_a_file_holds_instead_of_keys_is_named() {
         let utf16: Vec<u8> =
@@ -173,7 +173,7 @@ mod tests {
         }
     }
 
-    /// Goal: whatever can't be loaded is named with what to do, and no key is shown. Method: each mistake once.
+    /// Goal: each load error names its remedy and shows no key. Method: each mistake once.
     #[test]
     fn what_can_not_be_loaded_is_named_and_not_shown() {
         let almost = &key(4).to_base64()[1..];

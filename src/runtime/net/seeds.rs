@@ -1,6 +1,6 @@
-//! Looking the seeds up, again at each try and each by itself, and telling the operator about those that are not found.
+//! Resolves the seeds, separately and again for each attempt, and warns about those that do not resolve.
 //!
-//! There is no time limit here: the system's own resolver has one for each name server, and asks the next one after that.
+//! There is no timeout here: the system's resolver has one for each name server, and then tries the next.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
@@ -17,18 +17,18 @@ use crate::config::host_port::{HostPort, HostPortError};
 use crate::logging::line;
 use crate::proto::{Lookup, Time};
 
-/// How often the operator is told about one seed.
+/// The minimum interval between warnings about one seed.
 const WARN_INTERVAL: Duration = Duration::from_secs(60);
 
-/// How long a port of this host has to refuse a connection. Windows takes two seconds.
+/// How long a local port may take to refuse a connection. Windows takes two seconds.
 const REFUSED_WITHIN: Duration = Duration::from_secs(3);
 
-/// A seed, by its place in the configuration, and its addresses or why it has none.
+/// The result of a lookup. `seed` is the index in the configuration.
 #[derive(Debug)]
 pub(crate) struct Resolved {
     pub(crate) seed: usize,
     pub(crate) addrs: Result<Vec<SocketAddr>, String>,
-    /// Those of them that are of the other IP version and may be this node's own.
+    /// The addresses of the other IP version that may be this node's own.
     local: Vec<SocketAddr>,
 }
 
@@ -39,15 +39,15 @@ pub(crate) struct Seeds {
     /// The IP address to which the node's sockets are bound, with the port that it advertises.
     bound: SocketAddr,
     resolving: BTreeSet<usize>,
-    /// Those that were found once. What is known of them stays in use while the name service fails.
+    /// Seeds that have resolved before. Their addresses stay in use while the name service fails.
     found: BTreeSet<usize>,
     warned: BTreeMap<usize, Time>,
-    /// The address that others are told, while it was chosen here and no seed was found that sees another one.
+    /// The advertised address, if it was chosen automatically and no seed has been found to see a different one.
     chosen: Option<IpAddr>,
 }
 
 impl Seeds {
-    /// `advertised`: what others are told.
+    /// Creates the seeds of a node with the given advertised address.
     pub(crate) fn new(config: &Config, advertised: SocketAddr) -> Self {
         let (seeds, bound) = (config.seeds.clone(), SocketAddr::new(config.bind.ip(), advertised.port()));
         for read in seeds.iter().filter_map(|seed| seed.parse().ok()).filter(HostPort::is_ambiguous) {
@@ -71,7 +71,7 @@ impl Seeds {
         }
     }
 
-    /// Looks up every seed that is not being looked up; [`Inbound::Seed`] follows for each as soon as it is answered.
+    /// Starts a lookup for each seed that has none in progress. [`Inbound::Seed`] follows for each as soon as it finishes.
     pub(crate) fn resolve(&mut self, inbox: &mpsc::Sender<Inbound>) {
         for (seed, name) in self.seeds.iter().enumerate() {
             if self.resolving.insert(seed) {
@@ -85,7 +85,7 @@ impl Seeds {
         }
     }
 
-    /// What was found; `None` if that changes nothing. A seed that is not found is warned of, at most once a minute.
+    /// Returns the result for the state machine, or `None` if it changes nothing. Logs a failure at most once a minute.
     pub(crate) fn resolved(&mut self, now: Time, Resolved { seed, addrs, local }: Resolved) -> Option<Lookup> {
         self.resolving.remove(&seed);
         match addrs {
@@ -104,7 +104,7 @@ impl Seeds {
         }
     }
 
-    /// On a host with several addresses, the default route may be another one than the way to the seeds.
+    /// Warns if the route to a seed has a different source address than the default route, as it may on a multihomed host.
     fn compare_sources(&mut self, seeds: &[SocketAddr]) {
         let Some(advertised) = self.chosen else { return };
         if let Some((seed, source)) = other_source(advertised, seeds, |seed| source_towards(seed).ok()) {
@@ -136,8 +136,8 @@ impl Seeds {
     }
 }
 
-/// The first seed that sees this host under another address than the advertised one, and that address. Whoever is on this host
-/// itself, and talks to it by loopback, reaches every address of it.
+/// Returns the first seed that sees this host at an address other than the advertised one, and that address. Seeds on loopback are skipped,
+/// because they reach every address of this host.
 fn other_source(
     advertised: IpAddr,
     seeds: &[SocketAddr],
@@ -147,7 +147,7 @@ fn other_source(
     sources.into_iter().find(|(_, source)| *source != advertised && !source.is_loopback())
 }
 
-/// The addresses of the other IP version that may be this node's own: of this host, with its port, and not another process's.
+/// Returns the addresses of the other IP version that may be this node's own: on this host, with its port, and not another process's.
 pub(crate) async fn local_among(bound: SocketAddr, addrs: &[SocketAddr]) -> Vec<SocketAddr> {
     // A socket that is bound to `[::]` may accept IPv4 itself.
     let takes_both = bound.is_ipv6() && bound.ip().is_unspecified();
@@ -162,7 +162,7 @@ pub(crate) async fn local_among(bound: SocketAddr, addrs: &[SocketAddr]) -> Vec<
     local
 }
 
-/// Leaves out addresses of the other version of IP: sockets that are bound to this address can't reach them.
+/// Removes the addresses of the other IP version, which sockets bound to `bound` can't reach.
 pub(crate) fn reachable(bound: SocketAddr, mut addrs: Vec<SocketAddr>) -> Result<Vec<SocketAddr>, String> {
     let is_known = !addrs.is_empty();
     addrs.retain(|addr| addr.is_ipv4() == bound.is_ipv4());
@@ -172,7 +172,7 @@ pub(crate) fn reachable(bound: SocketAddr, mut addrs: Vec<SocketAddr>) -> Result
     }
 }
 
-/// Looks a seed up.
+/// Resolves a seed.
 pub(crate) async fn resolve(seed: &str) -> Result<Vec<SocketAddr>, String> {
     let place: HostPort = seed.parse().map_err(|error: HostPortError| error.to_string())?;
     let found = lookup_host((place.host(), place.port())).await.map_err(|error| error.to_string())?;
@@ -183,8 +183,8 @@ pub(crate) async fn resolve(seed: &str) -> Result<Vec<SocketAddr>, String> {
 mod tests {
     use super::*;
 
-    /// Goal: an operator hears when others are told an address at which a seed can't reach this host. Method: a host with two
-    /// networks and a seed in each, and one on the host itself.
+    /// Goal: the operator is warned if a seed can't reach this host at the advertised address. Method: a host on two networks, with a seed
+    /// in each and one on loopback.
     #[test]
     fn a_seed_that_sees_another_address_is_named() {
         let ip = |text: &str| text.parse::<IpAddr>().expect("an address");

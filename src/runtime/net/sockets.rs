@@ -1,4 +1,4 @@
-//! Opening the two sockets of a node, UDP and TCP on one port.
+//! Opens the two sockets of a node: UDP and TCP on the same port.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, UdpSocket};
@@ -7,10 +7,10 @@ use socket2::{Domain, Protocol, Socket, Type};
 
 use crate::error::StartNodeError;
 
-/// Streams that wait to be accepted.
+/// The most connections that wait to be accepted.
 const LISTEN_BACKLOG: i32 = 1_024;
 
-/// How often a free TCP port is looked for whose UDP twin is free too.
+/// The number of attempts to find a port that is free for both TCP and UDP.
 const PORT_ATTEMPTS: usize = 32;
 
 /// The open sockets of a node.
@@ -18,14 +18,13 @@ const PORT_ATTEMPTS: usize = 32;
 pub(crate) struct Sockets {
     pub(crate) datagrams: UdpSocket,
     pub(crate) listener: TcpListener,
-    /// Where they are, with the port that was chosen.
+    /// The bound address, with the port that was chosen.
     pub(crate) addr: SocketAddr,
-    /// How much the kernel lets wait to be read.
+    /// The size of the receive buffer that the kernel has granted.
     pub(crate) datagram_buffer_bytes: usize,
 }
 
-/// Opens both sockets at `bind`, with room for so many bytes of datagrams if the kernel grants it; with port 0, at some port
-/// that is free for both.
+/// Opens both sockets at `bind`, and requests UDP buffers of `buffer_bytes`. Port 0 picks a port that is free for both.
 pub(crate) fn open(bind: SocketAddr, buffer_bytes: usize) -> Result<Sockets, StartNodeError> {
     let attempts = if bind.port() == 0 { PORT_ATTEMPTS } else { 1 };
     let mut result = open_once(bind, buffer_bytes);
@@ -46,14 +45,14 @@ fn open_once(bind: SocketAddr, buffer_bytes: usize) -> io::Result<Sockets> {
     let addr = listener.local_addr()?;
     let datagrams = datagrams(addr, buffer_bytes)?;
     let granted = datagrams.recv_buffer_size()?;
-    // Linux answers with what it takes for its own records too, which is the double.
+    // Linux reports double the size, to account for its bookkeeping.
     let datagram_buffer_bytes = if cfg!(target_os = "linux") { granted / 2 } else { granted };
     Ok(Sockets { datagrams: datagrams.into(), listener, addr, datagram_buffer_bytes })
 }
 
-/// The address from which this host talks to others, of the same version of IP.
+/// Returns the source address of the default route, for the IP version of `version`.
 pub(crate) fn route_source(version: SocketAddr) -> io::Result<IpAddr> {
-    // Addresses that documentation is free to use, and nobody else.
+    // These addresses are reserved for documentation.
     let elsewhere = match version {
         SocketAddr::V4(_) => SocketAddr::from((Ipv4Addr::new(198, 51, 100, 1), 9)),
         SocketAddr::V6(_) => SocketAddr::from((Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1), 9)),
@@ -61,7 +60,7 @@ pub(crate) fn route_source(version: SocketAddr) -> io::Result<IpAddr> {
     source_towards(elsewhere)
 }
 
-/// The address from which this host talks to another one. Nothing is sent: the kernel only looks at its routes.
+/// Returns the source address of the route to `to`. Nothing is sent: the kernel only consults its routing table.
 pub(crate) fn source_towards(to: SocketAddr) -> io::Result<IpAddr> {
     let any: IpAddr = if to.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
     let socket = UdpSocket::bind(SocketAddr::new(any, 0))?;
@@ -71,8 +70,8 @@ pub(crate) fn source_towards(to: SocketAddr) -> io::Result<IpAddr> {
 
 fn listen(addr: SocketAddr) -> io::Result<TcpListener> {
     let socket = Socket::new(Domain::for_address(addr), Type::STREAM, Some(Protocol::TCP))?;
-    // Lets a restarted node have its port back while old connections are in TIME_WAIT. Elsewhere than on Unix the
-    // option would let two live processes share a port.
+    // Lets a restarted node bind its port while old connections are in TIME_WAIT. On other systems than Unix, the option would let two live
+    // processes share a port.
     #[cfg(unix)]
     socket.set_reuse_address(true)?;
     socket.set_nonblocking(true)?;
@@ -83,7 +82,7 @@ fn listen(addr: SocketAddr) -> io::Result<TcpListener> {
 
 fn datagrams(addr: SocketAddr, buffer_bytes: usize) -> io::Result<Socket> {
     let socket = Socket::new(Domain::for_address(addr), Type::DGRAM, Some(Protocol::UDP))?;
-    // Large buffers are a wish: a system that grants less is still usable.
+    // Errors are ignored: the socket also works with smaller buffers.
     let _ = socket.set_recv_buffer_size(buffer_bytes);
     let _ = socket.set_send_buffer_size(buffer_bytes);
     socket.set_nonblocking(true)?;
@@ -99,8 +98,8 @@ mod tests {
         super::open(bind, 64 << 10)
     }
 
-    /// Goal: what is asked for is what datagrams may fill, or whoever looks sees how much less it is. Method: little, which
-    /// every kernel grants, and more than any does.
+    /// Goal: the reported buffer size is the usable size that the kernel granted. Method: request a size that every kernel grants, and one
+    /// that none does.
     #[test]
     fn buffers_are_as_large_as_the_kernel_grants() {
         assert_eq!(super::open(ANY_PORT, 64 << 10).unwrap().datagram_buffer_bytes, 64 << 10);

@@ -1,5 +1,5 @@
-//! Which events the operator is told, and how loudly: ERROR is a bug or lost work, WARN asks the operator to look, INFO is the
-//! life-cycle, DEBUG is what was decided. The node's name is in the span around them; see the operator's guide.
+//! Logs events, and chooses their levels: ERROR for a bug or lost work, WARN for something to investigate, INFO for the life cycle, DEBUG
+//! for decisions. The node's name is in the enclosing span; see the operator's guide.
 
 use std::time::Duration;
 
@@ -8,10 +8,10 @@ use crate::proto::Time;
 use crate::spec::ChildId;
 use crate::status::{Event, MemberInfo, NotRunning};
 
-/// Lines about events in one second: enough for whatever people read. A bulk that goes wrong would fill a disk.
+/// The rate limit for event lines: more than anyone reads. Without it, a failing batch could fill a disk.
 const LINES_PER_SECOND_MAX: u32 = 50;
 
-/// Writes a line about an event if its level is on and there is room for it.
+/// Logs an event if its level is enabled and the rate limit allows.
 macro_rules! log_event {
     ($log:ident, $needed:tt, $level:ident!($($line:tt)*)) => {
         if logging::is_on(line!(@level $level)) && $log.try_acquire() {
@@ -20,7 +20,7 @@ macro_rules! log_event {
     };
 }
 
-/// The lines about events of one node.
+/// The rate-limited event log of one node.
 #[derive(Debug, Default)]
 pub(crate) struct EventLog {
     since: Time,
@@ -35,7 +35,7 @@ impl EventLog {
         self.write(scope, event);
     }
 
-    /// Logs that a call has waited in vain for a child to run: its error can't hold the reason.
+    /// Logs why a wait for a child timed out, because the error can't carry the reason.
     pub(crate) fn wait_timed_out(&mut self, now: Time, scope: &str, id: &ChildId, reason: &NotRunning) {
         self.advance(now);
         log_event!(
@@ -45,7 +45,7 @@ impl EventLog {
         );
     }
 
-    /// Makes room for the lines of another second.
+    /// Starts a new rate-limit window if a second has passed.
     fn advance(&mut self, now: Time) {
         if now.since(self.since) >= Duration::from_secs(1) {
             if self.left_out > 0 {
@@ -59,7 +59,7 @@ impl EventLog {
         }
     }
 
-    /// Whether there is room for a line that somebody wants.
+    /// Counts a line against the rate limit, and returns whether it may be written.
     fn try_acquire(&mut self) -> bool {
         let has_room = self.lines < LINES_PER_SECOND_MAX;
         if has_room {
@@ -166,7 +166,7 @@ impl EventLog {
             Event::MemberDown(MemberInfo { name, addr, .. }) => {
                 log_event!(self, [scope, name, addr], info!(scope, member = %name, %addr, "member is down"));
             }
-            // Said once for the node, and not for each scope.
+            // The warning is logged once for the node, not for each scope.
             Event::MemberUnreached { member: MemberInfo { name, .. }, blocked } => {
                 log_event!(
                     self,
@@ -199,7 +199,7 @@ impl EventLog {
                     warn!(scope, %seed, %reason, "a node refused this one; see the reason")
                 );
             }
-            // Said once for the node, and not for each scope.
+            // The warning is logged once for the node, not for each scope.
             Event::Standing(standing) => {
                 log_event!(
                     self,
@@ -207,7 +207,7 @@ impl EventLog {
                     debug!(scope, ?standing, "this node stands otherwise to its cluster")
                 );
             }
-            // Said where it was refused, once and not for each scope.
+            // The warning is logged where the input is refused, not for each scope.
             Event::InputRefused { reason, count, from } => {
                 log_event!(
                     self,
@@ -238,8 +238,8 @@ impl EventLog {
 mod tests {
     use super::*;
 
-    /// Goal: a bulk that goes wrong does not fill the log, and what is left out is said. Method: more lines than fit into a
-    /// second, then one in the next.
+    /// Goal: a failing batch does not fill the log, and dropped lines are counted. Method: more lines than the limit in one second, then
+    /// one in the next.
     #[test]
     fn a_second_has_so_many_lines_and_no_more() {
         let mut log = EventLog::default();
@@ -252,8 +252,7 @@ mod tests {
         assert_eq!(log.left_out, 0);
     }
 
-    /// Goal: events that nobody wants to read of take no room from those that somebody does. Method: no test here has a
-    /// subscriber.
+    /// Goal: disabled lines do not count against the rate limit. Method: no test here has a subscriber.
     #[test]
     fn a_line_that_nobody_wants_takes_no_room() {
         let mut log = EventLog::default();

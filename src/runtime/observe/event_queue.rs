@@ -1,7 +1,7 @@
-//! Events on their way to users: whoever receives one finds its line in the log, and all lines before it.
+//! Orders events after the log: when a user receives an event, its log line and all earlier ones have been written.
 //!
-//! So an event waits until these are written, and where nothing is to be written it goes at once. A log that takes nothing holds
-//! events up for a second. Then they go before their lines, and so do all later ones until the log has caught up.
+//! An event waits for these lines, and is sent immediately if there are none. A blocked log delays events by one second. After that they
+//! are sent ahead of their lines until the log has caught up.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -11,28 +11,28 @@ use crate::proto::{ScopeId, Time};
 use crate::runtime::api::supervisor::EVENTS_KEPT;
 use crate::status::Event;
 
-/// How long an event waits for the log at most: far longer than a log takes that works, and less than a user should be without news.
+/// The longest that an event waits for the log: far more than a working log takes, but short enough for the users who wait.
 pub(crate) const LOG_WAIT_MAX: Duration = Duration::from_secs(1);
 
-/// The events of a node that wait for their lines.
+/// The events of a node that wait for their log lines.
 #[derive(Debug, Default)]
 pub(crate) struct EventQueue {
     waiting: VecDeque<Waiting>,
-    /// The log is blocked until so many lines are written.
+    /// The log counts as blocked until this many lines are written.
     blocked_until: u64,
 }
 
 #[derive(Debug)]
 struct Waiting {
     since: Time,
-    /// How many lines there were when it happened.
+    /// The number of lines submitted before this event.
     lines: u64,
     scope: ScopeId,
     event: Event,
 }
 
 impl EventQueue {
-    /// Takes an event, whose line has been handed over. Gives it back if it can go at once.
+    /// Queues an event whose line has been submitted. Returns it if it can be sent immediately.
     pub(crate) fn add(&mut self, now: Time, writer: &LogWriter, scope: ScopeId, event: Event) -> Option<Event> {
         let written = writer.written();
         if self.waiting.is_empty() && (written < self.blocked_until || written == writer.submitted()) {
@@ -42,19 +42,19 @@ impl EventQueue {
         None
     }
 
-    /// The next event that may go.
+    /// Returns the next event that may be sent.
     pub(crate) fn next(&mut self, now: Time, writer: &LogWriter) -> Option<(ScopeId, Event)> {
         let first = self.waiting.front()?;
         let written = writer.written();
         if written < first.lines && now.since(first.since) >= LOG_WAIT_MAX {
             self.blocked_until = writer.submitted();
         }
-        // No receiver keeps more than so many: if they waited longer, that would only lose them.
+        // No receiver buffers more than `EVENTS_KEPT`, so holding more back would only lose them.
         let may_go = written >= first.lines || written < self.blocked_until || self.waiting.len() > EVENTS_KEPT;
         if may_go { self.pop() } else { None }
     }
 
-    /// The next event, whether it may go or not.
+    /// Returns the next event, without regard to the log.
     pub(crate) fn pop(&mut self) -> Option<(ScopeId, Event)> {
         self.waiting.pop_front().map(|next| (next.scope, next.event))
     }
@@ -63,7 +63,7 @@ impl EventQueue {
         self.waiting.is_empty()
     }
 
-    /// When [`next`](Self::next) has one at the latest.
+    /// Returns the latest time at which [`next`](Self::next) yields an event.
     pub(crate) fn poll_timeout(&self) -> Option<Time> {
         self.waiting.front().map(|first| first.since + LOG_WAIT_MAX)
     }
@@ -84,8 +84,8 @@ mod tests {
         Time::from_nanos(millis * 1_000_000)
     }
 
-    /// Goal: events go in their order behind their lines, a blocked log holds them up for a second and no longer, and later ones
-    /// not at all until it has caught up. Method: lines that are written when the test lets them, at chosen times.
+    /// Goal: events are sent in order, after their lines. A blocked log delays them by one second, and later ones not at all until it has
+    /// caught up. Method: lines that the test releases at chosen times.
     #[test]
     fn events_wait_for_their_lines_and_not_for_a_blocked_log() {
         let workers = Workers::start(0).unwrap();

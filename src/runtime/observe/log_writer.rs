@@ -1,7 +1,7 @@
-//! The lines of a node on their way to the log: a courier writes them, each within the span of the node.
+//! Passes the log lines of the protocol loop to a worker thread, which writes them within the node's span.
 //!
-//! The protocol loop only counts how many there are. So many may wait; what comes beyond is left out, counted, and told of when the
-//! log takes lines again.
+//! The loop only counts lines. The queue is bounded: further lines are dropped and counted, and the count is logged once the log accepts
+//! lines again.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -16,14 +16,14 @@ use super::workers::{DeliveryQueue, Workers};
 use crate::logging::{self, Line, line};
 use crate::proto::Time;
 
-/// How many lines wait at most: what a node says in minutes, or a second of all its packets. About a megabyte.
+/// The capacity of the queue: minutes of normal logging, or one second of packet traces. About a megabyte.
 const WAITING_MAX: u64 = 4_096;
 
-/// How often the log says that lines are missing.
+/// The minimum interval between warnings about dropped lines.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The span around all lines of a node. Made by whoever needs it first, which is never the protocol loop: a subscriber may write
-/// something about spans, too.
+/// The span around all lines of a node. It is created on first use, and never by the protocol loop, because a subscriber may also write
+/// when a span is created.
 #[derive(Clone, Debug)]
 pub(crate) struct NodeSpan {
     name: Arc<str>,
@@ -35,24 +35,24 @@ impl NodeSpan {
         NodeSpan { name, span: Arc::default() }
     }
 
-    /// The name of the node.
+    /// Returns the name of the node.
     pub(crate) fn name(&self) -> &str {
         &self.name
     }
 
     pub(crate) fn get(&self) -> &Span {
-        // Of the severest level, so that it is there however little is logged.
+        // At ERROR level, so that no level filter removes it.
         self.span.get_or_init(|| error_span!(parent: None, "node", name = &*self.name))
     }
 }
 
-/// Belongs to the thread of the protocol loop.
+/// The protocol loop's end of the log queue.
 pub(crate) struct LogWriter {
     queue: DeliveryQueue<Line>,
     submitted: Cell<u64>,
     written: Arc<Written>,
     left_out: Cell<u64>,
-    /// How many of those that were left out the log does not know of.
+    /// Dropped lines that no warning has mentioned yet.
     unreported: Cell<u64>,
     last_report: Cell<Time>,
 }
@@ -63,19 +63,19 @@ struct Written {
     changed: Notify,
 }
 
-/// Counts a line as written, also if that ended in a panic.
+/// Counts a line as written, even if writing it panics.
 struct Counted<'a>(&'a Written);
 
 impl Drop for Counted<'_> {
     fn drop(&mut self) {
         self.0.lines.fetch_add(1, Ordering::Release);
-        // Wakes the loop only if it waits for this.
+        // Wakes the loop only if it is waiting for this.
         self.0.changed.notify_one();
     }
 }
 
 impl LogWriter {
-    /// From now on a courier writes the lines of this thread.
+    /// Redirects the lines of this thread to a worker thread.
     pub(crate) fn begin(workers: &Workers, span: NodeSpan) -> Rc<Self> {
         let written = Arc::<Written>::default();
         let counts = written.clone();
@@ -105,12 +105,12 @@ impl LogWriter {
         }
     }
 
-    /// How many lines there were so far, without those that were left out.
+    /// Returns the number of lines queued so far, excluding dropped ones.
     pub(crate) fn submitted(&self) -> u64 {
         self.submitted.get()
     }
 
-    /// How many of them are written.
+    /// Returns how many of them have been written.
     pub(crate) fn written(&self) -> u64 {
         self.written.lines.load(Ordering::Acquire)
     }
@@ -119,12 +119,12 @@ impl LogWriter {
         self.written() == self.submitted()
     }
 
-    /// How many lines were left out.
+    /// Returns the number of dropped lines.
     pub(crate) fn left_out(&self) -> u64 {
         self.left_out.get()
     }
 
-    /// Resolves when more is written than at the last time.
+    /// Resolves when more lines have been written since the last call.
     pub(crate) async fn progress(&self) {
         self.written.changed.notified().await;
     }
@@ -136,7 +136,7 @@ impl LogWriter {
         }
     }
 
-    /// Tells the reader of the log what is missing, if there is room for that.
+    /// Logs the number of dropped lines, if the queue has room.
     pub(crate) fn report_dropped(&self, now: Time) {
         let left_out = self.unreported.get();
         let has_room = self.submitted() - self.written() < WAITING_MAX;
@@ -158,8 +158,8 @@ mod tests {
 
     use super::*;
 
-    /// Goal: a log that takes nothing fills no memory, and what is missing is counted and told of once it takes lines again.
-    /// Method: more lines than may wait behind one that blocks.
+    /// Goal: a blocked log uses bounded memory, and dropped lines are counted and reported once it recovers. Method: queue more lines than
+    /// fit behind one that blocks.
     #[test]
     fn what_a_blocked_log_does_not_take_is_left_out_and_counted() {
         let workers = Workers::start(0).unwrap();

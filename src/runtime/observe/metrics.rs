@@ -1,4 +1,4 @@
-//! The figures of a node as metrics, for whichever recorder of the facade `metrics` the service has installed.
+//! Publishes the metrics of a node to the recorder that the service has installed for the `metrics` crate.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -9,20 +9,20 @@ use metrics::{Label, SharedString, Unit, counter, describe_counter, describe_gau
 use super::workers::{DeliveryQueue, Workers};
 use crate::proto::{Figure, FigureKind, ScopeStats, Stats, Time};
 
-/// How often figures are published at most: scrapers come less often.
+/// The minimum interval between publications. Scrapers poll less often.
 const INTERVAL: Duration = Duration::from_secs(1);
 
-/// What nodes of this process have counted in all, by their names. Counters of the facade only rise, so those of a node that is
-/// started again go on where its predecessor ended.
+/// The totals of all nodes of this process, by node name. Counters in `metrics` only rise, so a restarted node continues from the values of
+/// its predecessor.
 static COUNTED: Mutex<BTreeMap<Arc<str>, Counted>> = Mutex::new(BTreeMap::new());
 
-/// Every figure at one moment.
+/// All metrics at one moment.
 pub(crate) struct Snapshot {
     pub(crate) stats: Stats,
     pub(crate) scopes: Vec<(Arc<str>, ScopeStats)>,
 }
 
-/// Has the figures of one node published: by a courier, because the recorder is the user's code.
+/// Publishes the metrics of one node on a worker thread, because the recorder is user code.
 pub(crate) struct Metrics {
     recorder: DeliveryQueue<Snapshot>,
     published: Option<Time>,
@@ -49,7 +49,7 @@ impl Metrics {
         self.published.is_none_or(|last| now.since(last) >= INTERVAL)
     }
 
-    /// Publishes these, and no older ones that the recorder has not taken yet.
+    /// Publishes a snapshot, replacing any older one that the recorder has not taken yet.
     pub(crate) fn publish(&mut self, now: Time, snapshot: Snapshot) {
         self.published = Some(now);
         self.recorder.replace(snapshot);
@@ -77,7 +77,7 @@ fn counted() -> MutexGuard<'static, BTreeMap<Arc<str>, Counted>> {
     COUNTED.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Counters and gauges are looked up anew each time, so that a recorder may be installed after the node was started.
+/// Records a snapshot. Counters and gauges are looked up each time, so that a recorder can be installed after the node has started.
 fn record(node: &Arc<str>, Snapshot { stats, scopes }: &Snapshot, total: &Counted) {
     let node = Label::new("node", SharedString::from(node.clone()));
     set_all(stats.figures().zip(total.stats.figures()), std::slice::from_ref(&node));
@@ -87,7 +87,7 @@ fn record(node: &Arc<str>, Snapshot { stats, scopes }: &Snapshot, total: &Counte
     }
 }
 
-/// Sets gauges to how they stand, and counters to what was counted in all.
+/// Sets gauges to their current values, and counters to their totals.
 fn set_all(figures: impl Iterator<Item = (Figure, Figure)>, labels: &[Label]) {
     for (now, total) in figures {
         set(if now.kind == FigureKind::Counter { total } else { now }, labels.to_vec());
@@ -117,7 +117,7 @@ fn set(figure: Figure, labels: Vec<Label>) {
     }
 }
 
-/// The names under which a figure is published: one, or an older and a better one.
+/// Returns the names of a metric: one, or an older and a newer one.
 fn names(figure: &Figure) -> impl Iterator<Item = &'static str> + use<> {
     std::iter::once(figure.metric).chain(figure.better_metric)
 }

@@ -1,11 +1,11 @@
-//! Couriers bring users what users can hold up, so that the protocol loop never waits for a user.
+//! Worker threads for operations that user code can block, so that the protocol loop never waits for it.
 //!
-//! A borrowed value of a `watch` keeps whoever wants to change it waiting, a subscriber of `tracing` may write into a full pipe, a
-//! recorder of metrics may wait for a lock, and so may whatever a user's closure has captured when it is dropped. Threads of the
-//! node's own do these things, not tasks on the user's runtime: that may have one thread, which waits for this node.
+//! A borrowed `watch` value blocks the sender, a `tracing` subscriber may write to a full pipe, and a metrics recorder or the `Drop` of a
+//! value captured by a user's closure may wait for a lock. The node's own threads do this work, not tasks on the user's runtime, which may
+//! have a single thread that is waiting for this node.
 //!
-//! What has to arrive in its order goes by one [`DeliveryQueue`]. One courier at a time is on a route, so whoever holds up one thing holds
-//! up one courier, and the other one goes on with the rest. If two things are held up at once, all others wait as well.
+//! Items that must stay in order share a [`DeliveryQueue`]. One worker at a time serves a queue, so a blocked queue occupies one worker and
+//! the other serves the rest. If two queues block at once, all others wait too.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -16,42 +16,42 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::Duration;
 
-/// How many a node has: one that is held up, and one for everything else.
+/// The workers of a node: one that may be blocked, and one for everything else.
 const WORKERS: usize = 2;
 
-/// The couriers of a node.
+/// The worker threads of a node.
 #[derive(Clone)]
 pub(crate) struct Workers(Arc<Pool>);
 
 struct Pool {
     work: Mutex<Work>,
-    /// Something is to be delivered, or nothing ever will be again.
+    /// Notified when a queue is ready or the pool closes.
     work_available: Condvar,
-    /// A courier has ended.
+    /// Notified when a worker exits.
     ended: Condvar,
 }
 
 struct Work {
-    /// Those on which something waits and nobody is.
+    /// Queues that have items and that no worker is serving.
     ready: VecDeque<Arc<dyn Deliver>>,
     workers: usize,
     is_closed: bool,
 }
 
 trait Deliver: Send + Sync {
-    /// Delivers one thing; whether there is more to do.
+    /// Delivers one item, and returns whether there is more to do.
     fn deliver(&self) -> bool;
 }
 
 impl Workers {
-    /// Starts their threads. Every node that has couriers has to [`finish`](Self::finish) them.
+    /// Starts the threads. The caller must end them with [`finish`](Self::finish).
     #[allow(clippy::disallowed_methods, reason = "nothing else may wait for users; see the module")]
     pub(crate) fn start(port: u16) -> io::Result<Self> {
         let work = Work { ready: VecDeque::new(), workers: WORKERS, is_closed: false };
         let pool = Arc::new(Pool { work: Mutex::new(work), work_available: Condvar::new(), ended: Condvar::new() });
         for number in 1..=WORKERS {
             let theirs = pool.clone();
-            // 15 bytes are all that Linux keeps of a name.
+            // Linux keeps only 15 bytes of a thread name.
             let spawned = thread::Builder::new().name(format!("haulout-{port}-{number}")).spawn(move || theirs.serve());
             if let Err(error) = spawned {
                 let mut work = lock(&pool.work);
@@ -64,15 +64,15 @@ impl Workers {
         Ok(Workers(pool))
     }
 
-    /// A way to hand things over to users, one after the other. When the route is dropped, a courier drops the function too, after
-    /// everything has been delivered.
+    /// Creates a queue whose items are passed to `handler` in order. After the queue is dropped and all items are delivered, a worker drops
+    /// `handler` too.
     pub(crate) fn queue<T: Send + 'static>(&self, handler: impl FnMut(T) + Send + 'static) -> DeliveryQueue<T> {
         let waiting = Waiting { items: VecDeque::new(), is_scheduled: false, is_ending: false };
         let shared = QueueShared { waiting: Mutex::new(waiting), handler: Mutex::new(Some(Box::new(handler))) };
         DeliveryQueue { shared: Arc::new(shared), pool: self.0.clone() }
     }
 
-    /// Keeps a value of a user's, which a courier drops.
+    /// Wraps a user's value so that a worker drops it.
     pub(crate) fn defer_drop<T: Send + Sync + 'static>(&self, value: T) -> DeferredDrop<T> {
         let value = Arc::new(value);
         let last = value.clone();
@@ -82,12 +82,12 @@ impl Workers {
         DeferredDrop { value, _queue: queue }
     }
 
-    /// Lets the couriers deliver what waits and end, and waits for that, at most `within`.
+    /// Lets the workers deliver the remaining items and exit, and waits for them, at most `within`.
     pub(crate) fn finish(&self, within: Duration) {
         let mut work = lock(&self.0.work);
         work.is_closed = true;
         self.0.work_available.notify_all();
-        // Whoever is held up longer ends when that is over.
+        // A worker that is blocked for longer exits when it is unblocked.
         drop(self.0.ended.wait_timeout_while(work, within, |work| work.workers > 0));
     }
 }
@@ -101,11 +101,11 @@ impl Pool {
             return;
         }
         drop(work);
-        // The node has gone, so this is a thread of the user's.
+        // The node is gone, so this is a user's thread.
         while queue.deliver() {}
     }
 
-    /// What a courier does.
+    /// Runs a worker until the pool closes.
     fn serve(&self) {
         let mut work = lock(&self.work);
         loop {
@@ -141,7 +141,7 @@ pub(crate) struct DeliveryQueue<T: Send + 'static> {
 
 struct QueueShared<T> {
     waiting: Mutex<Waiting<T>>,
-    /// Locked by the one courier who is here. `None` when the route has ended.
+    /// Locked only by the worker that serves this queue. `None` after the queue has ended.
     handler: Mutex<Option<Handler<T>>>,
 }
 
@@ -149,18 +149,18 @@ type Handler<T> = Box<dyn FnMut(T) + Send>;
 
 struct Waiting<T> {
     items: VecDeque<T>,
-    /// A courier is here, or has been called.
+    /// Whether the queue is ready or being served.
     is_scheduled: bool,
     is_ending: bool,
 }
 
 impl<T: Send + 'static> DeliveryQueue<T> {
-    /// Delivers this after everything else.
+    /// Appends an item.
     pub(crate) fn push(&self, item: T) {
         self.change(|waiting| waiting.items.push_back(item));
     }
 
-    /// Delivers this instead of everything that still waits.
+    /// Replaces all waiting items with this one.
     pub(crate) fn replace(&self, item: T) {
         let mut old = VecDeque::from([item]);
         self.change(|waiting| std::mem::swap(&mut waiting.items, &mut old));
@@ -188,7 +188,7 @@ impl<T: Send> Deliver for QueueShared<T> {
         if let Some(item) = next
             && let Some(handler) = &mut *lock(&self.handler)
         {
-            // A panic of the user's code has been told by its hook, and ends nothing here.
+            // The panic hook has reported a panic in user code, and the worker continues.
             let _ = catch_unwind(AssertUnwindSafe(|| handler(item)));
         }
         let mut waiting = lock(&self.waiting);
@@ -203,9 +203,9 @@ impl<T: Send> Deliver for QueueShared<T> {
     }
 }
 
-/// A value of a user's. Wherever this is dropped, a courier drops the value.
+/// A user's value that is dropped on a worker thread, wherever this wrapper is dropped.
 pub(crate) struct DeferredDrop<T> {
-    /// Dropped first, so that the last one is that of the route.
+    /// Dropped first, so that the queue holds the last reference.
     value: Arc<T>,
     _queue: DeliveryQueue<()>,
 }
@@ -218,7 +218,7 @@ impl<T> Deref for DeferredDrop<T> {
     }
 }
 
-/// Nothing of a user's runs while any of these is locked, but for that of `hand_over`, which nobody waits for.
+/// Ignores poisoning. No user code runs under these locks, except under that of `handler`, for which nobody waits.
 fn lock<T: ?Sized>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,4 +1,4 @@
-//! One request to many children.
+//! Sends one request to many children.
 
 use std::fmt;
 use std::future::{IntoFuture, poll_fn};
@@ -18,13 +18,13 @@ use crate::runtime::api::supervisor::BoxCall;
 use crate::spec::ChildId;
 use crate::status::ChildInfo;
 
-/// How many children are asked at once if nothing is said.
+/// The default number of concurrent calls.
 const AT_ONCE: usize = 64;
 
 type Replied<R> = (ChildId, Result<<R as Request>::Reply, CallError>);
 
-/// A [`call_each`](crate::Supervisor::call_each) that has not begun; await it for its [`Replies`]. `E` says why the children could not be
-/// listed.
+/// A [`call_each`](crate::Supervisor::call_each) that has not started. Await it to get its [`Replies`]. `E` is the error of listing the
+/// children.
 #[must_use = "nothing happens until it is awaited"]
 pub struct CallEach<R: Request, E = Unavailable> {
     listing: BoxCall<Result<Vec<ChildInfo>, E>>,
@@ -40,26 +40,26 @@ impl<R: Request, E> CallEach<R, E> {
         CallEach { listing, kinds: Vec::new(), prefix: Vec::new(), replies }
     }
 
-    /// Asks only children of this kind. If it is given several times, for [former kinds](crate::Child::FORMER_KINDS) for instance, any of
-    /// them counts. Default: every kind.
+    /// Calls only children of this kind. Repeat it to match any of several kinds, such as [former kinds](crate::Child::FORMER_KINDS).
+    /// Default: all kinds.
     pub fn of_kind(mut self, kind: impl Into<String>) -> Self {
         self.kinds.push(kind.into());
         self
     }
 
-    /// Asks only children whose ids begin like this. Default: every id.
+    /// Calls only children whose ids start with this prefix. Default: all ids.
     pub fn with_prefix(mut self, prefix: impl AsRef<[u8]>) -> Self {
         self.prefix = prefix.as_ref().into();
         self
     }
 
-    /// Has at most so many children asked whose replies were not taken yet; 0 counts as 1. Default: 64, which keeps a stream busy.
+    /// Limits the number of calls whose results have not been taken yet; 0 counts as 1. Default: 64, which keeps a connection busy.
     pub fn at_once(mut self, children: usize) -> Self {
         self.replies.at_once = children.max(1);
         self
     }
 
-    /// Gives each call so much time, from when its turn has come. Default: 5 s.
+    /// Sets the timeout of each call, measured from the start of that call. Default: 5 s.
     pub fn within(mut self, time: Duration) -> Self {
         self.replies.within = time;
         self
@@ -89,9 +89,9 @@ impl<R: Request, E> fmt::Debug for CallEach<R, E> {
     }
 }
 
-/// One result for each child of a [`call_each`](crate::Supervisor::call_each), in the order in which they come. Also a `Stream`.
+/// The results of a [`call_each`](crate::Supervisor::call_each), one for each child, in order of completion. Implements `Stream`.
 ///
-/// Children are asked as results are taken. If this is dropped, calls that are under way are given up, and no more are made.
+/// Further children are called as results are taken. Dropping it cancels the calls in flight and makes no more.
 #[must_use = "no child is asked until replies are taken"]
 pub struct Replies<R: Request> {
     access: Access,
@@ -103,12 +103,12 @@ pub struct Replies<R: Request> {
 }
 
 impl<R: Request> Replies<R> {
-    /// The next child with its reply, or with why there is none; `None` after the last one. Safe in `select!`.
+    /// Returns the next child with its reply or error, or `None` after the last one. Cancel safe.
     pub async fn next(&mut self) -> Option<(ChildId, Result<R::Reply, CallError>)> {
         poll_fn(|cx| Pin::new(&mut *self).poll_next(cx)).await
     }
 
-    /// How many results are still to come.
+    /// Returns the number of remaining results.
     pub fn left(&self) -> usize {
         self.remaining.len() + self.calls.len()
     }
@@ -129,7 +129,7 @@ impl<R: Request> Stream for Replies<R> {
             ready!(pin!(consume_budget()).poll(cx));
         }
         Poll::Ready(match ready!(self.calls.poll_join_next(cx)) {
-            // In the user's own `Deserialize`. Otherwise a task fails only when its runtime is shut down.
+            // A panic in the user's `Deserialize`. Otherwise a task fails only when its runtime shuts down.
             Some(Err(error)) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
             ended => ended.and_then(Result::ok),
         })

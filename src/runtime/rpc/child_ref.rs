@@ -1,4 +1,4 @@
-//! The handle of a child, and calls on their way.
+//! The handle of a child, and the calls made through it.
 
 use std::fmt;
 use std::future::IntoFuture;
@@ -21,33 +21,33 @@ use crate::proto::wire::values::for_released;
 use crate::runtime::api::supervisor::BoxCall;
 use crate::spec::ChildId;
 
-/// How long a call waits for its reply if nothing is said.
+/// The default timeout of a call.
 pub(in crate::runtime) const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How long a detached send waits for its child if nothing is said. Nobody is held up by it, and nobody would send it again.
+/// The default timeout of a detached send. It is longer, because no caller is waiting and none would retry.
 const DETACHED_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// So much before the time of a call is up, at most a tenth of it, the node of the child is asked whether it has taken the request: so
-/// that the error can say it.
+/// This long before a call times out (at most a tenth of the timeout), the request is withdrawn from the child's node, so that the error
+/// can say whether the child has taken it.
 const WITHDRAWN_BEFORE: Duration = Duration::from_millis(100);
 
-/// A child by its id, wherever it runs; from [`Supervisor::child`](crate::Supervisor::child) or
+/// A handle to a child by its id, wherever it runs. Returned by [`Supervisor::child`](crate::Supervisor::child) and
 /// [`Client::child`](crate::Client::child). Cheap to clone.
 ///
-/// It stays good when the child moves, restarts or crashes, and also if it is started only later. It does not keep its node from
-/// leaving. Calls of one handle and its clones reach the child in the order in which they were first polled, as long as it stays where
-/// it is.
+/// The handle stays valid when the child moves, restarts or crashes, and can be created before the child is started. It does not keep its
+/// node from leaving. Calls through one handle and its clones reach the child in the order in which they were first polled, as long as the
+/// child does not move.
 #[derive(Clone)]
 pub struct ChildRef {
     pub(super) handle: Result<Arc<ChildHandle>, SpecError>,
 }
 
-/// How the children of a scope are reached.
+/// The means to reach the children of a scope.
 #[derive(Clone, Debug)]
 pub(in crate::runtime) struct Access {
     pub(in crate::runtime) dispatcher: Arc<Dispatcher>,
     pub(in crate::runtime) scope: ScopeId,
-    /// For a client.
+    /// Set for a client.
     pub(in crate::runtime) gateway: Option<Arc<Gateway>>,
 }
 
@@ -70,7 +70,7 @@ impl Access {
     }
 }
 
-/// What is known of a child is kept for as long as there are handles of it.
+/// Keeps a child's routing state cached while handles to it exist.
 pub(super) struct ChildHandle {
     pub(super) access: Access,
     pub(super) to: Target,
@@ -83,19 +83,19 @@ impl Drop for ChildHandle {
 }
 
 impl ChildRef {
-    /// The id of the child; `None` if what was given can't be one, which every call says.
+    /// Returns the id of the child, or `None` if the given id was invalid. In that case every call returns the error.
     pub fn id(&self) -> Option<&ChildId> {
         self.handle.as_ref().ok().map(|handle| handle.to.id())
     }
 
-    /// Asks the child something and waits for its reply.
+    /// Sends the child a request and waits for its reply.
     ///
-    /// Await it. While the child starts, moves, is taken over from a node that died, or waits to be restarted, the call waits, for 5 s
-    /// in all unless [`within`](CallChild::within) says otherwise. Nothing is sent twice: if a child may have got the request and there
-    /// is no reply, the error says so.
+    /// The call starts when it is awaited. It waits while the child starts, moves, fails over or is about to be restarted, for 5 s in total
+    /// unless [`within`](CallChild::within) sets another timeout. Delivery is at most once: if the child may have received the request and
+    /// there is no reply, the error says so.
     ///
     /// # Errors
-    /// [`CallError::Undelivered`] if nothing was done, and [`CallError::InDoubt`] if that is not known.
+    /// [`CallError::Undelivered`] if the request had no effect, and [`CallError::InDoubt`] if that is unknown.
     ///
     /// # Example
     /// ```no_run
@@ -117,7 +117,7 @@ impl ChildRef {
         CallChild { call: self.ask(R::NAME, body, true), reply: PhantomData }
     }
 
-    /// Tells the child something and waits until it has taken it, but for no reply.
+    /// Sends the child a request and waits until the child has taken it, but not for a reply.
     ///
     /// A child that awaits a send to itself, or two that await sends to each other, would wait for the whole time limit. Use
     /// [`detach`](SendToChild::detach) there, which does not wait.
@@ -128,11 +128,11 @@ impl ChildRef {
         SendToChild { call: self.ask(R::NAME, request::write(&request), false), within: None }
     }
 
-    /// Asks a child something in bytes of your own, for children that read them by [`Received::into_raw`](crate::Received::into_raw).
-    /// A typed reply comes back as MessagePack with field names.
+    /// Calls the child with raw bytes, which it reads with [`Received::into_raw`](crate::Received::into_raw). A typed reply is returned as
+    /// MessagePack with field names.
     ///
     /// # Errors
-    /// As for [`call`](Self::call), and [`Undelivered::Name`] if the name can't be one.
+    /// As for [`call`](Self::call), and [`Undelivered::Name`] if the name is invalid.
     pub async fn call_raw(&self, name: &str, body: impl Into<Bytes>, within: Duration) -> Result<Bytes, CallError> {
         PreparedCall { within, ..self.ask(name, Ok(body.into()), true) }.run().await.map(for_released)
     }
@@ -153,7 +153,7 @@ impl fmt::Debug for ChildRef {
     }
 }
 
-/// A request as it travels.
+/// Builds a request in its wire form.
 fn ask(name: &str, body: Result<Bytes, String>, wants_reply: bool) -> Result<rpc::Request, Undelivered> {
     let body = body.map_err(|why| Undelivered::Unwritable(why.into()))?;
     let name = RequestName::new(name).ok_or(Undelivered::Name { bytes: name.len() })?;
@@ -191,7 +191,7 @@ impl PreparedCall {
     }
 }
 
-/// A call whose request is queued. If this is dropped, the call is given up.
+/// A call whose request is queued. Dropping it cancels the call.
 pub(super) struct InFlight {
     handle: Arc<ChildHandle>,
     call: CallNo,
@@ -221,7 +221,7 @@ impl InFlight {
         ended.map_err(|_| Unavailable::NodeGone)?.map_err(|error| self.handle.explain(error))
     }
 
-    /// The result, if the call has ended already.
+    /// Returns the result if the call has already ended.
     pub(super) fn try_finish(&mut self) -> Option<Result<Bytes, CallError>> {
         let ended = self.reply.try_recv().ok()?;
         self.has_ended = true;
@@ -238,7 +238,7 @@ impl Drop for InFlight {
 }
 
 impl ChildHandle {
-    /// Says why a child was not reached, if that is known.
+    /// Adds the reason why the child was not reached, if it is known.
     fn explain(&self, error: CallError) -> CallError {
         match self.access.gateway.as_ref().and_then(|gateway| gateway.outage()) {
             Some(why) if error == Undelivered::NotReached.into() => Undelivered::NoNode(why).into(),
@@ -247,7 +247,7 @@ impl ChildHandle {
     }
 }
 
-/// A [`call`](ChildRef::call) on its way; await it.
+/// A [`call`](ChildRef::call) that has not started. Await it.
 #[must_use = "nothing happens until it is awaited"]
 pub struct CallChild<R> {
     call: PreparedCall,
@@ -255,7 +255,7 @@ pub struct CallChild<R> {
 }
 
 impl<R> CallChild<R> {
-    /// Waits for so long at most, for everything together. Default: 5 s.
+    /// Sets the timeout of the whole call. Default: 5 s.
     pub fn within(mut self, time: Duration) -> Self {
         self.call.within = time;
         self
@@ -280,7 +280,7 @@ impl<R> fmt::Debug for CallChild<R> {
     }
 }
 
-/// A [`send`](ChildRef::send) on its way; await it, or [`detach`](Self::detach) it.
+/// A [`send`](ChildRef::send) that has not started. Await it or [`detach`](Self::detach) it.
 #[must_use = "nothing happens until it is awaited or detached"]
 pub struct SendToChild {
     call: PreparedCall,
@@ -288,7 +288,7 @@ pub struct SendToChild {
 }
 
 impl SendToChild {
-    /// Gives the child so much time to take it. Default: 5 s, or 60 s if it is [detached](Self::detach).
+    /// Sets how long the child has to take the request. Default: 5 s, or 60 s if the send is [detached](Self::detach).
     pub fn within(mut self, time: Duration) -> Self {
         self.within = Some(time);
         self

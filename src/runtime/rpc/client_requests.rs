@@ -1,5 +1,5 @@
-//! Errands: what a client asks of its node itself. They travel as requests to children of a scope that can't exist, and may change as
-//! requests may: names of fields and variants stay, and new fields have a default.
+//! The requests that a client makes of its node. They are sent as calls to children of a reserved scope, and evolve like any request: names
+//! of fields and variants stay, and new fields have a default.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -9,7 +9,7 @@ use crate::proto::{InstanceId, ScopeId};
 use crate::spec::{ChildId, ChildSpec, Encoding, Spec};
 use crate::status::{ChildInfo, ChildStatus};
 
-/// To which scope errands are addressed.
+/// Returns the reserved scope. No real scope has an empty name.
 pub(super) fn scope() -> ScopeId {
     ScopeId::of("")
 }
@@ -21,12 +21,12 @@ pub(in crate::runtime) enum Change {
     Terminate(ChildId),
 }
 
-/// A spec as a client of 0.1.1 sends it, with what only later nodes read. The client doesn't know yet which node will get it.
+/// A spec in the format of 0.1.1, plus a field that only later nodes read. The client does not know yet which node will receive it.
 #[derive(Serialize, Deserialize)]
 pub(in crate::runtime) struct SentSpec {
     #[serde(flatten)]
     spec: Spec,
-    /// The exact arguments, if they differ: how many bytes they share with the others, and the rest.
+    /// The exact arguments, if they differ: the length of the prefix that they share with `spec.args`, and the remaining bytes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     exact_args: Option<(usize, Bytes)>,
 }
@@ -61,7 +61,7 @@ impl Request for Change {
     type Reply = Changed;
 }
 
-/// A part of a listing.
+/// Requests one page of a listing.
 #[derive(Serialize, Deserialize)]
 pub(in crate::runtime) struct List {
     pub(in crate::runtime) end: Option<usize>,
@@ -69,7 +69,7 @@ pub(in crate::runtime) struct List {
 
 #[derive(Serialize, Deserialize)]
 pub(in crate::runtime) struct Listed {
-    /// Parts of different nodes do not fit together.
+    /// The node that answered. Pages from different nodes can't be combined.
     pub(in crate::runtime) by: InstanceId,
     pub(in crate::runtime) children: Vec<ChildInfo>,
     pub(in crate::runtime) next: Option<usize>,

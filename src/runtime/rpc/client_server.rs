@@ -1,4 +1,4 @@
-//! A node runs the errands of one client, each on a task of its own that ends with the stream.
+//! Serves the requests that a client makes of its node. Each runs in its own task, which ends with the connection.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -20,12 +20,12 @@ use crate::runtime::api::supervisor::PEEKED_MAX;
 use crate::spec::{ChildId, ChildSpec, Spec};
 use crate::status::Which;
 
-/// Errands that one client may have under way. Most are watches, which take about a kilobyte each.
+/// The most requests that one client may have in progress. Most are watches, which take about a kilobyte each.
 const REQUESTS_MAX: usize = 16_384;
-/// How often an errand checks whether the replies of its client are still backed up.
+/// How often a request checks whether its client's replies are still backed up.
 const BACKPRESSURE_POLL: Duration = Duration::from_millis(50);
 
-/// See the module.
+/// The requests in progress on one client connection.
 pub(super) struct ClientServer {
     dispatcher: Arc<Dispatcher>,
     conn: ConnId,
@@ -35,9 +35,9 @@ pub(super) struct ClientServer {
     in_progress: BTreeMap<CallNo, AbortHandle>,
 }
 
-/// Why an errand has no reply.
+/// Why a request has no reply.
 enum Failure {
-    /// This node leaves, and another one is to be asked.
+    /// This node is leaving, so the client should ask another one.
     Unavailable,
     Ended(Ended),
 }
@@ -62,7 +62,7 @@ impl ClientServer {
         ClientServer { dispatcher, conn, scope, drains, tasks: JoinSet::new(), in_progress: BTreeMap::new() }
     }
 
-    /// Takes the errands out of what the client has asked.
+    /// Removes the messages that are addressed to the node from `questions`, and handles them.
     pub(super) fn take_requests(&mut self, questions: &mut Vec<Question>) {
         while let Some(ended) = self.tasks.try_join_next() {
             ended.into_iter().for_each(|call| drop(self.in_progress.remove(&call)));
@@ -83,7 +83,7 @@ impl ClientServer {
                         respond(&dispatcher, conn, call, Err(Failure::Ended(Ended::Dropped)));
                     }
                 }
-                // An errand begins at once, so it is too late to withdraw it.
+                // A request starts immediately, so it is too late to withdraw it.
                 _ => {}
             }
         }
@@ -134,7 +134,7 @@ async fn run(
             let to = Target::new(scope, id);
             let status = tokio::select! {
                 status = dispatcher.watch(&to, known) => status?,
-                // A watch has no end to wait for.
+                // A drain can't wait for a watch, which may never end.
                 _ = drains.wait_for(|drains| *drains) => return Err(Failure::Unavailable),
             };
             request::write(&status)
@@ -153,7 +153,7 @@ fn read<R: Request>(request: rpc::Request) -> Result<R, Failure> {
     request::read(&request.body).map_err(|why| Failure::Ended(Ended::Unreadable(why)))
 }
 
-/// Checks a spec as one that is made here.
+/// Validates a client's spec like a local one.
 fn checked(id: ChildId, spec: Spec) -> Result<ChildSpec, Failure> {
     let checked = ChildSpec::from_parts(&id, spec).map_err(refused)?;
     Ok(ChildSpec::of_desired(id, checked.spec()))
@@ -161,7 +161,7 @@ fn checked(id: ChildId, spec: Spec) -> Result<ChildSpec, Failure> {
 
 async fn change(dispatcher: &Dispatcher, scope: ScopeId, change: Change) -> Result<Changed, Failure> {
     let command = match change {
-        // A client outlives its node, and so should what it was told.
+        // A client outlives its node, so an acknowledged start must too.
         Change::Start(id, spec) => Command::Start { scope, spec: checked(id, spec.into())?, replicated: 1 },
         Change::Update(id, spec) => Command::Update { scope, spec: checked(id, spec.into())?, replicated: 0 },
         Change::Terminate(id) => Command::Terminate { scope, id, replicated: 0 },

@@ -1,4 +1,4 @@
-//! Streams for calls: two tasks' work in one, which moves messages both ways.
+//! The task that reads and writes one connection for calls, and detects when it is dead.
 
 use std::future::poll_fn;
 use std::io;
@@ -23,28 +23,29 @@ use crate::proto::rpc::{Answer, Hearing, Incoming, Malformed, Question, Seals, S
 use crate::proto::{ConnId, InstanceId, ScopeId};
 use crate::runtime::net::frames::{self, Decoder};
 
-/// A client asks its node for a sign of life when it has heard nothing for so long.
+/// A client pings its node after this long without receiving anything.
 const PING_AFTER: Duration = Duration::from_millis(500);
-/// After so many in vain it gives the node up: a little later than members would, and within the usual time of a call.
+/// After this many unanswered pings the client drops the connection: slightly later than members declare a node down, and within the
+/// default timeout of a call.
 const PINGS_MAX: u32 = 5;
-/// After so long without a packet, the kernel probes an accepted connection. A caller that runs pings more often.
+/// The kernel probes an accepted connection after this long without a packet. A live caller pings more often.
 const PROBE_AFTER: Duration = Duration::from_secs(5);
 
-/// A stream on which both ends have shaken hands, on its way from the protocol loop to here.
+/// A connection that has completed its handshake and is being passed from the protocol loop to the dispatcher.
 pub(in crate::runtime) struct Upgrade {
     pub(in crate::runtime) peer: InstanceId,
     pub(in crate::runtime) abilities: Abilities,
     pub(in crate::runtime) seals: Seals,
     /// The scope, if either end is a client.
     pub(in crate::runtime) client_of: Option<ScopeId>,
-    /// What came before the loop had given it away.
+    /// Frames that the loop read before it released the connection.
     pub(in crate::runtime) early: Vec<Bytes>,
     /// Whether the protocol has closed it meanwhile.
     pub(in crate::runtime) is_closing: bool,
 }
 
 impl Upgrade {
-    /// Serves the stream from now on.
+    /// Registers the connection and spawns its task.
     pub(in crate::runtime) fn complete(
         self,
         conn: ConnId,
@@ -52,7 +53,7 @@ impl Upgrade {
         rest: BytesMut,
         dispatcher: &Arc<Dispatcher>,
     ) {
-        // Before the task runs, so that whatever the protocol loop says next finds the connection.
+        // Before the task runs, so that the next output of the protocol loop finds the connection.
         dispatcher.with(|calls, now| match (conn.is_accepted(), self.client_of) {
             (true, Some(_)) => calls.accepted_client(now, conn, self.peer, self.abilities),
             (true, None) => calls.accepted(conn, self.peer, self.abilities),
@@ -67,7 +68,7 @@ impl Upgrade {
     }
 }
 
-/// However the task of a stream ends, its calls end with it.
+/// Ends the calls of a connection, however its task ends.
 struct CloseGuard {
     dispatcher: Arc<Dispatcher>,
     conn: ConnId,
@@ -127,7 +128,7 @@ async fn serve(
     }
 }
 
-/// Has the kernel close an accepted connection whose peer has vanished. Its kernel answers for a peer that is only busy.
+/// Makes the kernel close an accepted connection whose peer has vanished. If the peer is only busy, its kernel answers the probes.
 ///
 /// Keepalives cover an idle connection. With data in flight, a member replaces the connection itself; a client that has vanished can't, so
 /// it has 10 s to accept more of it.
@@ -135,7 +136,7 @@ fn expect_keepalives(stream: &std::net::TcpStream, is_client: bool) {
     let (socket, keepalive) = (SockRef::from(stream), TcpKeepalive::new().with_time(PROBE_AFTER));
     #[cfg(any(target_os = "linux", target_os = "android", target_os = "macos", target_os = "freebsd"))]
     let keepalive = keepalive.with_interval(Duration::from_secs(1)).with_retries(5);
-    // The connection works without either, so a system that refuses one is let be.
+    // The connection works without either option, so errors are ignored.
     let _ = socket.set_tcp_keepalive(&keepalive);
     if is_client {
         #[cfg(any(target_os = "linux", target_os = "android"))]
@@ -143,13 +144,13 @@ fn expect_keepalives(stream: &std::net::TcpStream, is_client: bool) {
     }
 }
 
-/// Sleeps, and then lets the runtime poll its sockets: if it was blocked meanwhile, what has come is read before silence is judged.
+/// Sleeps, and then lets the runtime poll its sockets. If the runtime was blocked, pending data is read before it counts as silence.
 async fn pause(dispatcher: &Dispatcher, duration: Duration) {
     dispatcher.timers.sleep(duration).await;
     yield_now().await;
 }
 
-/// Ends when a connection to a member is dead.
+/// Resolves when a connection to a member is dead.
 async fn member_timeout(dispatcher: &Arc<Dispatcher>, conn: ConnId, has_received: &AtomicBool) {
     while let Some(next) =
         dispatcher.with(|calls, now| calls.tick(now, conn, has_received.swap(false, Ordering::Relaxed)))
@@ -164,7 +165,7 @@ async fn member_timeout(dispatcher: &Arc<Dispatcher>, conn: ConnId, has_received
     );
 }
 
-/// Ends when the node of a client has fallen silent. Pings are counted and not time, so that a client that stood still blames nobody.
+/// Resolves when a client's node has gone silent. It counts pings, not time, so that a pause of the client is not blamed on the node.
 async fn gateway_timeout(dispatcher: &Arc<Dispatcher>, conn: ConnId, has_received: &AtomicBool) {
     let mut pings = 0;
     while pings <= PINGS_MAX {
@@ -184,14 +185,14 @@ struct Reader<'a, R> {
     hearing: Hearing,
     incoming: Incoming,
     early: Vec<Bytes>,
-    /// Whether several messages came at once.
+    /// Whether the last read held several messages.
     is_batching: &'a AtomicBool,
-    /// Set whenever bytes come.
+    /// Set whenever bytes arrive.
     has_received: &'a AtomicBool,
 }
 
 impl<R: AsyncRead + Unpin> Reader<'_, R> {
-    /// Gives what comes to `hear`, all that was read at once together, with the number of bytes read.
+    /// Passes the messages of each read to `handle`, with the number of bytes read.
     async fn run<M: DeserializeOwned>(mut self, mut handle: impl FnMut(&mut Vec<M>, usize)) -> io::Result<()> {
         let (mut opened, mut messages, mut read) = (Vec::new(), Vec::new(), 0);
         for frame in std::mem::take(&mut self.early) {
@@ -229,7 +230,7 @@ fn malformed() -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, "no node of haulout sends this")
 }
 
-/// Sends what there is, as much at once as waits.
+/// Sends queued messages, as many in each frame as are waiting.
 async fn write(
     mut writer: impl AsyncWrite + Unpin,
     mut sending: Sending,
@@ -245,11 +246,10 @@ async fn write(
     }
 }
 
-/// Waits for something to send.
+/// Waits for the next frame to send.
 ///
-/// What came last has woken tasks that are about to say something too, if it was more than one message. A worker of tokio runs who
-/// sends right after the first of them, so that each message would cost a system call here and another one at the other end. So
-/// the others are let through first.
+/// If the last read held several messages, it has woken several tasks that are about to send. tokio would run the writer right after the
+/// first of them, and each message would cost a system call at both ends. So the writer yields to them first.
 async fn next_frame(dispatcher: &Arc<Dispatcher>, conn: ConnId, is_batching: &AtomicBool) -> Vec<u8> {
     let mut has_waited = false;
     loop {

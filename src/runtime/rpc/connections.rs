@@ -1,4 +1,4 @@
-//! The tasks that serve connections for calls, as the protocol loop sees them: it has them drained, closed and checked.
+//! The registry of connection tasks, through which the protocol loop drains, closes and checks connections for calls.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -16,11 +16,11 @@ use crate::runtime::api::node::LoopRequest;
 /// How long a task waits before it confirms a check. A timer fires only after the runtime has polled its sockets too.
 const CONFIRM_AFTER: Duration = Duration::from_millis(50);
 
-/// See the module.
+/// The open connections for calls.
 #[derive(Default)]
 pub(super) struct CallConnections {
     open: Mutex<BTreeMap<ConnId, Connection>>,
-    /// Rings when the last one has ended.
+    /// Notified when the last one has ended.
     all_ended: Notify,
 }
 
@@ -37,7 +37,7 @@ pub(super) struct Signals {
     pub(super) drains: watch::Receiver<bool>,
 }
 
-/// A member's question whether its connections are served. Each of their tasks holds it, and the last one to run answers.
+/// A member's liveness check of its connections. Each of their tasks holds a reference, and the last one to run confirms it.
 pub(super) struct Check {
     caller: InstanceId,
     token: u64,
@@ -50,7 +50,7 @@ impl CallConnections {
 }
 
 impl Dispatcher {
-    /// Spawns the task of a connection, and keeps it to end it when the protocol says so.
+    /// Spawns the task of a connection, and registers it so that the protocol can end it.
     pub(super) fn spawn_connection<F>(
         self: &Arc<Self>,
         conn: ConnId,
@@ -62,14 +62,14 @@ impl Dispatcher {
         let ((checks, checked), (drains, drained)) = (mpsc::channel(1), watch::channel(false));
         self.connections.open().insert(conn, Connection { task: None, peer, checks, drains });
         let task = self.user.spawn(serve(Signals { checks: checked, drains: drained })).abort_handle();
-        // If it has ended already, its place is gone.
+        // If the task has already ended, its entry is gone.
         self.connections.open().entry(conn).and_modify(|kept| kept.task = Some(task));
         if !self.with(|calls, _| calls.is_open(conn)) {
             self.abort(conn);
         }
     }
 
-    /// The task of a connection has ended.
+    /// Cleans up after the task of a connection has ended.
     pub(super) fn ended(self: &Arc<Self>, conn: ConnId) {
         let (ended, is_last) = {
             let mut open = self.connections.open();
@@ -94,7 +94,7 @@ impl Dispatcher {
         self.abort(conn);
     }
 
-    /// Drains a connection, if it is one for calls. Called by the protocol loop, which keeps the time.
+    /// Drains a connection, if it is one for calls. Must be called on the protocol loop, whose runtime runs the timer.
     pub(in crate::runtime) fn drain(self: &Arc<Self>, conn: ConnId) {
         let Some(drains) = self.connections.open().get(&conn).map(|open| open.drains.clone()) else { return };
         self.with(|calls, now| calls.part(now, conn));
@@ -115,12 +115,12 @@ impl Dispatcher {
         });
     }
 
-    /// The node is about to leave: drains all calls.
+    /// Drains all calls before the node leaves.
     pub(in crate::runtime) fn drain_all(self: &Arc<Self>) {
         self.with(|calls, _| calls.drain()).into_iter().for_each(|conn| self.drain(conn));
     }
 
-    /// A member is down. Called by the protocol loop, which keeps the time.
+    /// Ends the connections of a member that is down. Must be called on the protocol loop, whose runtime runs the timer.
     pub(in crate::runtime) fn member_down(self: &Arc<Self>, member: InstanceId, has_left: bool) {
         for conn in self.with(|calls, now| calls.member_down(now, member, has_left)) {
             let dispatcher = self.clone();
@@ -131,7 +131,7 @@ impl Dispatcher {
         }
     }
 
-    /// The node has left, or the client was dropped: what is still to be sent has a short time for that.
+    /// Closes all connections after the node has left or the client was dropped. They get a short time to send their queues.
     pub(in crate::runtime) async fn finish(self: &Arc<Self>) {
         self.with(|calls, now| calls.leave(now));
         let wait = async {
@@ -145,7 +145,7 @@ impl Dispatcher {
         }
     }
 
-    /// Has a member told when the tasks of all connections from it have run.
+    /// Confirms a member's check once the tasks of all its connections have run.
     pub(in crate::runtime) fn check(&self, caller: InstanceId, token: u64) {
         let check = Arc::new(Check { caller, token });
         let tasks: Vec<_> = {

@@ -1,5 +1,4 @@
-//! Which calls come from an `init`. The protocol loop needs to know, so that the called child gets a start slot before more of
-//! its callers do.
+//! Detects calls that are made from an `init`, so that the protocol can give the called child a start slot before more of its callers.
 
 use std::cell::Cell;
 use std::future::Future;
@@ -12,7 +11,7 @@ use crate::spec::ChildId;
 
 /// The `init` that a task runs.
 struct Init {
-    /// The address of its node's exchange: a process may have several nodes, and clients.
+    /// The address of its node's dispatcher: a process may have several nodes and clients.
     node: usize,
     run: RunId,
     /// A hash of the child that it called last. A loop of calls is reported once.
@@ -28,7 +27,7 @@ impl Dispatcher {
         std::ptr::from_ref(self).addr()
     }
 
-    /// Runs the `init` of a run of this node.
+    /// Marks a future as the `init` of a run of this node.
     pub(in crate::runtime) fn in_init<F: Future>(
         &self,
         run: RunId,
@@ -37,7 +36,7 @@ impl Dispatcher {
         INIT.scope(Init { node: self.address(), run, called: Cell::new(0) }, init)
     }
 
-    /// The current task is about to wait for a child. Reports that, if the task is in an `init`.
+    /// Reports that the current task is about to wait for a child, if the task is in an `init`.
     pub(in crate::runtime) fn note_dependency(&self, scope: ScopeId, id: &ChildId) {
         let is_new = |init: &Init| {
             let called = placement::hash_key(id.as_bytes());

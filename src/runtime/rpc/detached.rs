@@ -18,7 +18,7 @@ const WARN_INTERVAL: Duration = Duration::from_secs(1);
 /// The detached sends of a node or client.
 #[derive(Default)]
 pub(super) struct Detached {
-    /// How many are under way to each child, and their bytes.
+    /// The number and total bytes of pending sends to each child.
     pending: Mutex<BTreeMap<Target, (usize, usize)>>,
     pub(super) failed: AtomicU64,
     warned: Mutex<Option<Time>>,
@@ -30,7 +30,7 @@ impl Detached {
     }
 }
 
-/// The room that one send takes, until it is dropped.
+/// One send's share of the limits, which is released on drop.
 struct Reservation {
     handle: Arc<ChildHandle>,
     bytes: usize,

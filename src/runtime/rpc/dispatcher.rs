@@ -1,4 +1,4 @@
-//! A node's part in all calls, shared by who calls, who answers, and the tasks of the streams.
+//! The dispatcher: the call state of a node or client, shared by callers, children and connection tasks.
 
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -26,20 +26,20 @@ use crate::status::ChildStatus;
 pub(super) type Caller = oneshot::Sender<Result<Bytes, CallError>>;
 type Output = CallOutput<Caller, Waker>;
 
-/// The requests of this to the protocol loop; those of handles count up from 0.
+/// The first id of the dispatcher's requests to the protocol loop. Handles count up from 0.
 const FIRST_REQUEST: u64 = 1 << 61;
 
-/// After so long a child is sought anew, if anybody still waits for it.
+/// The lookup of a child is restarted after this long, if calls are still waiting.
 const SEEK_MAX: Duration = Duration::from_secs(10);
 
-/// See the module. One lock holds all of it: it is taken for less than a microsecond at a time, and none of the user's code runs
-/// meanwhile.
+/// Drives the state machine of calls. One lock protects it, which is held for less than a microsecond at a time and never while user code
+/// runs.
 pub(crate) struct Dispatcher {
     calls: Mutex<Calls<Caller, Waker>>,
     pub(super) clock: Clock,
     pub(super) user: Handle,
     view: StateView,
-    /// To the protocol loop, which lives on only for handles.
+    /// Weak, because only handles keep the protocol loop alive.
     to_loop: mpsc::WeakUnboundedSender<LoopRequest>,
     pub(super) connections: CallConnections,
     requests: AtomicU64,
@@ -48,9 +48,9 @@ pub(crate) struct Dispatcher {
     /// Until when runs may take requests, in nanoseconds.
     allowed_until: AtomicU64,
     pub(super) dead_connections: AtomicU64,
-    /// The largest request that is made here, and the largest reply.
+    /// The size limit of the requests and replies that are sent from here.
     pub(super) body_bytes_max: usize,
-    /// Where every request goes, if this is the part of a client.
+    /// In a client, the destination of every request.
     gateway: Option<InstanceId>,
 }
 
@@ -61,7 +61,7 @@ impl fmt::Debug for Dispatcher {
 }
 
 impl Dispatcher {
-    /// What a client calls its node, whichever that is.
+    /// A client's id for the node to which it is connected.
     pub(in crate::runtime) const GATEWAY: InstanceId = InstanceId::new(2);
 
     pub(in crate::runtime) fn new(
@@ -89,7 +89,7 @@ impl Dispatcher {
         }
     }
 
-    /// That of a client, whose orders go to whoever dials for it.
+    /// Creates the dispatcher of a client. Its requests go to the dialler instead of a protocol loop.
     pub(in crate::runtime) fn of_client(user: Handle, to_loop: mpsc::WeakUnboundedSender<LoopRequest>) -> Arc<Self> {
         let (me, gateway) = ((InstanceId::new(1), Rules::default()), Some(Self::GATEWAY));
         Arc::new(Dispatcher {
@@ -98,13 +98,13 @@ impl Dispatcher {
         })
     }
 
-    /// One that reaches nobody.
+    /// Creates a dispatcher that reaches no node.
     #[cfg(test)]
     pub(in crate::runtime) fn disconnected(user: Handle) -> Arc<Self> {
         Dispatcher::of_client(user, mpsc::unbounded_channel().0.downgrade())
     }
 
-    /// Has the state machine of the calls do something, and then does what it wants.
+    /// Runs `act` on the state machine under the lock, and then performs its outputs.
     pub(in crate::runtime) fn with<T>(self: &Arc<Self>, act: impl FnOnce(&mut Calls<Caller, Waker>, Time) -> T) -> T {
         let now = self.clock.now();
         let mut outputs = SmallVec::<[Output; 4]>::new();
@@ -129,26 +129,26 @@ impl Dispatcher {
         }
     }
 
-    /// Whether runs may take requests. Ask it under the lock.
+    /// Whether runs may take requests. Call it under the lock.
     pub(super) fn allows_requests(&self, now: Time) -> bool {
         now.as_nanos() < self.allowed_until.load(Ordering::SeqCst)
     }
 
-    /// Adds what is counted here.
+    /// Adds the dispatcher's counters to `stats`.
     pub(in crate::runtime) fn measure(&self, stats: &mut Stats) {
         stats.call_connections_dead += self.dead_connections.load(Ordering::Relaxed);
         stats.detached_sends_failed += self.detached.failed.load(Ordering::Relaxed);
     }
 
     fn calls(&self) -> MutexGuard<'_, Calls<Caller, Waker>> {
-        // Only a bug panics while it is held.
+        // Only a bug panics while the lock is held.
         self.calls.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn perform(self: &Arc<Self>, output: Output) {
         match output {
             CallOutput::Wake(waker) => waker.wake(),
-            // Fails only if nobody waits any more.
+            // Fails only if the caller is gone.
             CallOutput::Ended { caller, result } => drop(caller.send(result)),
             CallOutput::Seek { to, not, pause } => self.seek(to, not, pause),
             CallOutput::Dial(host) => {
@@ -166,12 +166,12 @@ impl Dispatcher {
         }
     }
 
-    /// Whether the protocol loop is there to take it.
+    /// Sends a request to the protocol loop. Returns `false` if the loop is gone.
     pub(super) fn send_to_loop(&self, call: LoopRequest) -> bool {
         self.to_loop.upgrade().is_some_and(|to_loop| to_loop.send(call).is_ok())
     }
 
-    /// Finds out where a child runs: at once if that is known, else as soon as it is.
+    /// Looks up the node of a child: immediately if it is known, otherwise in a task.
     fn seek(self: &Arc<Self>, to: Target, not: Option<Epoch>, pause: Duration) {
         if pause.is_zero()
             && let Some(found) = self.lookup(&to, not)
@@ -202,7 +202,7 @@ impl Dispatcher {
         self.with(|calls, now| calls.found(now, to, found, &self.check_mark()));
     }
 
-    /// Has the protocol loop say it when it is known; `None` if that takes too long.
+    /// Asks the protocol loop for the node of a child. Returns `None` on timeout.
     async fn ask_where(&self, to: &Target, not: Option<Epoch>) -> Option<Result<InstanceId, Undelivered>> {
         let command = Command::Seek { scope: to.scope(), id: to.id().clone(), not };
         match self.command(command, Some(SEEK_MAX)).await {
@@ -212,7 +212,7 @@ impl Dispatcher {
         }
     }
 
-    /// Gives the protocol loop a command, without keeping the node from leaving.
+    /// Sends the protocol loop a command, without keeping the node from leaving.
     pub(in crate::runtime) async fn command(
         &self,
         command: Command,
@@ -224,7 +224,7 @@ impl Dispatcher {
         answer_or_cancel(answer, || _ = self.send_to_loop(LoopRequest::Cancel(request))).await
     }
 
-    /// Waits until a child stands otherwise than is known.
+    /// Waits until the status of a child differs from `known`.
     pub(super) async fn watch(&self, to: &Target, known: Option<ChildStatus>) -> Result<ChildStatus, Unavailable> {
         match self.command(Command::Watch { scope: to.scope(), id: to.id().clone(), known }, None).await? {
             Reply::Status(status) => Ok(*status),
@@ -232,12 +232,12 @@ impl Dispatcher {
         }
     }
 
-    /// Says what the node knows about a run, as far as that can be looked up at once.
+    /// Returns a function that tells what the node knows about a run, if that can be read without waiting.
     pub(super) fn check_mark(&self) -> impl Fn(&Target, &RunMark) -> MarkState + '_ {
         |to, run| self.view.peek(|node| node.check_mark(to.scope(), to.id(), run)).unwrap_or(MarkState::Unsure)
     }
 
-    /// Says why a child was not reached, if it does not run.
+    /// Replaces `NotReached` with the reason why the child is not running, if there is one.
     pub(super) fn explain(&self, to: &Target, error: CallError) -> CallError {
         if error != CallError::Undelivered(Undelivered::NotReached) {
             return error;
@@ -248,7 +248,7 @@ impl Dispatcher {
         }
     }
 
-    /// Reads the state machine of the node, by way of its loop if that is at work. `None` if it is gone.
+    /// Reads the node's state machine, through the protocol loop if that holds the lock. Returns `None` if the node is gone.
     pub(super) async fn read<T: Send + 'static>(
         &self,
         read: impl Fn(&Node) -> T + Clone + Send + 'static,

@@ -1,4 +1,4 @@
-//! A client's node, whichever that is at the moment, as the handles of the client see it.
+//! The gateway: the node to which a client is currently connected.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -16,14 +16,14 @@ use crate::runtime::api::node::LoopRequest;
 use crate::spec::ChildId;
 use crate::status::ChildStatus;
 
-/// See the module.
+/// Sends a client's requests to its current node.
 #[derive(Debug)]
 pub(in crate::runtime) struct Gateway {
     dispatcher: Arc<Dispatcher>,
-    /// Why no node has let the client in when it tried last.
+    /// Why the last attempt to connect failed, if it did.
     outage: watch::Receiver<Option<Arc<str>>>,
     next_request: AtomicU64,
-    /// Whoever dials for the client ends when this is dropped.
+    /// The dialler task ends when this is dropped.
     _to_loop: mpsc::UnboundedSender<LoopRequest>,
 }
 
@@ -44,7 +44,7 @@ impl Gateway {
         self.outage.borrow().clone()
     }
 
-    /// Has the node run an errand. Each has an id of its own, so that none waits behind another.
+    /// Sends the node a client request. Each is addressed to a different child id, so that none waits behind another.
     pub(in crate::runtime) async fn ask<R: Request>(
         self: &Arc<Self>,
         request: R,
@@ -54,7 +54,7 @@ impl Gateway {
         self.access(client_requests::scope()).child(&id[..]).call(request).within(within).await.map_err(ClientError::of)
     }
 
-    /// Waits until a child stands otherwise than is known, through one node after the other.
+    /// Waits until the status of a child differs from `known`, and continues on the next node if the connection is lost.
     pub(super) async fn watch(
         self: &Arc<Self>,
         id: &ChildId,

@@ -1,4 +1,4 @@
-//! The inbox of a child, and what it takes from there.
+//! The inbox of a child, and the requests that it takes from there.
 
 use std::fmt;
 use std::future::{Future, poll_fn};
@@ -22,15 +22,15 @@ use crate::runtime::child::context::ChildContext;
 /// hold their replies back for seconds.
 const TIME_SLICE: Duration = Duration::from_millis(2);
 
-/// What is asked of a child, in the order in which it came; from [`ChildContext::inbox`].
+/// The requests to a child, in order of arrival. Returned by [`ChildContext::inbox`].
 ///
-/// It is open from the first [`next`](Self::next) until the child is told to stop or ends. Up to 1,024 requests wait in it, with up to
-/// 16 MiB; who finds it full waits. What the child has not taken goes to its next run.
+/// The inbox is open from the first [`next`](Self::next) until the child is told to stop or ends. It holds up to 1,024 requests and 16 MiB;
+/// callers wait while it is full. Requests that the child has not taken go to its next run.
 pub struct Inbox {
     ctx: ChildContext,
     dispatcher: Arc<Dispatcher>,
     reader: Option<InboxReader>,
-    /// Since when it has had a request each time it was asked.
+    /// Since when every call to `next` has found a request waiting.
     busy_since: Option<Time>,
 }
 
@@ -41,7 +41,7 @@ enum Step {
     End,
 }
 
-/// A run's place at its inbox.
+/// Identifies the [`Inbox`] from which a run reads.
 #[derive(Clone, Debug)]
 pub(crate) struct InboxReader {
     pub(in crate::runtime) to: Target,
@@ -55,8 +55,8 @@ impl Inbox {
         Inbox { ctx, dispatcher, reader: None, busy_since: None }
     }
 
-    /// The next request. `None` when the child is to stop, or has made another inbox after this one. May be dropped before it resolves
-    /// and called again: nothing is lost, so it is safe in `select!`.
+    /// Waits for the next request. Returns `None` when the child is told to stop, or has opened a newer inbox. Cancel safe: no request is
+    /// lost if the future is dropped, as in `select!`.
     ///
     /// While requests keep coming it yields to the runtime every 2 ms, so that replies are sent and other tasks run.
     pub async fn next(&mut self) -> Option<Received> {
@@ -83,7 +83,7 @@ impl Inbox {
         None
     }
 
-    /// `None` if the node is gone.
+    /// Opens the inbox. Returns `None` if the node is gone.
     async fn open(&self) -> Option<InboxReader> {
         let to = Target::new(self.ctx.scope_id(), self.ctx.id().clone());
         let (scope, id) = (to.scope(), to.id().clone());
@@ -132,9 +132,9 @@ impl fmt::Debug for Inbox {
 
 /// A request that a child has taken from its [`Inbox`].
 ///
-/// Find out what it is by [`read`](Self::read), once for each type that the child knows. If it is dropped unread and the child goes on,
-/// whoever called learns that the child does not take such requests, and that nothing was done. If the run returns `Ok` instead, the next
-/// one gets it. If the run fails, it is not handed out again, and the caller gets [`Undelivered`](crate::Undelivered).
+/// Call [`read`](Self::read) for each request type that the child supports. If the request is dropped unread and the child continues, the
+/// caller learns that the child does not support it and that it had no effect. If the run returns `Ok` instead, the next run gets the
+/// request. If the run fails, the request is not delivered again, and the caller gets [`Undelivered`](crate::Undelivered).
 pub struct Received {
     ctx: ChildContext,
     taken: Option<Taken>,
@@ -142,7 +142,7 @@ pub struct Received {
 }
 
 impl Received {
-    /// The request and where its reply goes, if it is an `R`; `None` if it is another one, or was read before.
+    /// Returns the request and its reply handle if it is an `R`. Returns `None` if it has another type or was already read.
     pub fn read<R: Request>(&mut self) -> Option<(R, ReplyTo<R>)> {
         let taken = self.taken.take_if(|taken| taken.request.name.as_bytes() == R::NAME.as_bytes())?;
         match request::read(&taken.request.body) {
@@ -155,27 +155,27 @@ impl Received {
         }
     }
 
-    /// The name of the request; empty if it was read.
+    /// Returns the name of the request, or an empty string if it was already read.
     pub fn name(&self) -> &str {
         let name = self.taken.as_ref().map(|taken| taken.request.name.as_bytes());
         name.and_then(|name| std::str::from_utf8(name).ok()).unwrap_or_default()
     }
 
-    /// The request as bytes, for a child that reads them itself; `None` if it was read. A typed request is MessagePack with field names.
+    /// Returns the request as raw bytes, or `None` if it was already read. A typed request is MessagePack with field names.
     pub fn into_raw(mut self) -> Option<(Bytes, ReplyTo<()>)> {
         let taken = self.taken.take()?;
         let back = self.answer(&taken);
         Some((for_released(taken.request.body), ReplyTo { back, reply: PhantomData }))
     }
 
-    /// Gives the request back: whoever called learns this reason, and that nothing was done.
+    /// Refuses the request. The caller receives the reason, and learns that the request had no effect.
     pub fn refuse(mut self, why: impl fmt::Display) {
         if let Some(taken) = self.taken.take() {
             end(self.ctx.dispatcher(), taken.back, Err(Ended::Refused(why.to_string())));
         }
     }
 
-    /// The child has it now. Who wants no reply is told so.
+    /// Marks a request as taken. A send is acknowledged now, because it expects no reply.
     fn answer(&self, taken: &Taken) -> Answering {
         if !taken.request.wants_reply {
             end(self.ctx.dispatcher(), taken.back, Ok(Bytes::new()));
@@ -203,8 +203,8 @@ impl fmt::Debug for Received {
     }
 }
 
-/// Where the reply to a request goes. If it is dropped, whoever called learns that there is none.
-#[must_use = "whoever called waits for a reply"]
+/// The handle for replying to a request. If it is dropped, the caller learns that there will be no reply.
+#[must_use = "the caller is waiting for a reply"]
 pub struct ReplyTo<R> {
     back: Answering,
     reply: PhantomData<fn(R)>,
@@ -241,16 +241,17 @@ impl Drop for Answering {
 }
 
 impl<R: Request> ReplyTo<R> {
-    /// Replies. Returns at once; nobody waits for who called.
+    /// Sends the reply, without waiting for the caller to receive it.
     pub fn send(mut self, reply: R::Reply) {
         self.back.send(request::write(&reply));
     }
 }
 
 impl<R> ReplyTo<R> {
-    /// Refuses the request for what it asks: whoever called learns this reason, and that nothing was done. See to it that nothing was.
+    /// Refuses the request after reading it. The caller receives the reason and assumes that the request had no effect, so make sure that
+    /// it had none.
     ///
-    /// Whoever [sends](crate::ChildRef::send) and waits for no reply does not learn it.
+    /// The caller of [`send`](crate::ChildRef::send) waits for no reply, and does not see the refusal.
     pub fn refuse(mut self, why: impl fmt::Display) {
         if let Some(back) = self.back.back.take() {
             end(&self.back.dispatcher, back, Err(Ended::Refused(why.to_string())));
@@ -259,7 +260,7 @@ impl<R> ReplyTo<R> {
 }
 
 impl ReplyTo<()> {
-    /// Replies with bytes, to [`ChildRef::call_raw`](crate::ChildRef::call_raw).
+    /// Replies to [`ChildRef::call_raw`](crate::ChildRef::call_raw) with raw bytes.
     pub fn send_raw(mut self, reply: impl Into<Bytes>) {
         self.back.send(Ok(reply.into()));
     }

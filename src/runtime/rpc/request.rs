@@ -1,4 +1,4 @@
-//! What can be asked of a child.
+//! The [`Request`] trait.
 
 use bytes::Bytes;
 use serde::Serialize;
@@ -7,11 +7,11 @@ use serde::de::DeserializeOwned;
 use crate::runtime::codec::values;
 pub(super) use crate::runtime::codec::values::read;
 
-/// Something that can be asked of a child, by [`ChildRef::call`](crate::ChildRef::call).
+/// A request that can be sent to a child with [`ChildRef::call`](crate::ChildRef::call).
 ///
-/// The value travels to the node of the child, and the reply back. Both may change between versions of the service as the arguments of a
-/// child [may](crate::Child#how-arguments-may-change). Each can have 16 MiB, and [arrives as it was written](crate::Child#what-can-travel).
-/// Use named fields: [other shapes can't grow](crate::Child#which-shapes-can-grow).
+/// The value is sent to the child's node, and the reply is sent back. Both types can change between versions of the service in the same
+/// ways as [a child's arguments](crate::Child#how-arguments-may-change). Each can be up to 16 MiB, and [arrives as it was
+/// written](crate::Child#what-can-travel). Use named fields: [other shapes can't grow](crate::Child#which-shapes-can-grow).
 ///
 /// # Example
 /// ```
@@ -30,9 +30,9 @@ pub(super) use crate::runtime::codec::values::read;
 /// }
 /// ```
 pub trait Request: Serialize + DeserializeOwned + Send + 'static {
-    /// By what children tell this request from others: 1 to 255 bytes, the same in every version of the service.
+    /// The name by which children recognise this request: 1 to 255 bytes, and the same in every version of the service.
     const NAME: &'static str;
-    /// What comes back. A `Result` if the child may refuse.
+    /// The type of the reply. Use a `Result` if the child may reject the request.
     type Reply: Serialize + DeserializeOwned + Send + 'static;
 }
 

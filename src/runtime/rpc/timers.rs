@@ -1,7 +1,7 @@
-//! The timers of calls, on a thread of their own that starts with the first call and ends with the node or client.
+//! The timers of calls. They run on their own thread, which starts with the first call and ends with the node or client.
 //!
-//! The caller's runtime can't keep them: there may be none, it may have no time driver, or its clock may be paused in a test, while the
-//! other nodes and the protocol loop run in real time.
+//! The caller's runtime can't run them: there may be none, it may have no time driver, or a test may have paused its clock while the other
+//! nodes and the protocol loop run in real time.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, mpsc};
@@ -12,15 +12,15 @@ use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot;
 use tokio::time::{Sleep, Timeout};
 
-/// Sooner than the time of most calls is up, and rare enough to cost nothing.
+/// Shorter than the timeout of most calls, and long enough to cost nothing.
 const EARLY_TIMER: Duration = Duration::from_millis(100);
 
-/// See the module.
+/// Creates timers that run in real time.
 #[derive(Debug)]
 pub(super) struct Timers {
-    /// The thread's runtime, and what ends it when dropped.
+    /// The thread's runtime, and a sender that ends the thread when it is dropped.
     thread: OnceLock<Option<(Handle, oneshot::Sender<()>)>>,
-    /// Used if the system has no thread to spare.
+    /// Used if the thread can't be spawned.
     fallback: Handle,
     has_early_timer: Arc<AtomicBool>,
 }
@@ -40,8 +40,8 @@ impl Timers {
         tokio::time::timeout(duration, future)
     }
 
-    /// Makes the timers of calls cheap. For a timer that is due before all others tokio wakes the thread, by a system call, and where
-    /// calls follow each other each one is such a timer. So an earlier one is kept while calls are made.
+    /// Keeps a short timer pending while calls are made. tokio wakes the thread with a system call for each timer that is due before all
+    /// others, which would otherwise be the timer of every sequential call.
     pub(super) fn keep_early_timer(&self) {
         if !self.has_early_timer.load(Ordering::Relaxed) && !self.has_early_timer.swap(true, Ordering::Relaxed) {
             let has_early_timer = self.has_early_timer.clone();
@@ -60,7 +60,7 @@ impl Timers {
 #[allow(clippy::disallowed_methods, reason = "no other thread is sure to keep real time; see the module")]
 fn start() -> Option<(Handle, oneshot::Sender<()>)> {
     let ((started, handle), (stop, stopped)) = (mpsc::channel(), oneshot::channel());
-    // Built there, because a runtime must not be dropped in asynchronous code.
+    // Built on the new thread, because a runtime must not be dropped in asynchronous code.
     let run = move || {
         if let Ok(runtime) = Builder::new_current_thread().enable_time().build()
             && started.send(runtime.handle().clone()).is_ok()

@@ -10,8 +10,8 @@ use crate::runtime::api::supervisor::BoxCall;
 use crate::status::{ChildStatus, Outcome};
 
 impl ChildRef {
-    /// Watches where the child runs and how it ends, also if it is started only later. While the child is live that costs no message
-    /// between nodes; at its end each member is asked once.
+    /// Watches where the child runs and how it ends, even if it has not been started yet. This costs no messages between nodes while the
+    /// child is live. When it ends, each member is queried once.
     ///
     /// # Example
     /// ```no_run
@@ -26,13 +26,14 @@ impl ChildRef {
         ChildWatch { child: self.clone(), known: None, asked: None }
     }
 
-    /// Waits until the child has ended for good, without a time limit, and says how its last run has. It may have ended before.
+    /// Waits, without a time limit, until the child has ended permanently, and returns the outcome of its last run. The child may have
+    /// ended before this call.
     ///
-    /// `None` if it was terminated or never started, or if its outcome is lost. Only the node of the last run keeps that: for its last
-    /// 16,384 completed children of the scope, and until the id is used again.
+    /// Returns `None` if the child was terminated or never started, or if its outcome is lost. Only the node of the last run stores the
+    /// outcome: for its last 16,384 completed children of the scope, and until the id is reused.
     ///
     /// # Errors
-    /// [`WatchError`] if the node or client of this handle can't tell.
+    /// [`WatchError`] if the node or client of this handle can't determine the status.
     ///
     /// # Example
     /// ```no_run
@@ -65,21 +66,21 @@ impl ChildRef {
     }
 }
 
-/// How a child stands, now and whenever that changes; from [`ChildRef::watch`].
+/// The status of a child and its changes. Returned by [`ChildRef::watch`].
 #[must_use = "nothing is watched until next is awaited"]
 pub struct ChildWatch {
     child: ChildRef,
     known: Option<ChildStatus>,
-    /// Kept if `next` is dropped, or a `select!` that turns quickly would never see the answer.
+    /// Kept when `next` is cancelled. Otherwise a fast `select!` loop would never see the answer.
     asked: Option<BoxCall<Result<ChildStatus, WatchError>>>,
 }
 
 impl ChildWatch {
-    /// The first time, how the child stands; after that it waits for a change. Changes do not queue up, so whoever is slow skips
-    /// some. Safe in `select!`.
+    /// Returns the current status on the first call, and waits for a change on later calls. Changes are not queued, so a slow reader skips
+    /// some. Cancel safe.
     ///
     /// # Errors
-    /// [`WatchError`] if the node or client of this handle can't tell.
+    /// [`WatchError`] if the node or client of this handle can't determine the status.
     pub async fn next(&mut self) -> Result<ChildStatus, WatchError> {
         let ask = || -> BoxCall<_> { Box::pin(self.child.clone().status_after(self.known.clone())) };
         let status = self.asked.get_or_insert_with(ask).await;

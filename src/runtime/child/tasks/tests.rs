@@ -1,4 +1,4 @@
-//! Runs of children without a protocol: what they report, in which order, and how often. Deadlines are virtual.
+//! Runs without a protocol loop: what they report, in which order and how often. Deadlines are in virtual time.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -136,7 +136,7 @@ impl Bench {
         }
     }
 
-    /// Asserts that nothing else was or will be reported, and that nothing is kept.
+    /// Asserts that nothing else was or will be reported, and that no state is left.
     async fn silent(mut self) {
         assert!(self.tasks.runs.is_empty() && self.tasks.deadlines.is_empty());
         drop(self.tasks);
@@ -265,7 +265,7 @@ async fn a_child_that_ignores_the_signal_is_aborted_at_its_deadline() {
     bench.silent().await;
 }
 
-/// Goal: a child knows how long it has, and why it ends. Method: one that takes no notice is told so under each policy.
+/// Goal: a child knows its stop reason and the time left. Method: stop a child that ignores the signal, under each policy.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_child_is_told_how_much_time_is_left() {
     let mut bench = Bench::new();
@@ -356,7 +356,7 @@ async fn a_child_that_never_yields_harms_no_other_and_is_reported_when_it_ends()
     let runner = kinds::closure(move |_, _| {
         let blocked = blocked.clone();
         async move {
-            // Returns when the test lets go of the other end.
+            // Returns when the test drops the sender.
             let _ = blocked.lock().unwrap().recv();
             std::future::pending().await
         }
@@ -407,8 +407,8 @@ fn a_text_is_cut_at_a_character() {
     assert_eq!(shortened(&format!("a{}", "é".repeat(200))).len(), 255);
 }
 
-/// Goal: a child is not blamed for the time for which the whole process stood still, and is for what it blocks after that.
-/// Method: a poll that goes on, looked at by a loop that was on time, far too late, and on time again.
+/// Goal: a process pause does not count as blocking, but the time after it does. Method: sample one long poll from a loop that is on time,
+/// very late, and on time again.
 #[tokio::test]
 async fn nobody_is_blamed_while_the_process_stood_still() {
     let mut bench = Bench::new();
@@ -425,8 +425,8 @@ async fn nobody_is_blamed_while_the_process_stood_still() {
     });
 }
 
-/// Goal: a run that is ended before it has become a task is reported once, and does not begin. Method: the last two of a burst, one
-/// stopped and one aborted in the same turn.
+/// Goal: a run that is stopped before its task is spawned is reported once and never starts. Method: stop one and abort another of the last
+/// two runs of a batch, in the same turn.
 #[tokio::test]
 async fn runs_of_a_burst_can_be_ended_before_they_are_spawned() {
     let mut bench = Bench::new();

@@ -1,4 +1,4 @@
-//! A hash of what a value serializes to, by which two values can be compared whose type has no `PartialEq`.
+//! Hashes the serialized form of a value, to compare values whose type has no `PartialEq`.
 
 use std::any::type_name;
 use std::fmt::Error;
@@ -11,13 +11,12 @@ use serde::ser::{
 
 use crate::proto::base::hash::fmix64;
 
-/// What a value is like.
+/// The digest of a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Digested {
-    /// Equal for equal values, also where a map or a set has another order in each copy: the order of maps and sequences does not
-    /// count.
+    /// Equal for equal values. It ignores the order of maps and sequences, because two copies of a map or set may differ in that.
     hash: u64,
-    /// Whether there is a map in it whose entries could have another order.
+    /// Whether the value contains a map whose entries could have another order.
     pub(super) has_map: bool,
     /// Whether one of those is a `HashMap`, whose order differs from process to process.
     pub(super) has_hash_map: bool,
@@ -32,7 +31,7 @@ impl Digested {
     }
 }
 
-/// Looks at a value. `None` if it does not serialize.
+/// Returns the digest of a value, or `None` if it does not serialize.
 pub(super) fn digest<T: Serialize>(value: &T) -> Option<Digested> {
     let mut digest = Digest::new();
     value.serialize(&mut digest).ok()?;
@@ -52,7 +51,7 @@ struct Digest {
 
 impl Digest {
     fn new() -> Self {
-        Digest { hash: FACTOR, has_map: false, has_hash_map: false, order: 0 } // from 0, leading zeros would lead nowhere
+        Digest { hash: FACTOR, has_map: false, has_hash_map: false, order: 0 } // a zero hash would ignore leading zeros
     }
 
     /// One multiplication is enough here: two different values must only be unlikely to agree in all 64 bits.
@@ -71,7 +70,7 @@ impl Digest {
         self.add(bytes.len() as u64)
     }
 
-    /// Begins something of so many parts, in which the order counts.
+    /// Begins a compound value whose order is significant.
     fn ordered(&mut self, parts: usize) -> Result<&mut Self, Error> {
         self.add(parts as u64)?;
         Ok(self)
@@ -88,13 +87,13 @@ struct Unordered<'a> {
     sum: u64,
     count: u64,
     item: Digest,
-    /// A hash of the keys in their order, unless the map is known to choose its own.
+    /// A hash of the keys in order, unless the map is known to choose its own order.
     keys: Option<u64>,
 }
 
 impl Unordered<'_> {
     fn end_item(&mut self) {
-        // Mixed well, or the sums of 1 and 4 and of 2 and 3 might agree.
+        // Mixed well, so that the items 1 and 4 do not collide with 2 and 3.
         self.sum = self.sum.wrapping_add(fmix64(self.item.hash));
         self.count += 1;
         self.item.hash = Digest::new().hash;
@@ -143,7 +142,7 @@ impl<'a> Serializer for &'a mut Digest {
         self.add((value >> 64) as u64)
     }
 
-    /// By its bits, so that what is not a number equals itself.
+    /// Hashed by its bits, so that NaN equals itself.
     fn serialize_f32(self, value: f32) -> Result<(), Error> {
         self.add(value.to_bits().into())
     }
@@ -224,7 +223,7 @@ impl<'a> Serializer for &'a mut Digest {
     }
 
     fn collect_map<K: Serialize, V: Serialize, I: IntoIterator<Item = (K, V)>>(self, entries: I) -> Result<(), Error> {
-        // A map that is not recognised only has its order stored without need.
+        // If a map type is not recognised, the only cost is that its order is stored needlessly.
         let name = type_name::<I>().split('<').next().unwrap_or_default();
         let is_hashed = name.ends_with("::HashMap");
         let mut map = self.unordered();
@@ -249,7 +248,7 @@ impl<'a> Serializer for &'a mut Digest {
         self.ordered(len)
     }
 
-    /// As for postcard: some types serialize in another way for people.
+    /// As in postcard: some types have a different human-readable form.
     fn is_human_readable(&self) -> bool {
         false
     }
@@ -294,7 +293,7 @@ impl SerializeMap for Unordered<'_> {
     }
 }
 
-/// What has its parts in a fixed order.
+/// Compound values whose parts have a fixed order.
 macro_rules! ordered {
     ($($part:ident::$method:ident($($name:ty)?)),* $(,)?) => {
         $(impl $part for &mut Digest {

@@ -1,5 +1,5 @@
-//! The form of arguments that has the names of fields. Its maps are sorted, so that their order doesn't make another spec. Where that order
-//! is part of the value, it is kept separately.
+//! The named form of arguments. Its maps are sorted, so that their order does not make two specs differ. If the order is part of the value,
+//! it is stored separately.
 
 use std::any::type_name;
 
@@ -12,7 +12,7 @@ use crate::runtime::child::context::Child;
 use crate::runtime::codec::values;
 use crate::spec::Forms;
 
-/// Arguments as they were written, and what they were read back as.
+/// Encoded arguments, and the result of decoding them.
 struct Written<C> {
     bytes: Vec<u8>,
     /// The order of their maps; empty if it is not needed.
@@ -22,7 +22,7 @@ struct Written<C> {
     digested: Option<Digested>,
 }
 
-/// Arguments that come back.
+/// Encoded arguments that survive the round trip.
 pub(super) struct Named {
     pub(super) bytes: Vec<u8>,
     pub(super) order: Vec<u8>,
@@ -31,7 +31,7 @@ pub(super) struct Named {
 
 type Write<C> = fn(&C, Option<Digested>) -> Result<Written<C>, SpecError>;
 
-/// Writes arguments as haulout 0.1.1 does, or in the extended encoding if that brings back more of them.
+/// Encodes arguments as 0.1.1 does, or in the extended encoding if that preserves more of the value.
 pub(super) fn write<C: Child>(child: &C, digested: Option<Digested>) -> Result<Named, SpecError> {
     let plain = write_plain(child, digested).map_err(|error| {
         // The other writer names the field.
@@ -58,12 +58,12 @@ pub(super) fn write<C: Child>(child: &C, digested: Option<Digested>) -> Result<N
     Ok(Named { bytes: written.bytes, order: written.order, fidelity })
 }
 
-/// The bytes of haulout 0.1.1.
+/// Returns the encoding of 0.1.1.
 fn plain_bytes<C: Child>(child: &C, digested: Option<Digested>) -> Result<Sorted, SpecError> {
     let mut bytes = Vec::with_capacity(super::USUAL_BYTES);
     rmp_serde::encode::write_named(&mut bytes, child).map_err(|error| unwritable::<C>(error.to_string()))?;
     if digested.is_some_and(|digested| digested.has_map) {
-        // A `Serialize` that declares a wrong length writes something else than one value, which is then not read back.
+        // A `Serialize` that declares a wrong length writes malformed bytes, which then fail the round trip.
         return Ok(sorted(&bytes).unwrap_or(Sorted { bytes, order: Vec::new() }));
     }
     Ok(Sorted { bytes, order: Vec::new() })
@@ -101,7 +101,7 @@ fn not_read_back<C>(reason: String) -> SpecError {
     SpecError::NotReadBack { type_name: type_name::<C>(), reason }
 }
 
-/// Reads the named form, with its maps in this order.
+/// Decodes the named form, with its maps in the given order.
 pub(super) fn read<C: Child>(named: &[u8], order: Option<&[u8]>) -> Result<C, String> {
     guarded::<C, _>(|| {
         let Some(order) = order else { return values::read(named) };
@@ -110,7 +110,7 @@ pub(super) fn read<C: Child>(named: &[u8], order: Option<&[u8]>) -> Result<C, St
     })
 }
 
-/// Whether these are the arguments in the named form, apart from the order of maps.
+/// Whether `child` encodes to the named form in `forms`, apart from the order of maps.
 pub(super) fn is_of<C: Child>(forms: Forms<'_>, child: &C) -> bool {
     plain_bytes(child, digest(child)).is_ok_and(|written| Some(&written.bytes[..]) == forms.named)
 }

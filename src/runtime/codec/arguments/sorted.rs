@@ -1,9 +1,9 @@
-//! Sorts the entries of maps in MessagePack, since a `HashMap` is written in another order each time, and restores their order.
+//! Sorts the entries of MessagePack maps, because a `HashMap` is written in a different order each time, and restores their original order.
 //!
-//! Structs are maps there, too, so their fields are sorted as well.
+//! Structs are encoded as maps, so their fields are sorted too.
 //!
-//! An order has a number for each entry of each map with more than one, as they were written: its rank among the sorted entries. The
-//! number takes one byte, or two in a map of more than 256 entries. Arguments are too short for a map of more than 65,536.
+//! The order is stored for each map with more than one entry: for each entry as written, its rank among the sorted entries. A rank takes
+//! one byte, or two in a map of more than 256 entries. Arguments are too short for a map of more than 65,536.
 
 use crate::proto::wire::values::{DEPTH_MAX, Mark, Token, take_token, take_value};
 
@@ -17,21 +17,21 @@ pub(super) struct Sorted {
     pub(super) order: Vec<u8>,
 }
 
-/// `None` if this is not one well-formed value.
+/// Sorts all maps. Returns `None` if the input is not exactly one well-formed value.
 pub(super) fn sorted(mut from: &[u8]) -> Option<Sorted> {
     let mut to = Sorted { bytes: Vec::with_capacity(from.len()), order: Vec::new() };
     sort(&mut from, &mut to, 0)?;
     from.is_empty().then_some(to)
 }
 
-/// The first value in the bytes as it was before it was sorted; `None` if the order does not fit it.
+/// Restores the original order of the first value in `from`. Returns `None` if `order` does not match it.
 pub(super) fn restored(mut from: &[u8], mut order: &[u8]) -> Option<Vec<u8>> {
     let mut to = Vec::with_capacity(from.len());
     restore(&mut from, &mut order, &mut to, 0)?;
     order.is_empty().then_some(to)
 }
 
-/// How many values follow a token, unless it begins a map that has an order.
+/// Returns the number of values that follow a token, or `Err` with the number of entries for a map that has an order.
 fn values_in(token: Token) -> Result<usize, usize> {
     match token {
         Token::Scalar => Ok(0),

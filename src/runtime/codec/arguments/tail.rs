@@ -1,5 +1,5 @@
-//! Reads postcard that was written before its type got its last fields. Postcard names nothing, so that can only be seen from where the
-//! bytes end.
+//! Decodes postcard that was written before fields were appended to its type. Postcard has no field names, so missing fields show only as
+//! an early end of the bytes.
 
 use postcard::de_flavors::Slice;
 use postcard::{Deserializer as Postcard, Error};
@@ -7,19 +7,18 @@ use serde::Deserialize;
 use serde::de::value::U32Deserializer;
 use serde::de::{DeserializeSeed, Deserializer, EnumAccess, IntoDeserializer, SeqAccess, VariantAccess, Visitor};
 
-/// Reads a value of which the last fields may be missing, if `#[serde(default)]` says what they are then. `Ok` only if all bytes are
-/// used up.
+/// Decodes a value whose last fields may be missing, if they have `#[serde(default)]`. Fails unless all bytes are consumed.
 pub(super) fn read<'de, T: Deserialize<'de>>(mut bytes: &'de [u8]) -> Result<T, Error> {
     let value = T::deserialize(Tail(&mut bytes))?;
     if bytes.is_empty() { Ok(value) } else { Err(Error::DeserializeUnexpectedEnd) }
 }
 
-/// What is left of the bytes, for a value with which they end: the whole, and the last field of such a value. Elsewhere the bytes of the
-/// next field would be taken for a field that is missing.
+/// The remaining bytes, for a value in tail position: the root, or the last field of such a value. Anywhere else, the bytes of the next
+/// field would be mistaken for a missing field.
 struct Tail<'a, 'de>(&'a mut &'de [u8]);
 
 impl<'de> Tail<'_, 'de> {
-    /// Reads something in which nothing may be missing.
+    /// Decodes a value that must be complete.
     fn whole<T>(self, read: impl FnOnce(&mut Postcard<'de, Slice<'de>>) -> Result<T, Error>) -> Result<T, Error> {
         let mut postcard = Postcard::from_bytes(self.0);
         let value = read(&mut postcard)?;
@@ -32,7 +31,7 @@ impl<'de> Tail<'_, 'de> {
     }
 }
 
-/// The fields of a struct or of a variant. They end where the bytes do.
+/// The fields of a struct or variant, up to the end of the bytes.
 struct Fields<'a, 'de> {
     bytes: &'a mut &'de [u8],
     left: usize,

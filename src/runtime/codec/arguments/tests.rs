@@ -44,7 +44,7 @@ fn is_zero(number: &u8) -> bool {
     *number == 0
 }
 
-/// Without `first`, the second one is read in its place.
+/// If `first` is omitted, the second field is read in its place.
 #[derive(Serialize, Deserialize)]
 struct Skipping {
     #[serde(default, skip_serializing_if = "is_zero")]
@@ -52,7 +52,7 @@ struct Skipping {
     second: u32,
 }
 
-/// As `Skipping`, by an attribute that omits the field always.
+/// Like `Skipping`, with an attribute that always omits the field.
 #[allow(dead_code, reason = "only serde uses the field")]
 #[derive(Serialize, Deserialize)]
 struct Omitting {
@@ -76,7 +76,7 @@ enum Plain {
     Struct { text: Option<char>, rest: () },
 }
 
-/// Which forms there are of a value: the plain one, and the one with names. Each that there is has to bring the value back.
+/// Returns whether a value has a plain and a named form, and asserts that each decodes to the value.
 fn forms<T: Serialize + DeserializeOwned + Send + 'static>(value: T) -> (bool, bool) {
     let digested = digest(&value);
     let spec = spec(value).unwrap();
@@ -105,7 +105,7 @@ struct Skipped {
 #[derive(Serialize, Deserialize)]
 struct Unit;
 
-/// Postcard writes these bytes as such, and a `Vec<u8>` as numbers.
+/// Postcard writes this as a byte string, and a `Vec<u8>` as numbers.
 struct Raw(Vec<u8>);
 
 impl Serialize for Raw {
@@ -120,9 +120,8 @@ impl<'de> Deserialize<'de> for Raw {
     }
 }
 
-/// Goal: whatever a node can read is accepted, although the types have no `PartialEq`, and in both forms wherever they can have it.
-/// Method: every form of serde; maps and sets, which have another order when they are read; a number that does not equal itself; a type
-/// that tidies up.
+/// Goal: every decodable value is accepted without `PartialEq`, and in both forms where possible. Method: every serde shape; maps and sets,
+/// whose order changes when decoded; NaN; a type that normalises.
 #[test]
 fn every_kind_of_value_comes_back_in_both_forms() {
     let numbers = || 0..100_u32;
@@ -145,7 +144,7 @@ fn every_kind_of_value_comes_back_in_both_forms() {
     assert!(spec(Trimmed(" seal ".into())).unwrap().forms().named.is_some());
 }
 
-/// Goal: what one form loses, the other one keeps. Method: values that come back in one of them alone, or need no second one.
+/// Goal: a form that loses data is not used. Method: values that survive in only one form, or need no second one.
 #[test]
 fn a_form_that_does_not_bring_a_value_back_is_not_used() {
     let only_named = [
@@ -162,8 +161,8 @@ fn a_form_that_does_not_bring_a_value_back_is_not_used() {
     assert_eq!((large(30_000), large(40_000)), ((true, true), (true, false)), "both would be too long");
 }
 
-/// Goal: what can't be read by any node is refused before anybody waits for it, with a word on whose type it is and what to
-/// do. Method: a field that is not written and has no default.
+/// Goal: arguments that no node can decode are rejected at once, with their type and the remedy. Method: a field that is not written and
+/// has no default.
 #[test]
 fn arguments_that_do_not_come_back_are_refused_by_name_of_their_type() {
     let refused = spec(Omitting { first: 0, second: 300 });
@@ -172,7 +171,7 @@ fn arguments_that_do_not_come_back_are_refused_by_name_of_their_type() {
     assert!(["Omitting", "`first`", "#[serde(default)]"].iter().all(|word| told.contains(word)), "{told}");
 }
 
-/// Goal: an equal map is no other spec. Method: copies of maps in maps, whose order differs each time, also where a struct is between.
+/// Goal: equal maps give equal specs. Method: copies of nested maps, whose order differs each time, also with a struct in between.
 #[test]
 fn the_order_of_a_map_does_not_count() {
     #[derive(Serialize, Deserialize)]
@@ -217,7 +216,7 @@ version!(OldNested { name: String, of: Old });
 version!(NotLast { of: Last, number: u8 });
 version!(OldNotLast { of: Old, number: u8 });
 
-/// What a later version reads of what an earlier one wrote: with names, and without.
+/// Decodes an earlier version's arguments as a later version, with and without names.
 fn after<T, U>(old: T) -> (Result<U, String>, Result<U, String>)
 where
     T: Serialize + DeserializeOwned + Send + 'static,
@@ -232,7 +231,8 @@ fn old() -> Old {
     Old { host: "db".into(), port: 5 }
 }
 
-/// Goal: later versions of haulout read what this one writes. Method: both forms, byte by byte; what three fields of a usual child take.
+/// Goal: later versions of haulout decode what this one writes. Method: both forms byte by byte, and the size of a typical child with three
+/// fields.
 #[test]
 fn both_forms_are_what_they_were() {
     let spec_of_old = spec(old()).unwrap();
@@ -245,8 +245,8 @@ fn both_forms_are_what_they_were() {
     assert_eq!((usual.spec.args.len(), usual.names.len()), (20, 57));
 }
 
-/// Goal: a type may change between two versions of a service. Method: each kind of change, with names and without, where only new last
-/// fields can be told from anything else.
+/// Goal: a type may change between two versions of a service. Method: each kind of change, with and without names. Without them, only
+/// appended fields can be recognised.
 #[test]
 fn a_type_may_change_in_any_way_that_serde_allows() {
     let (host, port) = (|| "db".to_string(), 5);
@@ -274,7 +274,7 @@ fn a_type_may_change_in_any_way_that_serde_allows() {
     assert!(named.unwrap_err().contains("missing field `zone`") && plain.is_err());
 }
 
-/// Goal: whoever wants an error for a field that he does not know gets it. Method: a field is gone.
+/// Goal: `deny_unknown_fields` is respected. Method: a field is removed.
 #[test]
 fn unknown_fields_are_refused_where_the_type_says_so() {
     #[derive(Debug, Serialize, Deserialize)]
@@ -286,7 +286,7 @@ fn unknown_fields_are_refused_where_the_type_says_so() {
     assert!(named.unwrap_err().contains("unknown field `port`"));
 }
 
-/// Goal: the hash tells values apart. Method: pairs that differ in one place, or only in where something is.
+/// Goal: the digest distinguishes values. Method: pairs that differ in one place, or only in the position of a part.
 #[test]
 fn different_values_have_different_digests() {
     assert_ne!(digest(&(1, 2)), digest(&(2, 1)));

@@ -1,4 +1,4 @@
-//! Which places of which types need a mark, for the whole process: a fixed table of 32 kB without a lock.
+//! A process-wide cache of which places in which types need a mark: a fixed, lock-free table of 32 kB.
 //!
 //! An entry that was evicted costs one more read-back.
 

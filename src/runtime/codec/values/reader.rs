@@ -1,4 +1,4 @@
-//! The deserializer for values with marks, which also tells in which field it failed. It leaves scalars to rmp-serde.
+//! The deserializer for values with marks, which also reports the field in which it failed. It leaves scalars to rmp-serde.
 
 use std::any::type_name;
 use std::cell::Cell;
@@ -12,23 +12,23 @@ use serde::de::{
 use super::{Step, field_name, in_field, option_content};
 use crate::proto::wire::values::{DEPTH_MAX, Mark, NIL, Token, take_token, take_value};
 
-/// The search for fields that reject their marks reads a value at most so often, and about so many bytes in all.
+/// The limits of the search for fields that reject their marks: the number of decoding passes, and roughly their total bytes.
 const ATTEMPTS_MAX: usize = 256;
 const ATTEMPTED_BYTES_MAX: usize = 64 << 20;
 
 /// What the type did with the marks.
 #[derive(Default)]
 pub(super) struct Report {
-    /// It took the human-readable form of some value.
+    /// The type read the human-readable form of some value.
     pub(super) took_readable: bool,
-    /// The first field from which it buffered an `i128` or `u128`.
+    /// The first field from which the type buffered an `i128` or `u128`.
     pub(super) buffered_wide: Option<String>,
 }
 
 /// Decodes a value without its prefix.
 ///
-/// A field with `deserialize_with` may make `Some(None)` of a plain nil, and fail if it is given a `Some`. After a failure, the marks
-/// for `Some` are therefore used only in the fields that accept them.
+/// A field with `deserialize_with` may turn a plain nil into `Some(None)`, and fail if it is given a `Some`. After a failure, the marks for
+/// `Some` are therefore used only in the fields that accept them.
 pub(super) fn read<T: DeserializeOwned>(bytes: &[u8]) -> (Result<T, String>, Report) {
     let first = attempt::<T>(bytes, None);
     if first.value.is_ok() || first.fields.is_empty() {
@@ -51,13 +51,13 @@ pub(super) fn read<T: DeserializeOwned>(bytes: &[u8]) -> (Result<T, String>, Rep
     (best.value, best.report)
 }
 
-/// Encoded names of fields.
+/// Encoded field names.
 type Fields<'de> = BTreeSet<&'de [u8]>;
 
 struct Attempt<'de, T> {
     value: Result<T, String>,
     report: Report,
-    /// The fields in which it met a mark for `Some`.
+    /// The fields that had a mark for `Some`.
     fields: Fields<'de>,
 }
 
@@ -83,9 +83,9 @@ enum Inside<'de> {
 
 struct Reader<'a, 'de> {
     rest: &'de [u8],
-    /// The way to the value that is being read. An error leaves it as it is.
+    /// The path to the value that is being read. An error leaves it unchanged.
     path: Vec<Inside<'de>>,
-    /// How many arrays and maps are around that value.
+    /// The nesting depth of that value, in arrays and maps.
     depth: usize,
     /// Whether its type has called `is_human_readable`, and so expects the compact form.
     was_asked: Cell<bool>,
@@ -318,7 +318,7 @@ struct Parts<'r, 'a, 'de> {
 }
 
 impl Parts<'_, '_, '_> {
-    /// No part is shorter than a byte, so a wrong length can't make anybody allocate more than the input.
+    /// Every part takes at least a byte, so a wrong length can't cause an allocation larger than the input.
     fn left(&self) -> usize {
         (self.len - self.taken).min(self.reader.rest.len())
     }

@@ -35,7 +35,7 @@ pub(crate) enum Value {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Marker;
 
-/// Both usual ways to tell "clear this field" from "leave it".
+/// Both usual ways to distinguish "clear this field" from "leave it".
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Patch {
     pub(crate) derived: Option<Option<u32>>,
@@ -118,15 +118,15 @@ impl<'de, V: Deserialize<'de>> Visitor<'de> for Ordered<V> {
 /// A generated value.
 pub(crate) struct Sample {
     pub(crate) value: Value,
-    /// The same with every ordered map reversed.
+    /// Returns a copy with every ordered map reversed.
     pub(crate) reversed: Value,
     /// False if it has a 128-bit number where serde buffers.
     pub(crate) can_travel: bool,
-    /// Whether it has a `HashSet`, which makes another spec each time.
+    /// Whether it has a `HashSet`, which gives a different spec each time.
     pub(crate) has_set: bool,
 }
 
-/// The sample of a seed.
+/// Generates the sample for a seed.
 pub(crate) fn sample(seed: u64) -> Sample {
     let [mut one, mut other] =
         [false, true].map(|is_reversed| Generator { state: seed, is_reversed, can_travel: true, has_set: false });

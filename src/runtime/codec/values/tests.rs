@@ -34,12 +34,12 @@ fn spec<T: Serialize + DeserializeOwned + Send + 'static>(value: T) -> Result<Ch
     ChildSpec::new("set/job", &Job { value }).map_err(|error| error.to_string())
 }
 
-/// The spec as nodes hold it that all know this encoding.
+/// Returns the spec as it is stored when all nodes support this encoding.
 fn replicated(spec: &ChildSpec, encoding: Encoding) -> ChildSpec {
     ChildSpec::of_desired(spec.id().clone(), &spec.to_desired(encoding))
 }
 
-/// What identifies it as a start-up child and in a set.
+/// Returns the spec's identity as a start-up child and in a set.
 fn identity(spec: &ChildSpec) -> (EntryName, u64) {
     (EntryName::of(ScopeId::of("s"), spec), ChildSet::new("set", 1, [spec.clone()]).unwrap().revision().digest)
 }
@@ -48,7 +48,8 @@ fn state<T: Serialize + DeserializeOwned>(value: &T, is_checked: bool) -> Result
     state_codec::write(value, is_checked.then(StateType::of::<T>), usize::MAX).map_err(|error| error.to_string())
 }
 
-/// What arrives of a value as a request or reply, as state, and as arguments. Each is written twice, since the first time is checked.
+/// Returns what arrives of a value as a request or reply, as state and as arguments. Each is written twice, because only the first time is
+/// checked.
 fn arrivals<T: Clone + Serialize + DeserializeOwned + Send + 'static>(value: &T) -> Vec<Result<T, String>> {
     let once = |_| {
         let arguments = |spec| replicated(&spec, Encoding::Exact).child::<Job<T>>().unwrap().value;
@@ -73,7 +74,7 @@ fn assert_refused<T: Clone + Debug + Serialize + DeserializeOwned + Send + 'stat
     }
 }
 
-/// Goal: every value arrives as it was written, or its sender is told which field can't. Method: generated values, in every use.
+/// Goal: every value arrives as it was written, or the sender gets an error that names the field. Method: generated values, in every use.
 #[test]
 fn generated_values_arrive_or_are_refused_by_field() {
     let mut refused = 0;
@@ -95,8 +96,8 @@ fn generated_values_arrive_or_are_refused_by_field() {
     assert!((SEEDS / 100..SEEDS / 5).contains(&refused), "{refused}");
 }
 
-/// Goal: released nodes get the bytes that they write themselves, and those are read as they read them. Method: generated values,
-/// compared with rmp-serde, which is all that 0.1.1 uses.
+/// Goal: nodes of 0.1.1 get the bytes that they would write, and their bytes decode as they do there. Method: generated values, compared
+/// with rmp-serde, which is all that 0.1.1 uses.
 #[test]
 fn released_nodes_exchange_the_bytes_that_they_always_did() {
     for seed in 0..SEEDS {
@@ -112,8 +113,8 @@ fn released_nodes_exchange_the_bytes_that_they_always_did() {
     }
 }
 
-/// Goal: the order of a map makes no other spec, and a released node holds a spec that equals ours, has the same identity, and is read
-/// as the same value or not at all. Method: generated values, their reversed copies, and each encoding.
+/// Goal: the order of a map does not change a spec. An older node holds a spec that equals ours, has the same identity, and decodes to the
+/// same value or not at all. Method: generated values, their reversed copies, and each encoding.
 #[test]
 fn generated_specs_are_equal_in_any_order_and_encoding() {
     for seed in 0..SEEDS {
@@ -206,7 +207,7 @@ fn ordinary_values_are_written_once_and_not_read_back() {
     assert_eq!(bytes, rmp_serde::to_vec_named(&visit(9)).unwrap());
 }
 
-/// Goal: what is known of one field is not applied to another of the same type. Method: an address beside a flattened one, each alone;
+/// Goal: the cached result for one field is not applied to another of the same type. Method: an address beside a flattened one, each alone;
 /// a flattened `Option`, which hides every error as `None`.
 #[test]
 fn a_flattened_field_is_told_from_its_neighbour() {
@@ -227,7 +228,7 @@ fn a_flattened_field_is_told_from_its_neighbour() {
     assert_refused(Outer { outer: None, flat: Some(Inner { inner: Some(1_u128) }) }, "inner`");
 }
 
-/// Goal: a field that makes `Some(None)` of nil by itself keeps working, also if its content could be nil.
+/// Goal: a field that turns nil into `Some(None)` by itself keeps working, even if its content could be nil.
 #[test]
 fn a_mark_is_not_written_where_the_type_needs_none() {
     #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -277,7 +278,7 @@ fn a_wrong_length_is_corrected() {
     assert_arrives(vec![Miscounted { one: 1, two: Some(2) }; 2]);
 }
 
-/// Goal: wrong bytes are an error, never a panic. Method: generated values and their arguments, cut off and with a byte changed.
+/// Goal: invalid bytes cause an error, never a panic. Method: generated values and their arguments, truncated and with a byte changed.
 #[test]
 fn damaged_values_do_not_panic() {
     for seed in 0..SEEDS / 4 {

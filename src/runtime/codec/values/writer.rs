@@ -33,7 +33,7 @@ impl Place {
 pub(super) enum Risk {
     /// A `Some` whose content is written as nil.
     Nil,
-    /// A value that is read in another form from serde's buffer.
+    /// A value that is read in a different form from serde's buffer.
     Form,
     /// An `i128` or `u128`, which serde's buffer can't hold.
     Wide,
@@ -41,7 +41,7 @@ pub(super) enum Risk {
     Omitted,
 }
 
-/// Says whether a place gets its mark, or why writing fails there.
+/// Decides whether a place gets its mark, or returns why writing fails there.
 pub(super) type Decide<'a> = &'a mut dyn FnMut(Place) -> Result<bool, &'static str>;
 
 /// Encodes a value. The error names the field.
@@ -97,7 +97,7 @@ type Written = Result<(), Error>;
 #[derive(Clone, Copy)]
 struct Position {
     path: u64,
-    /// How many arrays and maps are around it.
+    /// The nesting depth, in arrays and maps.
     depth: usize,
 }
 
@@ -108,7 +108,7 @@ impl Position {
     }
 }
 
-/// A hash of a name by its length and both ends. The compiler computes it for a constant.
+/// Hashes a name by its length and both ends. For a constant, this happens at compile time.
 #[inline]
 fn fingerprint(name: &[u8]) -> u64 {
     let ends = match (name.first_chunk(), name.last_chunk()) {

@@ -42,7 +42,7 @@ fn a_handle_does_not_wait_for_a_loop_that_is_at_work() {
     assert!(view.peek(name).is_some());
 }
 
-/// Goal: what a panic of the loop left behind is not read. Method: a panic with the lock held, as the loop would.
+/// Goal: the state is not read after the loop has panicked. Method: panic while holding the lock.
 #[test]
 fn a_handle_reads_nothing_of_a_loop_that_panicked_or_is_gone() {
     let state = state();

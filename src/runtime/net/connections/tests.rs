@@ -1,4 +1,4 @@
-//! Streams over real loopback sockets, without a protocol.
+//! Connections over real loopback sockets, without a protocol.
 
 use tokio::sync::mpsc::Receiver;
 
@@ -26,7 +26,7 @@ impl Bench {
         timeout(SOON, self.inbox.recv()).await.expect("something arrives in time").unwrap()
     }
 
-    /// A stream from a peer, and its name here.
+    /// Connects a peer, and returns its socket and the id of the accepted connection.
     async fn peer(&mut self) -> (TcpStream, Option<ConnId>) {
         let peer = TcpStream::connect(self.addr).await.unwrap();
         let Inbound::Accepted { stream, .. } = self.inbound().await else { panic!("not accepted") };
@@ -64,7 +64,7 @@ async fn closing_sends_what_is_queued_first_and_tells_nobody() {
     let mut bench = Bench::new(Limits::default()).await;
     let (mut peer, conn) = bench.peer().await;
     let conn = conn.unwrap();
-    // Never read by this side: a careless close would reset the stream.
+    // This side never reads these bytes, so a plain close would reset the connection.
     peer.write_all(&[0, 0]).await.unwrap();
     for _ in 0..8 {
         bench.connections.send(conn, vec![7; 1 << 20]);
@@ -190,7 +190,7 @@ async fn a_reader_that_nobody_empties_slows_its_peer_and_loses_nothing() {
     let mut bench = Bench::new(Limits::default()).await;
     let (mut peer, conn) = bench.peer().await;
     bench.connections.trust(conn.unwrap());
-    // Far more than the sockets' buffers hold beside a full inbox.
+    // Far more than the socket buffers and a full inbox hold.
     let frames = INBOX_MAX + 96;
     let length = |number| if number < INBOX_MAX { 1 + number } else { 1 << 20 };
     let sending = tokio::spawn(async move {
@@ -214,8 +214,8 @@ async fn a_reader_that_nobody_empties_slows_its_peer_and_loses_nothing() {
     sending.await.unwrap();
 }
 
-/// Goal: a firewall that forgets idle connections after 350 seconds, as some clouds do, keeps those of a node. Method: the kernel is
-/// asked how long such a connection may be idle.
+/// Goal: connections survive a firewall that forgets idle ones after 350 seconds, as some clouds do. Method: read the keepalive time back
+/// from the kernel.
 #[tokio::test]
 async fn the_kernel_keeps_idle_streams_alive() {
     let listener = TcpListener::bind(("127.0.0.1", 0)).await.unwrap();

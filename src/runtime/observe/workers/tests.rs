@@ -5,7 +5,7 @@ use super::*;
 /// Longer than anything here takes.
 const LONG: Duration = Duration::from_secs(30);
 
-/// A route that says when it begins with a thing, and does it only when it is let.
+/// Creates a queue whose handler reports each item and then blocks until it is released.
 fn held(workers: &Workers) -> (DeliveryQueue<u32>, mpsc::Receiver<u32>, mpsc::Sender<()>) {
     let (begins, begun) = mpsc::channel();
     let (go_on, told) = mpsc::channel();
@@ -20,8 +20,8 @@ fn workers_left(workers: &Workers) -> usize {
     lock(&workers.0.work).workers
 }
 
-/// Goal: things arrive in their order, and whoever holds one of them up holds up nothing else. Method: one route is held up
-/// while another one delivers a thousand things.
+/// Goal: items arrive in order, and a blocked queue does not block others. Method: one queue is blocked while another delivers a thousand
+/// items.
 #[test]
 fn one_route_that_is_held_up_leaves_the_others_alone() {
     let workers = Workers::start(0).unwrap();
@@ -39,7 +39,7 @@ fn one_route_that_is_held_up_leaves_the_others_alone() {
     assert_eq!(workers_left(&workers), 0);
 }
 
-/// Goal: of what only the newest counts, no more than that waits. Method: three values while the first one is held up.
+/// Goal: `replace` keeps only the newest value. Method: three values while the first one is blocked.
 #[test]
 fn only_the_newest_value_waits() {
     let workers = Workers::start(0).unwrap();
@@ -62,7 +62,7 @@ impl Drop for Tells {
     }
 }
 
-/// Goal: a user's value is dropped by a courier while there are any, and never forgotten. Method: one before the end, one after.
+/// Goal: a worker drops a user's value while workers exist, and the value is never leaked. Method: one value before `finish`, one after.
 #[test]
 fn what_is_kept_is_dropped_by_a_courier() {
     let workers = Workers::start(0).unwrap();
@@ -76,8 +76,8 @@ fn what_is_kept_is_dropped_by_a_courier() {
     assert_eq!(told.recv_timeout(LONG).unwrap().as_deref(), thread::current().name());
 }
 
-/// Goal: the end waits no longer than it is told, and a courier that was held up ends when that is over. A panic ends none.
-/// Method: a user's function that panics, then one that blocks beyond the end.
+/// Goal: `finish` keeps its time limit, a blocked worker exits later, and a panic ends no worker. Method: a handler that panics, then one
+/// that blocks beyond the limit.
 #[test]
 fn a_courier_that_is_held_up_ends_later() {
     let workers = Workers::start(0).unwrap();
