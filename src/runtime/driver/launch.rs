@@ -13,9 +13,12 @@ use tokio::runtime::{self, Handle};
 use tokio::sync::{mpsc, oneshot, watch};
 use tracing::info;
 
+use super::Driver;
+use super::inputs::Inputs;
+use super::leaving::LeaveReplies;
 use super::loop_lag::LoopLag;
+use super::observers::Observers;
 use super::shared_state::{SharedState, StateView};
-use super::{Driver, Inputs, LeaveReplies, Observers};
 use crate::config::{Config, ConfigError};
 use crate::error::StartNodeError;
 use crate::logging::line;

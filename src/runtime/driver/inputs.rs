@@ -1,0 +1,240 @@
+//! The inputs of the protocol loop: datagrams, frames, requests from handles and reports from children.
+
+use std::io;
+use std::time::Duration;
+
+use tokio::sync::{mpsc, oneshot};
+
+use super::Driver;
+use super::pending::Pending;
+use crate::logging::line;
+use crate::proto::{ChildEvent, Command, ConnId, Reply, RequestId, RunId, ScopeId, ScopeSetup, StreamEvent, Time};
+use crate::runtime::api::node::LoopRequest;
+use crate::runtime::api::scope_builder::ScopeParts;
+use crate::runtime::clock::DueTimer;
+use crate::runtime::net::connections::{Ending, Inbound};
+
+/// How many inputs of each kind are handled before the outputs are drained: enough that one datagram carries many messages of a burst, and
+/// few enough that replies wait only a few milliseconds.
+const BATCH_MAX: usize = 1_024;
+
+/// How long the sockets are read after a late wake-up before timers fire anyway: enough for a full socket buffer, and far less than a
+/// probe's timeout.
+const CATCH_UP_MAX: Duration = Duration::from_millis(50);
+
+/// How long datagrams, requests and frames are handled, each, before the outputs are drained.
+const BATCH_TIME_MAX: Duration = Duration::from_millis(5);
+
+/// Everything that can wake the loop, apart from datagrams.
+pub(super) struct Inputs {
+    /// Fires at the next deadline.
+    pub(super) timer: DueTimer,
+    /// From handles; closed when all of them are dropped.
+    pub(super) requests: mpsc::UnboundedReceiver<LoopRequest>,
+    /// From runs of children.
+    pub(super) reports: mpsc::UnboundedReceiver<(RunId, ChildEvent)>,
+    /// From connections.
+    pub(super) inbox: mpsc::Receiver<Inbound>,
+    /// The other end of `inbox`.
+    pub(super) inbox_sender: mpsc::Sender<Inbound>,
+    /// Closed when the user's runtime is shut down.
+    pub(super) user_runtime: oneshot::Receiver<()>,
+}
+
+impl Driver {
+    /// Handles a batch of each kind of waiting input, and returns the total number.
+    pub(super) fn take_waiting(&mut self) -> usize {
+        let now = self.clock.now();
+        let began = now;
+        for conn in self.connections.take_broken() {
+            self.counted.refused_limit += 1;
+            self.node.write().handle_stream(now, conn, StreamEvent::Closed);
+        }
+        let mut taken = self.take_datagrams() + self.take_reports(now);
+        // A request may list every child and a frame may hold a thousand messages. Both are bounded by time, so that probes do not wait for
+        // them.
+        for _ in 0..BATCH_MAX {
+            let now = self.clock.now();
+            if now.since(began) >= BATCH_TIME_MAX {
+                break;
+            }
+            let Ok(request) = self.inputs.requests.try_recv() else { break };
+            self.on_request(now, request);
+            taken += 1;
+        }
+        let began = self.clock.now();
+        loop {
+            let now = self.clock.now();
+            if now.since(began) >= BATCH_TIME_MAX {
+                break;
+            }
+            let Ok(inbound) = self.inputs.inbox.try_recv() else { break };
+            self.on_inbound(now, inbound);
+            taken += 1;
+        }
+        // Children that have started meanwhile need not be announced as starting.
+        taken + self.take_reports(self.clock.now())
+    }
+
+    fn take_reports(&mut self, now: Time) -> usize {
+        for taken in 0..BATCH_MAX {
+            let Ok((run, event)) = self.inputs.reports.try_recv() else { return taken };
+            self.on_report(now, run, event);
+        }
+        BATCH_MAX
+    }
+
+    pub(super) async fn catch_up(&mut self, now: Time) {
+        line!(NODE, [now], debug!(?now, "woken late; reading what waits before any timer fires"));
+        while self.clock.now().since(now) < CATCH_UP_MAX {
+            // One turn for the I/O driver, and one for the connections that it has woken.
+            tokio::task::yield_now().await;
+            tokio::task::yield_now().await;
+            if self.take_waiting() == 0 {
+                break;
+            }
+        }
+    }
+
+    /// Reads waiting datagrams, with one system call each: `recvmmsg` would need unsafe code. Kernel drops are not counted, because they
+    /// are reported only in a control message that std does not read, and in a file that takes a millisecond to read.
+    fn take_datagrams(&mut self) -> usize {
+        let began = self.clock.now();
+        for taken in 0..BATCH_MAX {
+            let now = self.clock.now();
+            if now.since(began) >= BATCH_TIME_MAX {
+                return taken;
+            }
+            match self.datagrams.try_recv_from(&mut self.scratch) {
+                Ok((length, from)) => {
+                    line!(NODE, [from, length], trace!(%from, length, "datagram received"));
+                    self.node.write().handle_datagram(now, from, &self.scratch[..length]);
+                }
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => return taken,
+                // An earlier datagram could not be delivered. The socket is still usable.
+                Err(error) => line!(NODE, [error = error.to_string()], trace!(%error, "receiving a datagram failed")),
+            }
+        }
+        BATCH_MAX
+    }
+
+    pub(super) fn on_request(&mut self, now: Time, request: LoopRequest) {
+        match request {
+            LoopRequest::Command { request, command, timeout, reply } => {
+                let deadline = timeout.map(|timeout| now + timeout);
+                self.pending.insert(request, Pending { reply, deadline, joining: None });
+                self.node.write().command(now, request, command);
+            }
+            LoopRequest::Join { request, setup, parts, reply } => self.on_join(now, request, setup, parts, reply),
+            LoopRequest::Cancel(request) => {
+                self.pending.remove(request);
+                self.node.write().cancel(request);
+            }
+            LoopRequest::Read(read) => read(&self.node.read()),
+            LoopRequest::Dial(host) => self.node.write().dial_for_calls(now, host),
+            LoopRequest::ConnectionEnded(conn) => self.node.write().handle_stream(now, conn, StreamEvent::Closed),
+            LoopRequest::Outrun(to, epoch) => self.node.write().outrun(now, to.scope(), to.id(), epoch),
+            LoopRequest::CheckCalls(host, conn) => self.node.write().check_calls(now, host, conn),
+            LoopRequest::ConfirmCalls(caller, token) => self.node.write().confirm_calls(now, caller, token),
+            LoopRequest::Dependency(run, to) => self.node.write().note_dependency(now, run, to.scope(), to.id()),
+            LoopRequest::Stats(reply) => {
+                let _ = reply.send(self.stats());
+            }
+        }
+    }
+
+    /// Registers the scope before the state machine learns of it, so that all its outputs find it.
+    fn on_join(
+        &mut self,
+        now: Time,
+        request: RequestId,
+        setup: ScopeSetup,
+        parts: ScopeParts,
+        reply: oneshot::Sender<Reply>,
+    ) {
+        let scope = ScopeId::of(&setup.name);
+        let new = !self.scopes.contains_key(&scope);
+        if new {
+            self.scopes.insert(scope, parts);
+        }
+        self.pending.insert(request, Pending { reply, deadline: None, joining: new.then_some(scope) });
+        self.node.write().command(now, request, Command::JoinScope(setup));
+    }
+
+    pub(super) fn on_report(&mut self, now: Time, run: RunId, event: ChildEvent) {
+        self.tasks.observe(run, &event);
+        self.node.write().handle_child(now, run, event);
+    }
+
+    pub(super) fn on_inbound(&mut self, now: Time, inbound: Inbound) {
+        match inbound {
+            Inbound::Accepted { stream, from } => match self.connections.accept(stream) {
+                Some(conn) => self.node.write().handle_stream(now, conn, StreamEvent::Accepted { from }),
+                None => {
+                    line!(NODE, [from], debug!(%from, "a stream is refused: limits.streams_max are open"));
+                    self.counted.streams_refused += 1;
+                }
+            },
+            Inbound::Connected(conn) if self.connections.is_open(conn) => {
+                self.node.write().handle_stream(now, conn, StreamEvent::Connected);
+            }
+            Inbound::Frame(conn, bytes) if self.upgrades.contains_key(&conn) => {
+                self.upgrades.entry(conn).and_modify(|upgrade| upgrade.early.push(bytes));
+            }
+            Inbound::Upgraded(conn, stream, rest) => {
+                self.connections.ended(conn);
+                if let Some(upgrade) = self.upgrades.remove(&conn) {
+                    let is_closing = upgrade.is_closing;
+                    upgrade.complete(conn, stream, rest, &self.dispatcher);
+                    if is_closing {
+                        self.dispatcher.drain(conn);
+                    }
+                }
+            }
+            Inbound::Frame(conn, bytes) if self.connections.is_open(conn) => self.on_frame(now, conn, &bytes),
+            // This node has closed the connection meanwhile.
+            Inbound::Connected(_) | Inbound::Frame(..) => {}
+            Inbound::Closed(conn, ending) => {
+                let mut event = StreamEvent::Closed;
+                match ending {
+                    Ending::Refused => event = StreamEvent::Refused,
+                    Ending::Lost(error) => {
+                        line!(NODE, [conn, error = error.to_string()], trace!(?conn, %error, "a stream ended"))
+                    }
+                    Ending::Upgraded(_) => {}
+                    Ending::Oversized(announced) => {
+                        line!(
+                            NODE,
+                            [conn, announced],
+                            debug!(?conn, announced, "a stream is closed: it announced a frame that is too large")
+                        );
+                        self.counted.refused_limit += 1;
+                    }
+                }
+                self.upgrade_failed(conn);
+                if self.connections.ended(conn) {
+                    self.node.write().handle_stream(now, conn, event);
+                }
+            }
+            Inbound::Seed(resolved) => {
+                let seed = resolved.seed;
+                if let Some(lookup) = self.seeds.resolved(now, resolved) {
+                    self.node.write().handle_seed(now, seed, lookup);
+                }
+            }
+        }
+    }
+
+    fn on_frame(&mut self, now: Time, conn: ConnId, frame: &[u8]) {
+        let mut node = self.node.write();
+        let was_open = node.has_shaken_hands(conn);
+        node.handle_stream(now, conn, StreamEvent::Frame(frame));
+        let has_opened = !was_open && node.has_shaken_hands(conn);
+        drop(node);
+        if has_opened {
+            self.connections.trust(conn);
+            // An upgrade must be registered before the next input, which may be the next frame, a new keyring or the connection's end.
+            self.perform_outputs(now);
+        }
+    }
+}

@@ -1,0 +1,63 @@
+//! Makes the node leave when its handles or the user's runtime are gone, and holds the replies to `leave` until the sockets are closed.
+
+use std::time::Duration;
+
+use tokio::sync::oneshot;
+
+use super::Driver;
+use crate::error::{LeaveError, Unavailable};
+use crate::logging::line;
+use crate::proto::{Command, Reply, RequestId, Time};
+
+/// How soon a node without handles tries again to leave.
+const LEAVE_RETRY: Duration = Duration::from_secs(1);
+
+/// The request id with which the loop itself makes the node leave. Handles count up from 0.
+pub(super) const OWN_LEAVE: RequestId = RequestId(u64::MAX);
+
+/// The replies to `leave`, which are sent after the sockets are closed.
+#[derive(Default)]
+pub(super) struct LeaveReplies(Vec<(oneshot::Sender<Reply>, Reply)>);
+
+impl LeaveReplies {
+    pub(super) fn push(&mut self, caller: oneshot::Sender<Reply>, reply: Reply) {
+        self.0.push((caller, reply));
+    }
+
+    pub(super) fn send(self) {
+        for (caller, reply) in self.0 {
+            let _ = caller.send(reply);
+        }
+    }
+}
+
+impl Driver {
+    /// Makes the node leave because its handles or the user's runtime are gone.
+    pub(super) fn leave(&mut self, now: Time, timeout: Duration) {
+        self.exit.leave_at = None;
+        let timeout = if self.exit.runtime_gone { Duration::ZERO } else { timeout };
+        self.node.write().command(now, OWN_LEAVE, Command::Leave { timeout });
+    }
+
+    pub(super) fn on_own_leave(&mut self, now: Time, reply: Reply) {
+        match reply {
+            Reply::Left(Ok(()) | Err(LeaveError::StatesLost { .. })) => return self.exit.left = true,
+            Reply::Left(Err(LeaveError::StillRunning { children })) => {
+                line!(
+                    NODE,
+                    [children],
+                    warn!(
+                        ?children,
+                        "children have not ended although they were aborted, so this node can't leave yet; mend their code"
+                    )
+                );
+            }
+            // The user's own call to `leave` is in progress.
+            Reply::Left(Err(LeaveError::Unavailable(_))) | Reply::Unavailable(Unavailable::Leaving) => {}
+            reply => {
+                line!(NODE, [reply], warn!(?reply, "this node could not leave and tries again; see the reply"));
+            }
+        }
+        self.exit.leave_at = Some(now + LEAVE_RETRY);
+    }
+}

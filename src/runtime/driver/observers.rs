@@ -1,0 +1,121 @@
+//! What the protocol loop shows to users: events, log lines, the join status and metrics.
+
+use std::rc::Rc;
+
+use tokio::sync::watch;
+use tokio::time::timeout;
+
+use super::Scopes;
+use crate::proto::{ScopeId, Stats, Time};
+use crate::runtime::observe::event_log::EventLog;
+use crate::runtime::observe::event_queue::{EventQueue, LOG_WAIT_MAX};
+use crate::runtime::observe::log_writer::LogWriter;
+#[cfg(feature = "metrics")]
+use crate::runtime::observe::metrics::{Metrics, Snapshot};
+use crate::runtime::observe::workers::{DeliveryQueue, Workers};
+use crate::spec::ChildId;
+use crate::status::{Event, NotRunning, Standing};
+
+/// The loop's outputs to users. None of them blocks.
+pub(super) struct Observers {
+    log: EventLog,
+    events: EventQueue,
+    log_writer: Rc<LogWriter>,
+    standing: DeliveryQueue<Standing>,
+    #[cfg(feature = "metrics")]
+    metrics: Metrics,
+}
+
+impl Observers {
+    #[cfg_attr(not(feature = "metrics"), allow(unused_variables, reason = "only metrics are labelled with the name"))]
+    pub(super) fn new(
+        workers: &Workers,
+        log_writer: Rc<LogWriter>,
+        standing: watch::Sender<Standing>,
+        name: &str,
+    ) -> Self {
+        Observers {
+            log: EventLog::default(),
+            events: EventQueue::default(),
+            log_writer,
+            standing: workers.queue(move |now| {
+                // Receivers may have the first value already.
+                standing.send_if_modified(|known| std::mem::replace(known, now) != *known);
+            }),
+            #[cfg(feature = "metrics")]
+            metrics: Metrics::new(name.into(), workers),
+        }
+    }
+
+    /// Logs an event, and sends it to the subscribers of its scope once the line is written.
+    pub(super) fn emit(&mut self, now: Time, scopes: &Scopes, scope: ScopeId, event: Event) {
+        let Some(parts) = scopes.get(&scope) else { return };
+        self.log.event(now, &parts.name, &event);
+        if let Some(event) = self.events.add(now, &self.log_writer, scope, event) {
+            send(scopes, scope, event);
+        }
+    }
+
+    pub(super) fn wait_timed_out(&mut self, now: Time, scope: &str, id: &ChildId, reason: &NotRunning) {
+        self.log.wait_timed_out(now, scope, id, reason);
+    }
+
+    pub(super) fn set_standing(&self, standing: Standing) {
+        self.standing.replace(standing);
+    }
+
+    /// Sends the events whose log lines are written or that have waited long enough, and reports dropped lines.
+    pub(super) fn end_turn(&mut self, now: Time, scopes: &Scopes) {
+        while let Some((scope, event)) = self.events.next(now, &self.log_writer) {
+            send(scopes, scope, event);
+        }
+        self.log_writer.report_dropped(now);
+    }
+
+    /// Returns when [`end_turn`](Self::end_turn) must be called even if nothing else happens.
+    pub(super) fn poll_timeout(&self) -> Option<Time> {
+        self.events.poll_timeout()
+    }
+
+    /// Resolves when the log has made progress while events are waiting for it.
+    pub(super) async fn log_progress(&self) {
+        if self.events.is_empty() {
+            std::future::pending::<()>().await;
+        }
+        self.log_writer.progress().await;
+    }
+
+    /// Waits a limited time for the log to write all lines.
+    pub(super) async fn flush_log(&self) {
+        let _ = timeout(LOG_WAIT_MAX, self.log_writer.done()).await;
+    }
+
+    /// Sends the remaining events, even if the log has not caught up.
+    pub(super) fn finish(&mut self, scopes: &Scopes) {
+        while let Some((scope, event)) = self.events.pop() {
+            send(scopes, scope, event);
+        }
+    }
+
+    /// Adds the log's counters to `stats`.
+    pub(super) fn measure(&self, stats: &mut Stats) {
+        stats.log_lines_left_out += self.log_writer.left_out();
+    }
+
+    #[cfg(feature = "metrics")]
+    pub(super) fn are_metrics_due(&self, now: Time) -> bool {
+        self.metrics.is_due(now)
+    }
+
+    #[cfg(feature = "metrics")]
+    pub(super) fn publish(&mut self, now: Time, snapshot: Snapshot) {
+        self.metrics.publish(now, snapshot);
+    }
+}
+
+fn send(scopes: &Scopes, scope: ScopeId, event: Event) {
+    if let Some(parts) = scopes.get(&scope) {
+        // Fails only if there are no subscribers.
+        let _ = parts.events.send(event);
+    }
+}

@@ -1,0 +1,157 @@
+//! Performs the outputs of the state machine: sends datagrams and frames, starts and stops children, and delivers replies and events.
+
+use std::sync::Arc;
+
+use super::leaving::OWN_LEAVE;
+use super::{Driver, Scopes};
+use crate::error::LeaveError;
+use crate::logging::line;
+use crate::proto::{ConnId, Output, Reply, RequestId, RunId, ScopeId, StartChild, Time};
+use crate::runtime::api::scope_builder::ScopeParts;
+use crate::runtime::child::kinds::Runner;
+use crate::runtime::rpc::Upgrade;
+use crate::spec::Spec;
+
+/// The reason for declining a child that only other members can run.
+const UNREGISTERED: &str = "its kind is not registered on this node";
+
+impl Driver {
+    /// Sends all datagrams and performs all outputs of the state machine.
+    pub(super) fn flush(&mut self) {
+        loop {
+            // Read again in each pass: outputs may have taken long, and deadlines count from when a message is sent.
+            let now = self.clock.now();
+            let mut idle = true;
+            while let Some(transmit) = self.node.write().poll_transmit(now) {
+                idle = false;
+                let (to, length) = (transmit.to, transmit.bytes.len());
+                line!(NODE, [to, length], trace!(%to, length, "datagram sent"));
+                if let Err(error) = self.datagrams.try_send_to(transmit.bytes, to) {
+                    line!(NODE, [to, error = error.to_string()], trace!(%to, %error, "a datagram could not be sent"));
+                    self.counted.datagrams_unsent += 1;
+                }
+            }
+            idle &= !self.perform_outputs(now);
+            if self.exit.drains_calls && self.dispatcher.with(|calls, _| calls.is_drained()) {
+                self.exit.drains_calls = false;
+                self.node.write().calls_drained(now);
+            } else if idle {
+                let until = self.node.read().requests_allowed_until();
+                self.dispatcher.allow_requests_until(until);
+                return self.tasks.wake_batches.end_turn(now);
+            }
+        }
+    }
+
+    /// Performs all pending outputs, and returns whether there were any.
+    pub(super) fn perform_outputs(&mut self, now: Time) -> bool {
+        let mut has_performed = false;
+        loop {
+            // A separate statement, so that the lock is released before the output is performed.
+            let Some(output) = self.node.write().poll_output() else { return has_performed };
+            has_performed = true;
+            self.perform(now, output);
+        }
+    }
+
+    fn perform(&mut self, now: Time, output: Output) {
+        match output {
+            Output::Connect { conn, to } => self.connections.connect(conn, to),
+            Output::Frame { conn, bytes } => self.connections.send(conn, bytes),
+            // The caller may have sent requests already, so the connection is drained once it is served.
+            Output::Close { conn } if conn.is_accepted() && self.upgrades.contains_key(&conn) => {
+                self.upgrades.entry(conn).and_modify(|upgrade| upgrade.is_closing = true);
+            }
+            Output::Close { conn } => {
+                self.upgrade_failed(conn);
+                self.connections.close(conn);
+                self.dispatcher.drain(conn);
+            }
+            Output::Calls { conn, peer, abilities, seals, client_of } => {
+                self.upgrades
+                    .insert(conn, Upgrade { peer, abilities, seals, client_of, early: Vec::new(), is_closing: false });
+                self.connections.upgrade(conn);
+            }
+            Output::CallFrame { conn, bytes } => {
+                self.upgrades.entry(conn).and_modify(|upgrade| upgrade.early.push(bytes.into()));
+            }
+            Output::NoCalls { host } => self.dispatcher.unreachable(host),
+            Output::MemberDown { member, has_left } => self.dispatcher.member_down(member, has_left),
+            Output::DrainCalls => {
+                self.exit.drains_calls = true;
+                self.dispatcher.drain_all();
+            }
+            Output::CheckCalls { caller, token } => self.dispatcher.check(caller, token),
+            Output::CallsServed { conn } => self.dispatcher.with(|calls, _| calls.peer_is_running(conn)),
+            Output::ResolveSeeds => self.seeds.resolve(&self.inputs.inbox_sender),
+            Output::StartChild(start) => self.start_child(now, start),
+            Output::PrepareChild(start) => self.prepare_child(now, start),
+            Output::PermitChild(start) => self.tasks.permit(start),
+            Output::ReadArguments { scope, run, spec } => self.read_arguments(scope, run, spec),
+            Output::StopChild { run, shutdown, reason } => self.tasks.stop(now, run, shutdown, reason),
+            Output::Reply { request: OWN_LEAVE, reply } => self.on_own_leave(now, reply),
+            Output::Reply { request, reply } => self.on_reply(request, reply),
+            Output::Event { scope, event } => self.observers.emit(now, &self.scopes, scope, event),
+            Output::Members { scope } => {
+                if let Some(parts) = self.scopes.get(&scope) {
+                    let members = self.node.read().members(scope);
+                    parts.members.replace(members);
+                }
+            }
+            Output::Standing(standing) => self.observers.set_standing(standing),
+            Output::Left => self.exit.left = true,
+        }
+    }
+
+    /// Cleans up after a connection for calls that ended before its upgrade was complete.
+    pub(super) fn upgrade_failed(&mut self, conn: ConnId) {
+        if let Some(Upgrade { peer, .. }) = self.upgrades.remove(&conn)
+            && !conn.is_accepted()
+        {
+            self.dispatcher.unreachable(peer);
+        }
+    }
+
+    fn start_child(&mut self, now: Time, start: StartChild) {
+        match runner_of(&self.scopes, start.scope, &start.spec) {
+            Some((parts, runner)) => self.tasks.start(now, start, runner, &parts.name),
+            None => self.tasks.decline(start.run, UNREGISTERED),
+        }
+    }
+
+    fn prepare_child(&mut self, now: Time, start: StartChild) {
+        match runner_of(&self.scopes, start.scope, &start.spec) {
+            Some((parts, runner)) => self.tasks.prepare(now, start, runner, &parts.name),
+            None => self.tasks.decline(start.run, UNREGISTERED),
+        }
+    }
+
+    fn read_arguments(&mut self, scope: ScopeId, run: RunId, spec: Arc<Spec>) {
+        match runner_of(&self.scopes, scope, &spec) {
+            Some((_, runner)) => self.tasks.read(run, runner, spec),
+            None => self.tasks.decline(run, UNREGISTERED),
+        }
+    }
+
+    fn on_reply(&mut self, request: RequestId, reply: Reply) {
+        let Some(pending) = self.pending.remove(request) else { return };
+        match (&reply, pending.joining) {
+            (Reply::Left(Ok(()) | Err(LeaveError::StatesLost { .. })), _) => {
+                self.exit.left = true;
+                return self.exit.leave_replies.push(pending.reply, reply);
+            }
+            (Reply::Joined(Ok(_)), _) | (_, None) => {}
+            (_, Some(scope)) => {
+                self.scopes.remove(&scope);
+            }
+        }
+        // Fails only if the caller is gone, in which case its cancellation is on the way.
+        self.tasks.wake_batches.add(|_| drop(pending.reply.send(reply)));
+    }
+}
+
+/// Returns the runner for a child, if its kind is registered in the scope.
+fn runner_of<'a>(scopes: &'a Scopes, scope: ScopeId, spec: &Spec) -> Option<(&'a ScopeParts, &'a Runner)> {
+    let parts = scopes.get(&scope)?;
+    Some((parts, parts.runners.get(&spec.kind)?))
+}

@@ -1,0 +1,48 @@
+//! The requests that the state machine has not answered yet, and their deadlines.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use tokio::sync::oneshot;
+
+use crate::proto::{Reply, RequestId, ScopeId, Time};
+
+/// A request that waits for its reply.
+pub(super) struct Pending {
+    pub(super) reply: oneshot::Sender<Reply>,
+    pub(super) deadline: Option<Time>,
+    /// The scope that was registered for a join, and is removed if the join fails.
+    pub(super) joining: Option<ScopeId>,
+}
+
+/// All pending requests. Dropping it fails them.
+#[derive(Default)]
+pub(super) struct PendingRequests {
+    requests: BTreeMap<RequestId, Pending>,
+    deadlines: BTreeSet<(Time, RequestId)>,
+}
+
+impl PendingRequests {
+    pub(super) fn insert(&mut self, request: RequestId, pending: Pending) {
+        self.deadlines.extend(pending.deadline.map(|deadline| (deadline, request)));
+        self.requests.insert(request, pending);
+    }
+
+    pub(super) fn remove(&mut self, request: RequestId) -> Option<Pending> {
+        let pending = self.requests.remove(&request)?;
+        if let Some(deadline) = pending.deadline {
+            self.deadlines.remove(&(deadline, request));
+        }
+        Some(pending)
+    }
+
+    /// Returns the earliest deadline.
+    pub(super) fn poll_timeout(&self) -> Option<Time> {
+        self.deadlines.first().map(|(deadline, _)| *deadline)
+    }
+
+    /// Removes and returns a request whose deadline has passed.
+    pub(super) fn pop_expired(&mut self, now: Time) -> Option<(RequestId, Pending)> {
+        let (_, request) = *self.deadlines.first().filter(|(deadline, _)| *deadline <= now)?;
+        Some((request, self.remove(request)?))
+    }
+}
