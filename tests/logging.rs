@@ -8,7 +8,9 @@ use std::time::Duration;
 
 use haulout::{BoxError, ChildContext, ChildSpec, Config, Event, Node, Restart, Standing, Supervisor};
 use tokio::time::timeout;
+use tracing_subscriber::filter::filter_fn;
 use tracing_subscriber::fmt::format::FmtSpan;
+use tracing_subscriber::prelude::*;
 
 /// Longer than anything here takes, on a machine that does other things too.
 const LONG: Duration = Duration::from_secs(30);
@@ -57,6 +59,8 @@ fn lines() -> Lines {
             .with_max_level(tracing::Level::TRACE)
             .with_span_events(FmtSpan::FULL)
             .with_writer(move || writer.clone())
+            .finish()
+            .with(filter_fn(note_target))
             .init();
         lines
     };
@@ -144,7 +148,7 @@ async fn what_needs_attention_is_logged_with_its_node_scope_and_child() {
 
     start(&supervisor, "poor", "fails").await;
     told(&mut events, |event| matches!(event, Event::ChildExited { .. })).await;
-    let line = lines.with("child failed").expect("it is logged");
+    let line = lines.with("child failed; see").expect("it is logged");
     for part in ["WARN", "node{name=\"n1\"}", "scope=\"jobs\"", "child=poor", "error=no database"] {
         assert!(line.contains(part), "{part:?} in {line:?}");
     }
@@ -275,4 +279,53 @@ async fn a_file_of_keys_that_everybody_can_read_is_warned_of() {
         assert_eq!(line.is_some_and(|line| line.contains("WARN") && line.contains("everybody on this host")), is_told);
     }
     assert_eq!(lines.with(&key), None);
+}
+
+/// The targets of the library's lines and spans so far.
+static TARGETS: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+
+/// A filter that enables everything.
+fn note_target(metadata: &tracing::Metadata<'_>) -> bool {
+    if metadata.module_path().is_some_and(|module| module.starts_with("haulout")) {
+        TARGETS.lock().unwrap().insert(metadata.target().to_owned());
+    }
+    true
+}
+
+/// Goal: every line and span has a target that the operator's guide documents, and every documented target is in use. Method: two
+/// nodes run at TRACE level, with the failures that are logged outside the protocol loop.
+#[tokio::test]
+async fn every_line_has_a_documented_target() {
+    #[derive(serde::Serialize, serde::Deserialize)]
+    struct Ping;
+    impl haulout::Request for Ping {
+        const NAME: &'static str = "ping";
+        type Reply = ();
+    }
+    let lines = lines();
+    let config = || Config { settle_timeout: Some(Duration::ZERO), ..Config::default() };
+    let first = Node::builder(config()).start().await.unwrap();
+    // A seed of the other IP version is logged as unusable.
+    let seeds = vec![first.addr().to_string(), "[::1]:1".into()];
+    let second = Node::builder(Config { seeds, ..config() }).start().await.unwrap();
+    let fails_to_stop = |ctx: ChildContext, _| async move {
+        ctx.stopping().await;
+        Err("no flush".into())
+    };
+    let supervisor = first.scope("targets").kind_fn("deaf", fails_to_stop).join().await.unwrap();
+    let caller = second.scope("targets").join().await.unwrap();
+    start(&supervisor, "deaf", "deaf").await;
+    supervisor.wait_until_running("deaf", LONG).await.unwrap();
+    caller.child("deaf").send(Ping).within(Duration::from_millis(100)).detach().unwrap();
+    logged(&lines, &["haulout::calls:", "a detached send"]).await;
+    supervisor.terminate_child("deaf").await.unwrap();
+    logged(&lines, &["haulout::scope:", "no flush"]).await;
+    logged(&lines, &["haulout::net:", "datagram sent"]).await;
+    second.leave().await.unwrap();
+    first.leave().await.unwrap();
+
+    let rows = include_str!("../src/operations/log.md").lines().filter(|line| line.starts_with("| `haulout::"));
+    let documented = rows.filter_map(|row| row.split('`').nth(1)).chain(["haulout::child"]).map(str::to_owned);
+    let targets = TARGETS.lock().unwrap().clone();
+    assert_eq!(targets, documented.collect());
 }

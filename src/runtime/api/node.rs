@@ -399,7 +399,7 @@ impl<F: FnOnce()> Drop for CancelOnDrop<F> {
 /// Handles a reply of the wrong type. That is a bug, but it must not panic in the user's process.
 pub(crate) fn unexpected(reply: Reply) -> Unavailable {
     debug_assert!(false, "unexpected reply {reply:?}");
-    tracing::error!(?reply, "bug: a call got the reply of another call; report it");
+    tracing::error!(target: crate::logging::target::NODE, ?reply, "bug: a call got the reply of another call; report it");
     Unavailable::NodeGone
 }
 

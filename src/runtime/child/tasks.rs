@@ -19,7 +19,7 @@ use super::blocking::Threads;
 use super::context::{ChildContext, NodeServices, Permission, StartInfo};
 use super::kinds::{Failure, Runner, panic_text};
 use super::stop_signal::{StopLevel, StopNotice};
-use crate::logging::line;
+use crate::logging::{line, target};
 use crate::proto::{ChildEvent, RunId, Runs, StartChild, Time};
 use crate::runtime::clock::Clock;
 use crate::runtime::driver::wake_batches::WakeBatches;
@@ -372,7 +372,7 @@ impl Report {
             StopLevel::StartTimeout => self.not_started(),
             StopLevel::Stop | StopLevel::Abort => {
                 if let Some(error) = outcome.error() {
-                    warn!(child = %self.ctx.id(), %error, "child failed while it was stopping; see its error");
+                    warn!(target: target::SCOPE, child = %self.ctx.id(), %error, "child failed while it was stopping; see its error");
                 }
                 Outcome::Stopped
             }

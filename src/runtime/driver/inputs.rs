@@ -107,12 +107,12 @@ impl Driver {
             }
             match self.datagrams.try_recv_from(&mut self.scratch) {
                 Ok((length, from)) => {
-                    line!(NODE, [from, length], trace!(%from, length, "datagram received"));
+                    line!(NET, [from, length], trace!(%from, length, "datagram received"));
                     self.node.write().handle_datagram(now, from, &self.scratch[..length]);
                 }
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return taken,
                 // An earlier datagram could not be delivered. The socket is still usable.
-                Err(error) => line!(NODE, [error = error.to_string()], trace!(%error, "receiving a datagram failed")),
+                Err(error) => line!(NET, [error = error.to_string()], trace!(%error, "receiving a datagram failed")),
             }
         }
         BATCH_MAX
@@ -171,7 +171,7 @@ impl Driver {
             Inbound::Accepted { stream, from } => match self.connections.accept(stream) {
                 Some(conn) => self.node.write().handle_stream(now, conn, StreamEvent::Accepted { from }),
                 None => {
-                    line!(NODE, [from], debug!(%from, "a stream is refused: limits.streams_max are open"));
+                    line!(NET, [from], debug!(%from, "a stream is refused: limits.streams_max are open"));
                     self.counted.streams_refused += 1;
                 }
             },
@@ -199,12 +199,12 @@ impl Driver {
                 match ending {
                     Ending::Refused => event = StreamEvent::Refused,
                     Ending::Lost(error) => {
-                        line!(NODE, [conn, error = error.to_string()], trace!(?conn, %error, "a stream ended"))
+                        line!(NET, [conn, error = error.to_string()], trace!(?conn, %error, "a stream ended"))
                     }
                     Ending::Upgraded(_) => {}
                     Ending::Oversized(announced) => {
                         line!(
-                            NODE,
+                            NET,
                             [conn, announced],
                             debug!(?conn, announced, "a stream is closed: it announced a frame that is too large")
                         );

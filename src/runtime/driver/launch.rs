@@ -11,7 +11,6 @@ use std::time::Duration;
 use tokio::net::{TcpListener, UdpSocket};
 use tokio::runtime::{self, Handle};
 use tokio::sync::{mpsc, oneshot, watch};
-use tracing::info;
 
 use super::Driver;
 use super::inputs::Inputs;
@@ -114,7 +113,7 @@ pub(crate) fn advertised(advertise: Option<SocketAddr>, bound: SocketAddr) -> Re
             ConfigError { reasons: vec![reason] }
         })?;
         addr.set_ip(host);
-        info!(%addr, "advertise is not set, so others are told the address of the default route");
+        line!(NODE, [addr], info!(%addr, "advertise is not set, so others are told the address of the default route"));
     }
     Ok(addr)
 }
@@ -244,7 +243,7 @@ fn log_start(about: &About, buffer_bytes: usize, wanted: usize) {
     );
     if buffer_bytes < wanted {
         line!(
-            NODE,
+            NET,
             [granted = buffer_bytes, wanted],
             info!(
                 granted,

@@ -25,9 +25,9 @@ impl Driver {
             while let Some(transmit) = self.node.write().poll_transmit(now) {
                 idle = false;
                 let (to, length) = (transmit.to, transmit.bytes.len());
-                line!(NODE, [to, length], trace!(%to, length, "datagram sent"));
+                line!(NET, [to, length], trace!(%to, length, "datagram sent"));
                 if let Err(error) = self.datagrams.try_send_to(transmit.bytes, to) {
-                    line!(NODE, [to, error = error.to_string()], trace!(%to, %error, "a datagram could not be sent"));
+                    line!(NET, [to, error = error.to_string()], trace!(%to, %error, "a datagram could not be sent"));
                     self.counted.datagrams_unsent += 1;
                 }
             }

@@ -13,7 +13,7 @@ use tokio::sync::Notify;
 use tracing::{Span, error_span};
 
 use super::workers::{DeliveryQueue, Workers};
-use crate::logging::{self, Line, line};
+use crate::logging::{self, Line, line, target};
 use crate::proto::Time;
 
 /// The capacity of the queue: minutes of normal logging, or one second of packet traces. About a megabyte.
@@ -42,7 +42,7 @@ impl NodeSpan {
 
     pub(crate) fn get(&self) -> &Span {
         // At ERROR level, so that no level filter removes it.
-        self.span.get_or_init(|| error_span!(parent: None, "node", name = &*self.name))
+        self.span.get_or_init(|| error_span!(target: target::NODE, parent: None, "node", name = &*self.name))
     }
 }
 

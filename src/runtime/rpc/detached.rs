@@ -9,6 +9,7 @@ use tracing::warn;
 
 use super::child_ref::{ChildHandle, PreparedCall};
 use crate::error::{CallError, Undelivered};
+use crate::logging::target;
 use crate::proto::Time;
 use crate::proto::rpc::{REQUESTS_MAX, Target, WAITING_BYTES_MAX};
 
@@ -56,7 +57,7 @@ impl Reservation {
         if warned.is_none_or(|warned| now.since(warned) >= WARN_INTERVAL) {
             *warned = Some(now);
             drop(warned);
-            warn!(child = %self.handle.to.id(), %error, failed, "a detached send has failed; see the error");
+            warn!(target: target::CALLS, child = %self.handle.to.id(), %error, failed, "a detached send has failed; see the error");
         }
     }
 }
