@@ -91,14 +91,14 @@ pub(crate) fn write(line: impl FnOnce() + Send + 'static) {
 /// If this thread already has a sink.
 #[cfg(feature = "runtime")]
 pub(crate) fn redirect_to(take: impl Fn(Line) + 'static) {
-    SINK.with(|sink| assert!(sink.set(Box::new(take)).is_ok(), "the lines of this thread go elsewhere already"));
+    SINK.with(|sink| assert!(sink.set(Box::new(take)).is_ok(), "this thread already has a log sink"));
 }
 
 #[cfg(test)]
 mod tests {
     /// Goal: a disabled line costs nothing. Method: evaluating its value would panic, and no test here has a subscriber.
     #[test]
-    fn nothing_is_copied_for_a_line_that_nobody_wants() {
+    fn a_disabled_line_copies_nothing() {
         let have = || -> u32 { unreachable!("it is not wanted") };
         line!(NODE, [value = have()], trace!(value, "a line"));
     }

@@ -150,7 +150,7 @@ async fn each_reason_can_be_asked_for_and_is_logged() {
     let unknown =
         ["WARN", "scope=\"asked\"", "no live member knows the kind of a child", "kind=atc", "nearest=\"act\""];
     assert_eq!(lines.with(&unknown), 1);
-    let waited = ["INFO", "scope=\"asked\"", "a call has waited in vain"];
+    let waited = ["INFO", "scope=\"asked\"", "timed out waiting for a child"];
     for (child, why) in [
         ("child=typo", "no live member knows its kind"),
         ("child=far", "labels"),
@@ -178,7 +178,10 @@ async fn a_node_that_has_not_settled_says_so() {
     assert!(matches!(why, NotRunning::NotSettled(_)), "{why:?}");
     node.leave().await.unwrap();
     assert_eq!(supervisor.why_not_running("child").await, Err(WaitError::Unavailable(Unavailable::NodeGone)));
-    assert_eq!(lines.with(&["INFO", "scope=\"outside\"", "child=child", "a call has waited in vain", "cluster"]), 1);
+    assert_eq!(
+        lines.with(&["INFO", "scope=\"outside\"", "child=child", "timed out waiting for a child", "cluster"]),
+        1
+    );
 }
 
 /// Goal: whoever took Permanent for a child that ends is told, once, what to use instead; and nobody else is. Method: a Permanent child

@@ -60,7 +60,7 @@ mod tests {
     /// Goal: the timer fires once for each setting and never early, at once for a past deadline, and not when it is disarmed. A missed
     /// expiry causes one early wake-up, but no lost one. Method: a sequence of deadlines, one of them beyond the end of the test.
     #[tokio::test]
-    async fn it_rings_when_it_was_set_to_and_not_before() {
+    async fn the_timer_fires_at_its_deadline_and_not_before() {
         let clock = Clock::start();
         let mut timer = DueTimer::new().expect("a timer");
         for pause in [3, 1, 70, 0].map(Duration::from_millis) {

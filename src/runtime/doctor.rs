@@ -203,7 +203,9 @@ async fn examine_all(endpoint: &Arc<Endpoint>, seeds: Vec<String>, note: &mut im
     }
     next.remove(&endpoint.addr());
     if let Some(addr) = unusable.filter(|_| next.is_empty()) {
-        let detail = format!("seeds names other nodes only by another IP version than bind, such as {addr}: use one");
+        let detail = format!(
+            "seeds lists other nodes only with a different IP version than bind, such as {addr}: use one version"
+        );
         note(&Finding::here(Check::Seed, Outcome::Failed, detail));
     } else if next.is_empty() {
         let detail = "seeds names no node but this one, so there is nothing to examine: list the other nodes";

@@ -91,7 +91,13 @@ async fn where_all_is_well_every_node_is_found_and_none_takes_the_doctor_for_a_m
             let way = format!("to {}", node.addr());
             expect_all_well(&findings, &way);
             expect(&findings, &way, Check::Handshake, Outcome::Passed, "2 live members");
-            expect(&findings, &format!("from {}", node.addr()), Check::Return, Outcome::Skipped, "examines nobody");
+            expect(
+                &findings,
+                &format!("from {}", node.addr()),
+                Check::Return,
+                Outcome::Skipped,
+                "nodes make no checks",
+            );
             let stats = node.stats().await.expect("it runs");
             assert!(stats.members_alive == 1 && stats.examinations >= 3, "{stats:?}");
         }
@@ -177,7 +183,7 @@ async fn what_keeps_a_node_out_is_named() {
         let way = format!("to {addr}");
         expect(&findings, &way, Check::Tcp, Outcome::Passed, "");
         expect(&findings, &way, Check::Handshake, Outcome::Failed, says);
-        expect(&findings, &way, Check::Udp, Outcome::Skipped, "mend that first");
+        expect(&findings, &way, Check::Udp, Outcome::Skipped, "fix that first");
     }
     let findings = examined(config("plain", &[plain.addr()])).await;
     expect(&findings, &format!("to {}", plain.addr()), Check::Handshake, Outcome::Failed, "the name \"plain\"");

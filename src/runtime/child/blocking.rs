@@ -153,7 +153,7 @@ mod tests {
     /// Goal: a long poll is reported after a second and again when its duration doubles; short polls never are. Method: sample at chosen
     /// times, during and between polls on this thread.
     #[test]
-    fn one_long_poll_is_told_of_and_many_short_ones_are_not() {
+    fn a_long_poll_is_reported_and_short_ones_are_not() {
         let mut threads = Threads::default();
         let polls = threads.polls();
         for turn in 1..20 {
@@ -171,7 +171,7 @@ mod tests {
 
     /// Goal: when a nested poll ends, blocking is attributed to the outer child again. Method: one poll inside another.
     #[test]
-    fn a_poll_within_another_gives_the_blame_back() {
+    fn blocking_after_a_nested_poll_counts_for_the_outer_run() {
         let mut threads = Threads::default();
         let polls = threads.polls();
         polls.during(RunId(1), || {
@@ -184,7 +184,7 @@ mod tests {
     /// Goal: a process pause does not count as blocking, and threads that have exited are forgotten. Method: discount a pause during a
     /// poll; poll on a thread that exits.
     #[test]
-    fn standing_still_is_nobodys_fault_and_ended_threads_are_forgotten() {
+    fn pauses_are_discounted_and_exited_threads_are_forgotten() {
         let mut threads = Threads::default();
         let polls = threads.polls();
         polls.during(RunId(1), || {

@@ -62,7 +62,7 @@ mod tests {
     /// Goal: a later version of a service decodes the state of an earlier one. Method: a type with one field added and one removed, and an
     /// incompatible type.
     #[test]
-    fn another_version_reads_what_was_left() {
+    fn another_version_decodes_the_state() {
         #[derive(Serialize)]
         struct Before {
             offset: u64,

@@ -311,7 +311,7 @@ mod tests {
     /// Goal: the first signal wakes each waiting future once, and later futures are ready at once. Method: three futures; one is polled
     /// twice, and one is dropped before the signal.
     #[test]
-    fn everybody_who_waits_is_woken_once() {
+    fn every_waiting_future_is_woken_once() {
         let (signal, counters) = (StopSignal::new(), [(); 3].map(|()| Arc::new(Counter::default())));
         let mut wakers = [(); 3].map(|()| signal.stopping());
         for (stopping, counter) in wakers.iter_mut().zip(&counters) {
@@ -332,7 +332,7 @@ mod tests {
     /// Goal: a child that waits again for each piece of work keeps no more wakers than it has live futures. Method: a thousand futures in
     /// sequence, beside one that stays.
     #[test]
-    fn places_are_used_again() {
+    fn slots_are_reused() {
         let (signal, counter) = (StopSignal::new(), Arc::new(Counter::default()));
         let mut stays = signal.stopping();
         assert!(poll(&mut stays, &counter).is_pending());
@@ -345,7 +345,7 @@ mod tests {
 
     /// Goal: the level never falls, and the notice has the first reason and the last deadline. Method: lower levels after a high one.
     #[test]
-    fn an_order_only_gets_stricter() {
+    fn the_stop_level_never_falls() {
         let signal = StopSignal::new();
         assert_eq!(signal.notice(), None);
         for (secs, given) in (1..).zip([StopLevel::Abort, StopLevel::Stop, StopLevel::Stop]) {

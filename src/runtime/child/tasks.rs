@@ -271,7 +271,7 @@ impl Tasks {
             line!(
                 SCOPE,
                 [id = overdue.ctx.id().clone(), stop_level],
-                debug!(child = %id, ?stop_level, "a run is overdue and aborted")
+                debug!(child = %id, ?stop_level, "a run missed its deadline and is aborted")
             );
             // A run that was already stopping keeps its reason.
             overdue

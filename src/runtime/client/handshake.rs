@@ -17,8 +17,7 @@ use crate::runtime::net::framed::FramedConnection;
 
 const BEYOND_LOOPBACK: &str = "it is not on loopback, and security is plaintext: give this client the keys of the cluster, or \
                                set allow_beyond_loopback";
-const HUNG_UP: &str =
-    "it has closed the stream without an answer: it is leaving or full, or of haulout 0.1.0, which takes no clients";
+const HUNG_UP: &str = "it closed the connection without an answer: it is leaving or full, or runs haulout 0.1.0, which accepts no clients";
 const UNREADABLE: &str = "its answer can't be read: give this client all keys of the cluster, and check the port";
 
 /// The identity and credentials of a client.

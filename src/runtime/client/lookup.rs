@@ -23,7 +23,7 @@ pub(super) async fn resolve(seed: &str) -> Result<Vec<SocketAddr>, String> {
     let (sender, found) = oneshot::channel();
     let look_up = move || drop(sender.send((place.host(), place.port()).to_socket_addrs()));
     let spawned = thread::Builder::new().name("haulout-lookup".into()).spawn(look_up);
-    spawned.map_err(|error| format!("no thread to look it up: {error}"))?;
+    spawned.map_err(|error| format!("can't spawn a thread for the lookup: {error}"))?;
     match timeout(LOOKUP_MAX, found).await {
         Ok(Ok(found)) => found.map(Iterator::collect).map_err(|error| error.to_string()),
         _ => Err(format!("the name service has not answered within {LOOKUP_MAX:?}")),

@@ -151,7 +151,7 @@ fn guarded<C: Child, E: Display>(read: impl FnOnce() -> Result<C, E>) -> Result<
     let failed = match catch_unwind(AssertUnwindSafe(read)) {
         Ok(Ok(child)) => return Ok(child),
         Ok(Err(error)) => format!("do not decode: {error}"),
-        Err(panic) => format!("can't be decoded, which panicked: {}", panic_text(&*panic)),
+        Err(panic) => format!("can't be decoded, because decoding panicked: {}", panic_text(&*panic)),
     };
     Err(format!("arguments of kind {:?} {failed}", C::KIND))
 }

@@ -101,8 +101,8 @@ impl Endpoint {
             Finding::here(Check::Address, Outcome::Passed, detail)
         } else {
             let detail = format!(
-                "{bound} is in use, as it is while the node runs: only the ways from here are examined. For the ways to \
-                 this node, check from another one"
+                "{bound} is in use, as it is while the node runs: only outgoing traffic is examined. For traffic to \
+                 this node, run the check on another one"
             );
             Finding::here(Check::Address, Outcome::Skipped, detail)
         }

@@ -79,11 +79,11 @@ async fn visit(endpoint: &Endpoint, addr: SocketAddr, notes: &mut Notes) -> Visi
         Ok(connection) => connection,
         Err(error) => {
             notes.add(Check::Tcp, Outcome::Failed, explain_dial_error(addr, &error));
-            notes.add(Check::Handshake, Outcome::Skipped, "there is no stream to shake hands on");
+            notes.add(Check::Handshake, Outcome::Skipped, "there is no connection for a handshake");
             return Visit::Unreached;
         }
     };
-    notes.add(Check::Tcp, Outcome::Passed, "its port takes streams");
+    notes.add(Check::Tcp, Outcome::Passed, "its port accepts connections");
     match timeout(HANDSHAKE_MAX, shake_hands(endpoint, &mut connection)).await {
         Ok(Ok((welcome, turn))) => {
             let is_there = |state| matches!(state, TableState::Alive | TableState::Suspect);
@@ -92,7 +92,7 @@ async fn visit(endpoint: &Endpoint, addr: SocketAddr, notes: &mut Notes) -> Visi
             let name = &welcome.name;
             let who = match members.len() {
                 0 => format!("{name:?} is served by another doctor"),
-                count => format!("{name:?} knows {count} live members, itself among them"),
+                count => format!("{name:?} knows {count} live members, including itself"),
             };
             notes.add(Check::Handshake, Outcome::Passed, who);
             Visit::Welcomed { connection, turn, members }
@@ -103,8 +103,7 @@ async fn visit(endpoint: &Endpoint, addr: SocketAddr, notes: &mut Notes) -> Visi
         }
         Err(_) => {
             let limit = HANDSHAKE_MAX.as_secs();
-            let why =
-                format!("no answer within {limit} s: something else than haulout has this port, or a node that hangs");
+            let why = format!("no answer within {limit} s: the port belongs to another program, or the node hangs");
             notes.add(Check::Handshake, Outcome::Failed, why);
             Visit::Refused
         }
@@ -115,10 +114,12 @@ fn explain_dial_error(addr: SocketAddr, error: &io::Error) -> String {
     let port = addr.port();
     match error.kind() {
         io::ErrorKind::ConnectionRefused => {
-            format!("its port refuses: start the node or haulout-doctor serve there, or open port {port} for TCP")
+            format!(
+                "its port refuses connections: start the node or haulout-doctor serve there, or open port {port} for TCP"
+            )
         }
         io::ErrorKind::TimedOut => {
-            format!("no answer: see that the host is up, and open port {port} for TCP on the way")
+            format!("no answer: check that the host is up, and open port {port} for TCP in all firewalls")
         }
         _ => format!("no connection: {error}"),
     }
@@ -127,8 +128,8 @@ fn explain_dial_error(addr: SocketAddr, error: &io::Error) -> String {
 /// Returns the peer's Welcome and the binding of the following frames, or an error with its remedy.
 async fn shake_hands(endpoint: &Endpoint, connection: &mut FramedConnection) -> Result<(Welcome, Turn), String> {
     let ended = |error: Option<io::Error>| {
-        let why = error.map_or("it ended the stream without an answer".to_owned(), |error| error.to_string());
-        format!("{why}: something else than haulout has this port, or another revision of it")
+        let why = error.map_or("it closed the connection without an answer".to_owned(), |error| error.to_string());
+        format!("{why}: the port belongs to another program, or to an incompatible version")
     };
     let nonce = endpoint.stream_nonce();
     let hello = Message::Hello(Hello {
@@ -150,7 +151,7 @@ async fn shake_hands(endpoint: &Endpoint, connection: &mut FramedConnection) -> 
         }
         Ok((_, Message::Refuse(refusal))) => Err(refusal.explain(&endpoint.cluster)),
         Err(Refused::UnknownKey) => {
-            Err("it seals with a key that this node's keyring lacks: add it here before it is put first there".into())
+            Err("it encrypts with a key that this node's keyring lacks: add a key to all nodes before you make it the first".into())
         }
         Ok(_) | Err(_) => Err(ended(None)),
     }
@@ -165,16 +166,16 @@ async fn examine_datagrams(endpoint: &Endpoint, addr: SocketAddr, visit: &Visit,
             return notes.add(
                 Check::Udp,
                 Outcome::Skipped,
-                "a node that refuses the handshake answers no datagrams: mend that first",
+                "a node that refuses the handshake answers no datagrams: fix that first",
             );
         }
         Ok(None) => {
             let why = format!(
-                "no answer to {ATTEMPTS} datagrams: open port {port} for UDP, both ways, on each host and between"
+                "no answer to {ATTEMPTS} datagrams: open port {port} for UDP in both directions, in all firewalls"
             );
             return notes.add(Check::Udp, Outcome::Failed, why);
         }
-        Err(error) => return notes.add(Check::Udp, Outcome::Failed, format!("nothing can be sent there: {error}")),
+        Err(error) => return notes.add(Check::Udp, Outcome::Failed, format!("sending failed: {error}")),
     };
     let millis = answer.round_trip.as_secs_f64() * 1e3;
     notes.add(Check::Udp, Outcome::Passed, format!("{QUESTION_BYTES_MIN} bytes there and back in {millis:.1} ms"));
@@ -190,7 +191,7 @@ async fn examine_datagrams(endpoint: &Endpoint, addr: SocketAddr, visit: &Visit,
         }
         Err(error) => {
             let why =
-                format!("this host does not send {DATAGRAM_BYTES_MAX} bytes: {error}; raise the MTU of its interface");
+                format!("this host can't send {DATAGRAM_BYTES_MAX} bytes: {error}; raise the MTU of its interface");
             notes.add(Check::Size, Outcome::Failed, why);
         }
     }
@@ -198,8 +199,8 @@ async fn examine_datagrams(endpoint: &Endpoint, addr: SocketAddr, visit: &Visit,
         Check::Clock,
         Outcome::Passed,
         match answer.ahead_ms {
-            0.. => format!("{} ms ahead of the one here", answer.ahead_ms),
-            _ => format!("{} ms behind the one here", -answer.ahead_ms),
+            0.. => format!("{} ms ahead of this host", answer.ahead_ms),
+            _ => format!("{} ms behind this host", -answer.ahead_ms),
         },
     );
 }
@@ -227,7 +228,7 @@ async fn examined_by(
     let way = format!("from {addr}");
     let skipped = |why: &str| vec![Finding::new(Check::Return, Outcome::Skipped, way.clone(), why)];
     if !endpoint.has_port {
-        return skipped("the node has its port itself, so it can't be examined from there while it runs");
+        return skipped("the local node holds its port, so this host can't be examined from there while it runs");
     }
     let request = endpoint.packet(&Request::ExamineMe, 0, Binding::Dialled(turn));
     let answer = async {
@@ -237,10 +238,10 @@ async fn examined_by(
     match timeout(RETURN_MAX, answer).await {
         Ok(Ok(Some(frame))) => match endpoint.read::<Vec<Finding>>(&frame, Binding::Accepted(turn)) {
             Ok((_, findings)) => findings.into_iter().map(|finding| sanitized(finding, &way)).collect(),
-            Err(_) => skipped("its findings can't be read: run the same revision on both sides"),
+            Err(_) => skipped("its findings can't be read: run the same version on both sides"),
         },
-        Ok(_) => skipped("a node runs there, which examines nobody: run haulout-doctor serve in its place for that"),
-        Err(_) => skipped("it did not say what it found: see what it prints there"),
+        Ok(_) => skipped("a node runs there, and nodes make no checks: run haulout-doctor serve in its place"),
+        Err(_) => skipped("it sent no findings: see its own output"),
     }
 }
 

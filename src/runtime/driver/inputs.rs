@@ -171,7 +171,7 @@ impl Driver {
             Inbound::Accepted { stream, from } => match self.connections.accept(stream) {
                 Some(conn) => self.node.write().handle_stream(now, conn, StreamEvent::Accepted { from }),
                 None => {
-                    line!(NET, [from], debug!(%from, "a stream is refused: limits.streams_max are open"));
+                    line!(NET, [from], debug!(%from, "connection refused: limits.streams_max is reached"));
                     self.counted.streams_refused += 1;
                 }
             },
@@ -199,14 +199,14 @@ impl Driver {
                 match ending {
                     Ending::Refused => event = StreamEvent::Refused,
                     Ending::Lost(error) => {
-                        line!(NET, [conn, error = error.to_string()], trace!(?conn, %error, "a stream ended"))
+                        line!(NET, [conn, error = error.to_string()], trace!(?conn, %error, "connection ended"))
                     }
                     Ending::Upgraded(_) => {}
                     Ending::Oversized(announced) => {
                         line!(
                             NET,
                             [conn, announced],
-                            debug!(?conn, announced, "a stream is closed: it announced a frame that is too large")
+                            debug!(?conn, announced, "connection closed: the peer announced an oversized frame")
                         );
                         self.counted.refused_limit += 1;
                     }

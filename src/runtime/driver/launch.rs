@@ -107,13 +107,13 @@ pub(crate) fn advertised(advertise: Option<SocketAddr>, bound: SocketAddr) -> Re
     if addr.ip().is_unspecified() {
         let host = sockets::route_source(bound).map_err(|error| {
             let reason = format!(
-                "bind is {bound} (every interface), and this host has no way to others ({error}): set advertise to the \
+                "bind is {bound} (every interface), and this host has no default route ({error}): set advertise to the \
                  address at which others reach this node"
             );
             ConfigError { reasons: vec![reason] }
         })?;
         addr.set_ip(host);
-        line!(NODE, [addr], info!(%addr, "advertise is not set, so others are told the address of the default route"));
+        line!(NODE, [addr], info!(%addr, "advertise is not set; using the source address of the default route"));
     }
     Ok(addr)
 }
@@ -247,7 +247,7 @@ fn log_start(about: &About, buffer_bytes: usize, wanted: usize) {
             [granted = buffer_bytes, wanted],
             info!(
                 granted,
-                wanted, "the kernel grants less room for received datagrams; raise net.core.rmem_max on Linux"
+                wanted, "the UDP receive buffer is smaller than requested; raise net.core.rmem_max on Linux"
             )
         );
     }
@@ -270,7 +270,7 @@ mod tests {
     /// Goal: a node advertises an address at which others can reach it. Method: a configured address and one from the routing table. On a
     /// host without a route, the error must name the setting.
     #[test]
-    fn whoever_listens_everywhere_is_reached_where_it_talks_from() {
+    fn a_wildcard_bind_advertises_the_default_route() {
         let addr = |text: &str| text.parse::<SocketAddr>().unwrap();
         assert_eq!(advertised(Some(addr("10.0.0.1:0")), addr("0.0.0.0:7946")).unwrap(), addr("10.0.0.1:7946"));
         assert_eq!(advertised(None, addr("127.0.0.1:7946")).unwrap(), addr("127.0.0.1:7946"));

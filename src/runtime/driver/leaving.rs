@@ -48,14 +48,14 @@ impl Driver {
                     [children],
                     warn!(
                         ?children,
-                        "children have not ended although they were aborted, so this node can't leave yet; mend their code"
+                        "children have not ended although they were aborted, so this node can't leave yet; fix their code"
                     )
                 );
             }
             // The user's own call to `leave` is in progress.
             Reply::Left(Err(LeaveError::Unavailable(_))) | Reply::Unavailable(Unavailable::Leaving) => {}
             reply => {
-                line!(NODE, [reply], warn!(?reply, "this node could not leave and tries again; see the reply"));
+                line!(NODE, [reply], warn!(?reply, "this node could not leave and will retry; see the reply"));
             }
         }
         self.exit.leave_at = Some(now + LEAVE_RETRY);

@@ -44,7 +44,7 @@ mod tests {
     /// Goal: a waiting loop is not late before its deadline, and a working one is late from when it woke. Method: times in the past by a
     /// known amount, and one in the far future.
     #[test]
-    fn a_loop_is_late_from_when_it_should_have_turned() {
+    fn lag_counts_from_the_deadline_or_the_wake_up() {
         let clock = Clock::start();
         let lag = LoopLag::start(&clock);
         while clock.now() < Time::from_nanos(2_000_000) {}

@@ -163,7 +163,11 @@ impl Connections {
                     serve(stream, link, None).await;
                 }
                 Err(error) => {
-                    line!(NET, [to, text = error.to_string()], debug!(%to, error = %text, "a node can't be dialled"));
+                    line!(
+                        NET,
+                        [to, text = error.to_string()],
+                        debug!(%to, error = %text, "connecting to a node failed")
+                    );
                     let is_refused = error.kind() == io::ErrorKind::ConnectionRefused;
                     let ending = if is_refused { Ending::Refused } else { Ending::Lost(error) };
                     let _ = link.inbox.send(Inbound::Closed(conn, ending)).await;
@@ -210,14 +214,14 @@ impl Connections {
             line!(
                 NET,
                 [length],
-                error!(length, "bug: a frame is too large for any member, so its stream is closed; report it")
+                error!(length, "bug: a frame is too large for any member, so its connection is closed; report it")
             );
             self.abandon(conn);
         } else if backlog > self.backlog_bytes_max {
             line!(
                 NET,
                 [backlog],
-                warn!(backlog, "a member reads too slowly, so its stream is closed; look for an overloaded node")
+                warn!(backlog, "a member reads too slowly, so its connection is closed; look for an overloaded node")
             );
             self.abandon(conn);
         } else {
@@ -278,7 +282,7 @@ impl Connections {
                 line!(
                     NET,
                     [error = error.to_string()],
-                    error!(%error, "bug: the task of a stream panicked; report it")
+                    error!(%error, "bug: the task of a connection panicked; report it")
                 );
             }
         }
@@ -291,7 +295,7 @@ impl Connections {
         self.conns.clear();
         let ended = timeout(within, async { while self.tasks.join_next().await.is_some() {} }).await;
         if ended.is_err() {
-            line!(NET, [], debug!("streams were closed with something still queued"));
+            line!(NET, [], debug!("connections were closed with unsent frames"));
         }
     }
 }
@@ -345,7 +349,7 @@ async fn accept(listener: TcpListener, inbox: mpsc::Sender<Inbound>) {
                         [error = error.to_string()],
                         warn!(
                             %error,
-                            "streams can't be accepted; see the error, and raise the limit of open files if it is that"
+                            "connections can't be accepted; see the error, and check the limit of open files"
                         )
                     );
                 }

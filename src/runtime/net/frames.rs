@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stranger_may_send_a_hello_and_more_once_it_is_none() {
+    fn large_frames_are_accepted_only_after_the_handshake() {
         let (mut bytes, large) = (Vec::new(), vec![3; HELLO_BYTES_MAX + 1]);
         encode(&[1; HELLO_BYTES_MAX], &mut bytes);
         encode(&large, &mut bytes);

@@ -53,13 +53,11 @@ fn from_file(path: &Path) -> Result<Vec<Key>, StartNodeError> {
 fn decode(bytes: &[u8]) -> Result<&str, &'static str> {
     match std::str::from_utf8(bytes) {
         Ok(text) if !text.contains('\0') => Ok(text.trim_start_matches('\u{feff}')),
-        _ if bytes.len() == 32 => {
-            Err("it holds the 32 bytes themselves: write them as base64, with the program `base64`")
-        }
+        _ if bytes.len() == 32 => Err("it contains 32 raw bytes: encode them with the program `base64`"),
         _ if bytes.contains(&0) || bytes.starts_with(&[0xff, 0xfe]) || bytes.starts_with(&[0xfe, 0xff]) => {
             Err("it is saved as UTF-16: save it as UTF-8")
         }
-        _ => Err("it is no text: save it as UTF-8"),
+        _ => Err("it is not text: save it as UTF-8"),
     }
 }
 
@@ -74,7 +72,7 @@ fn warn_of_readers(path: &Path, file: &File) -> io::Result<()> {
         line!(
             NET,
             [file],
-            warn!(%file, "everybody on this host can read the file of keys; let only the node's user read it")
+            warn!(%file, "everybody on this host can read the key file; make it readable only by the node's user")
         );
     }
     Ok(())
@@ -133,7 +131,7 @@ mod tests {
 
     /// Goal: files are accepted as editors and exports write them. Method: one key, with the characters that they put around it.
     #[test]
-    fn what_is_around_a_key_is_passed_over() {
+    fn quotes_and_comments_around_a_key_are_ignored() {
         let text = key(2).to_base64();
         for written in [
             format!("\u{feff}{text}\r\n"),
@@ -158,8 +156,8 @@ mod tests {
         for (bytes, expected) in [
             (&utf16[..], "it is saved as UTF-16: save it as UTF-8"),
             (&utf16[2..], "it is saved as UTF-16"),
-            (&[200; 32], "the 32 bytes themselves"),
-            (&[200; 31], "it is no text"),
+            (&[200; 32], "32 raw bytes"),
+            (&[200; 31], "it is not text"),
             (b"", "it holds no key"),
             (b"# to do\n", "it holds no key"),
             (&hex, "line 1: a key must be base64, but this is hexadecimal"),

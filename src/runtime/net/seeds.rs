@@ -56,7 +56,7 @@ impl Seeds {
                 [read],
                 warn!(
                     seed = %read,
-                    "an IPv6 address has no brackets, so its last group is taken for the port; write it as in seed"
+                    "an IPv6 address has no brackets, so its last group is read as the port; write it as shown in seed"
                 )
             );
         }
@@ -116,7 +116,7 @@ impl Seeds {
                     %advertised,
                     %source,
                     %seed,
-                    "this host reaches a seed from another address than others are told; set advertise to the one at which \
+                    "this host reaches a seed from an address other than the advertised one; set advertise to the one at which \
                      all others reach this node"
                 )
             );

@@ -41,7 +41,7 @@ impl EventLog {
         log_event!(
             self,
             [scope, id, reason],
-            info!(scope, child = %id, %reason, "a call has waited in vain for a child to run; see the reason")
+            info!(scope, child = %id, %reason, "timed out waiting for a child to run; see the reason")
         );
     }
 
@@ -52,7 +52,7 @@ impl EventLog {
                 line!(
                     SCOPE,
                     [left_out = self.left_out],
-                    warn!(left_out, "events were left out of the log; see the figures of this node")
+                    warn!(left_out, "events were left out of the log; see the metrics of this node")
                 );
             }
             *self = EventLog { since: now, ..EventLog::default() };
@@ -120,14 +120,14 @@ impl EventLog {
             Event::ChildBackoff { id, delay } => log_event!(
                 self,
                 [scope, id, delay],
-                warn!(scope, child = %id, ?delay, "child is started again only after a pause; see why its last runs ended")
+                warn!(scope, child = %id, ?delay, "child restarts after a backoff delay; see why its last runs ended")
             ),
             Event::PermanentReturned { id } => log_event!(
                 self,
                 [scope, id],
                 info!(
                     scope, child = %id,
-                    "a Permanent child returns Ok and is started again each time; if it is done then, use Restart::Transient"
+                    "a Permanent child keeps returning Ok and being restarted; if Ok means done, use Restart::Transient"
                 )
             ),
             Event::ChildCompleted { id, outcome } => {
@@ -151,7 +151,7 @@ impl EventLog {
             Event::StartupDiffers { id } => log_event!(
                 self,
                 [scope, id],
-                info!(scope, child = %id, "start-up child runs with another spec, until all members list the same")
+                info!(scope, child = %id, "start-up child runs with another spec until all members list the same one")
             ),
             Event::MemberUp(MemberInfo { name, addr, .. }) => {
                 log_event!(self, [scope, name, addr], info!(scope, member = %name, %addr, "member is up"));
@@ -171,7 +171,7 @@ impl EventLog {
                 log_event!(
                     self,
                     [scope, name, blocked],
-                    debug!(scope, member = %name, ?blocked, "a member is reached in part")
+                    debug!(scope, member = %name, ?blocked, "a member is only partly reachable")
                 );
             }
             Event::NameConflict { name, loser } => log_event!(
@@ -204,7 +204,7 @@ impl EventLog {
                 log_event!(
                     self,
                     [scope, standing],
-                    debug!(scope, ?standing, "this node stands otherwise to its cluster")
+                    debug!(scope, ?standing, "the join status of this node has changed")
                 );
             }
             // The warning is logged where the input is refused, not for each scope.
@@ -241,7 +241,7 @@ mod tests {
     /// Goal: a failing batch does not fill the log, and dropped lines are counted. Method: more lines than the limit in one second, then
     /// one in the next.
     #[test]
-    fn a_second_has_so_many_lines_and_no_more() {
+    fn lines_are_rate_limited() {
         let mut log = EventLog::default();
         let now = Time::from_nanos(5_000_000_000);
         log.advance(now);
@@ -254,7 +254,7 @@ mod tests {
 
     /// Goal: disabled lines do not count against the rate limit. Method: no test here has a subscriber.
     #[test]
-    fn a_line_that_nobody_wants_takes_no_room() {
+    fn disabled_lines_do_not_count_against_the_limit() {
         let mut log = EventLog::default();
         log.event(Time::ZERO, "jobs", &Event::Settled);
         assert_eq!((log.lines, log.left_out), (0, 0));

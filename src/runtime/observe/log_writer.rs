@@ -146,7 +146,7 @@ impl LogWriter {
             line!(
                 NODE,
                 [left_out],
-                warn!(left_out, "lines were left out because the log took none or too few; look at its reader")
+                warn!(left_out, "lines were left out because the log is blocked or too slow; check its reader")
             );
         }
     }

@@ -93,8 +93,9 @@ impl ClientServer {
         let (dispatcher, conn, scope) = (self.dispatcher.clone(), self.conn, self.scope);
         let drains = self.drains.clone();
         if self.in_progress.len() >= REQUESTS_MAX {
-            let why =
-                format!("a client may have {REQUESTS_MAX} watches, changes and listings under way: make fewer at once");
+            let why = format!(
+                "a client may have {REQUESTS_MAX} watches, changes and listings in progress: make fewer at once"
+            );
             return respond(&dispatcher, conn, call, Err(refused(why)));
         }
         let task = self.tasks.spawn(async move {
@@ -139,7 +140,7 @@ async fn run(
             };
             request::write(&status)
         }
-        _ => return Err(refused("it does not know what is asked: deploy a later haulout there")),
+        _ => return Err(refused("the node does not support this request: deploy a later haulout there")),
     };
     written.map_err(refused)
 }
@@ -148,7 +149,7 @@ fn read<R: Request>(request: rpc::Request) -> Result<R, Failure> {
     /// The largest spec fits with room to spare.
     const REQUEST_BYTES_MAX: usize = 2 * crate::ARGS_BYTES_MAX;
     if request.body.len() > REQUEST_BYTES_MAX {
-        return Err(refused(format_args!("what a client asks of a node has {REQUEST_BYTES_MAX} bytes at most")));
+        return Err(refused(format_args!("a client request is limited to {REQUEST_BYTES_MAX} bytes")));
     }
     request::read(&request.body).map_err(|why| Failure::Ended(Ended::Unreadable(why)))
 }

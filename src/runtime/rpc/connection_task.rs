@@ -62,7 +62,11 @@ impl Upgrade {
         let guard = CloseGuard { dispatcher: dispatcher.clone(), conn };
         dispatcher.spawn_connection(conn, self.peer, |signals| async move {
             if let Err(error) = serve(self, stream, rest, signals, &guard).await {
-                line!(CALLS, [conn, error = error.to_string()], debug!(?conn, %error, "a stream for calls has ended"));
+                line!(
+                    CALLS,
+                    [conn, error = error.to_string()],
+                    debug!(?conn, %error, "a connection for calls has ended")
+                );
             }
         });
     }
@@ -227,7 +231,7 @@ impl<R: AsyncRead + Unpin> Reader<'_, R> {
 }
 
 fn malformed() -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, "no node of haulout sends this")
+    io::Error::new(io::ErrorKind::InvalidData, "malformed frame")
 }
 
 /// Sends queued messages, as many in each frame as are waiting.

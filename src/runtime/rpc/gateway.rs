@@ -79,6 +79,6 @@ impl Gateway {
                 return why;
             }
         }
-        "the tokio runtime on which it has connected was shut down".into()
+        "the tokio runtime on which the client connected was shut down".into()
     }
 }

@@ -222,7 +222,7 @@ impl Answering {
         let max = self.dispatcher.body_bytes_max;
         let how = match body {
             Ok(body) if body.len() > max => {
-                Err(Ended::Unsent(format!("it has {} bytes, and {max} are the most", body.len())))
+                Err(Ended::Unsent(format!("it has {} bytes, and the limit is {max}", body.len())))
             }
             Ok(body) => Ok(body),
             Err(why) => Err(Ended::Unsent(why)),

@@ -410,7 +410,7 @@ fn a_text_is_cut_at_a_character() {
 /// Goal: a process pause does not count as blocking, but the time after it does. Method: sample one long poll from a loop that is on time,
 /// very late, and on time again.
 #[tokio::test]
-async fn nobody_is_blamed_while_the_process_stood_still() {
+async fn a_process_pause_does_not_count_as_blocking() {
     let mut bench = Bench::new();
     bench.act(&Act::Hang);
     let polls = bench.tasks.threads.polls();

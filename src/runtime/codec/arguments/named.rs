@@ -53,7 +53,7 @@ pub(super) fn write<C: Child>(child: &C, digested: Option<Digested>) -> Result<N
     {
         Fidelity::Tidied
     } else {
-        return Err(not_read_back::<C>("another value is read than was written".into()));
+        return Err(not_read_back::<C>("the decoded value differs from the original".into()));
     };
     Ok(Named { bytes: written.bytes, order: written.order, fidelity })
 }

@@ -24,7 +24,7 @@ fn name(node: &Node) -> String {
 }
 
 #[test]
-fn a_handle_reads_while_the_loop_does_nothing_or_only_looks() {
+fn a_handle_reads_while_the_loop_is_idle_or_reading() {
     let state = state();
     let view = state.view();
     assert_eq!(view.peek(name).as_deref(), Some("seal"));

@@ -60,7 +60,7 @@ async fn two_nodes_exchange_frames_in_order() {
 }
 
 #[tokio::test]
-async fn closing_sends_what_is_queued_first_and_tells_nobody() {
+async fn closing_sends_the_queue_and_reports_nothing() {
     let mut bench = Bench::new(Limits::default()).await;
     let (mut peer, conn) = bench.peer().await;
     let conn = conn.unwrap();
@@ -87,7 +87,7 @@ async fn finishing_sends_what_is_queued_and_closes_the_port() {
 }
 
 #[tokio::test]
-async fn an_oversized_frame_closes_the_stream() {
+async fn an_oversized_frame_closes_the_connection() {
     let mut bench = Bench::new(Limits::default()).await;
     let (mut peer, conn) = bench.peer().await;
     peer.write_all(b"GET / HTTP/1.1\r\n\r\n").await.unwrap();
@@ -97,7 +97,7 @@ async fn an_oversized_frame_closes_the_stream() {
 }
 
 #[tokio::test]
-async fn a_stranger_sends_no_large_frame_before_it_has_shaken_hands() {
+async fn a_large_frame_before_the_handshake_closes_the_connection() {
     let mut bench = Bench::new(Limits::default()).await;
     let (mut hasty, conn) = bench.peer().await;
     hasty.write_all(&(MAX_FRAME_BYTES as u32).to_be_bytes()).await.unwrap();
@@ -115,7 +115,7 @@ async fn a_stranger_sends_no_large_frame_before_it_has_shaken_hands() {
 }
 
 #[tokio::test]
-async fn a_stream_on_which_nothing_was_sent_is_gone_as_soon_as_it_is_closed() {
+async fn an_unused_connection_closes_immediately() {
     let mut bench = Bench::new(Limits::default()).await;
     let (peer, conn) = bench.peer().await;
     bench.connections.close(conn.unwrap());
@@ -130,7 +130,7 @@ async fn a_stream_on_which_nothing_was_sent_is_gone_as_soon_as_it_is_closed() {
 }
 
 #[tokio::test]
-async fn a_stream_that_ends_is_told_after_its_last_frame() {
+async fn the_end_of_a_connection_is_reported_after_its_last_frame() {
     let mut bench = Bench::new(Limits::default()).await;
     let (mut peer, _) = bench.peer().await;
     peer.write_all(&[0, 0, 0, 1, 42, 0, 0]).await.unwrap();
@@ -140,7 +140,7 @@ async fn a_stream_that_ends_is_told_after_its_last_frame() {
 }
 
 #[tokio::test]
-async fn streams_beyond_the_limit_are_refused_until_one_ends() {
+async fn connections_beyond_the_limit_are_refused_until_one_ends() {
     let mut bench = Bench::new(Limits { streams_max: 2, ..Limits::default() }).await;
     let (first, accepted) = bench.peer().await;
     assert!(accepted.is_some());
@@ -165,7 +165,7 @@ async fn streams_beyond_the_limit_are_refused_until_one_ends() {
 }
 
 #[tokio::test]
-async fn a_peer_that_takes_too_little_loses_its_stream() {
+async fn a_slow_reader_loses_its_connection() {
     let mut bench = Bench::new(Limits { stream_backlog_bytes_max: 10_000, ..Limits::default() }).await;
     let (_peer, conn) = bench.peer().await;
     let conn = conn.unwrap();
@@ -178,7 +178,7 @@ async fn a_peer_that_takes_too_little_loses_its_stream() {
 }
 
 #[tokio::test]
-async fn a_port_where_nobody_listens_takes_no_stream() {
+async fn a_closed_port_is_reported_as_refused() {
     let mut bench = Bench::new(Limits::default()).await;
     let nobody = std::net::TcpListener::bind(("127.0.0.1", 0)).unwrap().local_addr().unwrap();
     bench.connections.connect(ConnId(3), nobody);
@@ -217,7 +217,7 @@ async fn a_reader_that_nobody_empties_slows_its_peer_and_loses_nothing() {
 /// Goal: connections survive a firewall that forgets idle ones after 350 seconds, as some clouds do. Method: read the keepalive time back
 /// from the kernel.
 #[tokio::test]
-async fn the_kernel_keeps_idle_streams_alive() {
+async fn the_kernel_keeps_idle_connections_alive() {
     let listener = TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
     let stream = dial(listener.local_addr().unwrap()).await.unwrap();
     prepare(&stream);
@@ -227,7 +227,7 @@ async fn the_kernel_keeps_idle_streams_alive() {
 }
 
 #[test]
-fn each_shortage_is_told_when_it_begins_and_once_a_minute() {
+fn accept_failures_are_logged_at_first_and_once_a_minute() {
     let (mut shortage, began) = (Shortage::default(), Instant::now());
     let mut warned = |after: &[u64]| {
         let at = after.iter().map(|millis| began + Duration::from_millis(*millis));

@@ -23,7 +23,7 @@ fn workers_left(workers: &Workers) -> usize {
 /// Goal: items arrive in order, and a blocked queue does not block others. Method: one queue is blocked while another delivers a thousand
 /// items.
 #[test]
-fn one_route_that_is_held_up_leaves_the_others_alone() {
+fn a_blocked_queue_does_not_block_others() {
     let workers = Workers::start(0).unwrap();
     let (held, begun, go_on) = held(&workers);
     held.push(1);
@@ -64,7 +64,7 @@ impl Drop for Tells {
 
 /// Goal: a worker drops a user's value while workers exist, and the value is never leaked. Method: one value before `finish`, one after.
 #[test]
-fn what_is_kept_is_dropped_by_a_courier() {
+fn a_deferred_drop_runs_on_a_worker() {
     let workers = Workers::start(0).unwrap();
     let (tells, told) = mpsc::channel();
     let (first, second) = (workers.defer_drop(Tells(tells.clone())), workers.defer_drop(Tells(tells)));
@@ -79,7 +79,7 @@ fn what_is_kept_is_dropped_by_a_courier() {
 /// Goal: `finish` keeps its time limit, a blocked worker exits later, and a panic ends no worker. Method: a handler that panics, then one
 /// that blocks beyond the limit.
 #[test]
-fn a_courier_that_is_held_up_ends_later() {
+fn a_blocked_worker_exits_later() {
     let workers = Workers::start(0).unwrap();
     workers.queue(|()| panic!("a user's code panics, as it should")).push(());
     let (queue, begun, go_on) = held(&workers);
