@@ -104,14 +104,7 @@ impl Dialler {
     async fn dial(&mut self) -> Result<(), Arc<str>> {
         self.dialled += 1;
         let Opened { stream, rest, seals, abilities } = self.search().await?;
-        let upgrade = Upgrade {
-            peer: Dispatcher::GATEWAY,
-            abilities,
-            seals,
-            client_of: Some(self.caller.scope),
-            early: Vec::new(),
-            is_closing: false,
-        };
+        let upgrade = Upgrade::new(Dispatcher::GATEWAY, abilities, seals, Some(self.caller.scope));
         upgrade.complete(ConnId(self.dialled), stream, rest, &self.dispatcher);
         Ok(())
     }

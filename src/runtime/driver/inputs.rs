@@ -179,16 +179,12 @@ impl Driver {
                 self.node.write().handle_stream(now, conn, StreamEvent::Connected);
             }
             Inbound::Frame(conn, bytes) if self.upgrades.contains_key(&conn) => {
-                self.upgrades.entry(conn).and_modify(|upgrade| upgrade.early.push(bytes));
+                self.upgrades.entry(conn).and_modify(|upgrade| upgrade.push_frame(bytes));
             }
             Inbound::Upgraded(conn, stream, rest) => {
                 self.connections.ended(conn);
                 if let Some(upgrade) = self.upgrades.remove(&conn) {
-                    let is_closing = upgrade.is_closing;
                     upgrade.complete(conn, stream, rest, &self.dispatcher);
-                    if is_closing {
-                        self.dispatcher.drain(conn);
-                    }
                 }
             }
             Inbound::Frame(conn, bytes) if self.connections.is_open(conn) => self.on_frame(now, conn, &bytes),

@@ -60,7 +60,7 @@ impl Driver {
             Output::Frame { conn, bytes } => self.connections.send(conn, bytes),
             // The caller may have sent requests already, so the connection is drained once it is served.
             Output::Close { conn } if conn.is_accepted() && self.upgrades.contains_key(&conn) => {
-                self.upgrades.entry(conn).and_modify(|upgrade| upgrade.is_closing = true);
+                self.upgrades.entry(conn).and_modify(Upgrade::close);
             }
             Output::Close { conn } => {
                 self.upgrade_failed(conn);
@@ -68,12 +68,11 @@ impl Driver {
                 self.dispatcher.drain(conn);
             }
             Output::Calls { conn, peer, abilities, seals, client_of } => {
-                self.upgrades
-                    .insert(conn, Upgrade { peer, abilities, seals, client_of, early: Vec::new(), is_closing: false });
+                self.upgrades.insert(conn, Upgrade::new(peer, abilities, seals, client_of));
                 self.connections.upgrade(conn);
             }
             Output::CallFrame { conn, bytes } => {
-                self.upgrades.entry(conn).and_modify(|upgrade| upgrade.early.push(bytes.into()));
+                self.upgrades.entry(conn).and_modify(|upgrade| upgrade.push_frame(bytes.into()));
             }
             Output::NoCalls { host } => self.dispatcher.unreachable(host),
             Output::MemberDown { member, has_left } => self.dispatcher.member_down(member, has_left),
@@ -105,10 +104,10 @@ impl Driver {
 
     /// Cleans up after a connection for calls that ended before its upgrade was complete.
     pub(super) fn upgrade_failed(&mut self, conn: ConnId) {
-        if let Some(Upgrade { peer, .. }) = self.upgrades.remove(&conn)
+        if let Some(upgrade) = self.upgrades.remove(&conn)
             && !conn.is_accepted()
         {
-            self.dispatcher.unreachable(peer);
+            self.dispatcher.unreachable(upgrade.peer());
         }
     }
 

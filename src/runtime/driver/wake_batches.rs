@@ -98,7 +98,7 @@ impl Drop for WakeBatches {
 
 impl fmt::Debug for WakeBatches {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Bursts").field("due", &self.due).finish_non_exhaustive()
+        f.debug_struct("WakeBatches").field("due", &self.due).finish_non_exhaustive()
     }
 }
 

@@ -33,18 +33,41 @@ const PROBE_AFTER: Duration = Duration::from_secs(5);
 
 /// A connection that has completed its handshake and is being passed from the protocol loop to the dispatcher.
 pub(in crate::runtime) struct Upgrade {
-    pub(in crate::runtime) peer: InstanceId,
-    pub(in crate::runtime) abilities: Abilities,
-    pub(in crate::runtime) seals: Seals,
+    peer: InstanceId,
+    abilities: Abilities,
+    seals: Seals,
     /// The scope, if either end is a client.
-    pub(in crate::runtime) client_of: Option<ScopeId>,
+    client_of: Option<ScopeId>,
     /// Frames that the loop read before it released the connection.
-    pub(in crate::runtime) early: Vec<Bytes>,
+    early: Vec<Bytes>,
     /// Whether the protocol has closed it meanwhile.
-    pub(in crate::runtime) is_closing: bool,
+    is_closing: bool,
 }
 
 impl Upgrade {
+    pub(in crate::runtime) fn new(
+        peer: InstanceId,
+        abilities: Abilities,
+        seals: Seals,
+        client_of: Option<ScopeId>,
+    ) -> Self {
+        Upgrade { peer, abilities, seals, client_of, early: Vec::new(), is_closing: false }
+    }
+
+    pub(in crate::runtime) fn peer(&self) -> InstanceId {
+        self.peer
+    }
+
+    /// Keeps a frame that the loop has read before it released the connection.
+    pub(in crate::runtime) fn push_frame(&mut self, frame: Bytes) {
+        self.early.push(frame);
+    }
+
+    /// Has the connection drained as soon as it is served.
+    pub(in crate::runtime) fn close(&mut self) {
+        self.is_closing = true;
+    }
+
     /// Registers the connection and spawns its task.
     pub(in crate::runtime) fn complete(
         self,
@@ -59,7 +82,7 @@ impl Upgrade {
             (true, None) => calls.accepted(conn, self.peer, self.abilities),
             (false, _) => calls.opened(now, self.peer, conn, self.abilities),
         });
-        let guard = CloseGuard { dispatcher: dispatcher.clone(), conn };
+        let (guard, is_closing) = (CloseGuard { dispatcher: dispatcher.clone(), conn }, self.is_closing);
         dispatcher.spawn_connection(conn, self.peer, |signals| async move {
             if let Err(error) = serve(self, stream, rest, signals, &guard).await {
                 line!(
@@ -69,6 +92,9 @@ impl Upgrade {
                 );
             }
         });
+        if is_closing {
+            dispatcher.drain(conn);
+        }
     }
 }
 
