@@ -327,5 +327,5 @@ async fn every_line_has_a_documented_target() {
     let rows = include_str!("../src/operations/log.md").lines().filter(|line| line.starts_with("| `haulout::"));
     let documented = rows.filter_map(|row| row.split('`').nth(1)).chain(["haulout::child"]).map(str::to_owned);
     let targets = TARGETS.lock().unwrap().clone();
-    assert_eq!(targets, documented.collect());
+    assert_eq!(targets, documented.collect::<BTreeSet<_>>());
 }
