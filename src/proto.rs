@@ -12,6 +12,7 @@ pub(crate) mod base;
 mod compat;
 mod context;
 pub mod crdt;
+pub(crate) mod detector;
 mod io;
 mod membership;
 mod node;
@@ -21,7 +22,7 @@ mod scope;
 mod simulation;
 mod stats;
 #[cfg(test)]
-mod testing;
+use node::testing;
 pub mod transport;
 pub mod wire;
 

@@ -17,29 +17,29 @@ use super::{Identity, InstanceId, Rule, Rules, Stats, Time, Wakeup};
 use crate::config::{Config, Profile};
 use crate::status::Blocked;
 
-mod collected;
+mod address_takeover;
+mod capacity;
+mod discovery;
+mod foca_config;
+mod foca_runtime;
 mod health;
-mod hearing;
-mod known;
-mod pace;
-mod parameters;
-mod places;
-mod predecessors;
+mod isolation;
 mod probes;
-mod reach;
+mod reachability;
 mod renewals;
-mod seeking;
+mod set_hashes;
 mod tables;
+mod timeouts;
 
-use collected::Collected;
+use capacity::Places;
+use foca_config::{REMOVE_DOWN_AFTER, foca_config};
+use foca_runtime::Collected;
 use health::Health;
-use hearing::Hearing;
-use known::Known;
-use parameters::{REMOVE_DOWN_AFTER, foca_config};
-use places::Places;
+use isolation::Hearing;
 use probes::Probes;
-use reach::Reach;
+use reachability::Reach;
 use renewals::Renewals;
+use set_hashes::Known;
 
 /// How many members that became active last are told along with every answer: with fewer newcomers than this at
 /// once, no table has to be exchanged before a start.

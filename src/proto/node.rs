@@ -52,13 +52,13 @@ mod packets;
 mod pauses;
 mod reaching;
 mod reasons;
-mod senders;
 mod sequels;
 mod sizes;
 mod slots;
 mod tables;
-mod transmits;
 
+use super::transport::auth::senders::Senders;
+use super::transport::transmits::Transmits;
 use deaths::Choice;
 use deaths::Looks;
 use deaths::Obituaries;
@@ -67,10 +67,8 @@ use diallers::Dialler;
 use leaving::Leaving;
 use pauses::Pause;
 pub use reasons::Unknown;
-use senders::Senders;
 pub use sizes::Size;
 use tables::Deferred;
-use transmits::Transmits;
 
 /// Those that are told within a second that they are down: enough to wake whoever slept, too few to be an amplifier.
 const YOU_ARE_DOWN_PER_SECOND_MAX: usize = 20;
@@ -760,5 +758,7 @@ impl Node {
     }
 }
 
+#[cfg(test)]
+pub(crate) mod testing;
 #[cfg(test)]
 mod tests;

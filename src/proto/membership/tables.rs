@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use foca::{Member, State};
 
-use super::known::identity_hash;
+use super::set_hashes::identity_hash;
 use super::{Membership, Presence};
 use crate::proto::wire::{TableEntry, TableState};
 use crate::proto::{Identity, InstanceId, Rule, Stats, Time};

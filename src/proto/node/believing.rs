@@ -9,7 +9,7 @@ use crate::config::key::{KEYS_MAX, Key};
 use crate::error::SetKeyringError;
 use crate::logging::line;
 use crate::proto::membership::Membership;
-use crate::proto::node::senders::Credit;
+use crate::proto::transport::auth::senders::Credit;
 use crate::proto::transport::packet::{Packet, Refused, Stamp};
 use crate::proto::wire::Message;
 use crate::proto::{Identity, Rule};

@@ -7,7 +7,7 @@ mod crashes;
 mod hearsay;
 mod silence;
 
+pub(super) use crate::proto::detector::crashes::checks::{LOOKS_MAX, Looks};
+pub(super) use crate::proto::detector::death_reports::reports::Obituaries;
+pub(super) use crate::proto::detector::silence::suspicion::Suspicions;
 pub(super) use crashes::Choice;
-pub(super) use crashes::looks::{LOOKS_MAX, Looks};
-pub(super) use hearsay::obituaries::Obituaries;
-pub(super) use silence::suspicion::Suspicions;

@@ -51,7 +51,7 @@ impl Node {
                 crate::proto::transport::links::WATCHES_MAX * 2,
             ),
             Size::limited("senders", self.senders.sizes().0, limits.members_max),
-            Size::limited("challenges", self.senders.sizes().1, crate::proto::node::senders::CHALLENGES_MAX),
+            Size::limited("challenges", self.senders.sizes().1, crate::proto::transport::auth::senders::CHALLENGES_MAX),
             Size::limited("diallers to be heard", self.diallers.len(), HALF_OPEN_MAX),
             Size::limited("looks", self.looks.len(), super::deaths::LOOKS_MAX),
             Size::limited("bytes queued for a stream", backlog, limits.stream_backlog_bytes_max),

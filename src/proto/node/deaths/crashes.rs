@@ -14,18 +14,16 @@ use rand_core::Rng;
 use crate::logging::line;
 use crate::proto::base::hash::fmix64;
 use crate::proto::context::Alarm;
+use crate::proto::detector::crashes::checks::{Conclusion, Look, PROBES};
+use crate::proto::detector::silence::suspicion::JURORS;
 use crate::proto::membership::Membership;
 use crate::proto::node::Node;
-use crate::proto::node::deaths::crashes::looks::{Conclusion, Look, PROBES};
-use crate::proto::node::deaths::silence::suspicion::JURORS;
 use crate::proto::scope::member_info;
 use crate::proto::transport::links::Ended;
 use crate::proto::transport::packet::Packet;
 use crate::proto::wire::{Message, Purpose};
 use crate::proto::{ConnId, Identity, InstanceId, Output, Rule, StreamEvent, Time, Wakeup};
 use crate::status::Event;
-
-pub(super) mod looks;
 
 /// Watchers of one member. Two have to see a death; the third is for the case that one of them dies in the same moment, is
 /// cut off or stands still. A stream tells both of its ends, so each node is looked after by about six.

@@ -6,14 +6,12 @@ use rand_core::Rng;
 
 use crate::logging::line;
 use crate::proto::context::Alarm;
+use crate::proto::detector::crashes::checks::PROBES;
+use crate::proto::detector::death_reports::reports::Obituary;
+use crate::proto::detector::silence::suspicion::LATE_AFTER;
 use crate::proto::node::Node;
-use crate::proto::node::deaths::crashes::looks::PROBES;
-use crate::proto::node::deaths::hearsay::obituaries::Obituary;
-use crate::proto::node::deaths::silence::suspicion::LATE_AFTER;
 use crate::proto::wire::Message;
 use crate::proto::{ConnId, Identity, InstanceId, Output, StreamEvent, Wakeup};
-
-pub(super) mod obituaries;
 
 impl Node {
     /// Checks what was told since.

@@ -11,14 +11,12 @@ use std::time::Duration;
 use rand_core::Rng;
 
 use crate::proto::context::Alarm;
+use crate::proto::detector::silence::suspicion::{LATE_AFTER, Suspicion};
 use crate::proto::membership::Suspect;
 use crate::proto::node::Node;
 use crate::proto::node::deaths::crashes::WATCHERS;
-use crate::proto::node::deaths::silence::suspicion::{LATE_AFTER, Suspicion};
 use crate::proto::wire::Message;
 use crate::proto::{Identity, InstanceId, Rule, Wakeup};
-
-pub(super) mod suspicion;
 
 /// How much later than it was told a heartbeat may come, in questions: so much do datagrams and processes wait at times.
 const GRACE: u32 = 2;

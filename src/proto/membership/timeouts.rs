@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use super::parameters::{foca_config, suspicion_max};
+use super::foca_config::{foca_config, suspicion_max};
 use super::{Health, Membership};
 use crate::proto::Rule;
 

@@ -5,13 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use super::crdt::MemberRecord;
-use super::crdt::records::LABELS_MAX;
-use super::{
+use crate::config::Config;
+use crate::proto::crdt::MemberRecord;
+use crate::proto::crdt::records::LABELS_MAX;
+use crate::proto::{
     Birth, ChildEvent, Command, ConnId, Epoch, InstanceId, Node, Output, Reply, RequestId, RunId, ScopeId, ScopeSetup,
     StreamEvent, Time,
 };
-use crate::config::Config;
 use crate::spec::{ChildId, ChildSpec, Kind};
 use crate::status::reasons::{StartReason, StopReason};
 use crate::status::{Event, Location, Outcome};

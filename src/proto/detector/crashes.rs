@@ -1,0 +1,3 @@
+//! Detection of crashed processes.
+
+pub(crate) mod checks;

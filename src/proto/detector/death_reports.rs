@@ -1,0 +1,3 @@
+//! Verification of death reports.
+
+pub(crate) mod reports;

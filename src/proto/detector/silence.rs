@@ -1,0 +1,3 @@
+//! Detection of silent members.
+
+pub(crate) mod suspicion;

@@ -1,0 +1,3 @@
+//! Authentication of senders.
+
+pub(crate) mod senders;
