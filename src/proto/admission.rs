@@ -16,8 +16,13 @@ use crate::config::Config;
 use crate::status::Standing;
 
 mod ip_versions;
+pub(crate) mod joining;
+pub(crate) mod member_gate;
+pub(crate) mod member_tables;
+pub(crate) mod status;
+pub(crate) mod udp_check;
 
-use ip_versions::Families;
+use ip_versions::IpVersions;
 
 /// Addresses that are visited at once. A name may have hundreds: all have their turn, those first that had none.
 const VISITS_MAX: usize = 16;
@@ -57,13 +62,13 @@ pub enum Lookup {
 
 /// What an address said when it was visited last.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Said {
+pub(crate) enum SeedReply {
     /// Nothing.
     Nothing,
     /// That it leads to this very instance: a service address, or one that this node has listed itself.
     Myself,
     /// This node fits in.
-    Fits {
+    Accepts {
         /// Who answered.
         who: Identity,
         /// Whether that one has the state of a scope.
@@ -88,7 +93,7 @@ struct Visit {
     began: Time,
     /// What it calls back with, and is asked for.
     number: u64,
-    said: Said,
+    reply: SeedReply,
     /// Since when it says that this node fits, and has not been heard.
     unheard_since: Option<Time>,
     /// Whether a datagram came for which this node had not asked.
@@ -100,7 +105,7 @@ struct Visit {
     /// Whether this node has asked to join it.
     is_joined: bool,
     /// How often that was in vain, since it let this node in last.
-    joined_in_vain: u32,
+    failed_joins: u32,
 }
 
 impl Visit {
@@ -109,23 +114,23 @@ impl Visit {
         self.conn.is_some() && now.since(self.began) < ANSWERED_WITHIN
     }
 
-    fn note(&mut self, said: Said) -> bool {
-        self.said = said;
+    fn note(&mut self, reply: SeedReply) -> bool {
+        self.reply = reply;
         true
     }
 
     /// Who answered, if this node fits there.
     fn who(&self) -> Option<SocketAddr> {
-        match self.said {
-            Said::Fits { who, .. } => Some(who.addr),
-            Said::Nothing | Said::Myself | Said::Refuses { .. } => None,
+        match self.reply {
+            SeedReply::Accepts { who, .. } => Some(who.addr),
+            SeedReply::Nothing | SeedReply::Myself | SeedReply::Refuses { .. } => None,
         }
     }
 
     /// Whom to send a question, if that is the next step.
     fn to_ask(&self) -> Option<(SocketAddr, u64)> {
-        match self.said {
-            Said::Fits { who, calls_back, .. } if !self.has_answered && (self.has_called || !calls_back) => {
+        match self.reply {
+            SeedReply::Accepts { who, calls_back, .. } if !self.has_answered && (self.has_called || !calls_back) => {
                 Some((who.addr, question(self.number)))
             }
             _ => None,
@@ -150,19 +155,19 @@ pub(crate) struct Steps {
 
 /// See the module.
 #[derive(Debug)]
-pub(crate) struct Entry {
+pub(crate) struct Admission {
     /// By the order of the configuration; `None` until the first answer of the name service.
     lookups: Vec<Option<Lookup>>,
     visits: BTreeMap<SocketAddr, Visit>,
     greeting: Greeting,
-    families: Families,
+    ip_versions: IpVersions,
     began: Time,
     /// When the first address was known.
     found: Option<Time>,
     /// When an address was visited for the first time last, or another node answered last.
-    news: Time,
+    last_progress: Time,
     /// When a seed said last that this node fits.
-    fitted: Option<Time>,
+    accepted_at: Option<Time>,
     settle_timeout: Option<Duration>,
     /// Whether only this machine is concerned, whose names do not come late.
     is_on_loopback: bool,
@@ -171,18 +176,18 @@ pub(crate) struct Entry {
     has_settled: bool,
 }
 
-impl Entry {
+impl Admission {
     pub(crate) fn new(now: Time, config: &Config) -> Self {
         let has_any_port = config.bind.port() == 0 && config.advertise.is_none_or(|addr| addr.port() == 0);
-        Entry {
+        Admission {
             lookups: vec![None; config.seeds.len()],
             visits: BTreeMap::new(),
             greeting: Greeting::default(),
-            families: Families::new(config.bind, true),
+            ip_versions: IpVersions::new(config.bind, true),
             began: now,
             found: None,
-            news: now,
-            fitted: None,
+            last_progress: now,
+            accepted_at: None,
             settle_timeout: config.settle_timeout,
             is_on_loopback: config.bind.ip().is_loopback(),
             is_unknown: config.seeds.is_empty() && has_any_port,
@@ -192,7 +197,7 @@ impl Entry {
 
     /// The same for a node that advertises this address.
     pub(crate) fn advertising(self, addr: SocketAddr, rules: Rules) -> Self {
-        Entry { families: Families::new(addr, !rules.lacks(Rule::UnusableSeedsAreAwaited)), ..self }
+        Admission { ip_versions: IpVersions::new(addr, !rules.lacks(Rule::UnusableSeedsAreAwaited)), ..self }
     }
 
     /// The name service has answered about one seed.
@@ -211,22 +216,22 @@ impl Entry {
 
     /// Whether an address leads to this node itself, or to an instance that is active.
     pub(crate) fn leads_to(&self, addr: SocketAddr, is_active: impl Fn(InstanceId) -> bool) -> bool {
-        match self.visits.get(&addr).map(|visit| &visit.said) {
-            Some(Said::Myself) => true,
-            Some(Said::Fits { who, .. }) => is_active(who.instance),
-            Some(Said::Nothing | Said::Refuses { .. }) | None => false,
+        match self.visits.get(&addr).map(|visit| &visit.reply) {
+            Some(SeedReply::Myself) => true,
+            Some(SeedReply::Accepts { who, .. }) => is_active(who.instance),
+            Some(SeedReply::Nothing | SeedReply::Refuses { .. }) | None => false,
         }
     }
 
     /// The addresses that were found and that this node can use, one seed after the other.
     pub(crate) fn found(&self) -> impl Iterator<Item = SocketAddr> {
-        self.lookups.iter().flatten().flat_map(Lookup::addrs).copied().filter(|addr| self.families.is_usable(*addr))
+        self.lookups.iter().flatten().flat_map(Lookup::addrs).copied().filter(|addr| self.ip_versions.is_usable(*addr))
     }
 
     /// Every address that has its turn, some of them twice: those that were found, and those that turn this node away. The name
     /// service may have forgotten these, and only they can take back what they said, if only by being gone.
     pub(crate) fn due(&self) -> impl Iterator<Item = SocketAddr> {
-        let refuses = |visit: &Visit| !self.has_settled && matches!(visit.said, Said::Refuses { .. });
+        let refuses = |visit: &Visit| !self.has_settled && matches!(visit.reply, SeedReply::Refuses { .. });
         let refusing = self.visits.iter().filter(move |(_, visit)| refuses(visit)).map(|(addr, _)| *addr);
         self.found().chain(refusing)
     }
@@ -241,7 +246,7 @@ impl Entry {
 
     /// This process stood still: nobody had a chance to be heard.
     pub(crate) fn restart(&mut self, now: Time) {
-        self.news = now;
+        self.last_progress = now;
         for visit in self.visits.values_mut() {
             visit.unheard_since = visit.unheard_since.map(|_| now);
         }
@@ -292,23 +297,23 @@ impl Entry {
         let before = self.visits.remove(&addr);
         self.found.get_or_insert(now);
         if before.is_none() {
-            self.news = now;
+            self.last_progress = now;
         }
         let unheard_since = before.as_ref().and_then(|visit| visit.unheard_since);
-        let joined_in_vain = before.as_ref().map_or(0, |visit| visit.joined_in_vain);
+        let failed_joins = before.as_ref().map_or(0, |visit| visit.failed_joins);
         let number = before.as_ref().map_or(number, |visit| visit.number);
-        let said = before.map_or(Said::Nothing, |visit| visit.said);
+        let reply = before.map_or(SeedReply::Nothing, |visit| visit.reply);
         let visit = Visit {
             conn: Some(conn),
             began: now,
             number,
-            said,
+            reply,
             unheard_since,
             has_called: false,
             has_answered: false,
             asked: None,
             is_joined: false,
-            joined_in_vain,
+            failed_joins,
         };
         self.visits.insert(addr, visit);
     }
@@ -319,28 +324,28 @@ impl Entry {
     }
 
     /// What a seed said, or that its stream ended without a word. Says whether it was a visit.
-    pub(crate) fn hear(&mut self, now: Time, conn: ConnId, said: Said) -> bool {
+    pub(crate) fn note_reply(&mut self, now: Time, conn: ConnId, reply: SeedReply) -> bool {
         let Some(visit) = self.visits.values_mut().find(|visit| visit.conn == Some(conn)) else { return false };
         visit.conn = None;
-        match said {
+        match reply {
             // It lets nobody in, because nobody lets it in. Others are not kept waiting by that.
-            Said::Fits { .. } if visit.joined_in_vain >= JOINS_MAX => return visit.note(said),
-            Said::Fits { .. } => {
+            SeedReply::Accepts { .. } if visit.failed_joins >= JOINS_MAX => return visit.note(reply),
+            SeedReply::Accepts { .. } => {
                 visit.unheard_since.get_or_insert(now);
-                self.fitted = Some(now);
+                self.accepted_at = Some(now);
             }
-            Said::Nothing | Said::Myself | Said::Refuses { .. } => visit.unheard_since = None,
+            SeedReply::Nothing | SeedReply::Myself | SeedReply::Refuses { .. } => visit.unheard_since = None,
         }
-        if !matches!(said, Said::Nothing | Said::Myself) {
-            self.news = now;
+        if !matches!(reply, SeedReply::Nothing | SeedReply::Myself) {
+            self.last_progress = now;
         }
-        visit.note(said)
+        visit.note(reply)
     }
 
     /// This seed has let this node in.
-    pub(crate) fn note_let_in(&mut self, seed: SocketAddr) {
+    pub(crate) fn note_joined(&mut self, seed: SocketAddr) {
         if let Some(visit) = self.visits.get_mut(&seed) {
-            visit.joined_in_vain = 0;
+            visit.failed_joins = 0;
         }
     }
 
@@ -361,8 +366,8 @@ impl Entry {
                 if visit.has_called || is_reached {
                     visit.unheard_since = None;
                 }
-                if visit.joined_in_vain < JOINS_MAX {
-                    self.news = now;
+                if visit.failed_joins < JOINS_MAX {
+                    self.last_progress = now;
                 }
             }
         }
@@ -386,8 +391,8 @@ impl Entry {
     }
 
     /// Whether this node takes part in nothing, because it waits for a greeting or is about to join after one.
-    pub(crate) fn keeps_apart(&self, now: Time) -> bool {
-        self.greeting.keeps_apart(now)
+    pub(crate) fn defers_membership(&self, now: Time) -> bool {
+        self.greeting.defers_membership(now)
     }
 
     /// This node presents itself, and says of its identity that it is gone.
@@ -407,7 +412,7 @@ impl Entry {
 
     /// Datagrams come for which this node had not asked. Answers are enough from now on.
     fn note_reached(&mut self, now: Time) {
-        self.news = now;
+        self.last_progress = now;
         self.visits.values_mut().filter(|visit| visit.has_answered).for_each(|visit| visit.unheard_since = None);
     }
 
@@ -420,7 +425,7 @@ impl Entry {
         let is_greeted = self.greeting.is_heard() || is_member || joins_unheard || rules.lacks(Rule::GreetedBeforeJoin);
         let mut has_to_present = false;
         for (&addr, visit) in &mut self.visits {
-            let Said::Fits { is_settled, calls_back, .. } = visit.said else { continue };
+            let SeedReply::Accepts { is_settled, calls_back, .. } = visit.reply else { continue };
             if visit.is_open(now) || visit.is_joined {
                 continue;
             }
@@ -430,7 +435,7 @@ impl Entry {
             } else if visit.has_answered && is_greeted || joins_unheard {
                 if may_join {
                     visit.is_joined = true;
-                    visit.joined_in_vain += 1;
+                    visit.failed_joins += 1;
                     steps.join.push(addr);
                 }
             } else if let Some(question) = visit.to_ask() {
@@ -452,7 +457,8 @@ impl Entry {
 
     /// Whether something is still to be heard, so that there may be more steps soon.
     pub(crate) fn is_visiting(&self, now: Time) -> bool {
-        let goes_on = |visit: &Visit| visit.is_open(now) || matches!(visit.said, Said::Fits { .. }) && !visit.is_joined;
+        let goes_on =
+            |visit: &Visit| visit.is_open(now) || matches!(visit.reply, SeedReply::Accepts { .. }) && !visit.is_joined;
         self.visits.values().any(goes_on)
     }
 
@@ -464,15 +470,15 @@ impl Entry {
         if self.has_settled {
             return None;
         }
-        let count = |is_one: fn(&Said) -> bool| self.visits.values().filter(|visit| is_one(&visit.said)).count();
-        let fits = count(|said| matches!(said, Said::Fits { is_settled: false, .. }));
-        let refuse = count(|said| matches!(said, Said::Refuses { is_settled: true, .. }));
-        let is_welcome = count(|said| matches!(said, Said::Fits { is_settled: true, .. })) > 0;
-        if is_welcome || fits > refuse || fits > 0 && refuse == 0 {
+        let count = |is_one: fn(&SeedReply) -> bool| self.visits.values().filter(|visit| is_one(&visit.reply)).count();
+        let accepts = count(|reply| matches!(reply, SeedReply::Accepts { is_settled: false, .. }));
+        let refuse = count(|reply| matches!(reply, SeedReply::Refuses { is_settled: true, .. }));
+        let is_welcome = count(|reply| matches!(reply, SeedReply::Accepts { is_settled: true, .. })) > 0;
+        if is_welcome || accepts > refuse || accepts > 0 && refuse == 0 {
             return None;
         }
-        let refusals = self.visits.iter().filter_map(|(addr, visit)| match &visit.said {
-            Said::Refuses { is_settled, reason } => Some((!is_settled, *addr, reason)),
+        let refusals = self.visits.iter().filter_map(|(addr, visit)| match &visit.reply {
+            SeedReply::Refuses { is_settled, reason } => Some((!is_settled, *addr, reason)),
             _ => None,
         });
         refusals.min().map(|(_, addr, reason)| (addr, reason.clone()))
@@ -488,17 +494,17 @@ impl Entry {
     /// An address of another node, if the seeds name other nodes and all of their addresses are of the other IP version.
     fn unusable(&self, now: Time) -> Option<SocketAddr> {
         let is_complete = self.lookups.iter().all(Option::is_some) || now.since(self.began) >= LOOKING_MAX;
-        let is_myself = |addr| self.visits.get(&addr).is_some_and(|visit| visit.said == Said::Myself);
-        self.families.only_unusable(self.lookups.iter().flatten(), is_myself).filter(|_| is_complete)
+        let is_myself = |addr| self.visits.get(&addr).is_some_and(|visit| visit.reply == SeedReply::Myself);
+        self.ip_versions.only_unusable(self.lookups.iter().flatten(), is_myself).filter(|_| is_complete)
     }
 
     /// Whether every address of every seed had its turn, or it has taken too long.
-    fn has_looked(&self, now: Time) -> bool {
+    fn has_tried_all(&self, now: Time) -> bool {
         let is_tried = |lookup: &Option<Lookup>| match lookup {
             None => false,
             Some(Lookup::Missing) => self.is_on_loopback,
             Some(found) => {
-                found.addrs().iter().all(|addr| !self.families.is_usable(*addr) || self.visits.contains_key(addr))
+                found.addrs().iter().all(|addr| !self.ip_versions.is_usable(*addr) || self.visits.contains_key(addr))
             }
         };
         now.since(self.began) >= LOOKING_MAX || self.lookups.iter().all(is_tried)
@@ -521,10 +527,10 @@ impl Entry {
         if let Some(seed) = self.unheard(now) {
             return Standing::Unheard { seed };
         }
-        let has_waited = self.settle_timeout.is_some_and(|timeout| now.since(self.news) >= timeout);
-        let is_missed = self.fitted.is_some_and(|at| now.since(at) < MISSED_FOR);
+        let has_waited = self.settle_timeout.is_some_and(|timeout| now.since(self.last_progress) >= timeout);
+        let is_missed = self.accepted_at.is_some_and(|at| now.since(at) < MISSED_FOR);
         let is_hearing = is_missed || self.visits.values().any(|visit| visit.unheard_since.is_some());
-        if has_waited && !is_hearing && self.has_looked(now) { Standing::Alone } else { Standing::Looking }
+        if has_waited && !is_hearing && self.has_tried_all(now) { Standing::Alone } else { Standing::Looking }
     }
 }
 

@@ -17,3 +17,5 @@
 
 pub(crate) mod greeting;
 mod implied_capabilities;
+pub(crate) mod greeting_packets;
+pub(crate) mod pending_joins;

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use chacha20::ChaCha8Rng;
-use rand_core::Rng;
+use rand_core::{Rng, SeedableRng};
 use smallvec::SmallVec;
 
-use super::admission::Entry;
+use super::admission::Admission;
 use super::base::fanout::Fanout;
 use super::base::log_throttle::Throttle;
 use super::base::round_trip::RoundTrip;
@@ -19,15 +19,17 @@ use super::base::timer::Timers;
 use super::crdt::{Abilities, ChildKey};
 use super::membership::Membership;
 use super::simulation::Sites;
-use super::transport::links::Links;
+use super::transport::links::{Ended, IDLE_TIMEOUT, Links};
 use super::transport::outbox::{Gossip, Outbox};
-use super::transport::packet::Codec;
+use super::transport::packet::{Codec, Sender};
 use super::transport::request_pacing::{Questions, TURN};
+use super::transport::transmits::Transmits;
 use super::wire::{Exchange, Message, ScopeMessage, encode_sender};
 use super::{
-    ConnId, Dot, Identity, InstanceId, Output, Reply, RequestId, Rule, Rules, RunId, ScopeId, Stats, Time, Wakeup,
+    ConnId, Dot, FaultSites, Identity, InstanceId, Output, Reply, RequestId, Rule, Rules, RunId, STATE_TIMEOUT,
+    ScopeId, Site, Stats, Time, Wakeup,
 };
-use crate::config::Config;
+use crate::config::{Config, ConfigError};
 use crate::error::Unavailable;
 use crate::status::{Blocked, Event, Standing};
 
@@ -36,7 +38,31 @@ use crate::status::{Blocked, Event, Standing};
 const SHUT_OUT_MAX: Duration = Duration::from_secs(30);
 
 /// How often idle streams are looked for, while there are any.
-pub(crate) const SWEEP_INTERVAL: Duration = Duration::from_secs(5);
+const SWEEP_INTERVAL: Duration = Duration::from_secs(5);
+
+/// How often a [`Notice`] is repeated, for operators who missed it.
+const NOTICE_INTERVAL: Duration = Duration::from_secs(3_600);
+/// How many distinct causes a log throttle remembers.
+pub(crate) const NOTICES_MAX: usize = 256;
+
+/// What a node is, beside its [`Config`].
+#[derive(Clone, Debug)]
+pub struct Birth {
+    /// The advertised address.
+    pub addr: SocketAddr,
+    /// This instance of the node: random, never used before.
+    pub instance: InstanceId,
+    /// The seed of every random choice.
+    pub seed: [u8; 32],
+    /// The wall clock at `Time::ZERO`, in milliseconds since the Unix epoch; only for showing "since when".
+    pub wall_ms_at_zero: u64,
+    /// Test switches, all off in production.
+    pub rules: Rules,
+    /// Fault sites, all off in production.
+    pub fault_sites: FaultSites,
+    /// From which size on a cluster is large; the same for every node.
+    pub fanout: Fanout,
+}
 
 /// What a timer is for. Whoever is woken looks whether there is still something to do.
 #[derive(Clone, Debug)]
@@ -80,7 +106,7 @@ pub(crate) enum Alarm {
     /// Choose watchers, and dial those that are missing.
     Watch,
     /// Go on with the look of this number.
-    Look(u64),
+    CrashCheck(u64),
     /// Ask again whether this node was declared down during its pause.
     Hold(u64),
     /// Send a heartbeat.
@@ -88,7 +114,7 @@ pub(crate) enum Alarm {
     /// Ask a member again that has not answered.
     Suspicion(InstanceId),
     /// Ask a member again that was said to be dead.
-    Obituary(InstanceId),
+    DeathReport(InstanceId),
     /// Search again for an unknown child.
     Find(ScopeId, u64),
     /// Ask again what has become of a child.
@@ -112,7 +138,7 @@ pub(crate) enum Alarm {
     /// Go on with the visits to seeds.
     Visit,
     /// Ask again who wants to join over this stream.
-    Dialler(ConnId),
+    PendingJoin(ConnId),
 }
 
 impl Alarm {
@@ -130,9 +156,9 @@ impl Alarm {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Notice {
     /// The node at this address does not want this one, for the reason with this hash.
-    Unwanted(SocketAddr, u64),
+    RefusedBy(SocketAddr, u64),
     /// A node of this machine is refused.
-    Stranger(IpAddr),
+    RefusedHost(IpAddr),
     /// This member lives, and these packets do not pass.
     Unreached(InstanceId, Blocked),
 }
@@ -156,35 +182,36 @@ pub(crate) struct Context {
     pub(crate) now: Time,
     pub(crate) config: Config,
     pub(crate) name: Arc<str>,
-    pub(crate) wall_ms_at_zero: u64,
+    wall_ms_at_zero: u64,
     pub(crate) rules: Rules,
     pub(crate) sites: Sites,
     pub(crate) fanout: Fanout,
     pub(crate) rng: ChaCha8Rng,
     pub(crate) membership: Membership,
-    pub(crate) entry: Entry,
+    pub(crate) entry: Admission,
     /// How this node stands to its cluster.
     pub(crate) standing: Standing,
     /// Since when the cluster does not let it in, if so.
-    pub(crate) shut_out_since: Option<Time>,
+    shut_out_since: Option<Time>,
     pub(crate) codec: Codec,
     pub(crate) links: Links,
-    pub(crate) sweep_set: bool,
+    sweep_set: bool,
+    pub(crate) transmits: Transmits,
     pub(crate) outbox: Outbox,
     pub(crate) questions: Questions,
     pub(crate) gossip: Gossip,
-    pub(crate) gossip_set: bool,
+    gossip_set: bool,
     /// When something was not passed on last because too much else was.
     pub(crate) gossip_full: Option<Time>,
     pub(crate) outputs: VecDeque<Output>,
     pub(crate) timers: Timers<Alarm>,
     pub(crate) stats: Stats,
     /// What an operator was told lately.
-    pub(crate) notices: Throttle<Notice>,
+    notices: Throttle<Notice>,
     pub(crate) peers: BTreeMap<InstanceId, Peer>,
     pub(crate) budget: Budget,
     pub(crate) round_trip: RoundTrip,
-    pub(crate) runs: u64,
+    runs: u64,
     pub(crate) parts: Parts,
     /// While messages that came through another member are handled: that member.
     pub(crate) via: Option<Identity>,
@@ -195,9 +222,70 @@ pub(crate) struct Context {
     pub(crate) state_timeout: Duration,
     /// Members whose process has ended as far as this node can see, until scopes are told that they are gone.
     pub(crate) crashed: BTreeSet<InstanceId>,
+    /// See [`Node::serving_calls`](super::Node::serving_calls).
+    pub(crate) serves_calls: bool,
+    /// The scopes that get the events of the whole node.
+    scopes: BTreeSet<ScopeId>,
 }
 
 impl Context {
+    pub(crate) fn new(config: &Config, birth: &Birth, now: Time) -> Result<Context, ConfigError> {
+        let me = Identity { addr: birth.addr, bump: 0, instance: birth.instance };
+        let name: Arc<str> = config.name.clone().unwrap_or_else(|| birth.addr.to_string()).into();
+        let mut rng = ChaCha8Rng::from_seed(birth.seed);
+        let mut swim_seed = [0; 32];
+        rng.fill_bytes(&mut swim_seed);
+        let limits = &config.limits;
+        let codec = match config.security.keys() {
+            None => Codec::plaintext(&config.cluster),
+            // Never in plaintext for want of a key.
+            Some([]) => return Err(ConfigError { reasons: vec!["security is a keyring and has no keys".into()] }),
+            Some(keys) => {
+                let sender = Sender { instance: birth.instance, salt: rng.next_u64().to_be_bytes() };
+                Codec::keyed(&config.cluster, keys, sender)
+            }
+        };
+        Ok(Context {
+            now,
+            name,
+            wall_ms_at_zero: birth.wall_ms_at_zero,
+            rules: birth.rules,
+            sites: Sites::new(birth.fault_sites, birth.instance),
+            fanout: birth.fanout,
+            rng,
+            membership: Membership::new(me, config, birth.rules, swim_seed, now),
+            entry: Admission::new(now, config).advertising(birth.addr, birth.rules),
+            standing: Standing::Looking,
+            shut_out_since: None,
+            codec,
+            links: Links::new(limits.streams_max, limits.stream_backlog_bytes_max),
+            sweep_set: false,
+            transmits: Transmits::default(),
+            outbox: Outbox::default(),
+            questions: Questions::new(birth.instance, birth.fanout),
+            gossip: Gossip::default(),
+            gossip_set: false,
+            gossip_full: None,
+            outputs: VecDeque::new(),
+            timers: Timers::default(),
+            stats: Stats::default(),
+            notices: Throttle::new(NOTICE_INTERVAL, NOTICES_MAX),
+            peers: BTreeMap::new(),
+            budget: Budget::new(config.limits.starting_max),
+            round_trip: RoundTrip::default(),
+            runs: 0,
+            parts: Default::default(),
+            via: None,
+            draining: false,
+            leave_stage: i8::MAX,
+            state_timeout: STATE_TIMEOUT,
+            crashed: BTreeSet::new(),
+            serves_calls: false,
+            scopes: BTreeSet::new(),
+            config: config.clone(),
+        })
+    }
+
     pub(crate) fn me(&self) -> Identity {
         self.membership.me()
     }
@@ -210,6 +298,23 @@ impl Context {
     pub(crate) fn next_run(&mut self) -> RunId {
         self.runs += 1;
         RunId(self.runs)
+    }
+
+    /// Sets the join status, and tracks since when the cluster has not admitted this node.
+    pub(crate) fn set_standing(&mut self, standing: Standing) {
+        self.shut_out_since = match standing {
+            Standing::Refused { .. } | Standing::Unheard { .. } | Standing::OtherIpVersion { .. } => {
+                self.shut_out_since.or(Some(self.now))
+            }
+            Standing::Looking => self.shut_out_since,
+            Standing::Alone | Standing::Member => None,
+        };
+        self.standing = standing;
+    }
+
+    /// Whether the cluster did not admit this node, and it has neither joined nor started its own since.
+    pub(crate) fn is_shut_out(&self) -> bool {
+        self.shut_out_since.is_some()
     }
 
     /// Why calls that wait for this node to settle fail, once the cluster has not let it in for long enough. Before that it
@@ -252,6 +357,21 @@ impl Context {
 
     pub(crate) fn event(&mut self, scope: ScopeId, event: Event) {
         self.outputs.push_back(Output::Event { scope, event });
+    }
+
+    /// Subscribes a scope to [`notify_scopes`](Self::notify_scopes).
+    pub(crate) fn add_scope(&mut self, scope: ScopeId) {
+        self.scopes.insert(scope);
+    }
+
+    /// Emits an event in every scope.
+    pub(crate) fn notify_scopes(&mut self, event: &Event) {
+        self.outputs.extend(self.scopes.iter().map(|&scope| Output::Event { scope, event: event.clone() }));
+    }
+
+    /// Returns whether a notice is due, and counts it as reported if so.
+    pub(crate) fn should_report(&mut self, notice: Notice) -> bool {
+        self.notices.note(self.now, notice).is_some()
     }
 
     pub(crate) fn reply(&mut self, request: RequestId, reply: Reply) {
@@ -301,7 +421,7 @@ impl Context {
     }
 
     /// Lets the next members be asked when their turn comes.
-    pub(crate) fn follow_questions(&mut self) {
+    pub(crate) fn schedule_questions(&mut self) {
         if self.questions.needs_turn() {
             self.set_timer(TURN, Wakeup::Ask, Alarm::Questions);
         }
@@ -341,20 +461,67 @@ impl Context {
         self.send_frame(to, frame);
     }
 
-    /// A frame with nothing in it but who sends it.
+    /// Sends a message at once in a datagram of its own, outside any batch.
+    pub(crate) fn send_datagram(&mut self, to: SocketAddr, message: &Message) {
+        self.transmits.push_message(&mut self.codec, self.membership.me(), to, message, &mut self.stats);
+    }
+
+    /// Encrypts a finished packet and queues it as a datagram.
+    pub(crate) fn transmit(&mut self, to: SocketAddr, packet: &[u8]) {
+        self.transmits.push(&mut self.codec, to, packet);
+    }
+
+    /// Starts a packet in `buffer`, with the header and the sender.
+    pub(crate) fn begin_packet(&self, buffer: &mut Vec<u8>) {
+        self.codec.begin(buffer, &[]);
+        encode_sender(buffer, self.me());
+    }
+
+    /// Returns a new frame that has no messages yet.
     pub(crate) fn frame(&self) -> Vec<u8> {
         let mut frame = Vec::with_capacity(256);
-        self.codec.begin(&mut frame, &[]);
-        encode_sender(&mut frame, self.me());
+        self.begin_packet(&mut frame);
         frame
+    }
+
+    /// Sends a message in a frame of its own on this connection.
+    pub(crate) fn send_on(&mut self, conn: ConnId, message: &Message) {
+        let mut frame = self.frame();
+        self.stats.encode(&mut frame, message);
+        self.links.send_on(conn, frame, &mut self.codec, &mut self.outputs);
     }
 
     /// Sends a frame to a member.
     pub(crate) fn send_frame(&mut self, to: Identity, frame: Vec<u8>) {
         self.links.send(self.now, to, frame, &mut self.codec, &mut self.outputs, &mut self.stats);
-        if !self.sweep_set {
-            self.sweep_set = true;
+        self.set_sweep_timer();
+    }
+
+    /// Schedules a [`sweep`](Self::sweep) if any connection may need one.
+    pub(crate) fn schedule_sweep(&mut self) {
+        if !self.sweep_set && !self.links.is_at_rest() {
+            self.set_sweep_timer();
+        }
+    }
+
+    fn set_sweep_timer(&mut self) {
+        if !std::mem::replace(&mut self.sweep_set, true) {
             self.set_timer(SWEEP_INTERVAL, Wakeup::Stream, Alarm::Sweep);
+        }
+    }
+
+    /// Closes and returns the connections that are idle or whose handshake is overdue.
+    pub(crate) fn sweep(&mut self) -> Vec<Ended> {
+        self.sweep_set = false;
+        let idle_max = if self.sites.fires(Site::CloseStream) { Duration::from_secs(1) } else { IDLE_TIMEOUT };
+        self.links.sweep(self.now, idle_max, &mut self.outputs)
+    }
+
+    /// Schedules the next round of gossip after one has ended, if rumours are left.
+    pub(crate) fn schedule_gossip(&mut self) {
+        self.gossip_set = !self.gossip.is_empty() && self.size() > 1;
+        if self.gossip_set {
+            self.set_timer(self.config.profile.gossip_interval(), Wakeup::Gossip, Alarm::Gossip);
         }
     }
 

@@ -31,15 +31,15 @@ mod set_hashes;
 mod tables;
 mod timeouts;
 
-use capacity::Places;
+use capacity::Capacity;
 use foca_config::{REMOVE_DOWN_AFTER, foca_config};
 use foca_runtime::Collected;
 use health::Health;
-use isolation::Hearing;
+use isolation::Isolation;
 use probes::Probes;
-use reachability::Reach;
+use reachability::Reachability;
 use renewals::Renewals;
-use set_hashes::Known;
+use set_hashes::SetHashes;
 
 /// How many members that became active last are told along with every answer: with fewer newcomers than this at
 /// once, no table has to be exchanged before a start.
@@ -52,7 +52,7 @@ const RECENT_FOR: Duration = Duration::from_secs(60);
 const BUDDY_INTERVAL: Duration = Duration::from_millis(200);
 /// How often a node looks for members while it has none, or for seeds while none is a member: whoever starts then
 /// knows only them, and would settle apart. A third of `settle_timeout` if that is shorter.
-const LONELY_INTERVAL: Duration = Duration::from_secs(1);
+const ALONE_INTERVAL: Duration = Duration::from_secs(1);
 /// At most one unasked announce per this time.
 const NUDGE_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -111,7 +111,7 @@ pub(crate) struct Suspect {
     /// Whether it is this node whose probe it did not answer, just now.
     pub(crate) is_mine: bool,
     /// Whether this node is one of those that tell it.
-    pub(crate) is_told: bool,
+    pub(crate) should_notify: bool,
 }
 
 /// A timer of this module.
@@ -127,34 +127,34 @@ pub(crate) struct Membership {
     foca: Foca<Identity, PostcardCodec, ChaCha8Rng, foca::NoCustomBroadcast>,
     rng: ChaCha8Rng,
     profile: Profile,
-    places: Places,
+    capacity: Capacity,
     rules: Rules,
     collected: Collected,
     timers: Timers<Tick>,
     /// foca's next turn to gossip while there is nothing to be gossiped: nobody need wake for it.
-    resting_gossip: Option<Timer<Identity>>,
+    idle_gossip: Option<Timer<Identity>>,
     /// Every active instance.
     active: BTreeMap<InstanceId, Identity>,
-    known: Known,
+    sets: SetHashes,
     recent: VecDeque<(Time, Identity)>,
     changes: VecDeque<Change>,
     suspects: VecDeque<Suspect>,
     /// Those whose deaths others tell of.
-    obituaries: BTreeSet<Identity>,
+    death_reports: BTreeSet<Identity>,
     /// A SWIM packet without them.
-    believed: Vec<u8>,
+    filtered: Vec<u8>,
     buddy_tick_set: bool,
     health: Health,
-    hearing: Hearing,
+    isolation: Isolation,
     probes: Probes,
-    reach: Reach,
+    reachability: Reachability,
     /// Those that answer others and not this node, and what is wrong.
     unreached: VecDeque<(Identity, Blocked)>,
     seeds: Vec<SocketAddr>,
     /// Those who answered at the address of a seed.
     found_at_seeds: BTreeSet<InstanceId>,
     wants_seeds: bool,
-    lonely_interval: Duration,
+    alone_interval: Duration,
     /// When members were looked for in vain last: pauses of the first seconds are short.
     seeks: u32,
     next_seek: Option<Time>,
@@ -174,7 +174,7 @@ impl std::fmt::Debug for Membership {
 impl Membership {
     pub(crate) fn new(me: Identity, config: &Config, rules: Rules, seed: [u8; 32], now: Time) -> Self {
         let (profile, settle_timeout) = (config.profile, config.settle_timeout);
-        let places = Places::new(config.limits.members_max, now);
+        let capacity = Capacity::new(config.limits.members_max, now);
         let mut rng = ChaCha8Rng::from_seed(seed);
         let mut foca_seed = [0; 32];
         rng.fill_bytes(&mut foca_seed);
@@ -183,28 +183,28 @@ impl Membership {
             foca: Foca::new(me, config, ChaCha8Rng::from_seed(foca_seed), PostcardCodec),
             rng,
             profile,
-            places,
+            capacity,
             rules,
             collected: Collected::default(),
             timers: Timers::default(),
-            resting_gossip: None,
+            idle_gossip: None,
             active: BTreeMap::new(),
-            known: Known::default(),
+            sets: SetHashes::default(),
             recent: VecDeque::new(),
             changes: VecDeque::new(),
             suspects: VecDeque::new(),
-            obituaries: BTreeSet::new(),
-            believed: Vec::new(),
+            death_reports: BTreeSet::new(),
+            filtered: Vec::new(),
             buddy_tick_set: false,
             health: Health::default(),
-            hearing: Hearing::new(now, profile),
+            isolation: Isolation::new(now, profile),
             probes: Probes::default(),
-            reach: Reach::default(),
+            reachability: Reachability::default(),
             unreached: VecDeque::new(),
             seeds: Vec::new(),
             found_at_seeds: BTreeSet::new(),
             wants_seeds: false,
-            lonely_interval: settle_timeout.map_or(LONELY_INTERVAL, |timeout| LONELY_INTERVAL.min(timeout / 3)),
+            alone_interval: settle_timeout.map_or(ALONE_INTERVAL, |timeout| ALONE_INTERVAL.min(timeout / 3)),
             seeks: 0,
             next_seek: None,
             renewals: Renewals::new(profile, rules),
@@ -230,36 +230,42 @@ impl Membership {
         self.active.get(&instance).copied()
     }
 
+    /// Returns the current identity of the sender of a frame, which may have been queued before its sender took a new one. Frames come in
+    /// order from one process, so it is still that instance. For datagrams that can't be known.
+    pub(crate) fn newest_identity(&self, sender: Identity) -> Identity {
+        self.identity_of(sender.instance).filter(|current| current.bump > sender.bump).unwrap_or(sender)
+    }
+
     /// Whether an instance is active under this identity.
     pub(crate) fn is_active(&self, identity: Identity) -> bool {
         self.active.get(&identity.instance) == Some(&identity)
     }
 
     /// How many identities have gone within a minute, whether they died, left or were replaced by newer ones.
-    pub(crate) fn gone_of_late(&self) -> usize {
-        self.known.gone_len()
+    pub(crate) fn recently_gone(&self) -> usize {
+        self.sets.gone_len()
     }
 
     /// A hash over the active members, this one included.
     pub(crate) fn hash(&self) -> u64 {
-        self.known.active(self.me())
+        self.sets.active(self.me())
     }
 
     /// Whom this node knows, with so many of those at most that became active last, the latest first.
     pub(crate) fn told(&self, recent_max: usize) -> Members {
         let recent = self.recent.iter().rev().take(recent_max).map(|(_, who)| *who).collect();
-        Members { active: self.hash(), gone: self.known.gone(), recent }
+        Members { active: self.hash(), gone: self.sets.gone(), recent }
     }
 
     /// Whether each member of a set is known here, be it active or gone. The set is told by its hash, and by what those
     /// that have gone of late would add to it.
     pub(crate) fn knows_all(&self, (active, gone): (u64, u64)) -> bool {
-        active == self.hash() || self.known.covers(active) || self.known.covers(active.wrapping_add(gone))
+        active == self.hash() || self.sets.covers(active) || self.sets.covers(active.wrapping_add(gone))
     }
 
     /// What was told of long ago is no news any more.
     pub(crate) fn forget_old(&mut self, now: Time) {
-        self.known.forget_gone(now);
+        self.sets.forget_gone(now);
         while self.recent.front().is_some_and(|(since, _)| now.since(*since) >= RECENT_FOR) {
             self.recent.pop_front();
         }
@@ -287,20 +293,20 @@ impl Membership {
     }
 
     /// An active member whose death others tell of. It counts as active until it is [buried](Self::bury).
-    pub(crate) fn poll_obituary(&mut self) -> Option<Identity> {
-        self.obituaries.pop_first()
+    pub(crate) fn poll_death_report(&mut self) -> Option<Identity> {
+        self.death_reports.pop_first()
     }
 
     /// A datagram came that was believed.
-    pub(crate) fn heard(&mut self, now: Time) {
-        self.hearing.heard(now);
+    pub(crate) fn note_datagram(&mut self, now: Time) {
+        self.isolation.note_datagram(now);
     }
 
     /// Whether this node accuses nobody, because it hears nobody and would have to hear several. Where there is only one
     /// other, its silence is all that can be known of it.
     pub(crate) fn withholds_judgement(&self, now: Time) -> bool {
         self.active.len() > 1
-            && self.hearing.withholds_judgement(now, self.suspicion_max())
+            && self.isolation.withholds_judgement(now, self.suspicion_max())
             && !self.rules.lacks(Rule::DeafAccusesNobody)
     }
 
@@ -367,12 +373,19 @@ impl Membership {
     }
 
     /// A SWIM packet arrived. `sealed_by`: whose it must be, where that is known.
-    pub(crate) fn handle_packet(&mut self, now: Time, packet: &[u8], sealed_by: Option<InstanceId>, stats: &mut Stats) {
+    pub(crate) fn handle_packet(
+        &mut self,
+        now: Time,
+        packet: &[u8],
+        encrypted_by: Option<InstanceId>,
+        stats: &mut Stats,
+    ) {
         if self.is_muted(now) {
             return;
         }
         let parts = postcard::take_from_bytes::<foca::Header<Identity>>(packet).ok();
-        let Some((header, updates)) = parts.filter(|(header, _)| sealed_by.is_none_or(|by| by == header.src.instance))
+        let Some((header, updates)) =
+            parts.filter(|(header, _)| encrypted_by.is_none_or(|by| by == header.src.instance))
         else {
             stats.swim_errors += 1;
             return;
@@ -386,12 +399,12 @@ impl Membership {
             stats.refused_newcomers += 1;
             return;
         }
-        let (newcomers, obituaries) = self.read_updates(header.src.instance, updates);
-        let mut believed = std::mem::take(&mut self.believed);
+        let (newcomers, death_reports) = self.read_updates(header.src.instance, updates);
+        let mut filtered = std::mem::take(&mut self.filtered);
         let mut packet = packet;
-        if obituaries > 0 {
-            self.leave_out_obituaries(header.src.instance, packet, updates, &mut believed);
-            packet = &believed;
+        if death_reports > 0 {
+            self.strip_death_reports(header.src.instance, packet, updates, &mut filtered);
+            packet = &filtered;
         }
         if newcomers > room {
             // What it says of its sender counts all the same: an answer that is missed would make a suspect of it.
@@ -399,16 +412,16 @@ impl Membership {
             packet = &packet[..head_len];
         }
         let known = self.known();
-        self.nudge_if_meant_for_another_life(now, header.src, header.dst, stats);
-        let is_answer = self.hear_probes(now, &header, stats);
+        self.announce_if_misaddressed(now, header.src, header.dst, stats);
+        let is_answer = self.note_probe_answers(now, &header, stats);
         if self.foca.handle_data(packet, &mut self.collected).is_err() {
             stats.swim_errors += 1;
         }
         if is_answer {
             self.end_probe(stats);
         }
-        self.believed = believed;
-        self.places.take(self.known().saturating_sub(known));
+        self.filtered = filtered;
+        self.capacity.take(self.known().saturating_sub(known));
         self.after_call(now, stats);
     }
 
@@ -427,10 +440,10 @@ impl Membership {
     }
 
     /// A packet for another instance or bump of this address: its sender does not know who lives here now.
-    fn nudge_if_meant_for_another_life(&mut self, now: Time, src: Identity, dst: Identity, stats: &mut Stats) {
+    fn announce_if_misaddressed(&mut self, now: Time, src: Identity, dst: Identity, stats: &mut Stats) {
         let me = self.me();
-        let rested = self.nudged.is_none_or(|last| now.since(last) >= NUDGE_INTERVAL);
-        if dst.addr == me.addr && dst != me && src.addr != me.addr && rested {
+        let is_due = self.nudged.is_none_or(|last| now.since(last) >= NUDGE_INTERVAL);
+        if dst.addr == me.addr && dst != me && src.addr != me.addr && is_due {
             self.nudged = Some(now);
             self.overtake(dst, stats);
             self.announce(src, stats);
@@ -452,7 +465,7 @@ impl Membership {
 
     fn handle_swim_timer(&mut self, now: Time, timer: Timer<Identity>, stats: &mut Stats) {
         if self.is_muted(now) {
-            self.timers.set(now + LONELY_INTERVAL, Wakeup::Swim, Tick::Swim(timer));
+            self.timers.set(now + ALONE_INTERVAL, Wakeup::Swim, Tick::Swim(timer));
             return;
         }
         if let Timer::ChangeSuspectToDown { member_id, incarnation, .. } = &timer
@@ -479,7 +492,7 @@ impl Membership {
         }
         let is_probe = matches!(timer, Timer::ProbeRandomMember(_));
         if matches!(timer, Timer::RemoveDown(_)) {
-            self.known.forget_sets();
+            self.sets.forget_sets();
         }
         if self.foca.handle_timer(timer, &mut self.collected).is_err() {
             stats.swim_errors += 1;
@@ -512,7 +525,7 @@ impl Membership {
     /// no chance to be heard. Under overload they stay stretched, or each pause would shorten them.
     pub(crate) fn handle_pause(&mut self, now: Time) {
         self.health.note_pause(now);
-        self.hearing.restart(now);
+        self.isolation.restart(now);
         let mut kept = Timers::default();
         while let Some(tick) = self.timers.pop(Time::from_nanos(u64::MAX)) {
             match tick {
@@ -550,7 +563,7 @@ impl Membership {
             self.overtake(last, stats);
         }
         // This node has dialled it, and has to hear of everybody: there may be more than come in a second.
-        let room = self.free_places(now);
+        let room = self.free_capacity(now);
         self.merge_table_of(now, from.instance, table, room, stats);
         self.ensure_active(now, from, stats);
         self.announce(from, stats);
@@ -580,7 +593,7 @@ impl Membership {
     }
 
     /// What others told of the death of a member is true. Says whether it was active.
-    pub(crate) fn bury(&mut self, now: Time, who: Identity, stats: &mut Stats) -> bool {
+    pub(crate) fn confirm_down(&mut self, now: Time, who: Identity, stats: &mut Stats) -> bool {
         let is_active = self.is_active(who);
         if is_active {
             self.apply(now, std::iter::once(Member::down(who)), stats);
@@ -607,6 +620,10 @@ impl Membership {
         self.after_call(now, stats);
     }
 
+    pub(crate) fn has_left(&self) -> bool {
+        self.has_left
+    }
+
     /// Whether this node says nothing about itself: it has left, or another process speaks from its address.
     pub(crate) fn is_muted(&self, now: Time) -> bool {
         self.has_left || self.renewals.is_muted(now)
@@ -614,12 +631,12 @@ impl Membership {
 
     /// Takes over what foca asked for and notices who came and went.
     fn after_call(&mut self, now: Time, stats: &mut Stats) {
-        let has_news = self.foca.updates_backlog() > 0;
+        let has_updates = self.foca.updates_backlog() > 0;
         let mut timers = std::mem::take(&mut self.collected.timers);
         for (after, timer) in timers.drain(..) {
             let after = match &timer {
-                Timer::PeriodicGossip(_) if !has_news => {
-                    self.resting_gossip = Some(timer);
+                Timer::PeriodicGossip(_) if !has_updates => {
+                    self.idle_gossip = Some(timer);
                     continue;
                 }
                 // Whoever is unwell probes less often, and gives more time for the answer.
@@ -628,7 +645,7 @@ impl Membership {
                 }
                 Timer::ChangeSuspectToDown { member_id, incarnation, .. } => {
                     let (member, incarnation) = (*member_id, *incarnation);
-                    self.suspects.push_back(Suspect { member, incarnation, is_mine: true, is_told: true });
+                    self.suspects.push_back(Suspect { member, incarnation, is_mine: true, should_notify: true });
                     self.stretched(after)
                 }
                 Timer::PeriodicGossip(_) => self.stretched(after),
@@ -637,7 +654,7 @@ impl Membership {
             self.timers.set(now + after, Wakeup::Swim, Tick::Swim(timer));
         }
         self.collected.timers = timers;
-        self.forget_the_dead(now, stats);
+        self.evict_down(now, stats);
         if let Some((member, number)) = self.collected.probed.take() {
             self.probes.sent(now, member, number, stats);
         }
@@ -648,10 +665,10 @@ impl Membership {
         if std::mem::take(&mut self.collected.rejoined) {
             self.notice_renewal(now, stats);
         }
-        if has_news && let Some(timer) = self.resting_gossip.take() {
+        if has_updates && let Some(timer) = self.idle_gossip.take() {
             self.timers.set(now + self.stretched(self.profile.gossip_interval()), Wakeup::Swim, Tick::Swim(timer));
         }
-        if has_news && !self.buddy_tick_set {
+        if has_updates && !self.buddy_tick_set {
             self.buddy_tick_set = true;
             self.timers.set(now + self.stretched(BUDDY_INTERVAL), Wakeup::Membership, Tick::Buddy);
         }
@@ -673,10 +690,10 @@ impl Membership {
         for instance in touched {
             if let Some(old) = self.active.get(instance).filter(|old| present.get(instance) != Some(old)).copied() {
                 has_lost_seed |= self.is_seed(&old);
-                self.known.went(now, &old);
+                self.sets.went(now, &old);
                 self.recent.retain(|(_, recent)| recent.instance != *instance);
                 if !present.contains_key(instance) {
-                    self.reach.forget(*instance);
+                    self.reachability.forget(*instance);
                     stats.members_down += 1;
                     self.active.remove(instance);
                     self.changes.push_back(Change::Down(old));
@@ -690,14 +707,14 @@ impl Membership {
                 None => Change::Up(new),
             };
             stats.members_up += u64::from(matches!(change, Change::Up(_)));
-            self.known.came(&new);
+            self.sets.came(&new);
             self.recent.push_back((now, new));
             self.changes.push_back(change);
         }
         while self.recent.len() > RECENT_MAX {
             self.recent.pop_front();
         }
-        self.known.note(me);
+        self.sets.note(me);
         if has_lost_seed && !self.active.values().any(|member| self.is_seed(member)) {
             self.seeks = 0;
             self.seek_at(now);
@@ -715,7 +732,7 @@ impl Membership {
     }
 
     fn notice_renewal(&mut self, now: Time, stats: &mut Stats) {
-        self.known.note(self.me());
+        self.sets.note(self.me());
         self.seeks = 0;
         self.seek_at(now);
         let change = self.renewals.note(now);
@@ -733,8 +750,8 @@ impl Membership {
         for suspect in suspects {
             any = true;
             let (member, incarnation) = (*suspect.id(), suspect.incarnation());
-            let is_told = self.rng.next_u64() % members < 16;
-            self.suspects.push_back(Suspect { member, incarnation, is_mine: false, is_told });
+            let should_notify = self.rng.next_u64() % members < 16;
+            self.suspects.push_back(Suspect { member, incarnation, is_mine: false, should_notify });
         }
         if any || self.foca.updates_backlog() > 0 {
             self.buddy_tick_set = true;

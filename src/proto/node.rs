@@ -1,338 +1,238 @@
-//! The surface of the state machine, and the only place where its parts meet.
+//! The state machine of a node: its parts, and its interface to the runtime and the simulator.
+//!
+//! Only three files see the whole [`Node`]: this one, [`routing`], which takes inputs to the parts, and [`coordination`], which passes
+//! results between them. A part owns its state, and gets the [`Context`] and the earlier parts that it needs as arguments.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::time::Duration;
 
-use chacha20::ChaCha8Rng;
-use rand_core::{Rng, SeedableRng};
-
-use super::admission::Entry;
-use super::base::log_throttle::Throttle;
-use super::base::rate_limit::Allowance;
-use super::base::round_trip::RoundTrip;
-use super::base::start_budget::Budget;
-use super::base::timer::Timers;
-use super::context::{Alarm, Context};
+use super::admission::joining::Joiner;
+use super::admission::member_gate::MemberGate;
+use super::admission::member_tables::MemberTables;
+use super::admission::status::{self, StatusReporter};
+use super::admission::udp_check::UdpResponder;
+use super::compat::pending_joins::PendingJoins;
+use super::context::{Alarm, Birth, Context};
 use super::crdt::ChildKey;
-use super::crdt::records::{LABELS_MAX, RECORD_BYTES_MAX, record_bytes};
-use super::membership::{Change, Membership, Presence};
+use super::detector::crashes::CrashDetector;
+use super::detector::death_reports::DeathVerifier;
+use super::detector::silence::SilenceDetector;
+use super::detector::watchers::Watchers;
+use super::rpc::{MarkState, RunMark};
 use super::scope::Scope;
-use super::simulation::Sites;
-use super::transport::links::{Ended, IDLE_TIMEOUT, Links};
-use super::transport::outbox::{Gossip, Outbox};
-use super::transport::packet::{Codec, Sender};
-use super::transport::request_pacing::Questions;
-use super::transport::source_limits::Sources;
-use super::wire::{Message, Roots};
+use super::transport::auth::{self, Auth};
+use super::transport::packer::Packer;
+use super::wire::Message;
 use super::{
-    ChildEvent, Command, ConnId, Fanout, FaultSites, Identity, InstanceId, Output, Page, Reply, RequestId, Rule, Rules,
-    RunId, STATE_TIMEOUT, ScopeId, ScopeSetup, Site, Stats, StreamEvent, Time, Transmit, Wakeup,
+    ChildEvent, Command, ConnId, Epoch, Identity, InstanceId, Lookup, Output, Page, Reply, RequestId, Rule, RunId,
+    ScopeId, ScopeStats, Site, Stats, StreamEvent, Time, Transmit, Wakeup,
 };
 use crate::config::{Config, ConfigError};
-use crate::error::{JoinScopeError, Unavailable};
-use crate::logging::line;
-use crate::spec::{ChildId, NAME_BYTES_MAX, misfit};
-use crate::status::{Event, Location, MemberInfo, RefusalReason, Standing, Which};
+use crate::error::{Unavailable, Undelivered};
+use crate::spec::{ChildId, ChildSpec};
+use crate::status::{Location, MemberInfo, NotRunning, Standing, Which};
 
-mod alarms;
-mod believing;
-mod calling;
-mod deaths;
-mod diallers;
-mod entering;
-mod examining;
-mod figures;
-mod greetings;
-mod handshakes;
-mod holding;
-mod leaving;
-mod packets;
+mod coordination;
+mod leave;
+mod metrics;
 mod pauses;
-mod reaching;
-mod reasons;
-mod sequels;
-mod sizes;
-mod slots;
-mod tables;
+mod request_hold;
+mod routing;
+mod scope_messages;
+mod scopes;
+mod start_slots;
+mod unreachable;
 
-use super::transport::auth::senders::Senders;
-use super::transport::transmits::Transmits;
-use deaths::Choice;
-use deaths::Looks;
-use deaths::Obituaries;
-use deaths::Suspicions;
-use diallers::Dialler;
-use leaving::Leaving;
-use pauses::Pause;
-pub use reasons::Unknown;
-pub use sizes::Size;
-use tables::Deferred;
+use leave::Leave;
+pub use metrics::Size;
+use pauses::Pauses;
+use request_hold::RequestHold;
+use scopes::Scopes;
+use start_slots::StartSlots;
 
-/// Those that are told within a second that they are down: enough to wake whoever slept, too few to be an amplifier.
-const YOU_ARE_DOWN_PER_SECOND_MAX: usize = 20;
-/// How often an operator is told that a node or a neighbour on its host is not wanted, for those who did not look before.
-const NOTICE_INTERVAL: Duration = Duration::from_secs(3_600);
-/// Of how many things it is remembered when they were told.
-const NOTICES_MAX: usize = 256;
-/// How often it is told that input is refused for one reason.
-const REFUSAL_INTERVAL: Duration = Duration::from_secs(60);
-/// How often writers that are long dead are looked for.
+/// How often writers that have long been down are pruned from the replicated state.
 const PRUNE_INTERVAL: Duration = Duration::from_secs(3600);
 
 /// One node as a deterministic state machine.
 ///
-/// Inputs are the `handle_*` methods and [`command`](Self::command). After an input (or a batch of them: what is
-/// handled together is sent together) the caller drains [`poll_transmit`](Self::poll_transmit) until it is empty,
-/// then [`poll_output`](Self::poll_output), and asks [`poll_timeout`](Self::poll_timeout) when to call
-/// [`handle_timeout`](Self::handle_timeout).
+/// Inputs are the `handle_*` methods and [`command`](Self::command). After an input, or a batch of inputs whose messages should be sent
+/// together, the caller drains [`poll_transmit`](Self::poll_transmit), then [`poll_output`](Self::poll_output), and asks
+/// [`poll_timeout`](Self::poll_timeout) when to call [`handle_timeout`](Self::handle_timeout).
 #[derive(Debug)]
 pub struct Node {
     cx: Context,
-    scopes: BTreeMap<ScopeId, Scope>,
-    transmits: Transmits,
-    /// The scope whose turn it was last to go on with a child that was held: a first attempt, and a retry.
-    released: [ScopeId; 2],
-    /// When the longest start is looked at.
-    slots_due: Option<Time>,
-    /// A SWIM packet and a datagram while they are put together.
-    scratch: (Vec<u8>, Vec<u8>),
-    /// What was sealed, while it is read.
-    opened: Vec<u8>,
-    leaving: Option<Leaving>,
-    has_left: bool,
-    you_are_down: Allowance,
-    examinations: Allowance,
-    /// Those who want to join and have not been heard.
-    diallers: BTreeMap<ConnId, Dialler>,
-    /// Whether a timer is set to go on with the visits to seeds.
-    is_visit_set: bool,
-    /// Whether the name service has said nothing since it was asked last.
-    awaits_names: bool,
-    /// When the log said last how this node stands to its cluster.
-    standing_told: Time,
-    /// Whether others were ever there.
-    has_had_members: bool,
-    /// Refused input that was told of lately.
-    refusals: Throttle<RefusalReason>,
-    senders: Senders,
-    sources: Sources,
-    looks: Looks,
-    choice: Choice,
-    suspicions: Suspicions,
-    obituaries: Obituaries,
-    deferred: Deferred,
-    /// The last time that this process stood still, until somebody has said that it was given up meanwhile.
-    pause: Option<Pause>,
+    // Transport.
+    auth: Auth,
+    packer: Packer,
+    /// The buffer into which packets are decrypted.
+    plaintext: Vec<u8>,
+    // Admission.
+    udp: UdpResponder,
+    gate: MemberGate,
+    joiner: Joiner,
+    pending_joins: PendingJoins,
+    status: StatusReporter,
+    tables: MemberTables,
+    // Failure detection.
+    watchers: Watchers,
+    crashes: CrashDetector,
+    silence: SilenceDetector,
+    deaths: DeathVerifier,
+    // The scopes, and the parts that act on all of them.
+    scopes: Scopes,
+    slots: StartSlots,
+    pauses: Pauses,
+    hold: RequestHold,
+    leave: Leave,
     /// The identity under which everything so far was sent.
     known_as: Identity,
-    calls: calling::Calling,
 }
 
-/// What a node is, beside its [`Config`].
-#[derive(Clone, Debug)]
-pub struct Birth {
-    /// The advertised address.
-    pub addr: SocketAddr,
-    /// This instance of the node: random, never used before.
-    pub instance: InstanceId,
-    /// The seed of every random choice.
-    pub seed: [u8; 32],
-    /// The wall clock at `Time::ZERO`, in milliseconds since the Unix epoch; only for showing "since when".
-    pub wall_ms_at_zero: u64,
-    /// Test switches, all off in production.
-    pub rules: Rules,
-    /// Fault sites, all off in production.
-    pub fault_sites: FaultSites,
-    /// From which size on a cluster is large; the same for every node.
-    pub fanout: Fanout,
+/// What [`Node::why_not_running`] does not know.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Unknown {
+    /// This node has not joined the scope, or has left.
+    Scope,
+    /// This node has no record of the child.
+    Child,
 }
 
-/// What the parts of a new node share.
-fn context(config: &Config, birth: &Birth, me: Identity, now: Time) -> Result<Context, ConfigError> {
-    let name: Arc<str> = config.name.clone().unwrap_or_else(|| birth.addr.to_string()).into();
-    let mut rng = ChaCha8Rng::from_seed(birth.seed);
-    let mut swim_seed = [0; 32];
-    rng.fill_bytes(&mut swim_seed);
-    let limits = &config.limits;
-    let codec = match config.security.keys() {
-        None => Codec::plaintext(&config.cluster),
-        // Never in plaintext for want of a key.
-        Some([]) => return Err(ConfigError { reasons: vec!["security is a keyring and has no keys".into()] }),
-        Some(keys) => {
-            let sender = Sender { instance: birth.instance, salt: rng.next_u64().to_be_bytes() };
-            Codec::keyed(&config.cluster, keys, sender)
-        }
-    };
-    Ok(Context {
-        now,
-        name,
-        wall_ms_at_zero: birth.wall_ms_at_zero,
-        rules: birth.rules,
-        sites: Sites::new(birth.fault_sites, birth.instance),
-        fanout: birth.fanout,
-        rng,
-        membership: Membership::new(me, config, birth.rules, swim_seed, now),
-        entry: Entry::new(now, config).advertising(birth.addr, birth.rules),
-        standing: Standing::Looking,
-        shut_out_since: None,
-        codec,
-        links: Links::new(limits.streams_max, limits.stream_backlog_bytes_max),
-        sweep_set: false,
-        outbox: Outbox::default(),
-        questions: Questions::new(birth.instance, birth.fanout),
-        gossip: Gossip::default(),
-        gossip_set: false,
-        gossip_full: None,
-        outputs: VecDeque::new(),
-        timers: Timers::default(),
-        stats: Stats::default(),
-        notices: Throttle::new(NOTICE_INTERVAL, NOTICES_MAX),
-        peers: BTreeMap::new(),
-        budget: Budget::new(config.limits.starting_max),
-        round_trip: RoundTrip::default(),
-        runs: 0,
-        parts: Default::default(),
-        via: None,
-        draining: false,
-        leave_stage: i8::MAX,
-        state_timeout: STATE_TIMEOUT,
-        crashed: BTreeSet::new(),
-        config: config.clone(),
-    })
-}
-
+/// Construction.
 impl Node {
-    /// A node that has not spoken to anybody yet.
+    /// Creates a node that has not contacted any other yet.
     ///
     /// # Errors
-    /// Everything that is wrong with `config`.
+    /// Returns everything that is wrong with `config`.
     pub fn new(config: &Config, birth: Birth, now: Time) -> Result<Node, ConfigError> {
         config.check()?;
-        let (me, limits) = (Identity { addr: birth.addr, bump: 0, instance: birth.instance }, &config.limits);
-        let mut cx = context(config, &birth, me, now)?;
-        // Nodes that start together must not compare states together for ever.
-        let jitter = cx.config.sync_interval.mul_f64(0.5 + cx.fraction() / 2.0);
+        let mut cx = Context::new(config, &birth, now)?;
+        // The jitter keeps nodes that start together from staying in lockstep.
+        let jitter = config.sync_interval.mul_f64(0.5 + cx.fraction() / 2.0);
         cx.set_timer(jitter, Wakeup::Sync, Alarm::Sync);
         cx.set_timer(PRUNE_INTERVAL, Wakeup::Sync, Alarm::Prune);
-        let jitter = cx.config.profile.pulse_period().mul_f64(cx.fraction());
+        let jitter = config.profile.pulse_period().mul_f64(cx.fraction());
         cx.set_timer(jitter, Wakeup::Membership, Alarm::Heartbeat);
         Ok(Node {
+            auth: Auth::new(&cx),
+            packer: Packer::default(),
+            plaintext: Vec::new(),
+            udp: UdpResponder::new(now),
+            gate: MemberGate::new(now),
+            joiner: Joiner::default(),
+            pending_joins: PendingJoins::default(),
+            status: StatusReporter::new(now),
+            tables: MemberTables::new(now),
+            watchers: Watchers::default(),
+            crashes: CrashDetector::default(),
+            silence: SilenceDetector::default(),
+            deaths: DeathVerifier::default(),
+            scopes: Scopes::new(),
+            slots: StartSlots::new(),
+            pauses: Pauses::default(),
+            hold: RequestHold::default(),
+            leave: Leave::default(),
+            known_as: cx.me(),
             cx,
-            scopes: BTreeMap::new(),
-            transmits: Transmits::default(),
-            released: [ScopeId::of(""); 2],
-            slots_due: None,
-            scratch: Default::default(),
-            opened: Vec::new(),
-            leaving: None,
-            has_left: false,
-            you_are_down: Allowance::per_second(YOU_ARE_DOWN_PER_SECOND_MAX, now),
-            examinations: Allowance::per_second(examining::PER_SECOND_MAX, now),
-            diallers: BTreeMap::new(),
-            is_visit_set: false,
-            awaits_names: false,
-            standing_told: now,
-            has_had_members: false,
-            refusals: Throttle::new(REFUSAL_INTERVAL, NOTICES_MAX),
-            senders: Senders::new(limits.members_max),
-            sources: Sources::new(birth.instance, now),
-            looks: Looks::default(),
-            choice: Choice::default(),
-            suspicions: Suspicions::default(),
-            obituaries: Obituaries::default(),
-            deferred: Deferred::new(now),
-            pause: None,
-            known_as: me,
-            calls: Default::default(),
         })
     }
 
-    /// The same with another time than [`STATE_TIMEOUT`].
+    /// Replaces the default [`STATE_TIMEOUT`](super::STATE_TIMEOUT).
     #[must_use]
     pub fn with_state_timeout(mut self, timeout: Duration) -> Self {
         self.cx.state_timeout = timeout;
         self
     }
 
-    /// A datagram arrived.
+    /// Declares that the caller runs a [`Calls`](super::rpc::Calls) beside this node, and so handles [`Output::DrainCalls`] and
+    /// [`Output::MemberDown`].
+    #[must_use]
+    pub fn serving_calls(mut self) -> Self {
+        self.cx.serves_calls = true;
+        self
+    }
+}
+
+/// Inputs.
+impl Node {
+    /// Handles a datagram.
     pub fn handle_datagram(&mut self, now: Time, from: SocketAddr, bytes: &[u8]) {
-        let has_paused = self.advance(now);
+        let was_paused = self.before_input(now);
         self.cx.stats.datagrams_received += 1;
         self.cx.stats.datagram_bytes_received += bytes.len() as u64;
-        if self.take_datagram(from, bytes) || has_paused {
+        if self.route_datagram(from, bytes) || was_paused {
             self.after_input();
         }
     }
 
-    /// Something happened to a stream.
+    /// Handles an event on a TCP connection.
     pub fn handle_stream(&mut self, now: Time, conn: ConnId, event: StreamEvent<'_>) {
-        self.advance(now);
-        if self.obituary_heard(conn, &event) || self.look_heard(conn, event) {
-            return self.after_input();
-        }
-        match event {
-            StreamEvent::Connected => self.stream_connected(conn),
-            StreamEvent::Accepted { from } => {
-                if let Some(reason) = self.cx.links.accepted(now, conn, from, &mut self.cx.outputs, &mut self.cx.stats)
-                {
-                    self.tell_refusal(from, reason);
-                }
-                self.set_sweep();
-            }
-            StreamEvent::Frame(bytes) => self.take_frame(conn, bytes),
-            StreamEvent::Refused | StreamEvent::Closed => {
-                self.visit_ended(conn);
-                let ended = self.cx.links.closed(conn);
-                self.cx.outputs.extend(ended.and_then(Ended::uncalled));
-                self.stream_ended(ended);
-            }
-        }
+        self.before_input(now);
+        self.route_stream(now, conn, event);
         self.after_input();
     }
 
-    /// Something happened to a run of a child.
+    /// Handles an event of a run of a child.
     pub fn handle_child(&mut self, now: Time, run: RunId, event: ChildEvent) {
-        self.advance(now);
+        self.before_input(now);
         if let Some(scope) = self.scopes.values_mut().find(|scope| scope.runs.get(run).is_some()) {
             scope.handle_child(&mut self.cx, run, event);
         }
-        self.look_whether_last();
+        if self.leave.is_drained(&self.scopes) {
+            self.advance_leave();
+        }
         self.after_input();
     }
 
-    /// The deadline of [`poll_timeout`](Self::poll_timeout) has come. Early or late calls do no harm.
+    /// Handles the deadline of [`poll_timeout`](Self::poll_timeout). Early or late calls do no harm.
     pub fn handle_timeout(&mut self, now: Time) {
         let due = self.poll_timeout().map_or(now, |(due, _)| due);
-        self.advance(now);
+        self.before_input(now);
         self.cx.membership.health().note_lateness(now, due);
         self.cx.membership.handle_timeout(now, &mut self.cx.stats);
-        self.follow_membership();
-        while let Some(alarm) = self.cx.timers.pop(now) {
-            self.ring(alarm);
+        self.apply_membership();
+        while let Some(timer) = self.cx.timers.pop(now) {
+            self.route_timer(timer);
         }
-        self.look_who_is_overdue();
+        self.silence.probe_overdue(&mut self.cx);
         self.after_input();
     }
 
-    /// A user calls.
+    /// Handles the resolved addresses of one seed, given by its index in the configuration.
+    pub fn handle_seed(&mut self, now: Time, seed: usize, lookup: Lookup) {
+        self.before_input(now);
+        self.cx.entry.note_lookup(seed, lookup);
+        self.joiner.handle_resolved(&mut self.cx);
+        self.after_input();
+    }
+
+    /// Handles the resolved addresses of all seeds at once.
+    pub fn handle_seeds(&mut self, now: Time, addrs: &[SocketAddr]) {
+        self.before_input(now);
+        self.cx.entry.note_all_lookups(addrs);
+        self.joiner.handle_resolved(&mut self.cx);
+        self.after_input();
+    }
+
+    /// Handles a command of the user. The reply is an output with the same `request`.
     pub fn command(&mut self, now: Time, request: RequestId, command: Command) {
-        self.advance(now);
-        if self.has_left {
-            self.cx.reply(request, Reply::Unavailable(Unavailable::NodeGone));
-            return;
+        self.before_input(now);
+        let cx = &mut self.cx;
+        if cx.membership.has_left() {
+            return cx.reply(request, Reply::Unavailable(Unavailable::NodeGone));
         }
         match command {
             Command::JoinScope(setup) => {
-                let joined = self.join_scope(setup);
-                self.cx.reply(request, Reply::Joined(joined));
+                let joined = scopes::join(cx, &mut self.scopes, setup);
+                cx.reply(request, Reply::Joined(joined));
             }
             Command::SetKeyring { keys } => {
-                let set = self.set_keyring(&keys);
-                self.cx.reply(request, Reply::KeyringSet(set));
+                let set = auth::set_keyring(cx, &keys);
+                cx.reply(request, Reply::KeyringSet(set));
             }
-            Command::Leave { timeout } => self.leave(request, timeout),
+            Command::Leave { timeout } => {
+                self.leave.request(cx, request, timeout);
+                self.advance_leave();
+            }
             Command::Start { scope, .. }
             | Command::Update { scope, .. }
             | Command::Terminate { scope, .. }
@@ -343,47 +243,56 @@ impl Node {
             | Command::Seek { scope, .. }
             | Command::Watch { scope, .. }
             | Command::WaitUntilRunning { scope, .. } => match self.scopes.get_mut(&scope) {
-                Some(scope) => scope.call(&mut self.cx, request, command),
-                None => self.cx.reply(request, Reply::Unavailable(Unavailable::NodeGone)),
+                Some(scope) => scope.call(cx, request, command),
+                None => cx.reply(request, Reply::Unavailable(Unavailable::NodeGone)),
             },
         }
         self.after_input();
     }
 
-    /// The user does not wait for the answer any more.
+    /// Notes that the user no longer waits for the reply to a command.
     pub fn cancel(&mut self, request: RequestId) {
-        self.cancel_leave(request);
-        for scope in self.scopes.values_mut() {
-            scope.cancel(request);
-        }
+        self.leave.cancel(request);
+        self.scopes.values_mut().for_each(|scope| scope.cancel(request));
     }
 
-    /// The next datagram to send.
+    /// Notes that the `init` of a run calls a child or waits for it. If that child needs a start slot, it goes ahead of its callers.
+    pub fn note_dependency(&mut self, now: Time, run: RunId, scope: ScopeId, id: &ChildId) {
+        self.before_input(now);
+        if let Some(level) = self.scopes.values().find_map(|scope| scope.level_below(run)) {
+            self.in_scope(scope, |scope, cx| scope.note_dependency(cx, &ChildKey::new(id.clone()), level));
+        }
+        self.after_input();
+    }
+}
+
+/// Outputs.
+impl Node {
+    /// Returns the next datagram to send.
     pub fn poll_transmit(&mut self, now: Time) -> Option<Transmit<'_>> {
-        if self.transmits.is_empty() {
-            self.transmits.clear();
-            // A process is stopped anywhere, and a busy one mostly between an input and its outputs.
+        if self.cx.transmits.is_empty() {
+            self.cx.transmits.clear();
+            // A process can be paused anywhere. For a busy one, that is mostly between an input and its outputs.
             if self.cx.rules.lacks(Rule::PauseInTurnCounts) {
                 self.cx.now = self.cx.now.max(now);
-            } else if self.pass_time(now) {
+            } else if self.set_clock(now) {
                 self.after_input();
             }
             self.flush();
         }
-        self.transmits.pop(&mut self.cx.stats)
+        self.cx.transmits.pop(&mut self.cx.stats)
     }
 
-    /// The next thing to do.
+    /// Returns the next action for the caller to perform.
     pub fn poll_output(&mut self) -> Option<Output> {
-        // The answer to a listing and the farewell end the input that they belong to: callers may rely on that.
+        // Replies and the outputs of a leave are never withheld: callers may rely on getting them with their input.
         match self.cx.outputs.front() {
             None => self.cx.sites.outputs_taken(),
             Some(Output::Reply { .. }) => {}
-            Some(_) if self.has_left => {}
+            Some(_) if self.cx.membership.has_left() => {}
             Some(_) => {
-                let outputs = &self.cx.outputs;
-                let holds_news = || outputs.iter().any(|output| matches!(output, Output::Event { .. }));
-                if self.cx.sites.withholds_output(holds_news) {
+                let has_events = || self.cx.outputs.iter().any(|output| matches!(output, Output::Event { .. }));
+                if self.cx.sites.withholds_output(has_events) {
                     return None;
                 }
             }
@@ -396,365 +305,219 @@ impl Node {
         output
     }
 
-    /// When to call `handle_timeout`, and why.
+    /// Returns when to call [`handle_timeout`](Self::handle_timeout), and why.
     pub fn poll_timeout(&self) -> Option<(Time, Wakeup)> {
         let withheld = self.cx.sites.is_withholding().then_some((self.cx.now, Wakeup::Call));
-        let overdue = self.suspicions.next_look().map(|at| (at, Wakeup::Membership));
-        let earliest = [withheld, self.cx.timers.next(), self.cx.membership.poll_timeout(), overdue];
-        if self.has_left { None } else { earliest.into_iter().flatten().min() }
+        let earliest =
+            [withheld, self.cx.timers.next(), self.cx.membership.poll_timeout(), self.silence.poll_timeout()];
+        if self.cx.membership.has_left() { None } else { earliest.into_iter().flatten().min() }
+    }
+}
+
+/// What calls to children need from the protocol: the location of a child, and a connection to its node. The rest is in
+/// [`rpc`](super::rpc), and does not wait for the protocol loop.
+impl Node {
+    /// Returns the node that gets requests for a child, or why there is none. Returns `None` if it takes a command to find out. `not` is
+    /// a run that accepts no more requests.
+    pub fn host_of(&self, scope: ScopeId, id: &ChildId, not: Option<Epoch>) -> Option<Result<InstanceId, Undelivered>> {
+        self.settled_scope(scope)?.host_of(&ChildKey::new(id.clone()), not, self.cx.rules)
     }
 
-    /// Whether both ends of a stream know each other. Until then its other end has no reason to send a frame above
+    /// Opens a connection to a member to call its children. [`Output::Calls`] or [`Output::NoCalls`] follows.
+    pub fn dial_for_calls(&mut self, now: Time, host: InstanceId) {
+        self.before_input(now);
+        let cx = &mut self.cx;
+        match cx.membership.identity_of(host) {
+            Some(member) => {
+                cx.links.call(now, member, &mut cx.outputs, &mut cx.stats);
+                cx.schedule_sweep();
+            }
+            None => cx.outputs.push_back(Output::NoCalls { host }),
+        }
+        self.after_input();
+    }
+
+    /// Asks a member whether it still serves the connections from this node, one of which is silent. If so, [`Output::CallsServed`]
+    /// follows.
+    pub fn check_calls(&mut self, now: Time, host: InstanceId, conn: ConnId) {
+        self.send_to_instance(now, host, &Message::CheckCalls(conn.0));
+    }
+
+    /// Answers [`Output::CheckCalls`].
+    pub fn confirm_calls(&mut self, now: Time, caller: InstanceId, token: u64) {
+        self.send_to_instance(now, caller, &Message::CallsServed(token));
+    }
+
+    fn send_to_instance(&mut self, now: Time, to: InstanceId, message: &Message) {
+        self.before_input(now);
+        if let Some(member) = self.cx.membership.identity_of(to) {
+            self.cx.send_datagram(member.addr, message);
+        }
+        self.after_input();
+    }
+
+    /// Answers [`Output::DrainCalls`].
+    pub fn calls_drained(&mut self, now: Time) {
+        self.before_input(now);
+        self.leave.note_calls_drained();
+        self.advance_leave();
+        self.after_input();
+    }
+
+    /// Notes that a caller has had a reply from an otherwise unknown run of a child, later than the one here. Unless another node has
+    /// that run, the child restarts with a higher epoch.
+    pub fn outrun(&mut self, now: Time, scope: ScopeId, id: &ChildId, epoch: Epoch) {
+        self.before_input(now);
+        self.in_scope(scope, |scope, cx| scope.outrun(cx, &ChildKey::new(id.clone()), epoch));
+        self.after_input();
+    }
+
+    /// Returns the run of a child that this node claims.
+    pub fn own_run(&self, scope: ScopeId, id: &ChildId) -> Option<RunMark> {
+        self.scopes.get(&scope)?.own_run(&ChildKey::new(id.clone()))
+    }
+
+    /// Returns what this node knows about a run that has replied to a caller.
+    pub fn check_mark(&self, scope: ScopeId, id: &ChildId, run: &RunMark) -> MarkState {
+        match self.settled_scope(scope) {
+            Some(scope) => scope.check_mark(&ChildKey::new(id.clone()), run),
+            None if self.scopes.contains_key(&scope) => MarkState::Unsure,
+            None => MarkState::Unknown,
+        }
+    }
+
+    /// Returns until when runs may get requests. Read it after performing the outputs of each input.
+    ///
+    /// It is a lease, because the children of a paused process resume before its protocol loop can notify them.
+    pub fn requests_allowed_until(&self) -> Time {
+        self.hold.allowed_until(&self.cx, self.poll_timeout().map(|(due, _)| due))
+    }
+}
+
+/// Queries.
+impl Node {
+    /// Returns the identity under which the others know this node.
+    pub fn identity(&self) -> Identity {
+        self.cx.me()
+    }
+
+    /// Returns the stable name of this node.
+    pub fn name(&self) -> &str {
+        &self.cx.name
+    }
+
+    /// Returns the join status.
+    pub fn standing(&self) -> Standing {
+        status::current(&self.cx)
+    }
+
+    /// Whether the handshake on a connection is complete. Until then, no valid frame exceeds
     /// [`HELLO_BYTES_MAX`](super::HELLO_BYTES_MAX).
     pub fn has_shaken_hands(&self, conn: ConnId) -> bool {
         self.cx.links.is_open(conn)
     }
 
-    /// Counters since the start; the gauges are zero, [`measured`](Self::measured) has them.
-    pub fn stats(&self) -> &Stats {
-        &self.cx.stats
-    }
-
-    /// How often each fault site fired.
-    pub fn sites_fired(&self) -> impl Iterator<Item = (Site, u64)> + use<> {
-        self.cx.sites.fired()
-    }
-
-    /// The identity under which the others know this node.
-    pub fn identity(&self) -> Identity {
-        self.cx.me()
-    }
-
-    /// This node's stable name.
-    pub fn name(&self) -> &str {
-        &self.cx.name
-    }
-
-    /// Every other instance that this node regards as active, for tests and the simulator.
-    pub fn active(&self) -> Vec<Identity> {
-        self.cx.membership.active().values().copied().collect()
-    }
-
-    /// Where a child runs, as far as this node knows; `None` if a command has to be given instead, which waits until the
-    /// scope has settled, or is refused.
-    pub fn whereis(&self, scope: ScopeId, id: &ChildId) -> Option<Option<Location>> {
-        Some(self.open_scope(scope)?.locate(&ChildKey::new(id.clone())))
-    }
-
-    /// A part of a listing, for which `max` children are looked at: the first one if `end` is `None`, or the one that
-    /// [`Page::next`] of the one before led to; `None` as for [`whereis`](Self::whereis). All parts together are no
-    /// snapshot: a child that comes or goes meanwhile is in them or not, every other one is. Where children go meanwhile,
-    /// others may be in two parts; what the later one says is younger.
-    pub fn page(&self, scope: ScopeId, which: Which, end: Option<usize>, max: usize) -> Option<Page> {
-        Some(self.open_scope(scope)?.page(self.cx.now, which, end, max))
-    }
-
-    /// As [`page`](Self::page), with the specs of the children that are wanted.
-    pub fn specs(
-        &self,
-        scope: ScopeId,
-        which: Which,
-        end: Option<usize>,
-        max: usize,
-    ) -> Option<Page<crate::spec::ChildSpec>> {
-        Some(self.open_scope(scope)?.specs(which, end, max))
-    }
-
-    /// A scope that answers at once.
-    fn open_scope(&self, scope: ScopeId) -> Option<&Scope> {
-        self.scopes.get(&scope).filter(|scope| scope.is_settled() && !self.has_left)
-    }
-
-    /// The live members of a scope, ordered by name. Copied when asked for and not with every change: in a large
-    /// cluster that forms, they change far more often than anybody looks.
+    /// Returns the live members of a scope, ordered by name. The list is built on demand, because in a large cluster that is forming it
+    /// changes far more often than it is read.
     pub fn members(&self, scope: ScopeId) -> Vec<MemberInfo> {
         self.scopes.get(&scope).map(Scope::member_infos).unwrap_or_default()
     }
 
-    /// The root of a scope's replicated state, for tests and the simulator.
+    /// Returns where a child runs, as far as this node knows. Returns `None` if the caller must send a command instead, which waits until
+    /// the scope has settled or is refused.
+    pub fn whereis(&self, scope: ScopeId, id: &ChildId) -> Option<Option<Location>> {
+        Some(self.settled_scope(scope)?.locate(&ChildKey::new(id.clone())))
+    }
+
+    /// Returns one page of a listing, for which it visits `max` children, or `None` like [`whereis`](Self::whereis). `end` is `None` for
+    /// the first page, and [`Page::next`] of the previous page after that.
+    ///
+    /// The pages are not a snapshot. A child that is added or removed meanwhile may be missing; all others appear. Removals can make a
+    /// child appear in two pages, of which the later is more recent.
+    pub fn page(&self, scope: ScopeId, which: Which, end: Option<usize>, max: usize) -> Option<Page> {
+        Some(self.settled_scope(scope)?.page(self.cx.now, which, end, max))
+    }
+
+    /// Returns the specs of the desired children, like [`page`](Self::page).
+    pub fn specs(&self, scope: ScopeId, which: Which, end: Option<usize>, max: usize) -> Option<Page<ChildSpec>> {
+        Some(self.settled_scope(scope)?.specs(which, end, max))
+    }
+
+    /// Returns why a child is not running, as far as this node knows, or `None` if it is running.
+    pub fn why_not_running(&self, scope: ScopeId, id: &ChildId) -> Result<Option<NotRunning>, Unknown> {
+        let scope = self.scopes.get(&scope).filter(|_| !self.cx.membership.has_left()).ok_or(Unknown::Scope)?;
+        let key = ChildKey::new(id.clone());
+        if scope.is_settled() && scope.life(&key).is_none() {
+            return Err(Unknown::Child);
+        }
+        Ok(scope.why_not_running(self.cx.now, &self.cx.standing, &key))
+    }
+
+    /// Returns the child that a pending command waits for, and why it is not running.
+    pub fn awaited(&self, request: RequestId) -> Option<(ScopeId, ChildId, NotRunning)> {
+        let (scope, id) = self.scopes.values().find_map(|scope| Some((scope, scope.asked_for(request)?)))?;
+        let reason = scope.why_not_running(self.cx.now, &self.cx.standing, &ChildKey::new(id.clone()))?;
+        Some((scope.id, id, reason))
+    }
+
+    /// Returns a scope that can answer without waiting.
+    fn settled_scope(&self, scope: ScopeId) -> Option<&Scope> {
+        self.scopes.get(&scope).filter(|scope| scope.is_settled() && !self.cx.membership.has_left())
+    }
+
+    /// Returns the counters. The gauges are zero; see [`measured`](Self::measured).
+    pub fn stats(&self) -> &Stats {
+        &self.cx.stats
+    }
+
+    /// Returns the counters and the gauges. Takes time proportional to the number of members, but not of children.
+    pub fn measured(&self) -> Stats {
+        metrics::measure(&self.cx, &self.scopes)
+    }
+
+    /// Returns the gauges of one scope, or `None` if this node has not joined it.
+    pub fn measured_scope(&self, scope: ScopeId) -> Option<ScopeStats> {
+        self.scopes.get(&scope).map(|scope| scope.measured(self.cx.now))
+    }
+}
+
+/// Queries for tests and the simulator.
+impl Node {
+    /// Returns every other instance that this node regards as active.
+    pub fn active(&self) -> Vec<Identity> {
+        self.cx.membership.active().values().copied().collect()
+    }
+
+    /// Returns the root hash of a scope's replicated state.
     pub fn root(&self, scope: ScopeId) -> Option<u64> {
         self.scopes.get(&scope).map(Scope::root)
     }
 
-    /// A sum over the records that a scope holds, without what was only seen, for tests and the simulator.
+    /// Returns a hash of the records that a scope holds, without those that it has only seen.
     pub fn records_root(&self, scope: ScopeId) -> Option<u64> {
         self.scopes.get(&scope).map(Scope::records_root)
     }
 
-    /// How many writers this node remembers in a scope and how many ranges of their serial numbers, for tests and
-    /// the simulator.
+    /// Returns how many writers a scope remembers, and how many ranges of their serial numbers.
     pub fn seen_size(&self, scope: ScopeId) -> Option<(usize, usize)> {
         let seen = self.scopes.get(&scope)?.desired.seen();
         Some((seen.len(), seen.ranges()))
     }
 
-    /// Whether this node waits for nothing in any scope: no round, no stop, no backoff is pending, and no other process keeps it from
-    /// taking part.
+    /// Whether this node is idle: no start round, stop or backoff is pending in any scope, and no address conflict mutes it.
     pub fn is_quiet(&self) -> bool {
         !self.cx.membership.is_muted(self.cx.now)
             && self.scopes.values().all(|scope| scope.is_settled() && scope.children.unstable_len() == 0)
     }
 
-    /// Time passes before an input. Says whether this process stood still.
-    fn advance(&mut self, now: Time) -> bool {
-        let has_paused = self.pass_time(now);
-        self.cx.sites.release_outputs();
-        has_paused
+    /// Returns the fill level of every table and queue.
+    pub fn sizes(&self) -> Vec<Size> {
+        metrics::sizes(&self.cx, &self.scopes, &self.auth, &self.pending_joins, &self.crashes)
     }
 
-    fn join_scope(&mut self, setup: ScopeSetup) -> Result<ScopeId, JoinScopeError> {
-        if self.cx.draining {
-            return Err(Unavailable::Leaving.into());
-        }
-        let len = setup.name.len();
-        if len == 0 || len > NAME_BYTES_MAX {
-            return Err(JoinScopeError::NameLength { len });
-        }
-        let id = ScopeId::of(&setup.name);
-        let name: Arc<str> = setup.name.as_str().into();
-        if self.scopes.contains_key(&id) {
-            return Err(JoinScopeError::AlreadyJoined(name));
-        }
-        let max = self.cx.config.limits.scopes_max;
-        if self.scopes.len() >= max {
-            return Err(JoinScopeError::TooManyScopes(max));
-        }
-        let mut kinds = BTreeSet::new();
-        if let Some(twice) = setup.kinds.iter().find(|kind| !kinds.insert(*kind)) {
-            return Err(JoinScopeError::DuplicateKind(twice.as_str().into()));
-        }
-        let record_bytes = record_bytes(&setup.version, &setup.kinds, &setup.labels);
-        if record_bytes > RECORD_BYTES_MAX || setup.labels.len() > LABELS_MAX {
-            return Err(JoinScopeError::RecordTooLarge { bytes: record_bytes, labels: setup.labels.len() });
-        }
-        let mut ids = BTreeSet::new();
-        if let Some(twice) = setup.children.iter().find(|child| !ids.insert(child.id())) {
-            return Err(JoinScopeError::DuplicateChild(twice.id().to_string().into()));
-        }
-        if let Some((_, reason)) = misfit(&setup.children) {
-            return Err(reason.into());
-        }
-        let scope = Scope::new(&mut self.cx, setup);
-        self.scopes.insert(id, scope);
-        if self.cx.standing != Standing::Looking {
-            let event = Event::Standing(self.cx.standing.clone());
-            self.cx.outputs.push_back(Output::Event { scope: id, event });
-        }
-        Ok(id)
-    }
-
-    /// The safety net.
-    fn sync(&mut self) {
-        let interval = self.cx.config.sync_interval;
-        self.cx.set_timer(interval, Wakeup::Sync, Alarm::Sync);
-        for scope in self.scopes.values_mut() {
-            scope.sync(&mut self.cx);
-            scope.look_after_exchanges(&mut self.cx);
-        }
-        if let Some(member) = self.cx.membership.pick()
-            && !self.scopes.is_empty()
-        {
-            self.send_roots(member);
-        }
-    }
-
-    fn sweep(&mut self) {
-        self.cx.sweep_set = false;
-        let idle_max = if self.cx.sites.fires(Site::CloseStream) { Duration::from_secs(1) } else { IDLE_TIMEOUT };
-        for ended in self.cx.links.sweep(self.cx.now, idle_max, &mut self.cx.outputs) {
-            self.stream_ended(Some(ended));
-        }
-        self.set_sweep();
-    }
-
-    fn set_sweep(&mut self) {
-        if !self.cx.sweep_set && !self.cx.links.is_at_rest() {
-            self.cx.sweep_set = true;
-            self.cx.set_timer(super::context::SWEEP_INTERVAL, Wakeup::Stream, Alarm::Sweep);
-        }
-    }
-
-    fn stream_lost(&mut self, peer: InstanceId) {
-        for scope in self.scopes.values_mut() {
-            scope.stream_lost(&mut self.cx, peer);
-        }
-    }
-
-    /// Whatever an input changed is acted on once, here.
-    fn after_input(&mut self) {
-        self.follow_membership();
-        self.take_obituaries();
-        for scope in self.scopes.values_mut() {
-            scope.reconcile_dirty(&mut self.cx);
-        }
-        self.release_held();
-        if self.cx.parts.is_any_answered() {
-            self.scopes.values_mut().for_each(|scope| scope.take_answers(&mut self.cx));
-        }
-        self.follow_standing();
-    }
-
-    /// Takes over what membership noticed.
-    fn follow_membership(&mut self) {
-        let mut gone = BTreeSet::new();
-        let mut has_changed = false;
-        while let Some(change) = self.cx.membership.poll_change() {
-            has_changed = true;
-            match change {
-                Change::Up(identity) => {
-                    line!(NODE, [identity], info!(member = ?identity, "member up"));
-                    let now = self.cx.now;
-                    self.cx.peers.insert(
-                        identity.instance,
-                        super::context::Peer { up_since: now, ..super::context::Peer::default() },
-                    );
-                    self.members_gone(&mut gone);
-                    for scope in self.scopes.values_mut() {
-                        scope.member_up(&mut self.cx, identity);
-                    }
-                    self.send_roots(identity);
-                }
-                Change::Renamed(identity) => {
-                    line!(NODE, [identity], debug!(member = ?identity, "member has a new identity"));
-                    self.send_roots(identity);
-                }
-                Change::Down(identity) => {
-                    line!(NODE, [identity], info!(member = ?identity, "member down"));
-                    gone.insert(identity.instance);
-                }
-                Change::Rejoined => self.rejoined(),
-                Change::Succeeded => {
-                    self.renewed();
-                    // After a pause, the earlier identity may have been declared down as well.
-                    self.stop_what_was_taken_over();
-                }
-                Change::AddressConflict => {
-                    line!(
-                        NODE,
-                        [],
-                        error!("another process speaks from this node's address; stop it, or give each its own")
-                    );
-                    for scope in self.scopes.keys() {
-                        self.cx.outputs.push_back(Output::Event { scope: *scope, event: Event::AddressConflict });
-                    }
-                }
-            }
-        }
-        self.members_gone(&mut gone);
-        if has_changed {
-            self.count_deferred();
-            self.end_looks_at_the_gone();
-            self.replace_witnesses();
-            self.end_suspicions_of_the_gone();
-            self.end_obituaries_of_the_gone();
-            self.choose_watchers_anew();
-        }
-        if self.known_as != self.cx.me() {
-            self.known_as = self.cx.me();
-            for scope in self.scopes.values_mut() {
-                scope.restart_pull(&mut self.cx);
-            }
-        }
-        while let Some(suspect) = self.cx.membership.poll_suspect() {
-            self.take_suspect(suspect);
-        }
-        while let Some((member, blocked)) = self.cx.membership.poll_unreached() {
-            self.tell_unreached(member, blocked);
-        }
-        if self.cx.membership.poll_wants_seeds() && !self.cx.config.seeds.is_empty() {
-            self.seek_seeds();
-        }
-    }
-
-    fn members_gone(&mut self, gone: &mut BTreeSet<InstanceId>) {
-        if gone.is_empty() {
-            return;
-        }
-        self.cx.gossip.forget_heard();
-        for instance in gone.iter() {
-            self.cx.peers.remove(instance);
-            self.cx.outbox.readers.remove(instance);
-            self.senders.forget(*instance);
-            self.end_calls_with(*instance);
-            self.cx.links.close_gone(*instance, &mut self.cx.outputs);
-        }
-        for scope in self.scopes.values_mut() {
-            scope.members_down(&mut self.cx, gone);
-        }
-        self.cx.crashed.clear();
-        gone.clear();
-    }
-
-    /// The others had declared this node down.
-    fn rejoined(&mut self) {
-        line!(
-            NODE,
-            [identity = self.cx.me()],
-            warn!(
-                ?identity,
-                "other members had declared this node down, and it has joined again; check the network and the load"
-            )
-        );
-        self.renewed();
-        self.stop_what_was_taken_over();
-        for scope in self.scopes.keys() {
-            self.cx.event(*scope, Event::Rejoined);
-        }
-    }
-
-    /// This node has a new identity.
-    fn renewed(&mut self) {
-        self.end_looks();
-        self.unwatch_dialled();
-        self.renew_heartbeats();
-        for scope in self.scopes.values_mut() {
-            scope.renewed(&mut self.cx);
-        }
-    }
-
-    /// Tells a member the roots of all scopes; nobody who has none is left waiting for them.
-    fn send_roots(&mut self, to: Identity) {
-        let roots = self.roots();
-        self.cx.send(to, &Message::Roots(roots));
-    }
-
-    fn roots(&self) -> Roots {
-        self.scopes.values().map(|scope| (scope.id, scope.root())).collect()
-    }
-
-    /// Whether somebody may speak here, and whether it has to be told that it is down.
-    fn admit(&mut self, identity: Identity) -> bool {
-        if self.keeps_apart() {
-            return false;
-        }
-        let now = self.cx.now;
-        match self.cx.membership.ensure_active(now, identity, &mut self.cx.stats) {
-            Presence::Active => true,
-            Presence::Unknown => {
-                self.cx.stats.refused_limit += 1;
-                false
-            }
-            Presence::Gone => {
-                self.cx.stats.refused_not_member += 1;
-                self.tell_down(identity);
-                false
-            }
-        }
-    }
-
-    /// Tells somebody that it is down here.
-    fn tell_down(&mut self, identity: Identity) {
-        if identity.addr != self.cx.me().addr && self.you_are_down.allows(self.cx.now) {
-            self.cx.stats.you_are_down_sent += 1;
-            let bump = self.cx.membership.bump_at(identity.addr);
-            self.send_alone(identity.addr, &Message::YouAreDown(identity, bump));
-        }
-    }
-
-    /// Sends a message at once in a datagram of its own, whatever else there is to say.
-    fn send_alone(&mut self, to: SocketAddr, message: &Message) {
-        let cx = &mut self.cx;
-        self.transmits.push_message(&mut cx.codec, cx.membership.me(), to, message, &mut cx.stats);
+    /// Returns how often each fault site has fired.
+    pub fn sites_fired(&self) -> impl Iterator<Item = (Site, u64)> + use<> {
+        self.cx.sites.fired()
     }
 }
 

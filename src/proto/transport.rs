@@ -2,8 +2,10 @@
 
 pub(crate) mod auth;
 pub(crate) mod half_open;
+pub(crate) mod handshake;
 pub(crate) mod links;
 pub(crate) mod outbox;
+pub(crate) mod packer;
 pub mod packet;
 pub(crate) mod request_pacing;
 pub(crate) mod source_limits;

@@ -10,16 +10,16 @@ use super::Lookup;
 
 /// See the module.
 #[derive(Debug)]
-pub(super) struct Families {
+pub(super) struct IpVersions {
     /// The address of this node.
     own: SocketAddr,
     /// Whether unusable addresses keep this node from starting alone.
     is_strict: bool,
 }
 
-impl Families {
+impl IpVersions {
     pub(super) fn new(own: SocketAddr, is_strict: bool) -> Self {
-        Families { own, is_strict }
+        IpVersions { own, is_strict }
     }
 
     pub(super) fn is_usable(&self, addr: SocketAddr) -> bool {
@@ -78,7 +78,7 @@ mod tests {
         ];
         for (own, addrs, local, waits) in table {
             let lookup = Lookup::FoundWithLocal { addrs: parse(addrs), local: parse(local) };
-            let found = Families::new(parse(own)[0], true).only_unusable([&lookup].into_iter(), |_| false);
+            let found = IpVersions::new(parse(own)[0], true).only_unusable([&lookup].into_iter(), |_| false);
             assert_eq!(found.is_some(), waits, "{own} finds {addrs}, of which {local:?} are local");
         }
     }

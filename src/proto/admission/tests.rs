@@ -8,52 +8,52 @@ fn addr(number: u8) -> SocketAddr {
     SocketAddr::from(([10, 0, 0, number], 7946))
 }
 
-fn fits(number: u8, is_settled: bool) -> Said {
+fn accepts(number: u8, is_settled: bool) -> SeedReply {
     let who = Identity { addr: addr(number), bump: 0, instance: InstanceId::new(number.into()) };
-    Said::Fits { who, is_settled, calls_back: true }
+    SeedReply::Accepts { who, is_settled, calls_back: true }
 }
 
-fn refuses(is_settled: bool) -> Said {
-    Said::Refuses { is_settled, reason: "it has another key".into() }
+fn refuses(is_settled: bool) -> SeedReply {
+    SeedReply::Refuses { is_settled, reason: "it has another key".into() }
 }
 
 /// A node with as many seeds, whose visits have come to this.
-fn visited(said: &[Said]) -> Entry {
-    let addrs: Vec<SocketAddr> = (0..said.len() as u8).map(addr).collect();
+fn visited(reply: &[SeedReply]) -> Admission {
+    let addrs: Vec<SocketAddr> = (0..reply.len() as u8).map(addr).collect();
     let seeds = addrs.iter().map(ToString::to_string).collect();
-    let mut entry = Entry::new(at(0), &Config { seeds, ..Config::default() });
-    entry.note_all_lookups(&addrs);
-    for (number, (addr, said)) in (0..).zip(addrs.into_iter().zip(said)) {
-        entry.begin(at(0), addr, ConnId(number), number);
-        assert!(entry.hear(at(1), ConnId(number), said.clone()));
+    let mut admission = Admission::new(at(0), &Config { seeds, ..Config::default() });
+    admission.note_all_lookups(&addrs);
+    for (number, (addr, reply)) in (0..).zip(addrs.into_iter().zip(reply)) {
+        admission.begin(at(0), addr, ConnId(number), number);
+        assert!(admission.note_reply(at(1), ConnId(number), reply.clone()));
     }
-    entry
+    admission
 }
 
-fn is_refused(entry: &Entry) -> bool {
-    matches!(entry.standing(at(1), false), Standing::Refused { .. })
+fn is_refused(admission: &Admission) -> bool {
+    matches!(admission.standing(at(1), false), Standing::Refused { .. })
 }
 
 /// Goal: neither one odd node nor a wrong secret decides for all. Method: a table of what seeds say, with whether this node is
 /// turned away.
 #[test]
 fn a_cluster_refuses_a_node_and_one_odd_node_does_not() {
-    let table: [(&[Said], bool); 9] = [
+    let table: [(&[SeedReply], bool); 9] = [
         (&[refuses(true)], true),
         (&[refuses(false)], true),
-        (&[Said::Nothing], false),
-        (&[refuses(true), fits(1, true)], false),
-        (&[refuses(true), fits(1, false)], true),
-        (&[refuses(false), fits(1, false)], false),
-        (&[refuses(true), fits(1, false), fits(2, false)], false),
-        (&[refuses(true), refuses(true), fits(2, false)], true),
-        (&[refuses(true), Said::Myself], true),
+        (&[SeedReply::Nothing], false),
+        (&[refuses(true), accepts(1, true)], false),
+        (&[refuses(true), accepts(1, false)], true),
+        (&[refuses(false), accepts(1, false)], false),
+        (&[refuses(true), accepts(1, false), accepts(2, false)], false),
+        (&[refuses(true), refuses(true), accepts(2, false)], true),
+        (&[refuses(true), SeedReply::Myself], true),
     ];
-    for (said, expected) in table {
-        let mut entry = visited(said);
-        assert_eq!(is_refused(&entry), expected, "{said:?}");
-        entry.note_settled();
-        assert!(!is_refused(&entry), "whoever has settled belongs to a cluster");
+    for (reply, expected) in table {
+        let mut admission = visited(reply);
+        assert_eq!(is_refused(&admission), expected, "{reply:?}");
+        admission.note_settled();
+        assert!(!is_refused(&admission), "whoever has settled belongs to a cluster");
     }
 }
 
@@ -61,16 +61,16 @@ fn a_cluster_refuses_a_node_and_one_odd_node_does_not() {
 /// one of the first release, which only answers.
 #[test]
 fn a_seed_is_joined_when_datagrams_pass_both_ways() {
-    let mut entry = visited(&[fits(0, true)]);
-    assert_eq!(entry.steps(at(1), false, Rules::default()), Steps::default(), "it has not called");
-    entry.take_number(at(2), 0);
+    let mut admission = visited(&[accepts(0, true)]);
+    assert_eq!(admission.steps(at(1), false, Rules::default()), Steps::default(), "it has not called");
+    admission.take_number(at(2), 0);
     let ask = vec![(addr(0), question(0))];
-    assert_eq!(entry.steps(at(2), false, Rules::default()), Steps { ask: ask.clone(), ..Steps::default() });
-    assert_eq!(entry.steps(at(3), false, Rules::default()), Steps::default(), "it was asked just now");
-    assert_eq!(entry.steps(at(200), false, Rules::default()), Steps { ask, ..Steps::default() });
-    entry.take_number(at(201), question(0));
-    assert_eq!(entry.steps(at(201), false, Rules::default()), Steps { join: vec![addr(0)], ..Steps::default() });
-    assert_eq!(entry.steps(at(202), false, Rules::default()), Steps::default(), "once");
+    assert_eq!(admission.steps(at(2), false, Rules::default()), Steps { ask: ask.clone(), ..Steps::default() });
+    assert_eq!(admission.steps(at(3), false, Rules::default()), Steps::default(), "it was asked just now");
+    assert_eq!(admission.steps(at(200), false, Rules::default()), Steps { ask, ..Steps::default() });
+    admission.take_number(at(201), question(0));
+    assert_eq!(admission.steps(at(201), false, Rules::default()), Steps { join: vec![addr(0)], ..Steps::default() });
+    assert_eq!(admission.steps(at(202), false, Rules::default()), Steps::default(), "once");
 }
 
 /// Goal: where seeds only answer, a datagram has to come for which nobody asked. Method: two seeds of the first release; one is asked,
@@ -78,35 +78,35 @@ fn a_seed_is_joined_when_datagrams_pass_both_ways() {
 #[test]
 fn a_seed_that_only_answers_is_joined_after_a_greeting() {
     let member = |number| Identity { addr: addr(number), bump: 0, instance: InstanceId::new(number.into()) };
-    let old = |number| Said::Fits { who: member(number), is_settled: true, calls_back: false };
-    let mut entry = visited(&[old(0), old(1)]);
-    entry.note_members(member(0), vec![member(0), member(1)], &mut |_| 0);
-    let steps = |entry: &mut Entry, millis| entry.steps(at(millis), false, Rules::default());
-    assert_eq!(steps(&mut entry, 1), Steps { ask: vec![(addr(0), question(0))], ..Steps::default() });
-    entry.take_number(at(2), question(0));
-    assert_eq!(steps(&mut entry, 2), Steps { present: vec![member(1)], ..Steps::default() });
-    entry.note_gone(member(9));
-    assert_eq!(steps(&mut entry, 3), Steps::default(), "it may be on its way");
-    assert_eq!(entry.standing(at(3_001), false), Standing::Unheard { seed: addr(0) });
-    assert!(!entry.take_greeting(at(3_002), member(0)), "that may be an answer");
-    assert!(entry.keeps_apart(at(3_002)) && entry.take_greeting(at(3_002), member(1)));
+    let old = |number| SeedReply::Accepts { who: member(number), is_settled: true, calls_back: false };
+    let mut admission = visited(&[old(0), old(1)]);
+    admission.note_members(member(0), vec![member(0), member(1)], &mut |_| 0);
+    let steps = |admission: &mut Admission, millis| admission.steps(at(millis), false, Rules::default());
+    assert_eq!(steps(&mut admission, 1), Steps { ask: vec![(addr(0), question(0))], ..Steps::default() });
+    admission.take_number(at(2), question(0));
+    assert_eq!(steps(&mut admission, 2), Steps { present: vec![member(1)], ..Steps::default() });
+    admission.note_gone(member(9));
+    assert_eq!(steps(&mut admission, 3), Steps::default(), "it may be on its way");
+    assert_eq!(admission.standing(at(3_001), false), Standing::Unheard { seed: addr(0) });
+    assert!(!admission.take_greeting(at(3_002), member(0)), "that may be an answer");
+    assert!(admission.defers_membership(at(3_002)) && admission.take_greeting(at(3_002), member(1)));
     let expected =
         Steps { join: vec![addr(0)], gone: Some(member(9)), ask: vec![(addr(1), question(1))], ..Steps::default() };
-    assert_eq!(steps(&mut entry, 3_003), expected);
-    assert!(entry.keeps_apart(at(3_501)) && !entry.keeps_apart(at(3_502)));
+    assert_eq!(steps(&mut admission, 3_003), expected);
+    assert!(admission.defers_membership(at(3_501)) && !admission.defers_membership(at(3_502)));
 }
 
 /// Goal: where streams pass and datagrams do not, the node says so and runs nothing; a pause of the process is no such time.
 #[test]
 fn a_node_that_is_not_heard_says_so() {
-    let mut entry = visited(&[fits(0, true)]);
-    assert_eq!(entry.standing(at(3_000), false), Standing::Looking);
-    assert_eq!(entry.standing(at(3_001), false), Standing::Unheard { seed: addr(0) });
-    assert_eq!(entry.steps(at(3_001), false, Rules::default()).visit, [addr(0)]);
-    entry.restart(at(9_000));
-    assert_eq!(entry.standing(at(9_001), false), Standing::Looking);
-    entry.take_number(at(9_002), question(0));
-    assert_eq!(entry.standing(at(10_000), false), Standing::Looking);
+    let mut admission = visited(&[accepts(0, true)]);
+    assert_eq!(admission.standing(at(3_000), false), Standing::Looking);
+    assert_eq!(admission.standing(at(3_001), false), Standing::Unheard { seed: addr(0) });
+    assert_eq!(admission.steps(at(3_001), false, Rules::default()).visit, [addr(0)]);
+    admission.restart(at(9_000));
+    assert_eq!(admission.standing(at(9_001), false), Standing::Looking);
+    admission.take_number(at(9_002), question(0));
+    assert_eq!(admission.standing(at(10_000), false), Standing::Looking);
 }
 
 /// Goal: a node begins without others only when all seeds had their turn and were silent for `settle_timeout`, or after half a
@@ -118,45 +118,49 @@ fn a_node_is_alone_when_all_seeds_were_tried_in_vain() {
         bind: bind.parse().expect("an address"),
         ..Config::default()
     };
-    let mut entry = Entry::new(at(0), &config("10.0.0.9:7946"));
-    entry.note_lookup(0, Lookup::Found(vec![addr(1)]));
-    entry.begin(at(0), addr(1), ConnId(1), 1);
-    entry.hear(at(1), ConnId(1), Said::Nothing);
-    assert_eq!(entry.standing(at(29_999), false), Standing::Looking, "the other name was not answered");
-    assert_eq!(entry.standing(at(30_000), false), Standing::Alone);
-    entry.note_lookup(1, Lookup::Missing);
-    assert_eq!(entry.standing(at(2_000), false), Standing::Looking, "it may come to be");
-    let mut local = Entry::new(at(0), &config("127.0.0.1:7946"));
+    let mut admission = Admission::new(at(0), &config("10.0.0.9:7946"));
+    admission.note_lookup(0, Lookup::Found(vec![addr(1)]));
+    admission.begin(at(0), addr(1), ConnId(1), 1);
+    admission.note_reply(at(1), ConnId(1), SeedReply::Nothing);
+    assert_eq!(admission.standing(at(29_999), false), Standing::Looking, "the other name was not answered");
+    assert_eq!(admission.standing(at(30_000), false), Standing::Alone);
+    admission.note_lookup(1, Lookup::Missing);
+    assert_eq!(admission.standing(at(2_000), false), Standing::Looking, "it may come to be");
+    let mut local = Admission::new(at(0), &config("127.0.0.1:7946"));
     [0, 1].into_iter().for_each(|seed| local.note_lookup(seed, Lookup::Missing));
     assert_eq!(local.standing(at(1_999), false), Standing::Looking);
     assert_eq!(local.standing(at(2_000), false), Standing::Alone);
     assert_eq!(local.standing(at(1), true), Standing::Member);
-    assert_eq!(Entry::new(at(0), &Config::default()).standing(at(0), false), Standing::Alone, "nobody can know of it");
+    assert_eq!(
+        Admission::new(at(0), &Config::default()).standing(at(0), false),
+        Standing::Alone,
+        "nobody can know of it"
+    );
 }
 
 /// Goal: a seed on which this node fits is not forgotten as soon as one stream to it breaks. Method: it answers, and is silent from then on.
 #[test]
 fn a_seed_that_falls_silent_is_missed_for_a_while() {
-    let mut entry = visited(&[fits(0, true)]);
-    entry.begin(at(2_000), addr(0), ConnId(9), 0);
-    entry.hear(at(2_100), ConnId(9), Said::Nothing);
-    assert_eq!(entry.standing(at(9_999), false), Standing::Looking);
-    assert_eq!(entry.standing(at(10_001), false), Standing::Alone);
+    let mut admission = visited(&[accepts(0, true)]);
+    admission.begin(at(2_000), addr(0), ConnId(9), 0);
+    admission.note_reply(at(2_100), ConnId(9), SeedReply::Nothing);
+    assert_eq!(admission.standing(at(9_999), false), Standing::Looking);
+    assert_eq!(admission.standing(at(10_001), false), Standing::Alone);
 }
 
 /// Goal: of a name with many addresses all have their turn, those first that had none. Method: forty, sixteen at a time.
 #[test]
 fn all_addresses_of_a_name_have_their_turn() {
     let addrs: Vec<SocketAddr> = (0..40).map(addr).collect();
-    let mut entry = Entry::new(at(0), &Config::default());
+    let mut admission = Admission::new(at(0), &Config::default());
     let mut visited = std::collections::BTreeSet::new();
     for round in 0..3 {
-        let chosen = entry.choose(at(round), addrs.clone(), |bound| bound / 2);
+        let chosen = admission.choose(at(round), addrs.clone(), |bound| bound / 2);
         assert_eq!(chosen.len(), VISITS_MAX);
         for addr in chosen {
             let conn = ConnId(visited.len() as u64 + round * 100);
-            entry.begin(at(round), addr, conn, 0);
-            entry.hear(at(round), conn, Said::Nothing);
+            admission.begin(at(round), addr, conn, 0);
+            admission.note_reply(at(round), conn, SeedReply::Nothing);
             visited.insert(addr);
         }
     }
@@ -167,11 +171,11 @@ fn all_addresses_of_a_name_have_their_turn() {
 /// the refusal, as it does when a pod is replaced; the old address has its turn until it is silent.
 #[test]
 fn a_refusal_ends_with_the_node_that_said_so() {
-    let mut entry = visited(&[refuses(true)]);
-    entry.note_all_lookups(&[addr(7)]);
-    assert_eq!(entry.addrs(), [addr(0), addr(7)]);
-    assert!(is_refused(&entry), "it may still be there");
-    entry.begin(at(2), addr(0), ConnId(9), 9);
-    assert!(entry.hear(at(3), ConnId(9), Said::Nothing) && !is_refused(&entry));
-    assert_eq!(entry.addrs(), [addr(7)]);
+    let mut admission = visited(&[refuses(true)]);
+    admission.note_all_lookups(&[addr(7)]);
+    assert_eq!(admission.addrs(), [addr(0), addr(7)]);
+    assert!(is_refused(&admission), "it may still be there");
+    admission.begin(at(2), addr(0), ConnId(9), 9);
+    assert!(admission.note_reply(at(3), ConnId(9), SeedReply::Nothing) && !is_refused(&admission));
+    assert_eq!(admission.addrs(), [addr(7)]);
 }

@@ -18,7 +18,7 @@ const PRESENT_AGAIN: Duration = Duration::from_millis(400);
 /// How long joining may take after a greeting. Until then, those who know this node under its old identity are not answered.
 const JOINED_WITHIN: Duration = Duration::from_millis(500);
 /// A node whose seed has not answered for so long waits for no greeting: whoever else comes may join it.
-const APART_WITHIN: Duration = Duration::from_secs(5);
+const DEFERRED_MAX: Duration = Duration::from_secs(5);
 /// For how long a seed may leave questions unanswered until another one is asked too. Longer than it takes until seeds are
 /// visited again.
 const ASKED_ALONE: Duration = Duration::from_secs(2);
@@ -50,9 +50,9 @@ impl Greeting {
     }
 
     /// Whether this node takes part in nothing yet: it waits for a greeting, or is about to join after one.
-    pub(crate) fn keeps_apart(&self, now: Time) -> bool {
+    pub(crate) fn defers_membership(&self, now: Time) -> bool {
         self.asked.is_some_and(|(_, since)| match self.heard {
-            None => now.since(since) < APART_WITHIN,
+            None => now.since(since) < DEFERRED_MAX,
             Some(heard) => now.since(heard) < JOINED_WITHIN,
         })
     }

@@ -1,3 +1,289 @@
-//! Detection of crashed processes.
+//! Fast detection of crashed processes. When a watch connection closes, this node dials the member's port, probes it, and asks
+//! witnesses to do the same. [`checks`] decides what the results prove.
+//!
+//! Methods that return an [`Identity`] return the member that was found to have crashed. The caller declares it down.
 
-pub(crate) mod checks;
+use std::time::Duration;
+
+use rand_core::Rng;
+
+use super::watchers::watchers_of;
+use crate::logging::line;
+use crate::proto::context::{Alarm, Context};
+use crate::proto::wire::Message;
+use crate::proto::{ConnId, Identity, Output, Rule, StreamEvent, Wakeup};
+
+mod checks;
+
+pub(crate) use checks::CHECKS_MAX;
+pub(super) use checks::PROBES;
+use checks::{Check, Checks, Conclusion};
+
+/// The shortest time that a member gets to answer: far longer than a round trip in a data centre or a usual scheduling delay.
+const TIMEOUT_MIN: Duration = Duration::from_millis(25);
+
+/// Runs the crash checks of this node.
+#[derive(Debug, Default)]
+pub(crate) struct CrashDetector {
+    checks: Checks,
+}
+
+impl CrashDetector {
+    /// Returns the number of checks in progress.
+    pub(crate) fn len(&self) -> usize {
+        self.checks.len()
+    }
+
+    /// Checks a member, on this node's own initiative or for `asker`, which comes with the number of its request.
+    #[must_use]
+    pub(crate) fn check(
+        &mut self,
+        cx: &mut Context,
+        suspect: Identity,
+        asker: Option<(Identity, u64)>,
+    ) -> Option<Identity> {
+        if cx.membership.has_left() || !cx.membership.is_active(suspect) {
+            return None;
+        }
+        let number = self.checks.of(suspect).or_else(|| self.begin(cx, suspect, asker.is_some()))?;
+        let check = self.checks.get(number)?;
+        match asker {
+            Some(asker) => check.add_asker(asker),
+            // Only the initiator asks witnesses. Otherwise two members could ask each other forever.
+            None if !check.accuses => {
+                check.accuses = true;
+                ask_witnesses(cx, check, number);
+            }
+            None => {}
+        }
+        self.evaluate(cx, number)
+    }
+
+    fn begin(&mut self, cx: &mut Context, suspect: Identity, is_asked: bool) -> Option<u64> {
+        let (number, interval) = (cx.rng.next_u64(), probe_timeout(cx) / PROBES);
+        let check = Check::new(suspect, cx.now, interval, cx.config.profile.suspicion_min() * 2 / 3);
+        if !self.checks.insert(cx.now, number, check, is_asked) {
+            cx.stats.refused_limit += 1;
+            return None;
+        }
+        cx.stats.looks += 1;
+        dial(cx, self.checks.get(number)?);
+        cx.send_datagram(suspect.addr, &Message::Probe(number));
+        cx.set_timer(interval, Wakeup::Membership, Alarm::CrashCheck(number));
+        Some(number)
+    }
+
+    /// Whether a check dialled this connection.
+    pub(crate) fn owns(&self, conn: ConnId) -> bool {
+        self.checks.by_conn(conn).is_some()
+    }
+
+    /// Handles an event on a connection that a check dialled.
+    #[must_use]
+    pub(crate) fn handle_stream(&mut self, cx: &mut Context, conn: ConnId, event: StreamEvent<'_>) -> Option<Identity> {
+        let number = self.checks.by_conn(conn)?;
+        let check = self.checks.get(number)?;
+        match event {
+            StreamEvent::Connected => check.accepted(),
+            StreamEvent::Refused => {
+                check.refused(cx.now);
+                ask_witnesses(cx, check, number);
+            }
+            StreamEvent::Closed => {
+                if check.closed() {
+                    dial(cx, check);
+                }
+            }
+            StreamEvent::Accepted { .. } | StreamEvent::Frame(_) => {}
+        }
+        self.evaluate(cx, number)
+    }
+
+    /// Sends the next probe of a check.
+    #[must_use]
+    pub(crate) fn handle_timer(&mut self, cx: &mut Context, number: u64) -> Option<Identity> {
+        let now = cx.now;
+        let check = self.checks.get(number).filter(|check| check.next <= now)?;
+        check.tick(now);
+        if !cx.rules.lacks(Rule::RefusalExpires) {
+            // After this time, the silence detector is just as fast.
+            check.expire_refusal(now, cx.config.profile.suspicion_min());
+        }
+        if check.needs_probe() {
+            cx.send_datagram(check.suspect.addr, &Message::Probe(number));
+        }
+        cx.set_timer(check.next.since(now), Wakeup::Membership, Alarm::CrashCheck(number));
+        ask_witnesses(cx, check, number);
+        self.evaluate(cx, number)
+    }
+
+    /// Returns the checks that have no witnesses, or one that went down before it answered.
+    pub(crate) fn lacking_witnesses(&self, cx: &Context) -> Vec<u64> {
+        self.checks.lacking_witnesses(|witness| cx.membership.is_active(witness))
+    }
+
+    /// Asks other members in place of the witnesses that went down.
+    #[must_use]
+    pub(crate) fn replace_witnesses(&mut self, cx: &mut Context, number: u64) -> Option<Identity> {
+        ask_witnesses(cx, self.checks.get(number)?, number);
+        self.evaluate(cx, number)
+    }
+
+    /// Notes any datagram from a member. If it is being checked, the network may have healed since the last probe.
+    pub(crate) fn note_datagram(&mut self, cx: &Context, from: Identity) {
+        let number = self.checks.of(from).filter(|_| !cx.rules.lacks(Rule::WhoSpeaksIsProbed));
+        if let Some(check) = number.and_then(|number| self.checks.get(number)) {
+            check.note_datagram(cx.now);
+        }
+    }
+
+    /// Answers a probe.
+    #[must_use]
+    pub(crate) fn handle_probe(&mut self, cx: &mut Context, from: Identity, number: u64) -> Option<Identity> {
+        cx.send_datagram(from.addr, &Message::Echo(number));
+        // If both ends of a closed connection check each other, the probe proves that its sender outlived the connection.
+        let own = self.checks.of(from).filter(|_| !cx.rules.lacks(Rule::WhoLooksLives))?;
+        self.checks.get(own)?.answered();
+        self.evaluate(cx, own)
+    }
+
+    /// Records an echo if it comes from the member under that check. The caller then [evaluates](Self::evaluate) the check.
+    pub(crate) fn note_echo_of_suspect(&mut self, from: Identity, number: u64) -> bool {
+        self.checks.get(number).filter(|check| check.suspect.addr == from.addr).map(Check::answered).is_some()
+    }
+
+    /// Records an echo if it comes from a witness of that check: the witness is alive, and its report may be on its way.
+    pub(crate) fn note_echo_of_witness(&mut self, from: Identity, number: u64) -> bool {
+        self.checks.get(number).is_some_and(|check| check.note_slow_witness(from))
+    }
+
+    /// Handles a request to be a witness.
+    #[must_use]
+    pub(crate) fn handle_request(
+        &mut self,
+        cx: &mut Context,
+        from: Identity,
+        number: u64,
+        suspect: Identity,
+    ) -> Option<Identity> {
+        if suspect == cx.me() {
+            cx.send_datagram(from.addr, &Message::Looked(number, false));
+            return None;
+        }
+        self.check(cx, suspect, Some((from, number)))
+    }
+
+    /// Handles the report of a witness.
+    #[must_use]
+    pub(crate) fn handle_report(
+        &mut self,
+        cx: &mut Context,
+        from: Identity,
+        number: u64,
+        is_gone: bool,
+    ) -> Option<Identity> {
+        self.checks.get(number)?.witnessed(from, is_gone);
+        self.evaluate(cx, number)
+    }
+
+    /// Reports this node's observation to the members that asked for it, and ends the check if it has a conclusion.
+    #[must_use]
+    pub(crate) fn evaluate(&mut self, cx: &mut Context, number: u64) -> Option<Identity> {
+        let most_are_alive = self.most_are_alive(cx);
+        let check = self.checks.get(number)?;
+        let suspect = check.suspect;
+        // The check may have begun in a larger cluster, with a shorter timeout.
+        let decides_alone = is_pair(cx) && check.timeout() >= cx.config.profile.probe_rtt();
+        let verdict = check.conclusion(decides_alone, most_are_alive, cx.rules);
+        if let Some(is_gone) = check.observation(cx.rules) {
+            for (asker, request) in check.take_askers() {
+                cx.send_datagram(asker.addr, &Message::Looked(request, is_gone));
+            }
+        }
+        match verdict {
+            Conclusion::Open => return None,
+            Conclusion::Alive => cx.stats.looks_alive += 1,
+            Conclusion::Unclear => cx.stats.looks_unclear += 1,
+            Conclusion::Reported | Conclusion::Crashed => {}
+        }
+        line!(
+            MEMBERSHIP,
+            [suspect, verdict, check = format!("{check:?}")],
+            debug!(member = ?suspect, ?verdict, %check, "finished a crash check")
+        );
+        self.end(cx, number);
+        (verdict == Conclusion::Crashed).then_some(suspect)
+    }
+
+    /// Whether fewer than three in eight members went down recently or appear to be gone. That allows for the loss of a third.
+    fn most_are_alive(&self, cx: &Context) -> bool {
+        let seen_gone = self.checks.seen_gone(cx.rules);
+        let dead = cx.membership.recently_gone() + seen_gone;
+        3 * cx.size().saturating_sub(seen_gone) > 5 * dead
+    }
+
+    /// Ends all checks without a conclusion, because this node's own observations can't be trusted any more.
+    pub(crate) fn cancel_all(&mut self, cx: &mut Context) {
+        for number in self.checks.all_but(|_| false) {
+            self.end(cx, number);
+        }
+    }
+
+    /// Ends the checks of members that are down or have a new identity.
+    pub(crate) fn forget_inactive(&mut self, cx: &mut Context) {
+        for number in self.checks.all_but(|suspect| cx.membership.is_active(suspect)) {
+            self.end(cx, number);
+        }
+    }
+
+    fn end(&mut self, cx: &mut Context, number: u64) {
+        if let Some(conn) = self.checks.remove(number).and_then(|check| check.conn) {
+            cx.outputs.push_back(Output::Close { conn });
+        }
+    }
+}
+
+/// Returns how long a member has to answer probes.
+///
+/// Normally that is a tenth of SWIM's probe timeout, which also allows for indirect probes. It grows with the round trips measured when
+/// watch connections open: four times the shortest, or twice the longest within a cap, since one lost packet makes that a second.
+/// Round trips of Asks are no guide, because in a batch they mostly measure processing. In a cluster of two nobody can contradict a
+/// verdict, so the member gets SWIM's full timeout.
+pub(super) fn probe_timeout(cx: &Context) -> Duration {
+    let probe_rtt = cx.config.profile.probe_rtt();
+    if is_pair(cx) {
+        return probe_rtt;
+    }
+    let usual = (probe_rtt / 10).max(TIMEOUT_MIN);
+    let (shortest, longest) = cx.links.watch_round_trips();
+    usual.max(shortest * 4).max((longest * 2).min(usual * 4)).min(probe_rtt)
+}
+
+fn is_pair(cx: &Context) -> bool {
+    cx.size() == 2
+}
+
+fn dial(cx: &mut Context, check: &mut Check) {
+    let conn = cx.links.next_conn(&mut cx.stats);
+    check.dialled(cx.now, conn);
+    cx.outputs.push_back(Output::Connect { conn, to: check.suspect.addr });
+}
+
+/// Asks the witnesses that have not reported yet, replacing any that went down. Witnesses are the watchers of the suspect, which are
+/// probably checking it already.
+fn ask_witnesses(cx: &mut Context, check: &mut Check, number: u64) {
+    if !check.wants_witnesses(cx.rules) {
+        return;
+    }
+    let is_member = |witness| cx.membership.is_active(witness);
+    if check.lacks_witnesses(is_member) {
+        check.choose_witnesses(watchers_of(check.suspect.instance, &cx.membership), is_member);
+    }
+    for witness in check.silent_witnesses() {
+        cx.stats.witnesses_asked += 1;
+        cx.send_datagram(witness.addr, &Message::Look(number, check.suspect));
+        if check.doubts_witnesses() {
+            cx.send_datagram(witness.addr, &Message::Probe(number));
+        }
+    }
+}

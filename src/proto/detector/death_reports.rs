@@ -1,3 +1,119 @@
-//! Verification of death reports.
+//! Verification of deaths that other members report: this node probes the member and dials its port before it accepts the report.
+//! [`reports`] decides when a report is confirmed.
 
-pub(crate) mod reports;
+use rand_core::Rng;
+
+use super::crashes::{PROBES, probe_timeout};
+use super::silence::{LATE_AFTER, SilenceDetector};
+use crate::logging::line;
+use crate::proto::context::{Alarm, Context};
+use crate::proto::wire::Message;
+use crate::proto::{ConnId, Identity, InstanceId, Output, StreamEvent, Wakeup};
+
+mod reports;
+
+use reports::{DeathReport, Reports};
+
+/// Verifies the death reports that membership has set aside.
+#[derive(Debug, Default)]
+pub(crate) struct DeathVerifier {
+    reports: Reports,
+}
+
+impl DeathVerifier {
+    /// Starts to verify the reports that have arrived. Returns whether any was confirmed at once, which changes the membership.
+    #[must_use]
+    pub(crate) fn take_reports(&mut self, cx: &mut Context, silence: &mut SilenceDetector) -> bool {
+        let mut is_any_confirmed = false;
+        while let Some(member) = cx.membership.poll_death_report() {
+            if silence.confirms_death(cx, member.instance) {
+                is_any_confirmed |= cx.membership.confirm_down(cx.now, member, &mut cx.stats);
+            } else if !cx.membership.has_left() && !self.reports.contains(member.instance) {
+                self.begin(cx, member);
+            }
+        }
+        is_any_confirmed
+    }
+
+    fn begin(&mut self, cx: &mut Context, member: Identity) {
+        cx.stats.obituaries += 1;
+        let (number, timeout) = (cx.rng.next_u64(), probe_timeout(cx) / PROBES);
+        let mut report =
+            DeathReport::new(member, number, cx.now, timeout, cx.config.profile.question_period() * LATE_AFTER);
+        if cx.membership.incarnation_of(member).is_some_and(|(_, is_suspect)| is_suspect) {
+            report = report.of_suspect();
+        }
+        probe(cx, &report);
+        self.reports.insert(report);
+        self.dial_next(cx);
+    }
+
+    /// Dials the ports that are next in line.
+    fn dial_next(&mut self, cx: &mut Context) {
+        while self.reports.may_dial() {
+            let conn = cx.links.next_conn(&mut cx.stats);
+            cx.outputs.extend(self.reports.dial(conn).map(|member| Output::Connect { conn, to: member.addr }));
+        }
+    }
+
+    /// Counts an unanswered probe and sends the next. Returns whether the report is confirmed instead, which changes the membership.
+    #[must_use]
+    pub(crate) fn handle_timer(&mut self, cx: &mut Context, instance: InstanceId) -> bool {
+        let Some(report) = self.reports.get(instance).filter(|report| report.next <= cx.now) else { return false };
+        report.tick(cx.now);
+        if !report.is_confirmed() {
+            probe(cx, report);
+            return false;
+        }
+        if report.refused {
+            cx.crashed.insert(instance);
+        }
+        let member = report.member;
+        self.end(cx, instance);
+        cx.membership.confirm_down(cx.now, member, &mut cx.stats);
+        true
+    }
+
+    /// Handles an echo. Returns whether it refutes a report. The member must then be told that it is down: the members that declared it
+    /// down accept it again only under a new identity.
+    #[must_use]
+    pub(crate) fn handle_echo(&mut self, cx: &mut Context, from: Identity, number: u64) -> bool {
+        let is_refuted = self.reports.get(from.instance).is_some_and(|report| report.number == number);
+        if is_refuted {
+            cx.stats.obituaries_refuted += 1;
+            self.end(cx, from.instance);
+            self.dial_next(cx);
+            line!(MEMBERSHIP, [from], debug!(member = ?from, "a member that was reported down answers probes"));
+        }
+        is_refuted
+    }
+
+    /// Handles an event on a connection. Returns `false` if the connection was not dialled to verify a report.
+    pub(crate) fn handle_stream(&mut self, cx: &mut Context, conn: ConnId, event: StreamEvent<'_>) -> bool {
+        if !self.reports.end_dial(conn, matches!(event, StreamEvent::Refused)) {
+            return false;
+        }
+        if matches!(event, StreamEvent::Connected) {
+            cx.outputs.push_back(Output::Close { conn });
+        }
+        self.dial_next(cx);
+        true
+    }
+
+    /// Drops the reports on members that are down or have a new identity.
+    pub(crate) fn forget_inactive(&mut self, cx: &mut Context) {
+        for instance in self.reports.all_but(|member| cx.membership.is_active(member)) {
+            self.end(cx, instance);
+        }
+        self.dial_next(cx);
+    }
+
+    fn end(&mut self, cx: &mut Context, instance: InstanceId) {
+        cx.outputs.extend(self.reports.remove(instance).map(|conn| Output::Close { conn }));
+    }
+}
+
+fn probe(cx: &mut Context, report: &DeathReport) {
+    cx.send_datagram(report.member.addr, &Message::Probe(report.number));
+    cx.set_timer(report.timeout, Wakeup::Membership, Alarm::DeathReport(report.member.instance));
+}

@@ -1,3 +1,298 @@
-//! Detection of silent members.
+//! Detection of members that fall silent. A watcher that misses a heartbeat probes the member, and suspects it if it does not answer.
+//! Then a few members, its jurors, ask it to refute the suspicion and declare it down together. [`suspicion`] has the timing.
+//!
+//! SWIM runs alongside and finds what this misses.
 
-pub(crate) mod suspicion;
+use std::time::Duration;
+
+use rand_core::Rng;
+
+use super::watchers::{WATCHERS, first_by_rendezvous};
+use crate::proto::context::{Alarm, Context};
+use crate::proto::membership::Suspect;
+use crate::proto::wire::Message;
+use crate::proto::{Identity, InstanceId, Rule, Time, Wakeup};
+
+mod suspicion;
+
+pub(super) use suspicion::LATE_AFTER;
+use suspicion::{JURORS, Suspicion, Suspicions};
+
+/// How late a heartbeat may be, in question periods. Datagrams and processes are sometimes delayed that long.
+const GRACE: u32 = 2;
+/// The longest heartbeat interval that a member can announce.
+const EXPECTED_WITHIN_MAX: Duration = Duration::from_secs(60);
+
+/// Tracks the heartbeats that this node expects and the members that it suspects.
+#[derive(Debug, Default)]
+pub(crate) struct SilenceDetector {
+    suspicions: Suspicions,
+}
+
+impl SilenceDetector {
+    /// Returns when to call [`probe_overdue`](Self::probe_overdue).
+    pub(crate) fn poll_timeout(&self) -> Option<(Time, Wakeup)> {
+        self.suspicions.next_deadline().map(|at| (at, Wakeup::Membership))
+    }
+
+    /// Handles a heartbeat that announces the next one within `millis`.
+    pub(crate) fn handle_heartbeat(&mut self, cx: &mut Context, from: Identity, millis: u32) {
+        let grace = cx.config.profile.question_period() * GRACE * cx.membership.health().factor();
+        let promised = Duration::from_millis(millis.into()).min(EXPECTED_WITHIN_MAX);
+        // A member that has slowed its heartbeats down is probed in between, unless this node is overloaded as well.
+        let usual = cx.config.profile.pulse_period() * WATCHERS as u32 * cx.membership.stretch().pow(2);
+        let within = if cx.rules.lacks(Rule::HeartbeatsAreExpectedSoon) { promised } else { promised.min(usual) };
+        self.suspicions.expect(from.instance, cx.now, within + grace, promised);
+    }
+
+    /// Probes the members whose heartbeat is overdue.
+    pub(crate) fn probe_overdue(&mut self, cx: &mut Context) {
+        let (now, period) = (cx.now, cx.config.profile.question_period());
+        let Some(at) = self.suspicions.next_deadline().filter(|at| *at <= now) else { return };
+        if now.since(at) > period * LATE_AFTER {
+            // This node was delayed itself, so it first reads what has arrived meanwhile.
+            note_late_timer(cx);
+            self.suspicions.not_before = now + period;
+            return;
+        }
+        for instance in self.suspicions.take_overdue(now) {
+            let Some(member) = cx.membership.identity_of(instance) else { continue };
+            if self.suspicions.get(instance).is_none() {
+                cx.stats.pulses_missed += 1;
+                let number = self.begin(cx, member);
+                cx.send_datagram(member.addr, &Message::Probe(number));
+            }
+        }
+    }
+
+    /// Begins to track a member that does not answer. Returns the number for its probes.
+    fn begin(&mut self, cx: &mut Context, member: Identity) -> u64 {
+        let period = cx.config.profile.question_period();
+        cx.set_timer(period, Wakeup::Membership, Alarm::Suspicion(member.instance));
+        let number = cx.rng.next_u64();
+        self.suspicions.insert(Suspicion::new(member, number, cx.now, period));
+        number
+    }
+
+    /// Handles the answer to a probe. Probes are sent only until the member is suspected.
+    pub(crate) fn handle_echo(&mut self, cx: &Context, from: Identity, number: u64) {
+        if self.suspicions.get(from.instance).is_some_and(|it| it.suspected_at.is_none() && it.number == number) {
+            self.suspicions.remove(from.instance);
+            self.suspicions.expect_again(from.instance, cx.now);
+        }
+    }
+
+    /// Counts an unanswered question and asks again.
+    ///
+    /// Returns the member if its time is up. The caller declares it down and then calls [`schedule`](Self::schedule).
+    #[must_use]
+    pub(crate) fn handle_timer(&mut self, cx: &mut Context, instance: InstanceId) -> Option<Identity> {
+        let suspicion = self.suspicions.get(instance).filter(|suspicion| suspicion.next <= cx.now)?;
+        let is_late = suspicion.tick(cx.now, answer_timeout(cx));
+        if cx.membership.withholds_judgement(cx.now) {
+            suspicion.restart();
+        }
+        let (member, number, suspected_at) = (suspicion.member, suspicion.number, suspicion.suspected_at);
+        if is_late {
+            note_late_timer(cx);
+        }
+        match suspected_at {
+            None => self.probe_or_accuse(cx, member, number),
+            Some(_) if self.end_if_refuted(cx, member) => {}
+            Some(incarnation) => {
+                let suspicion = self.suspicions.get(instance)?;
+                if has_expired(cx, suspicion) {
+                    self.suspicions.remove(instance);
+                    return Some(member);
+                }
+                if suspicion.is_report_due() {
+                    notify_jurors(cx, member, incarnation);
+                }
+                notify_suspect(cx, member, incarnation);
+            }
+        }
+        self.schedule(cx, instance);
+        None
+    }
+
+    /// Sets the timer for the next question to a member, if it is still tracked.
+    pub(crate) fn schedule(&mut self, cx: &mut Context, instance: InstanceId) {
+        if self.suspicions.get(instance).is_some() {
+            cx.set_timer(answer_timeout(cx), Wakeup::Membership, Alarm::Suspicion(instance));
+        }
+    }
+
+    /// Takes the next step for a member that only this node misses so far.
+    fn probe_or_accuse(&mut self, cx: &mut Context, member: Identity, number: u64) {
+        let health = cx.membership.health().factor();
+        let is_suspicious = self.suspicions.get(member.instance).is_some_and(|it| it.is_suspicious(health));
+        match cx.membership.incarnation_of(member) {
+            Some((incarnation, _)) if is_suspicious => {
+                cx.stats.silences_suspected += 1;
+                cx.membership.suspect(cx.now, member, incarnation, &mut cx.stats);
+                self.accuse(cx, member, incarnation);
+            }
+            Some(_) => cx.send_datagram(member.addr, &Message::Probe(number)),
+            None => drop(self.suspicions.remove(member.instance)),
+        }
+    }
+
+    /// Reports to the jurors that a member does not answer this node.
+    fn accuse(&mut self, cx: &mut Context, member: Identity, incarnation: u16) {
+        notify_jurors(cx, member, incarnation);
+        if self.join_jury(cx, member, incarnation)
+            && let Some(suspicion) = self.suspicions.get(member.instance)
+        {
+            suspicion.is_mine = true;
+        }
+    }
+
+    /// Handles a suspicion that SWIM has raised or learned of.
+    pub(crate) fn handle_swim_suspect(&mut self, cx: &mut Context, suspect: Suspect) {
+        let Suspect { member, incarnation, is_mine, should_notify } = suspect;
+        let known = self.suspicions.get(member.instance).and_then(|suspicion| suspicion.suspected_at);
+        if known == Some(incarnation) || cx.membership.incarnation_of(member) != Some((incarnation, true)) {
+            return;
+        }
+        if is_mine {
+            self.accuse(cx, member, incarnation);
+        } else if !self.join_jury(cx, member, incarnation) && should_notify {
+            notify_suspect(cx, member, incarnation);
+        }
+    }
+
+    /// Starts asking a suspect if this node is one of its jurors. Returns whether it is.
+    fn join_jury(&mut self, cx: &mut Context, member: Identity, incarnation: u16) -> bool {
+        let me = cx.me().instance;
+        if !jurors_of(cx, member.instance).iter().any(|juror| juror.instance == me) {
+            self.suspicions.remove(member.instance);
+            return false;
+        }
+        if self.suspicions.get(member.instance).is_none() {
+            self.begin(cx, member);
+        }
+        if let Some(suspicion) = self.suspicions.get(member.instance)
+            && suspicion.suspected_at.is_none_or(|known| known < incarnation)
+        {
+            suspicion.suspect(cx.now, incarnation);
+            self.schedule(cx, member.instance);
+            notify_suspect(cx, member, incarnation);
+        }
+        true
+    }
+
+    /// Handles the report of a member that `who` does not answer it.
+    pub(crate) fn handle_silent(&mut self, cx: &mut Context, from: Identity, who: Identity, incarnation: u16) {
+        if who == cx.me() {
+            return refute(cx, from, who, incarnation);
+        }
+        match cx.membership.incarnation_of(who) {
+            Some((known, _)) if known > incarnation => cx.send_datagram(from.addr, &Message::Lives(who, known)),
+            Some(_) if cx.membership.suspect(cx.now, who, incarnation, &mut cx.stats) => {
+                if self.join_jury(cx, who, incarnation)
+                    && let Some(suspicion) = self.suspicions.get(who.instance)
+                    && suspicion.suspected_at == Some(incarnation)
+                {
+                    suspicion.confirm(from.instance);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Handles the refutation of a suspicion.
+    pub(crate) fn handle_alive(&mut self, cx: &mut Context, who: Identity, incarnation: u16) {
+        cx.membership.refute(cx.now, who, incarnation, &mut cx.stats);
+        self.end_if_refuted(cx, who);
+    }
+
+    /// Ends a suspicion if the member is no longer suspected at that incarnation. Returns whether the suspicion is over.
+    fn end_if_refuted(&mut self, cx: &mut Context, member: Identity) -> bool {
+        let Some(suspicion) = self.suspicions.get(member.instance) else { return true };
+        let Some(suspected_at) = suspicion.suspected_at else { return false };
+        let known = cx.membership.incarnation_of(member);
+        if known == Some((suspected_at, true)) {
+            return false;
+        }
+        if suspicion.is_mine && known.is_some() {
+            cx.stats.accusations_refuted += 1;
+            cx.membership.health().note_wrong_accusation(member.instance);
+        }
+        self.suspicions.remove(member.instance);
+        match known {
+            Some((incarnation, true)) => drop(self.join_jury(cx, member, incarnation)),
+            _ => self.suspicions.expect_again(member.instance, cx.now),
+        }
+        true
+    }
+
+    /// Whether a member has been silent for long enough to confirm a report of its death.
+    pub(super) fn confirms_death(&mut self, cx: &Context, instance: InstanceId) -> bool {
+        self.suspicions.get(instance).is_some_and(|suspicion| suspicion.confirms_death(cx.config.profile))
+    }
+
+    /// Restarts all suspicions after this process was paused.
+    pub(crate) fn handle_pause(&mut self, cx: &Context) {
+        if !cx.rules.lacks(Rule::PauseRestartsDoubts) {
+            self.suspicions.restart();
+        }
+    }
+
+    /// Forgets the members that are down or have a new identity.
+    pub(crate) fn forget_inactive(&mut self, cx: &Context) {
+        self.suspicions.retain(|instance, member| {
+            let known = cx.membership.identity_of(instance);
+            known.is_some() && member.is_none_or(|member| known == Some(member))
+        });
+    }
+}
+
+/// Refutes a suspicion of this node, and answers the member that reported it.
+pub(crate) fn refute(cx: &mut Context, from: Identity, who: Identity, incarnation: u16) {
+    if who != cx.me() || cx.membership.has_left() {
+        return;
+    }
+    let before = cx.membership.incarnation();
+    cx.membership.handle_suspected(cx.now, who, incarnation, &mut cx.stats);
+    let refuted_at = cx.membership.incarnation();
+    if refuted_at != before {
+        cx.membership.health().worsen();
+    }
+    cx.send_datagram(from.addr, &Message::Lives(cx.me(), refuted_at));
+}
+
+/// Returns how long a member has to answer one question under the current load.
+fn answer_timeout(cx: &Context) -> Duration {
+    cx.membership.stretched(cx.config.profile.question_period())
+}
+
+fn has_expired(cx: &Context, suspicion: &Suspicion) -> bool {
+    let profile = cx.config.profile;
+    let max =
+        if cx.rules.lacks(Rule::SilenceIsConfirmed) { profile.suspicion_min() } else { cx.membership.suspicion_max() };
+    suspicion.is_over(profile, max, cx.membership.active().len().saturating_sub(1))
+}
+
+fn note_late_timer(cx: &mut Context) {
+    cx.stats.turns_late += 1;
+    cx.membership.health().worsen();
+}
+
+/// Returns the members that ask a suspect: its watchers and a few more, possibly including this node.
+fn jurors_of(cx: &Context, suspect: InstanceId) -> Vec<Identity> {
+    first_by_rendezvous(suspect, JURORS, cx.membership.active().values().copied().chain([cx.me()]))
+}
+
+fn notify_suspect(cx: &mut Context, member: Identity, incarnation: u16) {
+    if !cx.rules.lacks(Rule::BuddyMessages) {
+        cx.stats.buddy_messages += 1;
+        cx.send_datagram(member.addr, &Message::Suspected(member, incarnation));
+    }
+}
+
+fn notify_jurors(cx: &mut Context, member: Identity, incarnation: u16) {
+    let me = cx.me().instance;
+    for juror in jurors_of(cx, member.instance).into_iter().filter(|juror| juror.instance != me) {
+        cx.send_datagram(juror.addr, &Message::Silent(member, incarnation));
+    }
+}

@@ -14,20 +14,20 @@ use crate::proto::{Identity, Stats, Time};
 /// is one, needs so much longer, and a node that works on them does other things in between.
 const NEWCOMERS_PER_SECOND_MAX: usize = 1_024;
 /// How often an operator is told that there are too few places.
-const TOLD_EVERY: Duration = Duration::from_secs(3_600);
+const WARN_INTERVAL: Duration = Duration::from_secs(3_600);
 
 /// The places of a node.
 #[derive(Debug)]
-pub(super) struct Places {
+pub(super) struct Capacity {
     max: usize,
     newcomers: Allowance,
     /// When it was told last that the dead are forgotten early, and that newcomers are kept out.
-    told: [Option<Time>; 2],
+    warned: [Option<Time>; 2],
 }
 
-impl Places {
+impl Capacity {
     pub(super) fn new(max: usize, now: Time) -> Self {
-        Places { max, newcomers: Allowance::per_second(NEWCOMERS_PER_SECOND_MAX, now), told: [None; 2] }
+        Capacity { max, newcomers: Allowance::per_second(NEWCOMERS_PER_SECOND_MAX, now), warned: [None; 2] }
     }
 
     /// So many members have come.
@@ -36,9 +36,9 @@ impl Places {
     }
 
     /// Whether this is to be told, which it then counts as.
-    fn tells(&mut self, now: Time, is_full: bool) -> bool {
-        let last = &mut self.told[usize::from(is_full)];
-        let is_due = last.is_none_or(|last| now.since(last) >= TOLD_EVERY);
+    fn should_warn(&mut self, now: Time, is_full: bool) -> bool {
+        let last = &mut self.warned[usize::from(is_full)];
+        let is_due = last.is_none_or(|last| now.since(last) >= WARN_INTERVAL);
         if is_due {
             *last = Some(now);
         }
@@ -54,15 +54,15 @@ impl Membership {
 
     /// How many members may come now.
     pub(super) fn room(&mut self, now: Time) -> usize {
-        let places = self.free_places(now);
-        self.places.newcomers.left(now).min(places)
+        let capacity = self.free_capacity(now);
+        self.capacity.newcomers.left(now).min(capacity)
     }
 
     /// How many members may come in the end. The dead make room.
-    pub(super) fn free_places(&mut self, now: Time) -> usize {
-        let free = self.places.max.saturating_sub(self.foca.num_members());
-        if free == 0 && self.places.tells(now, true) {
-            let members_max = self.places.max;
+    pub(super) fn free_capacity(&mut self, now: Time) -> usize {
+        let free = self.capacity.max.saturating_sub(self.foca.num_members());
+        if free == 0 && self.capacity.should_warn(now, true) {
+            let members_max = self.capacity.max;
             line!(
                 MEMBERSHIP,
                 [members_max],
@@ -74,15 +74,15 @@ impl Membership {
 
     /// Forgets those that have been dead for longest, where there are more members than places. Whoever still speaks of them
     /// would bring them back for as long as it takes to notice that they are silent.
-    pub(super) fn forget_the_dead(&mut self, now: Time, stats: &mut Stats) {
+    pub(super) fn evict_down(&mut self, now: Time, stats: &mut Stats) {
         let before = self.known();
-        while self.known() > self.places.max {
-            let Some(timer) = self.take_longest_dead() else { break };
-            self.known.forget_sets();
+        while self.known() > self.capacity.max {
+            let Some(timer) = self.take_oldest_down() else { break };
+            self.sets.forget_sets();
             stats.swim_errors += u64::from(self.foca.handle_timer(timer, &mut self.collected).is_err());
         }
-        if self.known() < before && self.places.tells(now, false) {
-            let members_max = self.places.max;
+        if self.known() < before && self.capacity.should_warn(now, false) {
+            let members_max = self.capacity.max;
             line!(
                 MEMBERSHIP,
                 [members_max],
@@ -95,7 +95,7 @@ impl Membership {
     }
 
     /// The timer by which whoever went first would be forgotten.
-    fn take_longest_dead(&mut self) -> Option<Timer<Identity>> {
+    fn take_oldest_down(&mut self) -> Option<Timer<Identity>> {
         let is_one = |tick: &Tick| matches!(tick, Tick::Swim(Timer::RemoveDown(_)));
         match self.timers.take_first(is_one) {
             Some(Tick::Swim(timer)) => Some(timer),

@@ -42,12 +42,12 @@ impl Membership {
         if self.has_left {
             return;
         }
-        let lonely = self.active.is_empty();
+        let is_alone = self.active.is_empty();
         let has_seed = self.active.values().any(|member| self.is_at_seed(member));
-        let is_cut_off = lonely || !(self.seeds.is_empty() || has_seed);
+        let is_cut_off = is_alone || !(self.seeds.is_empty() || has_seed);
         // In a large cluster without a seed sixteen of the members look for one, not all of them.
-        self.wants_seeds = lonely || self.rng.next_u64() % self.active.len() as u64 <= 16;
-        if lonely {
+        self.wants_seeds = is_alone || self.rng.next_u64() % self.active.len() as u64 <= 16;
+        if is_alone {
             let me = self.me();
             let known: Vec<_> =
                 self.foca.iter_membership_state().map(|member| *member.id()).filter(|id| id.addr != me.addr).collect();
@@ -63,11 +63,11 @@ impl Membership {
         }
         self.seeks = self.seeks.saturating_add(1);
         let pause = match (is_cut_off, self.seeks) {
-            (_, ..=4) => self.lonely_interval / 4,
-            (true, _) | (_, ..=8) => self.lonely_interval,
+            (_, ..=4) => self.alone_interval / 4,
+            (true, _) | (_, ..=8) => self.alone_interval,
             (false, _) => SEEDS_INTERVAL,
         };
-        let pause = if lonely { pause } else { self.stretched(pause) }.max(SEEK_INTERVAL_MIN);
+        let pause = if is_alone { pause } else { self.stretched(pause) }.max(SEEK_INTERVAL_MIN);
         if self.rules.lacks(Rule::KeepSeeking) && self.seeks > 1 {
             return;
         }

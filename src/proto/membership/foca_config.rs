@@ -21,12 +21,12 @@ pub(super) fn suspicion_max(profile: Profile, class: u32) -> Duration {
 pub(super) fn foca_config(profile: Profile, (class, is_strained): (u32, bool)) -> foca::Config {
     let size = 1u64 << class;
     let members = |count| NonZeroUsize::new(count).unwrap_or(NonZeroUsize::MIN);
-    let told = if is_strained { 1 } else { 3 };
+    let fanout = if is_strained { 1 } else { 3 };
     let down_interval = if size <= 32 { Duration::from_secs(5) } else { Duration::from_secs(15) };
     foca::Config {
         probe_period: profile.probe_period(),
         probe_rtt: profile.probe_rtt(),
-        num_indirect_probes: members(told),
+        num_indirect_probes: members(fanout),
         // 12 to 16 for every size: fewer let updates die out under loss (measured), more only cost bytes.
         max_transmissions: NonZeroU8::new(15).unwrap_or(NonZeroU8::MIN),
         suspect_to_down_after: suspicion_max(profile, class),
@@ -35,6 +35,6 @@ pub(super) fn foca_config(profile: Profile, (class, is_strained): (u32, bool)) -
         notify_down_members: true,
         periodic_announce: Some(PeriodicParams { frequency: Duration::from_secs(30), num_members: members(1) }),
         periodic_announce_to_down_members: Some(PeriodicParams { frequency: down_interval, num_members: members(2) }),
-        periodic_gossip: Some(PeriodicParams { frequency: profile.gossip_interval(), num_members: members(told) }),
+        periodic_gossip: Some(PeriodicParams { frequency: profile.gossip_interval(), num_members: members(fanout) }),
     }
 }

@@ -32,14 +32,14 @@ pub(crate) struct Health {
     /// Saturates on both sides; 0 is well.
     mistakes: u32,
     /// The member that this node has wrongly accused last, until it is well again.
-    wronged: Option<InstanceId>,
+    falsely_accused: Option<InstanceId>,
     /// How late things happen here.
     late: Duration,
     /// When that was noted, and how late the last turn was.
     noted: (Time, Duration),
     /// When this process stood still last, and until when that made it late and nothing else.
     paused: Option<Time>,
-    stood_until: Time,
+    excused_until: Time,
 }
 
 impl Health {
@@ -50,7 +50,7 @@ impl Health {
 
     /// This node has accused a member that lives. If that is the same one again, the member is the likelier cause.
     pub(crate) fn note_wrong_accusation(&mut self, of: InstanceId) {
-        if self.wronged.replace(of) != Some(of) {
+        if self.falsely_accused.replace(of) != Some(of) {
             self.worsen();
         }
     }
@@ -58,7 +58,7 @@ impl Health {
     /// A sign that it is not: a probe was answered in time.
     pub(crate) fn improve(&mut self) {
         self.mistakes = self.mistakes.saturating_sub(1);
-        self.wronged = self.wronged.filter(|_| self.mistakes > 0);
+        self.falsely_accused = self.falsely_accused.filter(|_| self.mistakes > 0);
     }
 
     /// How many times as long as usual it waits before it accuses somebody.
@@ -69,7 +69,7 @@ impl Health {
     /// A turn of this node should have come then, or half of an answer's way began then. What is late once counts half, what is late
     /// twice in a row counts whole.
     pub(crate) fn note_lateness(&mut self, now: Time, due: Time) {
-        let late = now.since(due.max(self.stood_until));
+        let late = now.since(due.max(self.excused_until));
         let (noted, before) = std::mem::replace(&mut self.noted, (now, late));
         self.late = halved(self.late, now.since(noted)).max(late.min(before)).max(late / 2);
     }
@@ -78,7 +78,7 @@ impl Health {
     pub(crate) fn note_pause(&mut self, now: Time) {
         let last = self.paused.replace(now);
         if last.is_none_or(|last| now.since(last) >= PAUSES_APART) {
-            self.stood_until = now;
+            self.excused_until = now;
         }
     }
 

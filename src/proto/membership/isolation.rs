@@ -20,32 +20,32 @@ const SUSPICIONS: u32 = 3;
 
 /// See the module.
 #[derive(Debug)]
-pub(crate) struct Hearing {
+pub(crate) struct Isolation {
     /// From when on this node hears nobody, unless it hears somebody before.
-    deaf_from: Time,
+    isolated_from: Time,
     silence_max: Duration,
 }
 
-impl Hearing {
+impl Isolation {
     pub(crate) fn new(now: Time, profile: Profile) -> Self {
         let silence_max = profile.pulse_period() * SILENT_HEARTBEATS;
-        Hearing { deaf_from: now + silence_max, silence_max }
+        Isolation { isolated_from: now + silence_max, silence_max }
     }
 
     /// A datagram came that was believed.
-    pub(crate) fn heard(&mut self, now: Time) {
-        self.deaf_from = now + self.silence_max;
+    pub(crate) fn note_datagram(&mut self, now: Time) {
+        self.isolated_from = now + self.silence_max;
     }
 
     /// This process stood still: whom it heard before counts no more.
     pub(crate) fn restart(&mut self, now: Time) {
-        self.deaf_from = now;
+        self.isolated_from = now;
     }
 
     /// Whether nobody was heard for longer than it takes others to say something, and not for so long that they are more
     /// likely gone. A suspicion lasts `suspicion_max` at most.
     pub(crate) fn withholds_judgement(&self, now: Time, suspicion_max: Duration) -> bool {
-        now >= self.deaf_from && now.since(self.deaf_from) < suspicion_max * SUSPICIONS
+        now >= self.isolated_from && now.since(self.isolated_from) < suspicion_max * SUSPICIONS
     }
 }
 
@@ -61,15 +61,16 @@ mod tests {
     /// once after a pause; whatever is heard ends it.
     #[test]
     fn who_hears_nobody_holds_back_for_three_suspicions() {
-        let mut hearing = Hearing::new(at(0), Profile::Lan);
-        let withholds = |hearing: &Hearing, millis| hearing.withholds_judgement(at(millis), Duration::from_secs(4));
-        assert!(!withholds(&hearing, 1_499) && withholds(&hearing, 1_500));
-        assert!(withholds(&hearing, 13_499) && !withholds(&hearing, 13_500));
-        hearing.heard(at(26_000));
-        assert!(!withholds(&hearing, 27_499) && withholds(&hearing, 27_500));
-        hearing.restart(at(60_000));
-        assert!(withholds(&hearing, 60_000));
-        hearing.heard(at(60_001));
-        assert!(!withholds(&hearing, 60_001));
+        let mut isolation = Isolation::new(at(0), Profile::Lan);
+        let withholds =
+            |isolation: &Isolation, millis| isolation.withholds_judgement(at(millis), Duration::from_secs(4));
+        assert!(!withholds(&isolation, 1_499) && withholds(&isolation, 1_500));
+        assert!(withholds(&isolation, 13_499) && !withholds(&isolation, 13_500));
+        isolation.note_datagram(at(26_000));
+        assert!(!withholds(&isolation, 27_499) && withholds(&isolation, 27_500));
+        isolation.restart(at(60_000));
+        assert!(withholds(&isolation, 60_000));
+        isolation.note_datagram(at(60_001));
+        assert!(!withholds(&isolation, 60_001));
     }
 }

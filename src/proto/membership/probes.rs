@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use foca::{Header, Message};
 
-use super::{Membership, Reach};
+use super::{Membership, Reachability};
 use crate::proto::stats::nanos;
 use crate::proto::{Identity, InstanceId, Rule, Stats, Time};
 use crate::status::Blocked;
@@ -20,7 +20,7 @@ pub(crate) struct Probes {
     /// Those before it, the latest last.
     unanswered: VecDeque<(Identity, u8, Time)>,
     /// The member that did not answer the last probe, and answered another one that was asked to try.
-    detour: Option<(Identity, u8)>,
+    indirect: Option<(Identity, u8)>,
     /// The last answer: from whom, when it came, and how long it took.
     answer: Option<(InstanceId, Time, Duration)>,
     rtt: Duration,
@@ -31,7 +31,7 @@ impl Default for Probes {
     fn default() -> Self {
         // With all the room that it ever needs: no packet allocates.
         let unanswered = VecDeque::with_capacity(UNANSWERED_MAX + 1);
-        Probes { last: None, unanswered, detour: None, answer: None, rtt: Duration::ZERO, rtt_max: Duration::ZERO }
+        Probes { last: None, unanswered, indirect: None, answer: None, rtt: Duration::ZERO, rtt_max: Duration::ZERO }
     }
 }
 
@@ -81,9 +81,9 @@ impl Probes {
 
     /// A member answered another one that had been asked to try, under the number of this node's own probe. Says whether that
     /// one is still unanswered, once.
-    fn answered_another(&mut self, member: Identity, number: u8) -> bool {
+    fn answered_indirectly(&mut self, member: Identity, number: u8) -> bool {
         let is_open = matches!(self.last, Some((probed, last, _)) if probed == member && last == number);
-        is_open && self.detour.replace((member, number)) != Some((member, number))
+        is_open && self.indirect.replace((member, number)) != Some((member, number))
     }
 
     /// Fills in the gauges.
@@ -95,8 +95,8 @@ impl Probes {
 
 impl Membership {
     /// What a packet shows of this node's probes. Says whether it answers the last one.
-    pub(super) fn hear_probes(&mut self, now: Time, header: &Header<Identity>, stats: &mut Stats) -> bool {
-        self.reach.heard(header.src.instance);
+    pub(super) fn note_probe_answers(&mut self, now: Time, header: &Header<Identity>, stats: &mut Stats) -> bool {
+        self.reachability.heard(header.src.instance);
         match header.message {
             Message::Ack(number) => {
                 let mut took = self.probes.took(now, header.src, number);
@@ -109,13 +109,13 @@ impl Membership {
                 }
                 let is_answer = self.probes.answered(now, header.src, number, stats);
                 if is_answer {
-                    self.reach.answered(header.src.instance);
+                    self.reachability.answered(header.src.instance);
                 }
                 is_answer
             }
             Message::ForwardedAck { origin, probe_number } => {
-                if self.probes.answered_another(origin, probe_number) && self.is_active(origin) {
-                    let blocked = self.reach.answered_another(origin.instance);
+                if self.probes.answered_indirectly(origin, probe_number) && self.is_active(origin) {
+                    let blocked = self.reachability.answered_indirectly(origin.instance);
                     self.unreached.extend(blocked.map(|blocked| (origin, blocked)));
                 }
                 false
@@ -130,8 +130,8 @@ impl Membership {
     }
 
     /// Whom this node reaches only in part.
-    pub(crate) fn reach(&mut self) -> &mut Reach {
-        &mut self.reach
+    pub(crate) fn reachability(&mut self) -> &mut Reachability {
+        &mut self.reachability
     }
 }
 

@@ -11,28 +11,28 @@ use crate::status::Blocked;
 
 /// Probes in a row that a member answered to others and not to this node. Where a third of all datagrams is lost, it comes to
 /// that once in thirty times.
-const DETOURS: u32 = 5;
+const INDIRECT_ONLY_MAX: u32 = 5;
 /// Streams to a member that could not be opened, in a row and for so long: by then it is known whether it has ended.
 const UNOPENED: u32 = 3;
 const UNOPENED_FOR: Duration = Duration::from_secs(10);
 
 /// Members with which something is wrong; nearly always none.
 #[derive(Debug, Default)]
-pub(crate) struct Reach(BTreeMap<InstanceId, Trouble>);
+pub(crate) struct Reachability(BTreeMap<InstanceId, Trouble>);
 
 #[derive(Debug, Default)]
 struct Trouble {
-    detours: u32,
+    indirect_only: u32,
     /// Whether it was heard since it did not answer first.
     is_heard: bool,
     unopened: u32,
     unopened_since: Option<Time>,
 }
 
-impl Reach {
+impl Reachability {
     /// A member answered a probe of this node: datagrams pass both ways.
     pub(super) fn answered(&mut self, who: InstanceId) {
-        self.end(who, |trouble| (trouble.detours, trouble.is_heard) = (0, false));
+        self.end(who, |trouble| (trouble.indirect_only, trouble.is_heard) = (0, false));
     }
 
     /// A datagram of a member came.
@@ -43,11 +43,11 @@ impl Reach {
     }
 
     /// A member did not answer this node, and answered another one that was asked to try. What is wrong, if that repeats.
-    pub(super) fn answered_another(&mut self, who: InstanceId) -> Option<Blocked> {
+    pub(super) fn answered_indirectly(&mut self, who: InstanceId) -> Option<Blocked> {
         let trouble = self.0.entry(who).or_default();
-        trouble.detours += 1;
+        trouble.indirect_only += 1;
         let way = if trouble.is_heard { Blocked::DatagramsTo } else { Blocked::DatagramsFrom };
-        trouble.detours.is_multiple_of(DETOURS).then_some(way)
+        trouble.indirect_only.is_multiple_of(INDIRECT_ONLY_MAX).then_some(way)
     }
 
     /// A stream to a member was open.
@@ -56,7 +56,7 @@ impl Reach {
     }
 
     /// A stream to a member could not be opened. What is wrong, if that repeats.
-    pub(crate) fn unopened(&mut self, now: Time, who: InstanceId) -> Option<Blocked> {
+    pub(crate) fn failed_to_open(&mut self, now: Time, who: InstanceId) -> Option<Blocked> {
         let trouble = self.0.entry(who).or_default();
         trouble.unopened += 1;
         let since = *trouble.unopened_since.get_or_insert(now);
@@ -68,10 +68,10 @@ impl Reach {
         self.0.remove(&who);
     }
 
-    fn end(&mut self, who: InstanceId, mend: impl FnOnce(&mut Trouble)) {
+    fn end(&mut self, who: InstanceId, clear: impl FnOnce(&mut Trouble)) {
         if let Some(trouble) = self.0.get_mut(&who) {
-            mend(trouble);
-            if trouble.detours == 0 && trouble.unopened == 0 {
+            clear(trouble);
+            if trouble.indirect_only == 0 && trouble.unopened == 0 {
                 self.0.remove(&who);
             }
         }
@@ -89,15 +89,15 @@ mod tests {
     #[test]
     fn the_direction_that_fails_is_told_by_whom_is_heard() {
         for (is_heard, blocked) in [(true, Blocked::DatagramsTo), (false, Blocked::DatagramsFrom)] {
-            let mut reach = Reach::default();
-            for _ in 1..DETOURS {
-                assert_eq!(reach.answered_another(WHO), None);
-                is_heard.then(|| reach.heard(WHO));
+            let mut reachability = Reachability::default();
+            for _ in 1..INDIRECT_ONLY_MAX {
+                assert_eq!(reachability.answered_indirectly(WHO), None);
+                is_heard.then(|| reachability.heard(WHO));
             }
-            assert_eq!(reach.answered_another(WHO), Some(blocked));
-            reach.answered(WHO);
-            assert!(reach.0.is_empty());
-            assert!((1..DETOURS).all(|_| reach.answered_another(WHO).is_none()));
+            assert_eq!(reachability.answered_indirectly(WHO), Some(blocked));
+            reachability.answered(WHO);
+            assert!(reachability.0.is_empty());
+            assert!((1..INDIRECT_ONLY_MAX).all(|_| reachability.answered_indirectly(WHO).is_none()));
         }
     }
 
@@ -105,10 +105,10 @@ mod tests {
     /// within a moment, and one later.
     #[test]
     fn a_port_that_takes_no_streams_is_told_after_a_while() {
-        let mut reach = Reach::default();
-        assert!((0..100).all(|_| reach.unopened(Time::ZERO, WHO).is_none()));
-        assert_eq!(reach.unopened(Time::ZERO + UNOPENED_FOR, WHO), Some(Blocked::StreamsTo));
-        reach.opened(WHO);
-        assert_eq!(reach.unopened(Time::ZERO + UNOPENED_FOR * 2, WHO), None);
+        let mut reachability = Reachability::default();
+        assert!((0..100).all(|_| reachability.failed_to_open(Time::ZERO, WHO).is_none()));
+        assert_eq!(reachability.failed_to_open(Time::ZERO + UNOPENED_FOR, WHO), Some(Blocked::StreamsTo));
+        reachability.opened(WHO);
+        assert_eq!(reachability.failed_to_open(Time::ZERO + UNOPENED_FOR * 2, WHO), None);
     }
 }

@@ -22,14 +22,14 @@ const SETS_MAX: usize = 256;
 
 /// See the module. A hash of a set is a sum over its members, so that it follows each change at once.
 #[derive(Debug, Default)]
-pub(super) struct Known {
+pub(super) struct SetHashes {
     active: u64,
     gone: VecDeque<(Time, Identity)>,
     gone_sum: u64,
     sets: VecDeque<u64>,
 }
 
-impl Known {
+impl SetHashes {
     /// The hash of the active members, this one included.
     pub(super) fn active(&self, me: Identity) -> u64 {
         self.active.wrapping_add(identity_hash(&me))
@@ -117,21 +117,21 @@ mod tests {
     }
 
     /// What member 1 knows when it has met the members 2 to 9.
-    fn nine() -> Known {
-        let mut known = Known::default();
+    fn nine() -> SetHashes {
+        let mut known = SetHashes::default();
         (2..10).for_each(|number| known.came(&member(number, 0)));
         known.note(member(1, 0));
         known
     }
 
-    fn lose(known: &mut Known, now: Time, numbers: &[u64]) {
+    fn lose(known: &mut SetHashes, now: Time, numbers: &[u64]) {
         for &number in numbers {
             known.went(now, &member(number, 0));
             known.note(member(1, 0));
         }
     }
 
-    fn covers(known: &Known, told: &Known) -> bool {
+    fn covers(known: &SetHashes, told: &SetHashes) -> bool {
         let (active, gone) = (told.active(member(1, 0)), told.gone());
         known.covers(active) || known.covers(active.wrapping_add(gone))
     }

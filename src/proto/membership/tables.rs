@@ -42,23 +42,23 @@ impl Membership {
         room: usize,
         stats: &mut Stats,
     ) {
-        let (news, newcomers) = self.news(from, table, room);
+        let (updates, newcomers) = self.updates_from(from, table, room);
         stats.refused_newcomers += u64::from(newcomers > room);
-        self.places.take(newcomers.min(room));
-        self.apply(now, news.into_iter(), stats);
+        self.capacity.take(newcomers.min(room));
+        self.apply(now, updates.into_iter(), stats);
         if newcomers <= room && !self.is_muted(now) {
-            self.known.note_set(hash_of(table));
+            self.sets.note_set(hash_of(table));
         }
     }
 
     /// What of a table is new here, and how many it names of whom nothing is known; only so many of those as there is room
     /// for are among the news. Tables are nearly equal nearly always, and foca looks for each member that it is told of
     /// among all.
-    fn news(&mut self, from: InstanceId, table: &[TableEntry], room: usize) -> (Vec<Member<Identity>>, usize) {
+    fn updates_from(&mut self, from: InstanceId, table: &[TableEntry], room: usize) -> (Vec<Member<Identity>>, usize) {
         let me = self.me();
         let held: BTreeMap<SocketAddr, &Member<Identity>> =
             self.foca.iter_membership_state().map(|member| (member.id().addr, member)).collect();
-        let (mut news, mut newcomers) = (Vec::new(), 0);
+        let (mut updates, mut newcomers) = (Vec::new(), 0);
         for entry in table {
             let told = Member::new(entry.identity, entry.incarnation, entry.state.into());
             let held = held.get(&entry.identity.addr).copied();
@@ -66,9 +66,9 @@ impl Membership {
                 continue;
             }
             let is_active = self.active.get(&entry.identity.instance) == Some(&entry.identity);
-            let is_news = match entry.state {
-                TableState::Down if is_active && self.is_obituary(from, &entry.identity) => {
-                    self.obituaries.insert(entry.identity);
+            let is_update = match entry.state {
+                TableState::Down if is_active && self.is_death_report(from, &entry.identity) => {
+                    self.death_reports.insert(entry.identity);
                     false
                 }
                 TableState::Down => is_active,
@@ -76,13 +76,13 @@ impl Membership {
                 TableState::Suspect if entry.identity == me => true,
                 TableState::Alive | TableState::Suspect => entry.identity.addr != me.addr,
             };
-            let is_new = is_news && entry.identity != me && !is_active && is_unknown_beside(&entry.identity, held);
+            let is_new = is_update && entry.identity != me && !is_active && is_unknown_beside(&entry.identity, held);
             newcomers += usize::from(is_new);
-            if is_news && (is_active || entry.identity == me || is_new && newcomers <= room) {
-                news.push(told);
+            if is_update && (is_active || entry.identity == me || is_new && newcomers <= room) {
+                updates.push(told);
             }
         }
-        (news, newcomers)
+        (updates, newcomers)
     }
 
     /// Somebody unknown speaks for itself, or is vouched for: it is a member.
@@ -93,7 +93,7 @@ impl Membership {
         }
         match self.presence(identity) {
             Presence::Unknown if self.room(now) > 0 => {
-                self.places.take(1);
+                self.capacity.take(1);
                 self.apply(now, std::iter::once(Member::alive(identity)), stats);
                 self.presence(identity)
             }
@@ -107,28 +107,29 @@ impl Membership {
     }
 
     /// Whether a member tells of the death of another one that is active here: not its own, by which it leaves.
-    fn is_obituary(&self, from: InstanceId, who: &Identity) -> bool {
+    fn is_death_report(&self, from: InstanceId, who: &Identity) -> bool {
         let is_active = self.active.get(&who.instance) == Some(who);
         is_active && who.instance != from && !self.rules.lacks(Rule::ObituariesAreChecked)
     }
 
     /// How many members that are not active here a packet tells of, and of how many deaths, which are noted.
     pub(super) fn read_updates(&mut self, from: InstanceId, updates: &[u8]) -> (usize, usize) {
-        let (mut newcomers, mut obituaries) = (0, 0);
+        let (mut newcomers, mut death_reports) = (0, 0);
         for (update, _) in each(updates) {
             if update.state() != State::Down {
                 newcomers += usize::from(!self.active.contains_key(&update.id().instance));
-            } else if self.is_obituary(from, update.id()) {
-                obituaries += 1;
-                self.obituaries.insert(*update.id());
+            } else if self.is_death_report(from, update.id()) {
+                death_reports += 1;
+                self.death_reports.insert(*update.id());
             }
         }
-        (newcomers, obituaries)
+        (newcomers, death_reports)
     }
 
     /// Writes a packet without the deaths that are to be checked first.
-    pub(super) fn leave_out_obituaries(&self, from: InstanceId, packet: &[u8], updates: &[u8], left: &mut Vec<u8>) {
-        let is_left = |update: &Member<Identity>| update.state() != State::Down || !self.is_obituary(from, update.id());
+    pub(super) fn strip_death_reports(&self, from: InstanceId, packet: &[u8], updates: &[u8], left: &mut Vec<u8>) {
+        let is_left =
+            |update: &Member<Identity>| update.state() != State::Down || !self.is_death_report(from, update.id());
         left.clear();
         left.extend_from_slice(&packet[..packet.len() - updates.len()]);
         let kept = each(updates).filter(|(update, _)| is_left(update));
@@ -203,13 +204,13 @@ mod tests {
         let mut table: Vec<TableEntry> = (2..102).map(|number| entry(number, TableState::Alive)).collect();
         membership.merge_table(Time::ZERO, InstanceId::new(2), &table, &mut stats);
         assert_eq!(membership.active().len(), 100);
-        assert_eq!(membership.news(InstanceId::new(2), &table, 9), (Vec::new(), 0));
+        assert_eq!(membership.updates_from(InstanceId::new(2), &table, 9), (Vec::new(), 0));
         table[10].state = TableState::Suspect;
         table[20].state = TableState::Down;
         table.push(entry(200, TableState::Alive));
-        let (news, newcomers) = membership.news(table[20].identity.instance, &table, 9);
+        let (updates, newcomers) = membership.updates_from(table[20].identity.instance, &table, 9);
         let expected = [table[10], table[20], table[100]].map(|entry| entry.identity);
-        assert_eq!((news.iter().map(|member| *member.id()).collect::<Vec<_>>(), newcomers), (expected.to_vec(), 1));
+        assert_eq!((updates.iter().map(|member| *member.id()).collect::<Vec<_>>(), newcomers), (expected.to_vec(), 1));
     }
 
     /// Goal: the set of a table counts as known when its members are, not while there was no room for one of them.

@@ -23,7 +23,7 @@ fn run(members: &mut [Membership; 2], from: Time, duration: Duration, are_cut_of
             members[at].handle_timeout(now, &mut stats);
             while members[at].poll_packet(&mut packet).is_some() {
                 if !are_cut_off {
-                    members[1 - at].heard(now);
+                    members[1 - at].note_datagram(now);
                     members[1 - at].handle_packet(now, &packet, None, &mut stats);
                 }
             }

@@ -32,7 +32,7 @@ pub(crate) const LATE_AFTER: u32 = 3;
 const LATE_COSTS: u32 = 3;
 
 /// How long a suspicion lasts of which so many others know, of those `others` that could.
-pub(crate) fn lasts(profile: Profile, max: Duration, confirmations: usize, others: usize) -> Duration {
+pub(crate) fn duration(profile: Profile, max: Duration, confirmations: usize, others: usize) -> Duration {
     let expected = others.min(CONFIRMATIONS_MAX);
     let share = SHARES[expected][confirmations.min(CONFIRMATIONS_MAX)];
     let min = profile.suspicion_min().min(max);
@@ -52,22 +52,22 @@ pub(crate) struct Suspicion {
     /// When it is asked again.
     pub(crate) next: Time,
     /// How long it has for each answer.
-    turn: Duration,
+    period: Duration,
     /// How many questions it left unanswered.
-    turns: u32,
+    unanswered: u32,
     confirmed_by: BTreeSet<InstanceId>,
 }
 
 impl Suspicion {
-    pub(crate) fn new(member: Identity, number: u64, now: Time, turn: Duration) -> Self {
+    pub(crate) fn new(member: Identity, number: u64, now: Time, period: Duration) -> Self {
         Suspicion {
             member,
             number,
             suspected_at: None,
             is_mine: false,
-            next: now + turn,
-            turn,
-            turns: 0,
+            next: now + period,
+            period,
+            unanswered: 0,
             confirmed_by: BTreeSet::new(),
         }
     }
@@ -75,22 +75,22 @@ impl Suspicion {
     /// From now on it is suspected: it is asked anew, and so are the others.
     pub(crate) fn suspect(&mut self, now: Time, incarnation: u16) {
         self.suspected_at = Some(incarnation);
-        self.next = now + self.turn;
-        self.turns = 0;
+        self.next = now + self.period;
+        self.unanswered = 0;
         self.confirmed_by.clear();
     }
 
     /// The time for an answer is over. Says whether this node comes too late to tell: it was held up itself.
-    pub(crate) fn turn(&mut self, now: Time, next: Duration) -> bool {
-        let is_late = now.since(self.next) > self.turn * LATE_AFTER;
-        self.turns = if is_late { self.turns.saturating_sub(LATE_COSTS) } else { self.turns + 1 };
+    pub(crate) fn tick(&mut self, now: Time, next: Duration) -> bool {
+        let is_late = now.since(self.next) > self.period * LATE_AFTER;
+        self.unanswered = if is_late { self.unanswered.saturating_sub(LATE_COSTS) } else { self.unanswered + 1 };
         self.next = now + next;
         is_late
     }
 
     /// This node has not listened: nothing counts that went before.
     pub(crate) fn restart(&mut self) {
-        self.turns = 0;
+        self.unanswered = 0;
         self.confirmed_by.clear();
     }
 
@@ -101,23 +101,23 @@ impl Suspicion {
 
     /// Whether it was silent for long enough to be suspected by a node that is so well.
     pub(crate) fn is_suspicious(&self, health_factor: u32) -> bool {
-        self.turns >= QUESTIONS * health_factor
+        self.unanswered >= QUESTIONS * health_factor
     }
 
     /// Whether it has been suspected and silent for so long that a death of which others tell is believed: half of what it
     /// takes to give it up at the earliest.
-    pub(crate) fn confirms(&self, profile: Profile) -> bool {
-        self.suspected_at.is_some() && self.turn * self.turns >= profile.suspicion_min() / 2
+    pub(crate) fn confirms_death(&self, profile: Profile) -> bool {
+        self.suspected_at.is_some() && self.period * self.unanswered >= profile.suspicion_min() / 2
     }
 
     /// Whether now is a time to tell the other jurors: again and again, because what is told may be lost.
-    pub(crate) fn is_telling(&self) -> bool {
-        self.turns > 0 && self.turns.is_multiple_of(QUESTIONS)
+    pub(crate) fn is_report_due(&self) -> bool {
+        self.unanswered > 0 && self.unanswered.is_multiple_of(QUESTIONS)
     }
 
     /// Whether it is given up, where a suspicion lasts so long at most and so many others could confirm it.
     pub(crate) fn is_over(&self, profile: Profile, max: Duration, others: usize) -> bool {
-        self.turn * self.turns >= lasts(profile, max, self.confirmed_by.len(), others)
+        self.period * self.unanswered >= duration(profile, max, self.confirmed_by.len(), others)
     }
 }
 
@@ -143,7 +143,7 @@ pub(crate) struct Suspicions {
     suspicions: BTreeMap<InstanceId, Suspicion>,
     expected: BTreeMap<InstanceId, Expected>,
     /// It is not looked before who is overdue.
-    pub(crate) looks_from: Time,
+    pub(crate) not_before: Time,
 }
 
 impl Suspicions {
@@ -181,9 +181,9 @@ impl Suspicions {
 
     /// When the next heartbeat is overdue, and that is looked at. Each that comes puts it off, so that nobody wakes for
     /// what has come.
-    pub(crate) fn next_look(&self) -> Option<Time> {
+    pub(crate) fn next_deadline(&self) -> Option<Time> {
         let next = self.expected.values().filter_map(|expected| expected.by).min();
-        next.map(|next| next.max(self.looks_from))
+        next.map(|next| next.max(self.not_before))
     }
 
     /// Those whose heartbeat has not come.
@@ -213,7 +213,7 @@ impl Suspicions {
 mod tests {
     use super::*;
 
-    const TURN: Duration = Duration::from_millis(100);
+    const PERIOD: Duration = Duration::from_millis(100);
     const MAX: Duration = Duration::from_secs(4);
 
     fn member(number: u16) -> Identity {
@@ -222,18 +222,18 @@ mod tests {
     }
 
     fn suspected() -> Suspicion {
-        let mut suspicion = Suspicion::new(member(1), 7, Time::ZERO, TURN);
+        let mut suspicion = Suspicion::new(member(1), 7, Time::ZERO, PERIOD);
         suspicion.suspect(Time::ZERO, 0);
         suspicion
     }
 
-    fn turns_until_over(suspicion: &mut Suspicion, others: usize) -> u32 {
-        let mut turns = 0;
+    fn ticks_until_over(suspicion: &mut Suspicion, others: usize) -> u32 {
+        let mut unanswered = 0;
         while !suspicion.is_over(Profile::Lan, MAX, others) {
-            suspicion.turn(suspicion.next, TURN);
-            turns += 1;
+            suspicion.tick(suspicion.next, PERIOD);
+            unanswered += 1;
         }
-        turns
+        unanswered
     }
 
     /// Goal: the suspicion lasts as Lifeguard says. Method: its formula beside the table, for every row.
@@ -246,75 +246,75 @@ mod tests {
             for confirmations in 0..=others.min(3) {
                 let share = ((confirmations + 1) as f64).ln() / ((others.min(3) + 1) as f64).ln();
                 let expected = MAX.as_secs_f64() - (MAX - min).as_secs_f64() * share;
-                let lasts = lasts(Profile::Lan, MAX, confirmations, others);
-                assert!((lasts.as_secs_f64() - expected).abs() < 0.01, "{confirmations} of {others}: {lasts:?}");
-                assert!(lasts < before);
-                before = lasts;
+                let duration = duration(Profile::Lan, MAX, confirmations, others);
+                assert!((duration.as_secs_f64() - expected).abs() < 0.01, "{confirmations} of {others}: {duration:?}");
+                assert!(duration < before);
+                before = duration;
             }
         }
-        assert_eq!(lasts(Profile::Lan, MAX, 0, 0), MAX, "where nobody can confirm it");
-        assert_eq!(lasts(Profile::Lan, MAX, 9, 9), min);
+        assert_eq!(duration(Profile::Lan, MAX, 0, 0), MAX, "where nobody can confirm it");
+        assert_eq!(duration(Profile::Lan, MAX, 9, 9), min);
     }
 
     #[test]
     fn questions_that_stay_unanswered_end_it_and_others_that_hear_nothing_end_it_sooner() {
-        assert_eq!(turns_until_over(&mut suspected(), 8), 40);
+        assert_eq!(ticks_until_over(&mut suspected(), 8), 40);
         let mut suspicion = suspected();
         // The same one twice is one.
         [2, 3, 4, 4].into_iter().for_each(|by| suspicion.confirm(member(by).instance));
-        assert_eq!(turns_until_over(&mut suspicion, 8), 13);
+        assert_eq!(ticks_until_over(&mut suspicion, 8), 13);
     }
 
     #[test]
     fn a_death_that_others_tell_of_is_confirmed_by_half_a_suspicion() {
         let mut suspicion = suspected();
-        (0..6).for_each(|_| assert!(!suspicion.turn(suspicion.next, TURN)));
-        assert!(!suspicion.confirms(Profile::Lan));
-        suspicion.turn(suspicion.next, TURN);
-        assert!(suspicion.confirms(Profile::Lan));
+        (0..6).for_each(|_| assert!(!suspicion.tick(suspicion.next, PERIOD)));
+        assert!(!suspicion.confirms_death(Profile::Lan));
+        suspicion.tick(suspicion.next, PERIOD);
+        assert!(suspicion.confirms_death(Profile::Lan));
     }
 
     #[test]
     fn whoever_was_held_up_itself_asks_again() {
         let mut suspicion = suspected();
         (2..=4).for_each(|by| suspicion.confirm(member(by).instance));
-        (0..12).for_each(|_| assert!(!suspicion.turn(suspicion.next, TURN)));
-        assert!(suspicion.turn(suspicion.next + Duration::from_secs(1), TURN), "late");
+        (0..12).for_each(|_| assert!(!suspicion.tick(suspicion.next, PERIOD)));
+        assert!(suspicion.tick(suspicion.next + Duration::from_secs(1), PERIOD), "late");
         assert!(!suspicion.is_over(Profile::Lan, MAX, 8));
-        assert_eq!(turns_until_over(&mut suspicion, 8), 4);
+        assert_eq!(ticks_until_over(&mut suspicion, 8), 4);
         suspicion.restart();
-        assert_eq!(turns_until_over(&mut suspicion, 8), 40, "after a pause nothing counts, not even what others heard");
+        assert_eq!(ticks_until_over(&mut suspicion, 8), 40, "after a pause nothing counts, not even what others heard");
     }
 
     #[test]
     fn an_unwell_node_waits_longer_before_it_accuses() {
-        let mut suspicion = Suspicion::new(member(1), 7, Time::ZERO, TURN);
-        (0..3).for_each(|_| assert!(!suspicion.turn(suspicion.next, TURN)));
+        let mut suspicion = Suspicion::new(member(1), 7, Time::ZERO, PERIOD);
+        (0..3).for_each(|_| assert!(!suspicion.tick(suspicion.next, PERIOD)));
         assert!(suspicion.is_suspicious(1) && !suspicion.is_suspicious(2));
     }
 
     #[test]
     fn a_sign_of_life_ends_what_one_node_doubts_and_not_what_all_suspect() {
         let mut suspicions = Suspicions::default();
-        let soon = Time::ZERO + TURN;
-        suspicions.insert(Suspicion::new(member(1), 7, Time::ZERO, TURN));
-        suspicions.expect(member(1).instance, Time::ZERO, TURN, TURN);
+        let soon = Time::ZERO + PERIOD;
+        suspicions.insert(Suspicion::new(member(1), 7, Time::ZERO, PERIOD));
+        suspicions.expect(member(1).instance, Time::ZERO, PERIOD, PERIOD);
         assert!(suspicions.get(member(1).instance).is_none());
         suspicions.insert(suspected());
-        suspicions.expect(member(1).instance, Time::ZERO, TURN, TURN);
+        suspicions.expect(member(1).instance, Time::ZERO, PERIOD, PERIOD);
         assert!(suspicions.get(member(1).instance).is_some());
-        assert_eq!(suspicions.next_look(), Some(soon));
+        assert_eq!(suspicions.next_deadline(), Some(soon));
         assert_eq!(suspicions.take_overdue(Time::ZERO), []);
         assert_eq!(suspicions.take_overdue(soon), [member(1).instance]);
-        assert_eq!(suspicions.next_look(), None);
+        assert_eq!(suspicions.next_deadline(), None);
     }
 
     #[test]
     fn a_lost_sign_of_life_is_followed_by_the_next_until_too_many_are_lost() {
         let mut suspicions = Suspicions::default();
-        suspicions.expect(member(1).instance, Time::ZERO, TURN, TURN);
+        suspicions.expect(member(1).instance, Time::ZERO, PERIOD, PERIOD);
         let mut missed = 0;
-        while let Some(next) = suspicions.next_look() {
+        while let Some(next) = suspicions.next_deadline() {
             assert_eq!(suspicions.take_overdue(next), [member(1).instance]);
             suspicions.expect_again(member(1).instance, next);
             missed += 1;

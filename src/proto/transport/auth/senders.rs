@@ -82,9 +82,9 @@ struct Challenge {
 
 /// What is to be made of a packet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Credit {
+pub(crate) enum Trust {
     /// Its sender is believed, and it is new.
-    Believed,
+    Trusted,
     /// It came before, or is too old to know.
     Replayed,
     /// Nobody says that its sender senders.
@@ -105,22 +105,22 @@ impl Senders {
     }
 
     /// What is to be made of a packet, if it is of whom it names. `is_vouched_for`: whether its instance is an active member.
-    pub(crate) fn credit(&self, stamp: Stamp, is_vouched_for: bool) -> Credit {
+    pub(crate) fn peek(&self, stamp: Stamp, is_vouched_for: bool) -> Trust {
         match self.known.get(&stamp.sender.instance) {
             Some(known) if known.salt == stamp.sender.salt => match known.window.is_new(stamp.counter) {
-                true => Credit::Believed,
-                false => Credit::Replayed,
+                true => Trust::Trusted,
+                false => Trust::Replayed,
             },
-            None if is_vouched_for => Credit::Believed,
-            Some(_) | None => Credit::Unproven,
+            None if is_vouched_for => Trust::Trusted,
+            Some(_) | None => Trust::Unproven,
         }
     }
 
     /// The same of a packet that is, which is noted.
-    pub(crate) fn enter(&mut self, stamp: Stamp, is_vouched_for: bool) -> Credit {
-        match self.credit(stamp, is_vouched_for) {
-            Credit::Believed if !self.admit(stamp) => Credit::Unproven,
-            credit => credit,
+    pub(crate) fn enter(&mut self, stamp: Stamp, is_vouched_for: bool) -> Trust {
+        match self.peek(stamp, is_vouched_for) {
+            Trust::Trusted if !self.admit(stamp) => Trust::Unproven,
+            trust => trust,
         }
     }
 
@@ -227,16 +227,16 @@ mod tests {
     #[test]
     fn a_life_is_believed_when_vouched_for_or_proven() {
         let mut senders = Senders::new(8);
-        assert_eq!(senders.enter(stamp(5), false), Credit::Unproven);
-        assert_eq!(senders.enter(stamp(5), true), Credit::Believed);
-        assert_eq!(senders.enter(stamp(5), true), Credit::Replayed);
-        assert_eq!(senders.enter(stamp(4), false), Credit::Believed, "it was overtaken");
+        assert_eq!(senders.enter(stamp(5), false), Trust::Unproven);
+        assert_eq!(senders.enter(stamp(5), true), Trust::Trusted);
+        assert_eq!(senders.enter(stamp(5), true), Trust::Replayed);
+        assert_eq!(senders.enter(stamp(4), false), Trust::Trusted, "it was overtaken");
         let other = Stamp { sender: sender(1, 2), counter: 9 };
-        assert_eq!(senders.enter(other, true), Credit::Unproven, "two processes share an instance");
+        assert_eq!(senders.enter(other, true), Trust::Unproven, "two processes share an instance");
         assert!(senders.admit(other));
-        assert_eq!(senders.enter(other, true), Credit::Replayed);
+        assert_eq!(senders.enter(other, true), Trust::Replayed);
         senders.forget(InstanceId::new(1));
-        assert_eq!(senders.enter(stamp(6), false), Credit::Unproven);
+        assert_eq!(senders.enter(stamp(6), false), Trust::Unproven);
     }
 
     /// Goal: only the number that a sender was asked for proves it, once and in time.
@@ -261,7 +261,7 @@ mod tests {
             let asked = senders.challenge(at(0), sender(instance, 0), || instance).is_some();
             assert_eq!(asked, instance < CHALLENGES_MAX as u64);
             let stamp = Stamp { sender: sender(instance, 0), counter: 1 };
-            assert_eq!(senders.enter(stamp, true) == Credit::Believed, instance < 8);
+            assert_eq!(senders.enter(stamp, true) == Trust::Trusted, instance < 8);
         }
         assert!(senders.challenge(at(2_000), sender(9_999, 0), || 1).is_some(), "what is over makes room");
         senders.forget_all_but(|instance| instance.get() == 3);

@@ -1,0 +1,137 @@
+//! Joining the cluster: resolves and visits the seeds, and carries out the steps that [`Admission`](super::Admission) decides.
+
+use std::net::SocketAddr;
+
+use rand_core::Rng;
+
+use super::{ASK_AGAIN, SeedReply, udp_check};
+use crate::proto::compat::greeting_packets;
+use crate::proto::context::{Alarm, Context};
+use crate::proto::transport::auth::Auth;
+use crate::proto::transport::handshake::Acceptance;
+use crate::proto::wire::{TableEntry, TableState};
+use crate::proto::{ConnId, Output, Rule, Wakeup};
+
+/// Drives the visits to seeds.
+#[derive(Debug, Default)]
+pub(crate) struct Joiner {
+    is_timer_set: bool,
+    /// Whether the resolver has not answered since it was last asked.
+    awaits_lookup: bool,
+}
+
+impl Joiner {
+    /// Asks for the seeds to be resolved. While the resolver does not answer, visits the addresses that it returned last.
+    pub(crate) fn resolve_seeds(&mut self, cx: &mut Context) {
+        cx.outputs.push_back(Output::ResolveSeeds);
+        if std::mem::replace(&mut self.awaits_lookup, true) && !cx.rules.lacks(Rule::KnownSeedsAreVisited) {
+            self.visit_seeds(cx);
+        }
+    }
+
+    /// Visits the seeds after the resolver has answered.
+    pub(crate) fn handle_resolved(&mut self, cx: &mut Context) {
+        self.awaits_lookup = false;
+        self.visit_seeds(cx);
+    }
+
+    /// Visits a few of the seed addresses at which no member is known.
+    fn visit_seeds(&mut self, cx: &mut Context) {
+        cx.membership.set_seeds(cx.entry.found());
+        let active = cx.membership.active();
+        let is_missing = |addr: &SocketAddr| {
+            !active.values().any(|member| member.addr == *addr)
+                && !cx.entry.leads_to(*addr, |instance| active.contains_key(&instance))
+        };
+        if !cx.entry.due().any(|addr| is_missing(&addr)) {
+            return;
+        }
+        let missing = cx.entry.addrs().into_iter().filter(is_missing).collect();
+        for addr in cx.entry.choose(cx.now, missing, |bound| (cx.rng.next_u64() % bound as u64) as usize) {
+            self.visit(cx, addr);
+        }
+    }
+
+    fn visit(&mut self, cx: &mut Context, addr: SocketAddr) {
+        let conn = cx.links.examine(cx.now, addr, &mut cx.outputs, &mut cx.stats);
+        cx.entry.begin(cx.now, addr, conn, cx.rng.next_u64());
+        cx.schedule_sweep();
+        self.set_timer(cx);
+    }
+
+    fn set_timer(&mut self, cx: &mut Context) {
+        if !std::mem::replace(&mut self.is_timer_set, true) {
+            cx.set_timer(ASK_AGAIN, Wakeup::Membership, Alarm::Visit);
+        }
+    }
+
+    pub(crate) fn handle_timer(&mut self, cx: &mut Context) {
+        self.is_timer_set = false;
+        self.advance(cx);
+        if cx.entry.is_visiting(cx.now) {
+            self.set_timer(cx);
+        }
+    }
+
+    /// Takes the steps that follow from the visits so far.
+    pub(crate) fn advance(&mut self, cx: &mut Context) {
+        if cx.membership.has_left() {
+            return;
+        }
+        let steps = cx.entry.steps(cx.now, cx.size() > 1, cx.rules);
+        steps.ask.into_iter().for_each(|(addr, number)| udp_check::ask(cx, addr, number));
+        if let Some(gone) = steps.gone {
+            // This node reported that identity as down to get a greeting, and needs a new one to join.
+            cx.membership.handle_you_are_down(cx.now, gone, gone.bump, &mut cx.stats);
+        }
+        steps.join.into_iter().for_each(|addr| cx.links.join(cx.now, addr, &mut cx.outputs, &mut cx.stats));
+        steps.visit.into_iter().for_each(|addr| self.visit(cx, addr));
+        steps.present.into_iter().for_each(|host| greeting_packets::present_to(cx, host));
+        cx.schedule_sweep();
+    }
+
+    /// Handles the Welcome of a visited seed.
+    pub(crate) fn handle_acceptance(
+        &mut self,
+        cx: &mut Context,
+        auth: &mut Auth,
+        conn: ConnId,
+        acceptance: Acceptance,
+    ) {
+        let (me, who) = (cx.me(), acceptance.seed);
+        // Nodes of 0.1.0 do not say whether they have settled. They count as settled, and do not call back.
+        let (is_settled, calls_back) = (acceptance.is_settled.unwrap_or(true), acceptance.is_settled.is_some());
+        let reply = if who.instance == me.instance {
+            SeedReply::Myself
+        } else if who.addr == me.addr {
+            let reason =
+                format!("another node advertises the address of this one, {}: give each its own `advertise`", me.addr);
+            SeedReply::Refuses { is_settled, reason: reason.into() }
+        } else {
+            if let Some(stamp) = acceptance.stamp {
+                auth.trust(cx, stamp);
+            }
+            cx.membership.note_seed(who.instance);
+            if !calls_back {
+                let is_other = |entry: &&TableEntry| entry.state == TableState::Alive && entry.identity.addr != me.addr;
+                let members = acceptance.table.iter().filter(is_other).map(|entry| entry.identity).collect();
+                cx.entry.note_members(who, members, &mut |bound| (cx.rng.next_u64() % bound as u64) as usize);
+            }
+            SeedReply::Accepts { who, is_settled, calls_back }
+        };
+        self.handle_reply(cx, conn, reply);
+    }
+
+    /// Handles the end of a connection. If a visit was still using it, the seed has not replied.
+    pub(crate) fn handle_closed(&mut self, cx: &mut Context, conn: ConnId) {
+        if cx.entry.number_of(conn).is_some() {
+            self.handle_reply(cx, conn, SeedReply::Nothing);
+        }
+    }
+
+    /// Ends the visit on a connection with this reply.
+    pub(crate) fn handle_reply(&mut self, cx: &mut Context, conn: ConnId, reply: SeedReply) {
+        cx.entry.note_reply(cx.now, conn, reply);
+        self.advance(cx);
+    }
+}

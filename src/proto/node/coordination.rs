@@ -1,0 +1,350 @@
+//! What happens between the parts of a node: each function here passes the result of one part on to the others, at once and in a fixed
+//! order.
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+
+use super::scope_messages::Inbox;
+use super::{Node, pauses, scopes, unreachable};
+use crate::logging::line;
+use crate::proto::context::{Alarm, Peer};
+use crate::proto::detector::watchers;
+use crate::proto::membership::Change;
+use crate::proto::transport::handshake::Request;
+use crate::proto::transport::links::Ended;
+use crate::proto::transport::packet::Refused;
+use crate::proto::wire::{Purpose, Refusal};
+use crate::proto::{ConnId, Identity, InstanceId, Output, Rule, Time, Wakeup};
+use crate::status::{Event, RefusalReason};
+
+// Around every input.
+impl Node {
+    /// Advances the clock. Returns whether the process was paused.
+    pub(super) fn before_input(&mut self, now: Time) -> bool {
+        let was_paused = self.set_clock(now);
+        self.cx.sites.release_outputs();
+        was_paused
+    }
+
+    /// Acts once on whatever the input has changed.
+    pub(super) fn after_input(&mut self) {
+        self.apply_membership();
+        if self.deaths.take_reports(&mut self.cx, &mut self.silence) {
+            self.apply_membership();
+        }
+        let cx = &mut self.cx;
+        self.scopes.values_mut().for_each(|scope| scope.reconcile_dirty(cx));
+        self.slots.grant(cx, &mut self.scopes);
+        if cx.parts.is_any_answered() {
+            self.scopes.values_mut().for_each(|scope| scope.take_answers(cx));
+        }
+        self.status.update(cx);
+    }
+
+    /// Sets the clock, and returns whether the process was paused: this call comes long after the requested deadline. A turn of the event
+    /// loop that takes as long counts too, since nothing was received or answered during it.
+    pub(super) fn set_clock(&mut self, now: Time) -> bool {
+        if now <= self.cx.now {
+            return false;
+        }
+        let downtime = now.since(self.cx.now);
+        let (mut lateness, pause_min) = (downtime, pauses::pause_min(&self.cx));
+        if lateness >= pause_min {
+            lateness = lateness.min(now.since(self.poll_timeout().map_or(now, |(due, _)| due)));
+        }
+        let cx = &mut self.cx;
+        cx.now = now;
+        if lateness < pause_min || cx.membership.has_left() {
+            return false;
+        }
+        cx.stats.pauses += 1;
+        line!(NODE, [lateness], warn!(?lateness, "this process stood still; check the load of its host"));
+        // Earlier observations are stale, and no member had a chance to be heard.
+        cx.membership.handle_pause(now);
+        if !cx.rules.lacks(Rule::PauseRestartsWait) {
+            cx.entry.restart(now);
+        }
+        if !cx.rules.lacks(Rule::PauseEndsLooks) {
+            self.crashes.cancel_all(cx);
+        }
+        self.silence.handle_pause(cx);
+        self.pauses.handle_pause(cx, &mut self.scopes, lateness);
+        self.hold.handle_pause(cx, downtime);
+        true
+    }
+
+    /// Packs everything that is waiting to be sent.
+    pub(super) fn flush(&mut self) {
+        self.cx.membership.forget_old(self.cx.now);
+        for scope in self.scopes.values_mut() {
+            scope.send_removals(&mut self.cx);
+            scope.begin_patience(&mut self.cx);
+        }
+        self.packer.flush(&mut self.cx, &self.scopes);
+    }
+
+    pub(super) fn inbox(&mut self) -> Inbox<'_> {
+        Inbox { cx: &mut self.cx, tables: &mut self.tables, scopes: &mut self.scopes }
+    }
+
+    /// Runs the periodic reconciliation and anti-entropy.
+    pub(super) fn sync(&mut self) {
+        let cx = &mut self.cx;
+        cx.set_timer(cx.config.sync_interval, Wakeup::Sync, Alarm::Sync);
+        for scope in self.scopes.values_mut() {
+            scope.sync(cx);
+            scope.look_after_exchanges(cx);
+        }
+        if let Some(member) = cx.membership.pick()
+            && !self.scopes.is_empty()
+        {
+            scopes::send_roots(cx, &self.scopes, member);
+        }
+    }
+
+    pub(super) fn advance_leave(&mut self) {
+        let Some(farewell) = self.leave.advance(&mut self.cx, &mut self.scopes) else { return };
+        for conn in self.cx.links.all_watches() {
+            watchers::unwatch(&mut self.cx, conn);
+        }
+        self.crashes.cancel_all(&mut self.cx);
+        self.flush();
+        farewell.finish(&mut self.cx);
+    }
+}
+
+// Membership.
+impl Node {
+    /// Passes what membership has noticed on to the other parts.
+    pub(super) fn apply_membership(&mut self) {
+        let mut down = BTreeSet::new();
+        let mut has_changed = false;
+        while let Some(change) = self.cx.membership.poll_change() {
+            has_changed = true;
+            self.apply_change(change, &mut down);
+        }
+        self.members_down(&mut down);
+        if has_changed {
+            self.inbox().deliver_deferred();
+            self.crashes.forget_inactive(&mut self.cx);
+            for number in self.crashes.lacking_witnesses(&self.cx) {
+                let crashed = self.crashes.replace_witnesses(&mut self.cx, number);
+                self.declare_crashed(crashed);
+            }
+            self.silence.forget_inactive(&self.cx);
+            self.deaths.forget_inactive(&mut self.cx);
+            self.watchers.choose_soon(&mut self.cx);
+        }
+        let cx = &mut self.cx;
+        if self.known_as != cx.me() {
+            self.known_as = cx.me();
+            self.scopes.values_mut().for_each(|scope| scope.restart_pull(cx));
+        }
+        while let Some(suspect) = cx.membership.poll_suspect() {
+            self.silence.handle_swim_suspect(cx, suspect);
+        }
+        while let Some((member, blocked)) = cx.membership.poll_unreached() {
+            unreachable::report(cx, &self.scopes, member, blocked);
+        }
+        if cx.membership.poll_wants_seeds() && !cx.config.seeds.is_empty() {
+            self.joiner.resolve_seeds(cx);
+        }
+    }
+
+    /// Applies one change. Members that went down are collected in `down`, so that the scopes handle them together.
+    fn apply_change(&mut self, change: Change, down: &mut BTreeSet<InstanceId>) {
+        match change {
+            Change::Up(identity) => {
+                line!(MEMBERSHIP, [identity], info!(member = ?identity, "member up"));
+                self.cx.peers.insert(identity.instance, Peer { up_since: self.cx.now, ..Peer::default() });
+                self.members_down(down);
+                self.scopes.values_mut().for_each(|scope| scope.member_up(&mut self.cx, identity));
+                scopes::send_roots(&mut self.cx, &self.scopes, identity);
+            }
+            Change::Renamed(identity) => {
+                line!(MEMBERSHIP, [identity], debug!(member = ?identity, "member has a new identity"));
+                scopes::send_roots(&mut self.cx, &self.scopes, identity);
+            }
+            Change::Down(identity) => {
+                line!(MEMBERSHIP, [identity], info!(member = ?identity, "member down"));
+                down.insert(identity.instance);
+            }
+            Change::Rejoined => {
+                line!(
+                    MEMBERSHIP,
+                    [identity = self.cx.me()],
+                    warn!(
+                        ?identity,
+                        "other members had declared this node down, and it has joined again; check the network and the load"
+                    )
+                );
+                self.identity_changed();
+                self.cx.notify_scopes(&Event::Rejoined);
+            }
+            Change::Succeeded => self.identity_changed(),
+            Change::AddressConflict => {
+                line!(
+                    MEMBERSHIP,
+                    [],
+                    error!("another process speaks from this node's address; stop it, or give each its own")
+                );
+                self.cx.notify_scopes(&Event::AddressConflict);
+            }
+        }
+    }
+
+    /// Removes members from all parts, and empties `down`.
+    fn members_down(&mut self, down: &mut BTreeSet<InstanceId>) {
+        if down.is_empty() {
+            return;
+        }
+        let cx = &mut self.cx;
+        cx.gossip.forget_heard();
+        for &member in down.iter() {
+            cx.peers.remove(&member);
+            cx.outbox.readers.remove(&member);
+            self.auth.forget(member);
+            if cx.serves_calls {
+                // This must come before the scopes drop the records that show whether the member left gracefully.
+                let has_left = self.scopes.values().all(|scope| scope.has_given_up_runs(member));
+                cx.outputs.push_back(Output::MemberDown { member, has_left });
+            }
+            cx.links.close_gone(member, &mut cx.outputs);
+        }
+        self.scopes.values_mut().for_each(|scope| scope.members_down(cx, down));
+        cx.crashed.clear();
+        down.clear();
+    }
+
+    /// Handles a new identity of this node. After a pause the old one may have been declared down, whatever caused the change.
+    fn identity_changed(&mut self) {
+        let cx = &mut self.cx;
+        self.crashes.cancel_all(cx);
+        self.watchers.handle_new_identity(cx);
+        self.scopes.values_mut().for_each(|scope| scope.renewed(cx));
+        self.hold.release();
+        self.pauses.handle_declared_down(cx, &mut self.scopes);
+    }
+
+    /// Applies the result of a crash check. SWIM spreads it like any other death. If the member is alive after all, it learns of that and
+    /// rejoins.
+    pub(super) fn declare_crashed(&mut self, crashed: Option<Identity>) {
+        let (cx, Some(member)) = (&mut self.cx, crashed) else { return };
+        if cx.membership.declare_down(cx.now, member, &mut cx.stats) {
+            cx.stats.crashes_declared += 1;
+            cx.crashed.insert(member.instance);
+            for (scope, info) in scopes::member_infos(&self.scopes, member.instance) {
+                cx.event(scope, Event::MemberCrashed(info));
+            }
+            self.apply_membership();
+            self.gate.send_you_are_down(&mut self.cx, member);
+        }
+    }
+
+    /// Declares a member down whose suspicion has expired.
+    pub(super) fn declare_silent(&mut self, member: Identity) {
+        if self.cx.membership.declare_down(self.cx.now, member, &mut self.cx.stats) {
+            self.cx.stats.silences_declared += 1;
+            self.apply_membership();
+            self.gate.send_you_are_down(&mut self.cx, member);
+        }
+        self.silence.schedule(&mut self.cx, member.instance);
+    }
+}
+
+// Connections.
+impl Node {
+    /// Returns why this node refuses a connection, if it does. An encrypted Hello may be a replay, so it must not change the membership.
+    pub(super) fn refusal_of(&mut self, request: &Request) -> Option<Refusal> {
+        let (cx, hello) = (&mut self.cx, &request.hello);
+        if let Some(refusal) = hello.misfit(&cx.config.cluster) {
+            if matches!(refusal, Refusal::Cluster(_)) {
+                self.auth.refuse(cx, request.from, Refused::OtherCluster);
+            }
+            return Some(refusal);
+        }
+        match hello.purpose {
+            Purpose::Client(scope) => {
+                let refusal = match self.scopes.get(&scope) {
+                    None => Refusal::Scope,
+                    Some(scope) if !scope.is_settled() || cx.draining => Refusal::NotReady,
+                    Some(_) if !cx.links.has_room_for_caller(hello.purpose) => Refusal::Full,
+                    Some(_) => return None,
+                };
+                cx.stats.streams_refused += 1;
+                Some(refusal)
+            }
+            Purpose::Watch if !cx.codec.is_keyed() => (!self.accept_watch(request.sender)).then_some(Refusal::Full),
+            _ if request.wants_membership() => {
+                let holder = scopes::name_holder(cx, &self.scopes, &hello.name, request.sender)?;
+                Some(Refusal::Name(hello.name.clone(), holder))
+            }
+            _ => None,
+        }
+    }
+
+    /// Returns whether this node becomes a watcher of the member that has dialled it. A new connection replaces that member's earlier one.
+    pub(super) fn accept_watch(&mut self, watched: Identity) -> bool {
+        let watched = self.cx.membership.newest_identity(watched);
+        let is_member = self.gate.admit(&mut self.cx, watched);
+        self.apply_membership();
+        let cx = &mut self.cx;
+        if is_member {
+            cx.links.close_watches_from(watched.instance, &mut cx.outputs);
+        }
+        let is_accepted = is_member && cx.links.has_room_to_watch();
+        cx.stats.watches_refused += u64::from(!is_accepted);
+        is_accepted
+    }
+
+    pub(super) fn welcome(&mut self, request: &Request) {
+        if request.opens_at_once(&self.cx) {
+            self.open_accepted(request.conn, request.from, request.sender.instance, request.hello.purpose);
+        }
+        request.welcome(&mut self.cx, scopes::has_settled(&self.scopes));
+        if request.hello.purpose == Purpose::Examine {
+            self.close(request.conn);
+        }
+    }
+
+    /// Marks an accepted connection as open. A peer that has opened too many loses its oldest.
+    pub(super) fn open_accepted(&mut self, conn: ConnId, from: SocketAddr, peer: InstanceId, purpose: Purpose) {
+        self.cx.links.greeted_for(conn, peer, purpose, &mut self.cx.stats);
+        if let Some(oldest) = self.cx.links.crowded_out(peer) {
+            self.cx.stats.streams_crowded_out += 1;
+            self.auth.report_refusal(&mut self.cx, from, RefusalReason::PeerStreams);
+            self.close(oldest);
+        }
+    }
+
+    pub(super) fn close(&mut self, conn: ConnId) {
+        self.joiner.handle_closed(&mut self.cx, conn);
+        if let Some(ended) = self.cx.links.close(conn, &mut self.cx.outputs) {
+            self.connection_ended(ended);
+        }
+    }
+
+    /// Closes idle connections and overdue handshakes.
+    pub(super) fn sweep(&mut self) {
+        for ended in self.cx.sweep() {
+            self.connection_ended(ended);
+        }
+        self.cx.schedule_sweep();
+    }
+
+    pub(super) fn connection_ended(&mut self, ended: Ended) {
+        let cx = &mut self.cx;
+        if ended.was_dialled {
+            unreachable::note_dialled(cx, &self.scopes, ended);
+        }
+        if ended.purpose != Purpose::Watch {
+            return self.scopes.values_mut().for_each(|scope| scope.stream_lost(cx, ended.peer));
+        }
+        if ended.was_open {
+            cx.stats.watches_lost += 1;
+            let crashed = cx.membership.identity_of(ended.peer).and_then(|member| self.crashes.check(cx, member, None));
+            self.declare_crashed(crashed);
+        }
+        self.watchers.handle_closed(&mut self.cx, ended);
+    }
+}

@@ -1,0 +1,404 @@
+//! How a node leaves: it drains its children stage by stage, stops the rest, waits until the others have its last writes, and announces
+//! that it is gone.
+
+mod progress;
+mod stages;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use progress::Progress;
+use stages::Stages;
+
+use super::scopes::{self, Scopes};
+use crate::error::LeaveError;
+use crate::logging::line;
+use crate::proto::context::{Alarm, Context};
+use crate::proto::crdt::{ChildKey, ClaimState};
+use crate::proto::scope::Scope;
+use crate::proto::wire::{Message, Roots, TableEntry, TableState};
+use crate::proto::{Epoch, Identity, InstanceId, Output, Reply, RequestId, Rule, ScopeId, Time, Wakeup};
+use crate::spec::ChildId;
+
+/// The shortest interval between two checks of the progress.
+const CHECK_INTERVAL: Duration = Duration::from_millis(20);
+/// The interval per child that is being drained: about ten times the cost of checking it.
+const CHECK_INTERVAL_PER_CHILD: Duration = Duration::from_micros(4);
+/// The interval per handed-over state that this node holds.
+const CHECK_INTERVAL_PER_STATE: Duration = Duration::from_micros(200);
+/// How long after its stop timeout a child that has not ended counts as stuck.
+const STUCK_AFTER: Duration = Duration::from_secs(1);
+/// How long until new owners are notified again while their claims are missing, since a datagram may be lost. Doubles each time.
+const NOTIFY_AGAIN: Duration = Duration::from_millis(500);
+/// New owners that are notified per check. Each asks for its children at once, and a socket buffer holds about 277 datagrams.
+const NOTIFIED_MAX: usize = 64;
+/// How long a drained node waits until every member has its last writes. It allows for a few round trips and retries; waiting ten times
+/// as long would not help.
+const SYNC_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long the last node of a scope waits for one that may be joining right now, as when a deploy starts the new process and then stops
+/// the old one. Applies only if children would otherwise be lost.
+const NEWCOMER_GRACE: Duration = Duration::from_millis(250);
+
+/// The leave of this node, if one is in progress.
+#[derive(Debug, Default)]
+pub(super) struct Leave {
+    current: Option<Leaving>,
+    calls: CallDrain,
+}
+
+/// The wait for calls in flight. The node must not announce that it is gone before it ends, or the others would close its connections.
+#[derive(Debug, Default, PartialEq, Eq)]
+enum CallDrain {
+    #[default]
+    NotBegun,
+    Begun,
+    Done,
+}
+
+#[derive(Debug)]
+struct Leaving {
+    began: Time,
+    /// The commands that wait for this leave.
+    requests: Vec<RequestId>,
+    deadline: Time,
+    /// The children that ran here when the drain began, and have not been seen running elsewhere yet.
+    draining: BTreeMap<(ScopeId, ChildKey), Drained>,
+    stages: Stages,
+    progress: Progress,
+    new_owners: NewOwners,
+    /// When the remaining children were told to stop, and the longest time that any of them may take.
+    stopped: Option<(Time, Duration)>,
+    /// Since when nothing runs here, and the members that have confirmed the last writes.
+    done: Option<(Time, BTreeSet<InstanceId>)>,
+    next_check: Option<Time>,
+}
+
+/// The run of a child that was here when the drain began.
+#[derive(Clone, Copy, Debug)]
+struct Drained {
+    epoch: Epoch,
+    stage: i8,
+}
+
+/// The new owners of drained children, which must learn that this node is leaving.
+#[derive(Debug)]
+struct NewOwners {
+    to_notify: BTreeSet<(InstanceId, ScopeId)>,
+    next: Time,
+    /// The wait after all of them have been notified.
+    backoff: Duration,
+}
+
+/// A finished leave, for which the node still has to send its last packets.
+#[must_use]
+pub(super) struct Farewell {
+    requests: Vec<RequestId>,
+    lost_states: Vec<ChildId>,
+}
+
+impl Leave {
+    /// Begins to leave, or adds a command to the leave in progress. The caller then calls [`advance`](Self::advance).
+    pub(super) fn request(&mut self, cx: &Context, request: RequestId, timeout: Duration) {
+        let deadline = cx.now + timeout;
+        let leaving = self.current.get_or_insert_with(|| {
+            line!(NODE, [], info!("leaving"));
+            Leaving {
+                began: cx.now,
+                requests: Vec::new(),
+                deadline,
+                draining: BTreeMap::new(),
+                stages: Stages::default(),
+                progress: Progress::default(),
+                new_owners: NewOwners::from(cx.now),
+                stopped: None,
+                done: None,
+                next_check: None,
+            }
+        });
+        leaving.deadline = leaving.deadline.min(deadline);
+        if !leaving.requests.contains(&request) {
+            leaving.requests.push(request);
+        }
+    }
+
+    /// Forgets a command. The leave goes on.
+    pub(super) fn cancel(&mut self, request: RequestId) {
+        if let Some(leaving) = &mut self.current {
+            leaving.requests.retain(|waiting| *waiting != request);
+        }
+    }
+
+    pub(super) fn note_calls_drained(&mut self) {
+        self.calls = CallDrain::Done;
+    }
+
+    /// Whether the last child of a leaving node has ended. Other exits wait for the timer, because a check visits every child.
+    pub(super) fn is_drained(&self, scopes: &Scopes) -> bool {
+        self.current.is_some() && !runs_anything(scopes)
+    }
+
+    /// Notes the roots of a member. Once they equal those of this node, the member has all of its writes.
+    pub(super) fn note_roots(&mut self, scopes: &Scopes, from: Identity, roots: &Roots) {
+        let Some((_, confirmed)) = self.current.as_mut().and_then(|leaving| leaving.done.as_mut()) else { return };
+        // Piggybacked roots may cover only a few scopes, but every shared scope must be equal.
+        let shared = scopes.values().filter(|scope| scope.members.contains_key(&from.instance));
+        if shared.map(|scope| (scope.id, scope.root())).all(|mine| roots.iter().any(|root| root == mine)) {
+            confirmed.insert(from.instance);
+        }
+    }
+
+    /// Checks the progress and takes the next step. Returns a [`Farewell`] when the leave is finished.
+    pub(super) fn advance(&mut self, cx: &mut Context, scopes: &mut Scopes) -> Option<Farewell> {
+        let Some(leaving) = &mut self.current else {
+            in_any_scope(cx, scopes, Scope::pass_states_on);
+            return None;
+        };
+        if !cx.draining && !leaving.begin_drain(cx, scopes) {
+            return None;
+        }
+        leaving.progress.report(cx, scopes);
+        let holds_states = in_any_scope(cx, scopes, Scope::pass_states_on);
+        let must_be_up = leaving.stages.has_more();
+        leaving.draining.retain(|(scope, key), run| {
+            scopes.get(scope).is_some_and(|scope| !has_moved(scope, cx.now, key, run.epoch, must_be_up))
+        });
+        let (is_late, has_all_moved) = (cx.now >= leaving.deadline, leaving.draining.is_empty() && !holds_states);
+        let awaits_newcomer = !is_late && leaving.stopped.is_none() && leaving.awaits_newcomer(cx, scopes);
+        if ((is_late || has_all_moved) && !awaits_newcomer && !runs_anything(scopes))
+            || cx.rules.lacks(Rule::LeaveWaitsForChildren)
+        {
+            if !is_late && self.calls.is_pending(cx, scopes) {
+                leaving.schedule_check(cx, scopes);
+            } else if leaving.has_synced(cx, scopes) {
+                return self.current.take().map(|leaving| Farewell::announce(cx, scopes, leaving.requests));
+            }
+            return None;
+        }
+        if !is_late {
+            leaving.advance_stages(cx, scopes, awaits_newcomer);
+        }
+        leaving.done = None;
+        let cannot_drain_more = is_late
+            || !awaits_newcomer
+                && !leaving.stages.has_more()
+                && scopes.values().all(|scope| scope.children.active() == 0 || !scope.has_heir());
+        match leaving.stopped {
+            None if cannot_drain_more => leaving.stop_all(cx, scopes),
+            Some((since, longest))
+                if runs_anything(scopes) && cx.now.since(since) >= longest.saturating_add(STUCK_AFTER) =>
+            {
+                report_stuck(cx, scopes, &leaving.requests);
+                self.current = None;
+                return None;
+            }
+            _ => {}
+        }
+        leaving.notify_new_owners(cx, scopes);
+        leaving.schedule_check(cx, scopes);
+        None
+    }
+}
+
+impl Leaving {
+    /// Begins to drain, unless a scope still waits for a node that may succeed this one. Returns whether it has begun.
+    fn begin_drain(&mut self, cx: &mut Context, scopes: &mut Scopes) -> bool {
+        if cx.now < self.deadline && in_any_scope(cx, scopes, Scope::seeks_successor) {
+            self.schedule_check(cx, scopes);
+            return false;
+        }
+        cx.draining = true;
+        let runs =
+            scopes.values().flat_map(|scope| scope.unfinished().map(|(key, run)| ((scope.id, key.clone()), run)));
+        self.draining =
+            runs.map(|(key, run)| (key, Drained { epoch: run.epoch, stage: run.spec.leave_stage() })).collect();
+        if !cx.rules.lacks(Rule::LeaveInStages) {
+            self.stages = Stages::new(self.draining.values().map(|run| run.stage));
+        }
+        self.begin_next_stage(cx, scopes);
+        true
+    }
+
+    /// Begins every stage that no earlier one holds up.
+    fn advance_stages(&mut self, cx: &mut Context, scopes: &mut Scopes, awaits_newcomer: bool) {
+        while self.stages.has_more()
+            && self.stages.finish_current(cx, scopes, self.draining.values().map(|run| run.stage), awaits_newcomer)
+        {
+            self.begin_next_stage(cx, scopes);
+        }
+    }
+
+    fn begin_next_stage(&mut self, cx: &mut Context, scopes: &mut Scopes) {
+        // In a small cluster, the new stage is sent to all members at once.
+        self.new_owners = NewOwners::from(cx.now + if cx.is_small() { NOTIFY_AGAIN } else { Duration::ZERO });
+        self.stages.begin_next(cx, scopes, self.deadline);
+    }
+
+    /// Stops the children that are still here, whatever their stage.
+    fn stop_all(&mut self, cx: &mut Context, scopes: &mut Scopes) {
+        let longest = scopes.values_mut().map(|scope| scope.stop_everything(cx)).max().unwrap_or_default();
+        self.stopped = Some((cx.now, longest));
+        self.draining.clear();
+        if self.stages.has_more() {
+            self.stages.skip_rest();
+            self.begin_next_stage(cx, scopes);
+        }
+    }
+
+    fn schedule_check(&mut self, cx: &mut Context, scopes: &Scopes) {
+        if self.next_check.is_some_and(|next| next > cx.now) {
+            return;
+        }
+        let children = u32::try_from(self.draining.len()).unwrap_or(u32::MAX);
+        let states = u32::try_from(scopes.values().map(Scope::states_held).sum::<usize>()).unwrap_or(u32::MAX);
+        let for_states = CHECK_INTERVAL_PER_STATE.saturating_mul(states).min(SYNC_TIMEOUT / 4);
+        let for_children = CHECK_INTERVAL_PER_CHILD.saturating_mul(children);
+        let after = for_children.max(for_states).min(self.deadline.since(cx.now)).max(CHECK_INTERVAL);
+        self.next_check = Some(cx.now + after);
+        cx.set_timer(after, Wakeup::Call, Alarm::Leave);
+    }
+
+    /// Whether children that only this node knows may still find another node: one is settling in their scope, or may be about to.
+    fn awaits_newcomer(&self, cx: &Context, scopes: &Scopes) -> bool {
+        let may_come = cx.now.since(self.began) < NEWCOMER_GRACE;
+        scopes.values().any(|scope| (may_come || scope.is_anybody_settling()) && scope.last_copies() > 0)
+    }
+
+    /// Notifies the new owners of drained children that this node is leaving, a few at a time.
+    fn notify_new_owners(&mut self, cx: &mut Context, scopes: &Scopes) {
+        let owners = &mut self.new_owners;
+        if owners.next > cx.now {
+            return;
+        }
+        if owners.to_notify.is_empty() {
+            owners
+                .to_notify
+                .extend(self.draining.keys().filter_map(|(id, key)| Some((scopes.get(id)?.owner(key)?, *id))));
+        }
+        for _ in 0..NOTIFIED_MAX {
+            let Some((owner, scope)) = owners.to_notify.pop_first() else { break };
+            if let (Some(owner), Some(scope)) = (cx.membership.identity_of(owner), scopes.get(&scope)) {
+                scope.tell_of_me(cx, owner);
+            }
+        }
+        let is_round_over = owners.to_notify.is_empty();
+        owners.next = cx.now + if is_round_over { owners.backoff } else { CHECK_INTERVAL };
+        owners.backoff *= 1 + u32::from(is_round_over);
+    }
+
+    /// Returns whether the others have the last writes and the last handed-over states, or [`SYNC_TIMEOUT`] has passed. If not, asks
+    /// them again.
+    fn has_synced(&mut self, cx: &mut Context, scopes: &mut Scopes) -> bool {
+        let (since, confirmed) = self.done.get_or_insert_with(|| (cx.now, BTreeSet::new()));
+        let waited = cx.now.since(*since);
+        let missing: Vec<Identity> =
+            cx.membership.active().values().filter(|member| !confirmed.contains(&member.instance)).copied().collect();
+        let is_confirmed = missing.is_empty() || waited >= SYNC_TIMEOUT || scopes.is_empty();
+        if !is_confirmed {
+            let roots = Message::LastRoots(scopes::roots(scopes));
+            missing.into_iter().for_each(|member| cx.send(member, &roots));
+            self.schedule_check(cx, scopes);
+        }
+        if in_any_scope(cx, scopes, |scope, cx| scope.finish_transfers(cx, waited < SYNC_TIMEOUT / 2))
+            && waited < SYNC_TIMEOUT
+        {
+            self.schedule_check(cx, scopes);
+            return false;
+        }
+        is_confirmed
+    }
+}
+
+impl NewOwners {
+    fn from(next: Time) -> Self {
+        NewOwners { to_notify: BTreeSet::new(), next, backoff: NOTIFY_AGAIN }
+    }
+}
+
+impl CallDrain {
+    /// Begins the drain if necessary, and returns whether it is still in progress.
+    fn is_pending(&mut self, cx: &mut Context, scopes: &mut Scopes) -> bool {
+        if !cx.serves_calls || cx.rules.lacks(Rule::LeaveDrainsCalls) {
+            return false;
+        }
+        if *self == CallDrain::NotBegun {
+            *self = CallDrain::Begun;
+            cx.outputs.push_back(Output::DrainCalls);
+        }
+        scopes.values_mut().for_each(|scope| scope.refuse_seekers_of_waiting(cx));
+        *self == CallDrain::Begun
+    }
+}
+
+impl Farewell {
+    /// Leaves every scope, and queues the news for all members.
+    fn announce(cx: &mut Context, scopes: &mut Scopes, requests: Vec<RequestId>) -> Self {
+        let mut lost_states = Vec::new();
+        for scope in scopes.values_mut() {
+            lost_states.extend(scope.abandon_states(cx));
+            let children = scope.last_copies();
+            if children > 0 {
+                line!(
+                    SCOPE,
+                    [scope = scope.id, children],
+                    warn!(
+                        ?scope,
+                        children,
+                        "children are gone with the last node of their scope; start them again when it is back"
+                    )
+                );
+            }
+            scope.change_member(cx, |record| record.left = true);
+            scope.reconcile_dirty(cx);
+            scope.refuse_calls(cx);
+        }
+        // foca notifies three members and then goes silent, so this node notifies all of them itself.
+        let gone = Message::Table(vec![TableEntry { identity: cx.me(), incarnation: 0, state: TableState::Down }]);
+        for &member in cx.membership.active().values() {
+            cx.outbox.push(member, &gone);
+        }
+        Farewell { requests, lost_states }
+    }
+
+    /// Leaves the cluster and answers the commands. Call it after the last packets are flushed.
+    pub(super) fn finish(self, cx: &mut Context) {
+        cx.membership.leave(cx.now, &mut cx.stats);
+        let children = self.lost_states;
+        let result = if children.is_empty() { Ok(()) } else { Err(LeaveError::StatesLost { children }) };
+        for request in self.requests {
+            cx.reply(request, Reply::Left(result.clone()));
+        }
+        cx.outputs.push_back(Output::Left);
+        line!(NODE, [], info!("left"));
+    }
+}
+
+/// Runs `step` in every scope, without short-circuiting. Returns whether it returned `true` in any.
+fn in_any_scope(cx: &mut Context, scopes: &mut Scopes, step: impl Fn(&mut Scope, &mut Context) -> bool) -> bool {
+    scopes.values_mut().fold(false, |any, scope| step(scope, cx) | any)
+}
+
+fn runs_anything(scopes: &Scopes) -> bool {
+    scopes.values().any(|scope| scope.children.active() > 0)
+}
+
+/// Whether the leave need not wait for a child: it is not desired, has no owner, waits for this node to come back, or another node has
+/// claimed a later run. `must_be_up` requires that run to have started, because later stages wait for it.
+fn has_moved(scope: &Scope, now: Time, key: &ChildKey, epoch: Epoch, must_be_up: bool) -> bool {
+    let is_up = |state| !must_be_up || state != ClaimState::Starting;
+    let runs_elsewhere = || scope.foreign_claims(key).any(|(_, claim)| claim.epoch > epoch && is_up(claim.state));
+    let has_owner = scope.children.record(key).is_some() && scope.owner(key).is_some();
+    !has_owner || runs_elsewhere() || scope.is_left_waiting(now, key)
+}
+
+/// Fails the leave because children have not ended.
+fn report_stuck(cx: &mut Context, scopes: &Scopes, requests: &[RequestId]) {
+    let running: Vec<ChildId> = scopes.values().flat_map(Scope::unfinished).map(|(key, _)| key.id().clone()).collect();
+    line!(
+        NODE,
+        [running],
+        error!(children = ?running, "children have not ended although they were aborted; mend their code")
+    );
+    for &request in requests {
+        cx.reply(request, Reply::Left(Err(LeaveError::StillRunning { children: running.clone() })));
+    }
+}

@@ -1,0 +1,66 @@
+//! The stages of a leave. A stage begins when the children of lower stages run elsewhere, or have used up their share of the time.
+
+use std::collections::BTreeSet;
+
+use crate::logging::line;
+use crate::proto::Time;
+use crate::proto::context::Context;
+use crate::proto::node::scopes::Scopes;
+
+/// The stages that are still to come. There are none if all children have the same stage.
+#[derive(Debug, Default)]
+pub(super) struct Stages {
+    later: BTreeSet<i8>,
+    /// Until when the current stage may hold the later ones up.
+    until: Time,
+    /// The lowest stage that is still waited for. Those below it have timed out.
+    awaited_from: i8,
+}
+
+impl Stages {
+    pub(super) fn new(stages: impl Iterator<Item = i8>) -> Self {
+        Stages { later: stages.collect(), until: Time::ZERO, awaited_from: i8::MIN }
+    }
+
+    /// Whether children wait for a stage that has not begun.
+    pub(super) fn has_more(&self) -> bool {
+        !self.later.is_empty()
+    }
+
+    /// Makes the next stage the last one.
+    pub(super) fn skip_rest(&mut self) {
+        self.later.clear();
+    }
+
+    /// Begins the next stage, with an equal share of the time until `deadline`.
+    pub(super) fn begin_next(&mut self, cx: &mut Context, scopes: &mut Scopes, deadline: Time) {
+        let (stage, left) = (self.later.pop_first(), self.later.len());
+        self.until = cx.now + deadline.since(cx.now) / (left as u32 + 1);
+        // The last stage takes all that is left, including children that arrived after the leave began.
+        cx.leave_stage = stage.filter(|_| left > 0).unwrap_or(i8::MAX);
+        scopes.values_mut().for_each(|scope| scope.begin_stage(cx));
+    }
+
+    /// Does what remains of the current stage, and returns whether the next may begin. `draining` has the stages of the children that
+    /// have not moved yet.
+    pub(super) fn finish_current(
+        &mut self,
+        cx: &mut Context,
+        scopes: &mut Scopes,
+        mut draining: impl Iterator<Item = i8>,
+        awaits_newcomer: bool,
+    ) -> bool {
+        let stage = cx.leave_stage;
+        if cx.now >= self.until {
+            line!(NODE, [stage], info!(stage, "a stage of the leave timed out, so the next one begins"));
+            self.awaited_from = stage.saturating_add(1);
+            return true;
+        }
+        let stages = self.awaited_from..=stage;
+        if draining.any(|stage| stages.contains(&stage)) {
+            return false;
+        }
+        let awaits_newcomer = awaits_newcomer || scopes.values().any(|scope| scope.is_anybody_settling());
+        scopes.values_mut().map(|scope| scope.finish_stages(cx, &stages, awaits_newcomer)).sum::<usize>() == 0
+    }
+}

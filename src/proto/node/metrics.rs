@@ -1,0 +1,100 @@
+//! The gauges of a node, and the fill levels of its tables and queues.
+
+use super::scopes::Scopes;
+use crate::proto::compat::pending_joins::PendingJoins;
+use crate::proto::context::Context;
+use crate::proto::detector::crashes::{CHECKS_MAX, CrashDetector};
+use crate::proto::scope::{Doing, Scope};
+use crate::proto::stats::nanos;
+use crate::proto::transport::auth::{Auth, CHALLENGES_MAX};
+use crate::proto::transport::links::WATCHES_MAX;
+use crate::proto::transport::outbox::RUMOURS_MAX;
+use crate::proto::{HALF_OPEN_MAX, Stats};
+
+/// Returns the counters of a node with its gauges filled in.
+pub(super) fn measure(cx: &Context, scopes: &Scopes) -> Stats {
+    let mut stats = cx.stats;
+    cx.membership.measure(&mut stats);
+    stats.shut_out = u64::from(cx.standing.is_shut_out());
+    stats.ask_rtt_nanos = nanos(cx.round_trip.at(cx.now));
+    let (accepted, queued_bytes) = cx.links.totals();
+    stats.streams_accepted = accepted as u64;
+    stats.stream_backlog_bytes = queued_bytes as u64;
+    stats.streams_standing = cx.links.watching() as u64;
+    stats.rumours_waiting = cx.gossip.len() as u64;
+    stats.starting_places_taken = cx.budget.taken() as u64;
+    stats.scopes_joined = scopes.len() as u64;
+    for scope in scopes.values() {
+        stats.scopes.add(&scope.measured(cx.now));
+    }
+    stats
+}
+
+/// The fill level of one table or queue.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Size {
+    /// Its name.
+    pub name: &'static str,
+    /// The number of entries.
+    pub len: usize,
+    /// The limit, or `None` if that follows from other limits.
+    pub max: Option<usize>,
+    /// Whether it is empty while the node is idle.
+    pub rests_empty: bool,
+}
+
+impl Size {
+    fn limited(name: &'static str, len: usize, max: usize) -> Self {
+        Size { name, len, max: Some(max), rests_empty: false }
+    }
+
+    fn counted(name: &'static str, len: usize) -> Self {
+        Size { name, len, max: None, rests_empty: false }
+    }
+
+    fn transient(name: &'static str, len: usize) -> Self {
+        Size { name, len, max: None, rests_empty: true }
+    }
+}
+
+pub(super) fn sizes(
+    cx: &Context,
+    scopes: &Scopes,
+    auth: &Auth,
+    joins: &PendingJoins,
+    crashes: &CrashDetector,
+) -> Vec<Size> {
+    debug_assert!(scopes.values().all(Scope::is_counted_right), "the counts of a scope are out of step");
+    let limits = &cx.config.limits;
+    let (open, half_open, backlog) = cx.links.sizes();
+    // Outputs that a fault site withholds wait for the next input, which may come after this call.
+    let outputs = if cx.sites.is_withholding() { 0 } else { cx.outputs.len() };
+    let most = |size: fn(&Scope) -> usize| scopes.values().map(size).max().unwrap_or(0);
+    vec![
+        Size::limited("scopes", scopes.len(), limits.scopes_max),
+        Size::limited("members", cx.membership.known(), limits.members_max),
+        Size::limited("accepted streams", open, limits.streams_max + HALF_OPEN_MAX),
+        Size::limited("half-open streams", half_open, HALF_OPEN_MAX),
+        Size::limited("standing streams", cx.links.watching(), WATCHES_MAX * 2),
+        Size::limited("senders", auth.sizes().0, limits.members_max),
+        Size::limited("challenges", auth.sizes().1, CHALLENGES_MAX),
+        Size::limited("pending joins", joins.len(), HALF_OPEN_MAX),
+        Size::limited("crash checks", crashes.len(), CHECKS_MAX),
+        Size::limited("bytes queued for a stream", backlog, limits.stream_backlog_bytes_max),
+        Size::limited("rumours", cx.gossip.len(), RUMOURS_MAX),
+        Size::limited("desired children", most(|scope| scope.children.desired()), limits.children_max),
+        Size::counted("records", most(|scope| scope.children.desired() + scope.children.owned_len())),
+        Size::counted("writers seen", most(|scope| scope.desired.seen().len() + scope.owned.seen().len())),
+        Size::counted("ranges seen", most(|scope| scope.desired.seen().ranges() + scope.owned.seen().ranges())),
+        Size::limited("waiting calls", most(Scope::calls_queued), limits.waiting_calls_max),
+        Size::transient("children that start or move", cx.budget.taken() + cx.budget.reserved()),
+        Size::transient("children that wait to start or move", most(|scope| scope.held.len())),
+        Size::transient("outputs", outputs),
+        Size::transient("members that are still to be asked", cx.questions.len()),
+        Size::transient("rounds", most(|scope| scope.children.count(Doing::Waiting))),
+        Size::transient("rounds that have not asked", most(|scope| scope.to_ask.len())),
+        Size::transient("children in no stable state", most(|scope| scope.children.unstable_len())),
+        Size::transient("rounds that ask", most(|scope| scope.asking)),
+        Size::transient("searches and direct messages", most(Scope::calls_pending)),
+    ]
+}

@@ -1,0 +1,488 @@
+//! Routes datagrams, connection events, messages and timers to the parts that handle them.
+
+use std::net::SocketAddr;
+
+use super::scope_messages::Envelope;
+use super::{Node, PRUNE_INTERVAL, scopes};
+use crate::proto::admission::member_tables::{self, MemberSet};
+use crate::proto::admission::{SeedReply, status};
+use crate::proto::compat::greeting_packets;
+use crate::proto::compat::pending_joins::PendingJoins;
+use crate::proto::context::{Alarm, Context};
+use crate::proto::detector::silence;
+use crate::proto::membership::{Presence, RECENT_MAX};
+use crate::proto::scope::Scope;
+use crate::proto::transport::auth::{self, Trust};
+use crate::proto::transport::handshake::{self, Request, Response};
+use crate::proto::transport::links::Expect;
+use crate::proto::transport::packer;
+use crate::proto::transport::packet::{Binding, Packet, Refused};
+use crate::proto::wire::delta::SEQUEL_TAG;
+use crate::proto::wire::{FRAME_BYTES_TARGET, Members, Message, Purpose, Refusal, Roots};
+use crate::proto::{ConnId, Identity, Output, Rule, ScopeId, StreamEvent, Time, Wakeup};
+
+/// The longest payload that this node relays: a message about a child with the longest spec, and its headers.
+const RELAY_BYTES_MAX: usize = 2 * FRAME_BYTES_TARGET;
+
+// Datagrams.
+impl Node {
+    /// Returns whether the datagram could be decrypted. One that can't is counted and changes nothing else.
+    pub(super) fn route_datagram(&mut self, from: SocketAddr, bytes: &[u8]) -> bool {
+        let mut plaintext = std::mem::take(&mut self.plaintext);
+        let screened = self.auth.screen(&self.cx, from, bytes);
+        let packet = screened.and_then(|()| self.cx.codec.open(bytes, Binding::Datagram, &mut plaintext));
+        let is_decrypted = packet.is_ok();
+        match packet {
+            Ok(packet) if !auth::has_valid_source(&self.cx, from, &packet) => {
+                self.auth.refuse(&mut self.cx, from, Refused::Source)
+            }
+            Ok(packet) if self.authenticate(from, &packet) => {
+                let cx = &mut self.cx;
+                cx.membership.note_datagram(cx.now);
+                if greeting_packets::take_greeting(cx, &packet) {
+                    self.joiner.advance(cx);
+                }
+                if !packet.swim.is_empty() && !greeting_packets::defers_membership(cx) {
+                    cx.stats.swim_packets_received += 1;
+                    cx.stats.swim_bytes_received += packet.swim.len() as u64;
+                    let encrypted_by = packet.stamp.map(|stamp| stamp.sender.instance);
+                    cx.membership.handle_packet(cx.now, packet.swim, encrypted_by, &mut cx.stats);
+                    self.apply_membership();
+                }
+                self.route_messages(from, &packet, false);
+            }
+            Ok(_) => {}
+            Err(refused) => self.auth.refuse(&mut self.cx, from, refused),
+        }
+        self.plaintext = plaintext;
+        is_decrypted
+    }
+
+    /// Returns whether a datagram is accepted. Plaintext always is: a cluster that allows it trusts its network.
+    fn authenticate(&mut self, from: SocketAddr, packet: &Packet<'_>) -> bool {
+        let Some(stamp) = packet.stamp else { return true };
+        match self.auth.check(&self.cx, stamp) {
+            Trust::Trusted => return true,
+            Trust::Replayed => self.auth.refuse(&mut self.cx, from, Refused::Replayed),
+            // Either an old recording or a member that this node has not heard of yet.
+            Trust::Unproven => match postcard::take_from_bytes(packet.messages) {
+                Ok((Message::Proof(number), _)) if self.auth.is_proof(&self.cx, stamp, number) => {
+                    return self.auth.trust(&mut self.cx, stamp);
+                }
+                // Always answered, or two nodes that do not know each other would challenge each other forever.
+                Ok((Message::Challenge(number), _)) => auth::answer_challenge(&mut self.cx, from, number),
+                Ok((Message::Examine(number), _)) => self.udp.answer(&mut self.cx, from, number, packet),
+                // A visited seed calls back. All that it gains is a question from this node.
+                Ok((Message::Examined(number, _), _)) if self.route_udp_answer(number) => {}
+                _ => self.auth.challenge(&mut self.cx, from, stamp),
+            },
+        }
+        false
+    }
+
+    /// Returns whether the number belongs to a visit or to a pending join.
+    fn route_udp_answer(&mut self, number: u64) -> bool {
+        if self.cx.entry.take_number(self.cx.now, number) {
+            self.joiner.advance(&mut self.cx);
+            return true;
+        }
+        let Some(request) = self.pending_joins.take_answered(number) else { return false };
+        if self.cx.links.addr(request.conn).is_some() {
+            self.welcome(&request);
+        }
+        true
+    }
+}
+
+// Connections.
+impl Node {
+    pub(super) fn route_stream(&mut self, now: Time, conn: ConnId, event: StreamEvent<'_>) {
+        let cx = &mut self.cx;
+        if self.deaths.handle_stream(cx, conn, event) {
+            return;
+        }
+        if self.crashes.owns(conn) {
+            let crashed = self.crashes.handle_stream(cx, conn, event);
+            return self.declare_crashed(crashed);
+        }
+        match event {
+            StreamEvent::Connected => handshake::send_hello(cx, conn, scopes::has_settled(&self.scopes)),
+            StreamEvent::Accepted { from } => {
+                if let Some(reason) = cx.links.accepted(now, conn, from, &mut cx.outputs, &mut cx.stats) {
+                    self.auth.report_refusal(cx, from, reason);
+                }
+                cx.schedule_sweep();
+            }
+            StreamEvent::Frame(bytes) => self.route_frame(conn, bytes),
+            StreamEvent::Refused | StreamEvent::Closed => {
+                self.joiner.handle_closed(cx, conn);
+                if let Some(ended) = cx.links.closed(conn) {
+                    cx.outputs.extend(ended.uncalled());
+                    self.connection_ended(ended);
+                }
+            }
+        }
+    }
+
+    fn route_frame(&mut self, conn: ConnId, bytes: &[u8]) {
+        let cx = &mut self.cx;
+        cx.stats.frames_received += 1;
+        cx.stats.frame_bytes_received += bytes.len() as u64;
+        let Some(from) = cx.links.addr(conn) else { return };
+        match cx.links.expect(cx.now, conn) {
+            Expect::Hello => {
+                match Request::read(cx, &mut self.auth, conn, from, bytes, scopes::has_settled(&self.scopes)) {
+                    Some(request) => self.route_request(request),
+                    None => self.close(conn),
+                }
+            }
+            Expect::Welcome { purpose, meant } => {
+                let response = handshake::read_response(cx, &mut self.auth, conn, from, bytes, purpose, meant);
+                self.route_response(conn, from, purpose, response);
+            }
+            Expect::Nothing => {}
+            Expect::Calls => cx.outputs.push_back(Output::CallFrame { conn, bytes: bytes.to_vec() }),
+            expected => {
+                let mut plaintext = std::mem::take(&mut self.plaintext);
+                let packet = cx.codec.open(bytes, cx.links.binding(conn), &mut plaintext);
+                if let Err(refused) = packet.and_then(|packet| self.route_later_frame(conn, from, &packet, expected)) {
+                    self.auth.refuse(&mut self.cx, from, refused);
+                    if self.cx.links.is_watch(conn) {
+                        self.watchers.abandon(&mut self.cx, conn);
+                    } else if self.cx.codec.is_keyed() {
+                        // Whatever follows would be out of order.
+                        self.close(conn);
+                    }
+                }
+                self.plaintext = plaintext;
+            }
+        }
+    }
+
+    fn route_request(&mut self, request: Request) {
+        let is_join = request.hello.purpose == Purpose::Join;
+        if let Some(refusal) = self.refusal_of(&request) {
+            request.refuse(&mut self.cx, refusal, scopes::has_settled(&self.scopes));
+            self.close(request.conn);
+        } else if is_join && (self.cx.is_shut_out() || greeting_packets::defers_membership(&self.cx)) {
+            // This node is not admitted itself, so joining it would not help.
+            self.close(request.conn);
+        } else if is_join && PendingJoins::needs_check(&self.cx, &request) {
+            self.pending_joins.insert(&mut self.cx, request);
+        } else {
+            if let Some(number) = request.call_back {
+                self.udp.call_back(&mut self.cx, request.sender, number);
+            }
+            self.welcome(&request);
+        }
+    }
+
+    fn route_response(&mut self, conn: ConnId, from: SocketAddr, purpose: Purpose, response: Response) {
+        let cx = &mut self.cx;
+        match response {
+            Response::Open => return,
+            Response::Useless => return self.close(conn),
+            Response::Declined => {}
+            Response::Visited(acceptance) => self.joiner.handle_acceptance(cx, &mut self.auth, conn, acceptance),
+            Response::Refused { reason, is_settled } => {
+                if purpose == Purpose::Examine {
+                    let reply =
+                        SeedReply::Refuses { is_settled: is_settled.unwrap_or(true), reason: reason.as_str().into() };
+                    self.joiner.handle_reply(cx, conn, reply);
+                    self.status.update(cx);
+                }
+                status::report_refusal(cx, from, &reason);
+            }
+        }
+        if purpose == Purpose::Watch { self.watchers.abandon(cx, conn) } else { self.close(conn) }
+    }
+
+    /// Routes a frame that follows the Hello and the Welcome.
+    fn route_later_frame(
+        &mut self,
+        conn: ConnId,
+        from: SocketAddr,
+        packet: &Packet<'_>,
+        expected: Expect,
+    ) -> Result<(), Refused> {
+        if !self.cx.links.heard_next(conn, packet.stamp) {
+            return Err(Refused::Forged);
+        }
+        match expected {
+            Expect::Proof { purpose } if purpose.carries_calls() => {
+                let sender = packet.from.ok_or(Refused::Malformed)?;
+                if !handshake::accept_caller(&mut self.cx, &mut self.auth, conn, sender, packet, purpose) {
+                    self.close(conn);
+                }
+            }
+            // The dialler has encrypted this frame with the nonce of this connection, so it is alive.
+            Expect::Proof { purpose } => {
+                let (stamp, sender) = packet.stamp.zip(packet.from).ok_or(Refused::Malformed)?;
+                self.auth.trust(&mut self.cx, stamp);
+                if purpose == Purpose::Watch && !self.accept_watch(sender) {
+                    self.cx.send_on(conn, &Message::Refuse(Refusal::Full));
+                    self.close(conn);
+                } else {
+                    self.open_accepted(conn, from, stamp.sender.instance, purpose);
+                    self.route_messages(from, packet, true);
+                }
+            }
+            Expect::Farewell => self.watchers.handle_frame(&mut self.cx, conn, packet),
+            _ => self.route_messages(from, packet, true),
+        }
+        Ok(())
+    }
+}
+
+// Messages.
+impl Node {
+    /// Routes the messages of a packet. All but a few require that the sender is an active member.
+    fn route_messages(&mut self, from: SocketAddr, packet: &Packet<'_>, is_stream: bool) {
+        let first = postcard::take_from_bytes::<Message>(packet.messages);
+        // UDP checks may come from anywhere, even from a tool that uses this node's own address.
+        match first {
+            Ok((Message::Examine(number), _)) if !is_stream => {
+                return self.udp.answer(&mut self.cx, from, number, packet);
+            }
+            Ok((Message::Examined(number, _), _)) if !is_stream => {
+                self.cx.stats.refused_malformed += u64::from(!self.route_udp_answer(number));
+                return;
+            }
+            _ => {}
+        }
+        let cx = &mut self.cx;
+        let Some(sender) = packet.from.filter(|sender| sender.addr != cx.me().addr) else { return };
+        if let (Ok((message @ (Message::YouAreDown(..) | Message::Challenge(_)), after)), false) = (&first, is_stream) {
+            cx.stats.note_received(message.topic(), packet.messages.len() - after.len());
+        }
+        match first {
+            // A sender that regards this node as down may not be a member here.
+            Ok((Message::YouAreDown(who, bump), _)) => {
+                cx.membership.handle_you_are_down(cx.now, who, bump, &mut cx.stats);
+                return self.apply_membership();
+            }
+            Ok((Message::Challenge(number), _)) if !is_stream => return auth::answer_challenge(cx, from, number),
+            _ => {}
+        }
+        let sender = if is_stream { cx.membership.newest_identity(sender) } else { sender };
+        if !self.gate.admit(cx, sender) {
+            return;
+        }
+        self.apply_membership();
+        if !is_stream {
+            self.crashes.note_datagram(&self.cx, sender);
+        }
+        self.route_member_messages(Envelope { sender, is_stream, scope: None, members: None }, packet.messages);
+    }
+
+    fn route_member_messages(&mut self, mut envelope: Envelope, mut rest: &[u8]) {
+        while !rest.is_empty() {
+            match postcard::take_from_bytes::<Message>(rest) {
+                // In a large cluster each rumour arrives about ten times, and repeats are skipped. Only datagrams may carry rumours:
+                // hashing what follows each would take too long in a frame full of them.
+                Ok((Message::Rumour(len), after)) if !envelope.is_stream => {
+                    rest = after;
+                    if let (Some(scope), Some((rumour, after))) = (envelope.scope, after.split_at_checked(len.into()))
+                        && self.cx.gossip.has_heard(scope, rumour)
+                    {
+                        self.cx.stats.rumours_heard_again += 1;
+                        rest = after;
+                    }
+                }
+                Ok((Message::Scoped(message), after @ [SEQUEL_TAG, ..])) => {
+                    self.cx.stats.note_received(message.topic(), rest.len() - after.len());
+                    self.inbox().deliver(&envelope, message.clone());
+                    let after = self.inbox().deliver_deltas(&envelope, message, after);
+                    self.cx.stats.refused_malformed += u64::from(after.is_none());
+                    rest = after.unwrap_or_default();
+                }
+                Ok((message, after)) => {
+                    self.cx.stats.note_received(message.topic(), rest.len() - after.len());
+                    rest = after;
+                    self.route_message(&mut envelope, message);
+                }
+                Err(_) => {
+                    self.cx.stats.refused_malformed += 1;
+                    return;
+                }
+            }
+        }
+    }
+
+    fn route_message(&mut self, envelope: &mut Envelope, message: Message) {
+        let (cx, sender) = (&mut self.cx, envelope.sender);
+        let mut crashed = None;
+        match message {
+            Message::Scope(scope) => envelope.scope = Some(scope),
+            Message::Members(members) => envelope.members = Some(self.route_members(sender, members)),
+            Message::Scoped(message) => self.inbox().deliver(envelope, message),
+            Message::Roots(roots) => self.route_roots(sender, &roots, false),
+            Message::LastRoots(roots) => {
+                self.route_roots(sender, &roots, true);
+                scopes::send_roots(&mut self.cx, &self.scopes, sender);
+            }
+            Message::Heartbeat(millis) => self.silence.handle_heartbeat(cx, sender, millis),
+            Message::Suspected(who, incarnation) => silence::refute(cx, sender, who, incarnation),
+            Message::Silent(who, incarnation) => self.silence.handle_silent(cx, sender, who, incarnation),
+            Message::Lives(who, incarnation) => self.silence.handle_alive(cx, who, incarnation),
+            Message::Probe(number) => crashed = self.crashes.handle_probe(cx, sender, number),
+            Message::Look(number, suspect) => crashed = self.crashes.handle_request(cx, sender, number, suspect),
+            Message::Looked(number, is_gone) => crashed = self.crashes.handle_report(cx, sender, number, is_gone),
+            // An echo belongs to the first part that knows its number.
+            Message::Echo(number) if self.hold.handle_echo(sender, number) => {}
+            Message::Echo(number) if self.crashes.note_echo_of_suspect(sender, number) => {
+                crashed = self.crashes.evaluate(cx, number);
+            }
+            Message::Echo(number) if self.crashes.note_echo_of_witness(sender, number) => {}
+            Message::Echo(number) if self.deaths.handle_echo(cx, sender, number) => {
+                self.gate.send_you_are_down(cx, sender)
+            }
+            Message::Echo(number) => self.silence.handle_echo(cx, sender, number),
+            Message::TableRequest => member_tables::handle_request(cx, sender),
+            Message::Table(table) => {
+                member_tables::merge(cx, sender, &table);
+                self.apply_membership();
+                self.inbox().deliver_deferred();
+            }
+            Message::CheckCalls(token) => cx.outputs.push_back(Output::CheckCalls { caller: sender.instance, token }),
+            Message::CallsServed(token) => cx.outputs.push_back(Output::CallsServed { conn: ConnId(token) }),
+            Message::Relay(to, bytes) if to == cx.me() => self.route_relayed(sender, sender, &bytes),
+            Message::Relay(_, bytes) if bytes.len() > RELAY_BYTES_MAX => cx.stats.refused_limit += 1,
+            Message::Relay(to, bytes) => {
+                if cx.membership.presence(to) == Presence::Active {
+                    cx.send(to, &Message::Relayed(sender, bytes));
+                }
+            }
+            Message::Relayed(origin, bytes) => self.route_relayed(sender, origin, &bytes),
+            // Authentication has already used it.
+            Message::Proof(_) => {}
+            Message::YouAreDown(..)
+            | Message::Challenge(_)
+            | Message::Examine(_)
+            | Message::Examined(..)
+            | Message::Hello(_)
+            | Message::Welcome(_)
+            | Message::Refuse(_)
+            | Message::Unwatch
+            | Message::Rumour(_)
+            | Message::CallBack(_)
+            | Message::Sequel(_)
+            | Message::Abilities(_)
+            | Message::Settled(_) => cx.stats.refused_malformed += 1,
+        }
+        self.declare_crashed(crashed);
+    }
+
+    /// Learns the new members that `from` names, and returns whether its whole member set is known.
+    fn route_members(&mut self, from: Identity, members: Members) -> MemberSet {
+        let (cx, hash) = (&mut self.cx, (members.active, members.gone));
+        // The usual case.
+        if members.active == cx.membership.hash() || cx.rules.lacks(Rule::AnswersCarryMembers) {
+            return MemberSet { hash, is_known: true };
+        }
+        if !cx.membership.knows_all(hash) {
+            for identity in members.recent.into_iter().take(RECENT_MAX) {
+                cx.membership.ensure_active(cx.now, identity, &mut cx.stats);
+            }
+            self.apply_membership();
+        }
+        self.tables.compare(&mut self.cx, from, hash)
+    }
+
+    fn route_roots(&mut self, from: Identity, roots: &Roots, are_last: bool) {
+        for (scope, root) in roots.iter() {
+            self.in_scope(scope, |scope, cx| scope.handle_root(cx, from, root, are_last));
+        }
+        self.leave.note_roots(&self.scopes, from, roots);
+    }
+
+    /// Routes messages of `origin` that came through `via`. Answers go back on both paths. Nothing is relayed twice.
+    fn route_relayed(&mut self, via: Identity, origin: Identity, mut rest: &[u8]) {
+        if !self.gate.admit(&mut self.cx, origin) {
+            return;
+        }
+        self.apply_membership();
+        self.cx.via = Some(via);
+        let mut envelope = Envelope { sender: origin, is_stream: false, scope: None, members: None };
+        while let Ok((message, after)) = postcard::take_from_bytes::<Message>(rest) {
+            rest = after;
+            if matches!(message, Message::Members(..) | Message::Scope(_) | Message::Scoped(_)) {
+                self.route_message(&mut envelope, message);
+            }
+        }
+        self.cx.via = None;
+    }
+}
+
+// Timers.
+impl Node {
+    pub(super) fn route_timer(&mut self, timer: Alarm) {
+        let cx = &mut self.cx;
+        match timer {
+            Alarm::Ask(id, rounds) => self.in_scope(id, |scope, cx| {
+                rounds.iter().for_each(|(key, round)| scope.next_attempt(cx, key, *round));
+            }),
+            Alarm::AskTick(id) => self.in_scope(id, Scope::ask_in_tick),
+            Alarm::Reserve(id, key) => self.in_scope(id, |scope, cx| scope.expire_reserve(cx, &key)),
+            Alarm::Reminder(id, key) => self.in_scope(id, |scope, cx| scope.remind(cx, &key)),
+            Alarm::Starts(id) => self.in_scope(id, Scope::tell_starts),
+            Alarm::Stops(id) => self.in_scope(id, Scope::tell_stops),
+            Alarm::Parcel(id, last) => self.in_scope(id, |scope, cx| scope.repeat_parcel(cx, last)),
+            Alarm::Progress(id) => self.in_scope(id, Scope::tell_progress),
+            Alarm::Direct(id, key, token) => self.in_scope(id, |scope, cx| scope.repeat_direct(cx, &key, token)),
+            Alarm::Backoff(id, key, run) => self.in_scope(id, |scope, cx| scope.end_backoff(cx, &key, run)),
+            Alarm::Settle(id) => self.in_scope(id, Scope::look_whether_settled),
+            Alarm::Place(id) => self.in_scope(id, Scope::look_at_place),
+            Alarm::Absence(id) => self.in_scope(id, Scope::look_at_kept),
+            Alarm::Lists(id) => self.in_scope(id, Scope::look_at_lists),
+            Alarm::Exchange(id) => self.in_scope(id, Scope::look_after_exchanges),
+            Alarm::Find(id, token) => self.in_scope(id, |scope, cx| scope.repeat_find(cx, token)),
+            Alarm::Inquiry(id, key, token) => self.in_scope(id, |scope, cx| scope.repeat_inquiry(cx, &key, token)),
+            Alarm::Removals(id, token) => self.in_scope(id, |scope, cx| scope.repeat_removals(cx, token)),
+            Alarm::Sets(id) => self.in_scope(id, Scope::go_on_applying),
+            Alarm::Names(id) => self.in_scope(id, Scope::shorten_all),
+            Alarm::Transfers(id) => self.in_scope(id, Scope::check_transfers),
+            Alarm::Questions => cx.questions.begin_turn(),
+            // Slots are granted after every input.
+            Alarm::Slots => {}
+            Alarm::Gossip => packer::gossip(cx),
+            Alarm::Sweep => self.sweep(),
+            Alarm::Sync => self.sync(),
+            Alarm::Prune => {
+                self.scopes.values_mut().for_each(|scope| scope.prune(cx));
+                cx.set_timer(PRUNE_INTERVAL, Wakeup::Sync, Alarm::Prune);
+            }
+            Alarm::Visit => self.joiner.handle_timer(cx),
+            Alarm::PendingJoin(conn) => {
+                if self.pending_joins.handle_timer(cx, conn) {
+                    self.close(conn);
+                }
+            }
+            Alarm::Watch => self.watchers.handle_timer(cx),
+            Alarm::Heartbeat => self.watchers.send_heartbeat(cx),
+            Alarm::CrashCheck(number) => {
+                let crashed = self.crashes.handle_timer(cx, number);
+                self.declare_crashed(crashed);
+            }
+            Alarm::Suspicion(instance) => {
+                if let Some(member) = self.silence.handle_timer(cx, instance) {
+                    self.declare_silent(member);
+                }
+            }
+            Alarm::DeathReport(instance) => {
+                if self.deaths.handle_timer(cx, instance) {
+                    self.apply_membership();
+                }
+            }
+            Alarm::Hold(number) => self.hold.probe(cx, number),
+            Alarm::Leave => self.advance_leave(),
+        }
+    }
+
+    /// Runs `act` in a scope, if this node has joined it.
+    pub(super) fn in_scope(&mut self, id: ScopeId, act: impl FnOnce(&mut Scope, &mut Context)) {
+        if let Some(scope) = self.scopes.get_mut(&id) {
+            act(scope, &mut self.cx);
+        }
+    }
+}

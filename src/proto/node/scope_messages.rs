@@ -1,0 +1,149 @@
+//! Delivers incoming messages to their scope, expands deltas, and answers for scopes that this node has not joined.
+
+use super::scopes::Scopes;
+use crate::proto::admission::member_tables::{MemberSet, MemberTables};
+use crate::proto::context::Context;
+use crate::proto::membership::RECENT_MAX;
+use crate::proto::wire::delta::{SEQUEL_TAG, Sequel};
+use crate::proto::wire::{Answer, Ask, Exchange, Fate, Message, ScopeMessage, Status, Verdict, encode};
+use crate::proto::{Identity, ScopeId, Site};
+
+/// The limit on replies queued for one member. Beyond it, that member's requests are refused.
+const REPLIES_BYTES_MAX: usize = 1 << 20;
+/// Deltas that are decoded before the first is handled: about as many memory loads as a processor can have in flight.
+const READ_AHEAD: usize = 24;
+
+/// Where the messages of a packet come from, and what its header messages have said so far.
+#[derive(Clone, Copy)]
+pub(super) struct Envelope {
+    pub(super) sender: Identity,
+    pub(super) is_stream: bool,
+    pub(super) scope: Option<ScopeId>,
+    pub(super) members: Option<MemberSet>,
+}
+
+/// The parts that take scope messages.
+pub(super) struct Inbox<'a> {
+    pub(super) cx: &'a mut Context,
+    pub(super) tables: &'a mut MemberTables,
+    pub(super) scopes: &'a mut Scopes,
+}
+
+impl Inbox<'_> {
+    pub(super) fn deliver(&mut self, envelope: &Envelope, message: ScopeMessage) {
+        let (cx, sender) = (&mut *self.cx, envelope.sender);
+        let Some(id) = envelope.scope else {
+            cx.stats.refused_malformed += 1;
+            return;
+        };
+        if let ScopeMessage::Answer(answer) = &message {
+            cx.peer(sender.instance).unanswered_since = None;
+            let Some(members) = envelope.members else {
+                cx.stats.refused_malformed += 1;
+                return;
+            };
+            if !members.is_known || cx.sites.fires(Site::DeferAnswer) {
+                return self.tables.defer(cx, sender, members.hash, id, answer.clone());
+            }
+        }
+        let wants_reply =
+            matches!(message, ScopeMessage::Find(..) | ScopeMessage::Inquiry(..) | ScopeMessage::StatusRequest);
+        if wants_reply && cx.outbox.backlog_bytes(sender.instance) > REPLIES_BYTES_MAX {
+            cx.stats.refused_limit += 1;
+            return;
+        }
+        if matches!(message, ScopeMessage::Exchange(_)) && !envelope.is_stream {
+            cx.stats.refused_malformed += 1;
+            return;
+        }
+        match self.scopes.get_mut(&id) {
+            Some(scope) => {
+                // What arrives on a connection is a batch. Anti-entropy spreads that more cheaply than gossip.
+                let news = if envelope.is_stream { None } else { scope.news(cx, &message) };
+                scope.handle(cx, sender, message);
+                scope.pass_on(cx, news);
+            }
+            None => answer_for_absent_scope(cx, sender, id, message),
+        }
+    }
+
+    /// Expands and delivers the deltas to `message` at the start of `rest`. Returns the bytes after them, or `None` if one is malformed.
+    pub(super) fn deliver_deltas<'b>(
+        &mut self,
+        envelope: &Envelope,
+        mut message: ScopeMessage,
+        mut rest: &'b [u8],
+    ) -> Option<&'b [u8]> {
+        let scope = envelope.scope.filter(|_| self.cx.knows_sequels() && Sequel::may_follow(&message))?;
+        if let Some(scope) = self.scopes.get_mut(&scope) {
+            scope.share_spec(&mut message);
+        }
+        let (topic, mut ahead) = (message.topic(), Vec::with_capacity(READ_AHEAD));
+        while let [SEQUEL_TAG, ..] = rest {
+            while let [SEQUEL_TAG, bytes @ ..] = rest
+                && ahead.len() < READ_AHEAD
+            {
+                let (delta, after) = postcard::take_from_bytes::<Sequel>(bytes).ok()?;
+                self.cx.stats.note_received(topic, rest.len() - after.len());
+                ahead.push(delta);
+                rest = after;
+            }
+            if let Some(scope) = self.scopes.get(&scope) {
+                scope.expect(&message, ahead.iter().map(|delta| &delta.key));
+            }
+            for delta in &ahead {
+                if !delta.turn(&mut message) {
+                    return None;
+                }
+                self.deliver(envelope, message.clone());
+            }
+            ahead.clear();
+        }
+        Some(rest)
+    }
+
+    /// Delivers the deferred answers whose member sets have become known.
+    pub(super) fn deliver_deferred(&mut self) {
+        for (from, scope, answer) in self.tables.take_ready(self.cx) {
+            if self.cx.membership.identity_of(from.instance).is_some()
+                && let Some(scope) = self.scopes.get_mut(&scope)
+            {
+                scope.handle_answer(self.cx, from, answer);
+            }
+        }
+    }
+}
+
+/// Answers that this node runs nothing of a scope that it has not joined.
+fn answer_for_absent_scope(cx: &mut Context, from: Identity, scope: ScopeId, message: ScopeMessage) {
+    match message {
+        ScopeMessage::Ask(Ask { key, life, round, attempt, .. }) => {
+            let (verdict, fate) = (Verdict::Free, Fate::Fine);
+            let answer = ScopeMessage::Answer(Answer {
+                key,
+                to: from.instance,
+                round,
+                attempt,
+                verdict,
+                asked: life,
+                fate,
+                run: 0,
+            });
+            cx.stats.answers_free += 1;
+            if let Some(relay) = cx.via.filter(|relay| relay.instance != from.instance) {
+                let mut bytes = Vec::new();
+                encode(&mut bytes, &Message::Members(cx.membership.told(RECENT_MAX)));
+                encode(&mut bytes, &Message::Scope(scope));
+                encode(&mut bytes, &Message::Scoped(answer.clone()));
+                cx.send(relay, &Message::Relay(from, bytes));
+            }
+            cx.send_scoped(from, scope, answer);
+        }
+        ScopeMessage::StatusRequest => cx.send_scoped(from, scope, ScopeMessage::Status(Status::Absent)),
+        ScopeMessage::Find(token, key) => cx.send_scoped(from, scope, ScopeMessage::Found(token, key, None)),
+        ScopeMessage::Exchange(Exchange::Pull { session, .. }) => {
+            cx.send_exchange(from, scope, Exchange::Absent { session })
+        }
+        _ => {}
+    }
+}

@@ -1,0 +1,107 @@
+//! The scopes of a node taken together: joining one, and questions that concern all of them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use crate::error::{JoinScopeError, Unavailable};
+use crate::proto::context::Context;
+use crate::proto::crdt::records::{LABELS_MAX, RECORD_BYTES_MAX, record_bytes};
+use crate::proto::scope::{Scope, member_info};
+use crate::proto::transport::packer::ScopeHeaders;
+use crate::proto::wire::{Message, ROOTS_MAX, Roots, ScopeMessage};
+use crate::proto::{Identity, InstanceId, ScopeId, ScopeSetup};
+use crate::spec::{NAME_BYTES_MAX, misfit};
+use crate::status::{Event, MemberInfo, Standing};
+
+/// The scopes that a node has joined. None is ever removed.
+pub(super) type Scopes = BTreeMap<ScopeId, Scope>;
+
+/// Validates a setup and adds its scope.
+pub(super) fn join(cx: &mut Context, scopes: &mut Scopes, setup: ScopeSetup) -> Result<ScopeId, JoinScopeError> {
+    if cx.draining {
+        return Err(Unavailable::Leaving.into());
+    }
+    let len = setup.name.len();
+    if len == 0 || len > NAME_BYTES_MAX {
+        return Err(JoinScopeError::NameLength { len });
+    }
+    let id = ScopeId::of(&setup.name);
+    let name: Arc<str> = setup.name.as_str().into();
+    if scopes.contains_key(&id) {
+        return Err(JoinScopeError::AlreadyJoined(name));
+    }
+    let max = cx.config.limits.scopes_max;
+    if scopes.len() >= max {
+        return Err(JoinScopeError::TooManyScopes(max));
+    }
+    let mut kinds = BTreeSet::new();
+    if let Some(twice) = setup.kinds.iter().find(|kind| !kinds.insert(*kind)) {
+        return Err(JoinScopeError::DuplicateKind(twice.as_str().into()));
+    }
+    let record_bytes = record_bytes(&setup.version, &setup.kinds, &setup.labels);
+    if record_bytes > RECORD_BYTES_MAX || setup.labels.len() > LABELS_MAX {
+        return Err(JoinScopeError::RecordTooLarge { bytes: record_bytes, labels: setup.labels.len() });
+    }
+    let mut ids = BTreeSet::new();
+    if let Some(twice) = setup.children.iter().find(|child| !ids.insert(child.id())) {
+        return Err(JoinScopeError::DuplicateChild(twice.id().to_string().into()));
+    }
+    if let Some((_, reason)) = misfit(&setup.children) {
+        return Err(reason.into());
+    }
+    scopes.insert(id, Scope::new(cx, setup));
+    cx.add_scope(id);
+    if cx.standing != Standing::Looking {
+        cx.event(id, Event::Standing(cx.standing.clone()));
+    }
+    Ok(id)
+}
+
+/// Whether this node has settled in any scope.
+pub(super) fn has_settled(scopes: &Scopes) -> bool {
+    scopes.values().any(Scope::is_settled)
+}
+
+pub(super) fn roots(scopes: &Scopes) -> Roots {
+    scopes.values().map(|scope| (scope.id, scope.root())).collect()
+}
+
+/// Sends the roots of all scopes to a member. An empty list is sent too, so that the member does not wait for it.
+pub(super) fn send_roots(cx: &mut Context, scopes: &Scopes, to: Identity) {
+    cx.send(to, &Message::Roots(roots(scopes)));
+}
+
+/// Returns what each scope knows about a member.
+pub(super) fn member_infos(scopes: &Scopes, member: InstanceId) -> Vec<(ScopeId, MemberInfo)> {
+    scopes.values().filter_map(|scope| Some((scope.id, member_info(member, scope.members.get(&member)?)))).collect()
+}
+
+/// Returns the address of another live member that has the name that `sender` wants. A predecessor at its address does not count.
+pub(super) fn name_holder(cx: &Context, scopes: &Scopes, name: &str, sender: Identity) -> Option<SocketAddr> {
+    let mine = (cx.name.as_ref() == name).then(|| cx.me().addr);
+    let others = scopes.values().flat_map(|scope| {
+        scope.members.iter().filter(|(instance, _)| **instance != sender.instance).filter_map(|(&instance, m)| {
+            (m.record.name.as_ref() == name && !m.record.left).then(|| scope.addr_of(instance)).flatten()
+        })
+    });
+    mine.into_iter().chain(others).find(|addr| *addr != sender.addr)
+}
+
+impl ScopeHeaders for Scopes {
+    fn piggyback_roots(&self, turn: usize) -> Option<Roots> {
+        let chosen = self.values().cycle().skip(turn.checked_rem(self.len())?).take(self.len().min(ROOTS_MAX));
+        Some(chosen.filter(|scope| scope.is_settled()).map(|scope| (scope.id, scope.root())).collect())
+    }
+
+    fn lead(&self, scope: ScopeId, to: InstanceId) -> Option<ScopeMessage> {
+        Some(self.get(&scope)?.lead(to))
+    }
+}
+
+impl Scope {
+    /// Whether another member is still settling and is not about to leave.
+    pub(crate) fn is_anybody_settling(&self) -> bool {
+        self.members.values().map(|member| &member.record).any(|it| !it.settled && !it.draining && !it.left)
+    }
+}

@@ -1,0 +1,61 @@
+//! Shares the start slots of a node among its scopes.
+
+use std::ops::Bound;
+
+use super::scopes::Scopes;
+use crate::proto::context::{Alarm, Context};
+use crate::proto::{ScopeId, Time, Wakeup};
+
+/// Grants free slots to the scopes, round robin.
+#[derive(Debug)]
+pub(super) struct StartSlots {
+    /// The scope that last got a slot: for a first attempt, and for a retry.
+    last_served: [ScopeId; 2],
+    /// When the timer fires at which the longest start gives its slot up.
+    timer_due: Option<Time>,
+}
+
+impl StartSlots {
+    pub(super) fn new() -> Self {
+        StartSlots { last_served: [ScopeId::of(""); 2], timer_due: None }
+    }
+
+    /// Grants all free slots to children that wait for one.
+    pub(super) fn grant(&mut self, cx: &mut Context, scopes: &mut Scopes) {
+        while grant_reserve(cx, scopes) || self.grant_slot(cx, scopes) {}
+    }
+
+    /// Grants one slot to the next scope. Returns `false` if no slot is free or no child waits.
+    fn grant_slot(&mut self, cx: &mut Context, scopes: &mut Scopes) -> bool {
+        if !cx.budget.is_awaited() {
+            return false;
+        }
+        if let Some(due) = cx.budget.expire(cx.now)
+            && self.timer_due.is_none_or(|set| set <= cx.now || set > due)
+        {
+            self.timer_due = Some(due);
+            cx.set_timer(due.since(cx.now), Wakeup::Ask, Alarm::Slots);
+        }
+        let is_contested = scopes.values().any(|scope| !scope.to_ask.is_empty());
+        let Some(attempt) = cx.budget.next_turn(is_contested) else { return false };
+        let last = &mut self.last_served[attempt as usize];
+        let later = scopes.range((Bound::Excluded(*last), Bound::Unbounded));
+        let Some((&id, _)) = later.chain(&*scopes).find(|(_, scope)| scope.held.has(attempt)) else { return false };
+        *last = id;
+        if let Some(scope) = scopes.get_mut(&id) {
+            scope.release_held(cx, attempt);
+            scope.reconcile_dirty(cx);
+        }
+        true
+    }
+}
+
+/// Grants one reserve slot to the child with the highest level. Returns `false` if no such slot is free or no child waits.
+fn grant_reserve(cx: &mut Context, scopes: &mut Scopes) -> bool {
+    let waiting = scopes.values_mut().filter_map(|scope| Some((scope.next_for_reserve()?, scope)));
+    let next = waiting.min_by_key(|(next, _)| *next);
+    let Some((_, scope)) = next.filter(|((level, _), _)| cx.budget.has_reserve(level.0)) else { return false };
+    scope.admit_next(cx);
+    scope.reconcile_dirty(cx);
+    true
+}

@@ -1,0 +1,335 @@
+//! The handshake on a TCP connection. The dialler sends a Hello, and the acceptor answers with a Welcome or a refusal. If the connection
+//! is encrypted or carries calls, a third frame from the dialler completes it.
+//!
+//! This module reads and writes those frames. The node decides whom to refuse, and closes connections.
+
+use std::net::SocketAddr;
+
+use rand_core::Rng;
+
+use super::auth::Auth;
+use super::links;
+use super::packet::{Binding, Packet, Refused, Stamp, StreamNonce};
+use crate::logging::line;
+use crate::proto::context::{Context, Notice};
+use crate::proto::crdt::Abilities;
+use crate::proto::rpc::Seals;
+use crate::proto::wire::refusal_hint::Hint;
+use crate::proto::wire::{Hello, Message, Purpose, Refusal, TableEntry, Welcome, encode_sender};
+use crate::proto::{ConnId, Identity, InstanceId, Output, Rule, placement};
+
+impl Hello {
+    /// Returns why its sender is incompatible with a node of this cluster, if it is.
+    pub(crate) fn misfit(&self, cluster: &str) -> Option<Refusal> {
+        if self.cluster != cluster {
+            Some(Refusal::Cluster(cluster.to_owned()))
+        } else {
+            (self.placement != placement::fingerprint()).then_some(Refusal::Placement)
+        }
+    }
+}
+
+impl Refusal {
+    /// Returns the cause and the remedy, for the operator of a node of cluster `mine`.
+    pub(crate) fn explain(&self, mine: &str) -> String {
+        match self {
+            Refusal::Cluster(theirs) => {
+                format!("it belongs to cluster {theirs:?}, this node is configured for {mine:?}: correct one of them")
+            }
+            Refusal::Placement => {
+                "it uses a different placement function: the two versions can't be mixed, deploy one of them".into()
+            }
+            Refusal::Full => "it has reached its limit for connections of this kind".into(),
+            Refusal::Scope => "it has not joined this scope: check the name of the scope".into(),
+            Refusal::NotReady => "it is starting or leaving: try again".into(),
+            Refusal::Name(name, holder) => format!(
+                "the name {name:?} belongs to the live member at {holder}: give this node another one, or wait until \
+                 that one is down"
+            ),
+        }
+    }
+}
+
+/// The Hello on an accepted connection.
+#[derive(Debug)]
+pub(crate) struct Request {
+    pub(crate) conn: ConnId,
+    pub(crate) from: SocketAddr,
+    pub(crate) sender: Identity,
+    pub(crate) hello: Hello,
+    /// If the sender is visiting this node as its seed: the number that it wants back in a datagram.
+    pub(crate) call_back: Option<u64>,
+    /// Whether the sender visits its seeds before it joins. Nodes of 0.1.0 do not.
+    pub(crate) has_visited: bool,
+}
+
+impl Request {
+    /// Reads the first frame of an accepted connection. If it is invalid, reports that and returns `None`: the caller then closes the
+    /// connection.
+    pub(crate) fn read(
+        cx: &mut Context,
+        auth: &mut Auth,
+        conn: ConnId,
+        from: SocketAddr,
+        bytes: &[u8],
+        has_settled: bool,
+    ) -> Option<Self> {
+        let refused = match read_first(cx, conn, bytes) {
+            // Only the host can be compared, because connections come from another port.
+            Ok((sender, Message::Hello(_), _))
+                if cx.config.check_source && sender.addr.ip().to_canonical() != from.ip().to_canonical() =>
+            {
+                Refused::Source
+            }
+            Ok((sender, Message::Hello(hello), extra)) => {
+                let is_visit = hello.purpose == Purpose::Examine && !cx.rules.lacks(Rule::DatagramsBeforeJoin);
+                let call_back = match extra {
+                    Some(Message::CallBack(number)) if is_visit => Some(number),
+                    _ => None,
+                };
+                return Some(Request { conn, from, sender, hello, call_back, has_visited: settled(extra).is_some() });
+            }
+            Ok(_) => Refused::Malformed,
+            Err(refused) => refused,
+        };
+        auth.refuse(cx, from, refused);
+        if let Some(hint) = Hint::about(refused, has_settled) {
+            cx.outputs.push_back(Output::Frame { conn, bytes: hint.to_frame() });
+        }
+        None
+    }
+
+    /// Whether the sender wants to become a member, so that it needs a unique name and gets the member table.
+    pub(crate) fn wants_membership(&self) -> bool {
+        matches!(self.hello.purpose, Purpose::Join | Purpose::Examine)
+    }
+
+    /// Whether the connection is open as soon as it is welcomed, without a third frame.
+    pub(crate) fn opens_at_once(&self, cx: &Context) -> bool {
+        self.hello.purpose != Purpose::Examine && !cx.codec.is_keyed() && !self.hello.purpose.carries_calls()
+    }
+
+    /// Sends a refusal. The caller then closes the connection.
+    pub(crate) fn refuse(&self, cx: &mut Context, refusal: Refusal, has_settled: bool) {
+        let is_routine = matches!(self.hello.purpose, Purpose::Watch | Purpose::Client(_));
+        if !is_routine && cx.should_report(Notice::RefusedHost(self.from.ip())) {
+            line!(
+                NET,
+                [from = self.from, name = self.hello.name.clone(), refusal],
+                warn!(%from, member = %name, ?refusal, "another node was refused; see the refusal")
+            );
+        }
+        self.answer(cx, &Message::Refuse(refusal), has_settled);
+    }
+
+    /// Sends the Welcome.
+    pub(crate) fn welcome(&self, cx: &mut Context, has_settled: bool) {
+        let nonce = draw_nonce(cx);
+        if self.hello.purpose == Purpose::Examine {
+            cx.stats.examinations += 1;
+        } else if !self.opens_at_once(cx) {
+            cx.links.awaits_proof(self.conn, self.hello.purpose, self.hello.nonce, nonce);
+        }
+        let table = if self.wants_membership() { cx.membership.table() } else { Vec::new() };
+        let welcome = Welcome { name: cx.name.to_string(), table, nonce };
+        self.answer(cx, &Message::Welcome(welcome), has_settled);
+    }
+
+    fn answer(&self, cx: &mut Context, answer: &Message, has_settled: bool) {
+        let mut frame = cx.frame();
+        cx.stats.encode(&mut frame, answer);
+        if self.call_back.is_some() {
+            cx.stats.encode(&mut frame, &Message::Settled(has_settled));
+        } else if self.hello.purpose.carries_calls() && matches!(answer, Message::Welcome(_)) {
+            cx.stats.encode(&mut frame, &Message::Abilities(Abilities::ALL));
+        }
+        links::put(self.conn, frame, Binding::Welcome(self.hello.nonce), &mut cx.codec, &mut cx.outputs);
+    }
+}
+
+/// Sends the Hello on a connection that this node has dialled.
+pub(crate) fn send_hello(cx: &mut Context, conn: ConnId, has_settled: bool) {
+    let nonce = draw_nonce(cx);
+    let call_back = cx.entry.number_of(conn);
+    let mut frame = Vec::new();
+    cx.codec.begin(&mut frame, &[]);
+    encode_sender(&mut frame, cx.me());
+    let (cluster, name) = (cx.config.cluster.clone(), cx.name.to_string());
+    let hello = |purpose| {
+        let hello = Hello { cluster, placement: placement::fingerprint(), name, purpose, nonce };
+        cx.stats.encode(&mut frame, &Message::Hello(hello));
+        if let Some(number) = call_back {
+            cx.stats.encode(&mut frame, &Message::CallBack(number));
+        } else if purpose == Purpose::Join && !cx.rules.lacks(Rule::DatagramsBeforeJoin) {
+            cx.stats.encode(&mut frame, &Message::Settled(has_settled));
+        }
+        frame
+    };
+    cx.links.connected(cx.now, conn, nonce, hello, &mut cx.codec, &mut cx.outputs);
+}
+
+/// The outcome of a connection that this node has dialled. In all cases but the first, the caller closes it.
+#[derive(Debug)]
+pub(crate) enum Response {
+    /// The connection is open.
+    Open,
+    /// A visited seed accepts this node.
+    Visited(Acceptance),
+    /// The other end refuses this node, for a reason that the operator should see.
+    Refused { reason: String, is_settled: Option<bool> },
+    /// The other end is not the intended instance, or declines a connection for watching or calls.
+    Declined,
+    /// The answer is invalid or of no use.
+    Useless,
+}
+
+/// The answer of a visited seed that accepts this node.
+#[derive(Debug)]
+pub(crate) struct Acceptance {
+    pub(crate) seed: Identity,
+    pub(crate) stamp: Option<Stamp>,
+    /// Whether the seed has settled in any scope. Nodes of 0.1.0 do not say.
+    pub(crate) is_settled: Option<bool>,
+    pub(crate) table: Vec<TableEntry>,
+}
+
+/// Reads the answer to this node's Hello, and completes the handshake if it is a Welcome. `meant` is the instance that was dialled.
+pub(crate) fn read_response(
+    cx: &mut Context,
+    auth: &mut Auth,
+    conn: ConnId,
+    from: SocketAddr,
+    bytes: &[u8],
+    purpose: Purpose,
+    meant: Option<InstanceId>,
+) -> Response {
+    if let Some(hint) = Hint::from_frame(bytes) {
+        return Response::Refused { reason: hint.explain(), is_settled: hint.is_settled };
+    }
+    match read_first(cx, conn, bytes) {
+        Ok((sender, Message::Welcome(_), _)) if !purpose.carries_messages() && meant != Some(sender.instance) => {
+            Response::Declined
+        }
+        Ok((seed, Message::Welcome(Welcome { table, .. }), extra)) if purpose == Purpose::Examine => {
+            // A node lists at least itself. An empty table comes from a diagnostic tool that listens in its place.
+            if table.is_empty() {
+                return Response::Useless;
+            }
+            Response::Visited(Acceptance { seed, stamp: cx.links.heard(conn), is_settled: settled(extra), table })
+        }
+        Ok((sender, Message::Welcome(welcome), extra)) => {
+            if let Some(stamp) = cx.links.heard(conn) {
+                auth.trust(cx, stamp);
+            }
+            complete(cx, conn, sender, purpose, &welcome, extra)
+        }
+        Ok((_, Message::Refuse(_), _)) if !purpose.carries_messages() => Response::Declined,
+        Ok((_, Message::Refuse(refusal), extra)) => {
+            Response::Refused { reason: refusal.explain(&cx.config.cluster), is_settled: settled(extra) }
+        }
+        invalid => {
+            auth.refuse(cx, from, invalid.err().unwrap_or(Refused::Malformed));
+            Response::Useless
+        }
+    }
+}
+
+fn complete(
+    cx: &mut Context,
+    conn: ConnId,
+    sender: Identity,
+    purpose: Purpose,
+    welcome: &Welcome,
+    extra: Option<Message>,
+) -> Response {
+    cx.links.greeted(conn, sender.instance, &mut cx.stats);
+    if cx.codec.is_keyed() || purpose == Purpose::Calls {
+        let mut proof = cx.frame();
+        if purpose == Purpose::Calls {
+            cx.stats.encode(&mut proof, &Message::Abilities(Abilities::ALL));
+        }
+        cx.links.prove(conn, welcome.nonce, proof, &mut cx.codec, &mut cx.outputs);
+    }
+    if purpose == Purpose::Calls {
+        begin_calls(cx, conn, (sender.instance, Message::abilities(extra)), purpose, 0);
+    } else if sender.addr == cx.me().addr {
+        return Response::Useless;
+    } else if purpose == Purpose::Join {
+        if let Some(seed) = cx.links.addr(conn) {
+            cx.entry.note_joined(seed);
+        }
+        cx.membership.handle_welcome(cx.now, sender, &welcome.table, &mut cx.stats);
+    }
+    Response::Open
+}
+
+/// Handles the third frame of a connection for calls. Returns `false` if there is no room: the caller then closes the connection.
+pub(crate) fn accept_caller(
+    cx: &mut Context,
+    auth: &mut Auth,
+    conn: ConnId,
+    sender: Identity,
+    packet: &Packet<'_>,
+    purpose: Purpose,
+) -> bool {
+    // Clients are not remembered: they come and go, and send no datagrams.
+    if let Some(stamp) = packet.stamp.filter(|_| purpose == Purpose::Calls) {
+        auth.trust(cx, stamp);
+    }
+    if !cx.links.has_room_for_caller(purpose) {
+        cx.stats.streams_refused += 1;
+        return false;
+    }
+    cx.links.greeted_for(conn, sender.instance, purpose, &mut cx.stats);
+    let abilities = Message::abilities(postcard::from_bytes(packet.messages).ok());
+    begin_calls(cx, conn, (sender.instance, abilities), purpose, packet.key);
+    true
+}
+
+/// Passes a connection to the [`rpc`](crate::proto::rpc) layer, with keys derived from entry `key` of the keyring.
+fn begin_calls(
+    cx: &mut Context,
+    conn: ConnId,
+    (peer, abilities): (InstanceId, Abilities),
+    purpose: Purpose,
+    key: usize,
+) {
+    let keys = cx.links.nonces(conn).and_then(|nonces| cx.codec.call_keys(key, nonces));
+    cx.links.note_key(conn, keys.as_ref().map(|(mark, _)| *mark));
+    let seals = Seals::new(keys.map(|(_, keys)| keys), !conn.is_accepted());
+    let client_of = if let Purpose::Client(scope) = purpose { Some(scope) } else { None };
+    cx.outputs.push_back(Output::Calls { conn, peer, abilities, seals, client_of });
+}
+
+fn draw_nonce(cx: &mut Context) -> StreamNonce {
+    let mut nonce = StreamNonce::default();
+    if cx.codec.is_keyed() {
+        cx.rng.fill_bytes(&mut nonce);
+    }
+    nonce
+}
+
+/// Returns the sender of a first frame, its message, and the extra message that may follow. Nodes of 0.1.0 neither send nor read one.
+///
+/// Frames of another cluster are read too, so that their sender gets a reason instead of silence.
+fn read_first(cx: &mut Context, conn: ConnId, bytes: &[u8]) -> Result<(Identity, Message, Option<Message>), Refused> {
+    let (binding, mut plaintext) = (cx.links.binding(conn), Vec::new());
+    let packet = match cx.codec.open(bytes, binding, &mut plaintext) {
+        // If its keys differ as well, nothing more can be learned.
+        Err(Refused::OtherCluster) => {
+            cx.codec.open_foreign(bytes, binding, &mut plaintext).map_err(|_| Refused::OtherCluster)
+        }
+        packet => packet,
+    }?;
+    let (message, after) = postcard::take_from_bytes::<Message>(packet.messages).map_err(|_| Refused::Malformed)?;
+    cx.stats.note_received(message.topic(), packet.messages.len());
+    cx.links.heard_first(conn, packet.stamp);
+    Ok((packet.from.ok_or(Refused::Malformed)?, message, postcard::from_bytes(after).ok()))
+}
+
+fn settled(extra: Option<Message>) -> Option<bool> {
+    match extra {
+        Some(Message::Settled(is_settled)) => Some(is_settled),
+        _ => None,
+    }
+}
