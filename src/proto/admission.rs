@@ -1,9 +1,9 @@
-//! Whether this node is let into its cluster: what its seeds say when they are visited, and what follows from all of it.
+//! Admission to the cluster. This file decides, from the replies of the seeds, whether this node is admitted and what it does next. It
+//! sends nothing; [`joining`] carries its steps out. The other modules admit senders as members, exchange member tables and report the join
+//! status.
 //!
-//! A visit asks a seed whether this node fits in, and whether datagrams pass both ways, before it joins anybody. Whoever was
-//! joined would ask this node before every start, and miss it when it does not answer.
-//!
-//! May not: send anything, or look names up. That is done in `node/entering`.
+//! Before a node joins, it *visits* its seeds: it asks each whether it would be accepted, and tests that UDP passes both ways. Joining
+//! untested would hurt the cluster, because every member asks this node before every start and would wait for its answer.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -24,92 +24,92 @@ pub(crate) mod udp_check;
 
 use ip_versions::IpVersions;
 
-/// Addresses that are visited at once. A name may have hundreds: all have their turn, those first that had none.
+/// Addresses that are visited at once. A name may have hundreds: all get their turn, the unvisited ones first.
 const VISITS_MAX: usize = 16;
-/// A node that has found nobody by then begins without, although some name may still not have been answered.
+/// After this time, a node that has found no other starts alone, even if some names are still unresolved.
 const LOOKING_MAX: Duration = Duration::from_secs(30);
-/// How long datagrams have to come through, once a seed has answered on a stream. Some are lost, and a busy seed is late.
+/// How long datagrams may take to pass once a seed has replied over TCP. It allows for loss and for a busy seed.
 const HEARD_WITHIN: Duration = Duration::from_secs(3);
-/// How long a node that has not settled waits for what the other seeds say before it joins one that has not either: whoever is
-/// refused by a cluster must not begin another one with those that are refused too.
+/// How long an unsettled node waits for the other seeds before it joins an unsettled one. Nodes that a cluster refuses must not form a
+/// second cluster together.
 const ROUND_MAX: Duration = Duration::from_millis(500);
-/// Whoever has not answered on its stream by then says nothing.
+/// How long a seed has to reply over TCP.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(5);
-/// How long a node does without a seed on which it fits, and which is silent now: streams break too where many datagrams are lost.
+/// How long a node waits for a seed that accepted it and is now silent. Under heavy packet loss, connections break too.
 const MISSED_FOR: Duration = Duration::from_secs(10);
-/// A seed that has let nobody in for so many times is not waited for.
+/// After this many failed joins, a seed is no longer waited for.
 const JOINS_MAX: u32 = 3;
-/// A question that was not answered is repeated after this time.
+/// The retry interval of an unanswered UDP check.
 pub(crate) const ASK_AGAIN: Duration = Duration::from_millis(100);
-/// How long a seed has to call back after it has answered on a stream, before it is visited again.
+/// How long a seed has to call back after its reply over TCP, before it is visited again.
 const CALL_WITHIN: Duration = Duration::from_millis(400);
 
-/// What is known of the addresses of one seed.
+/// The result of resolving one seed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Lookup {
-    /// These were found.
+    /// The addresses that were found.
     Found(Vec<SocketAddr>),
-    /// The same, where some of the other IP version may be this node's own.
+    /// The addresses that were found, of which some of the other IP version may be this node's own.
     FoundWithLocal {
         /// All that were found.
         addrs: Vec<SocketAddr>,
         /// Those of the other IP version that belong to this host, have this node's port, and are not used by another process.
         local: Vec<SocketAddr>,
     },
-    /// The name service says that there is no such name. It may come: names of containers do.
+    /// The name does not exist. It may appear later, as the names of containers do.
     Missing,
 }
 
-/// What an address said when it was visited last.
+/// The reply of a seed address to the last visit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum SeedReply {
-    /// Nothing.
+    /// No reply.
     Nothing,
-    /// That it leads to this very instance: a service address, or one that this node has listed itself.
+    /// The address leads to this very instance: it is a service address, or this node is among its own seeds.
     Myself,
-    /// This node fits in.
+    /// The seed accepts this node.
     Accepts {
-        /// Who answered.
+        /// The node that replied.
         who: Identity,
-        /// Whether that one has the state of a scope.
+        /// Whether it has settled in any scope.
         is_settled: bool,
-        /// Whether it calls back: nodes of the first release do not.
+        /// Whether it calls back. Nodes of 0.1.0 do not.
         calls_back: bool,
     },
-    /// This node does not.
+    /// The seed refuses this node.
     Refuses {
-        /// Whether whoever says so has the state of a scope.
+        /// Whether it has settled in any scope.
         is_settled: bool,
-        /// Why, and what to do.
+        /// The cause and the remedy.
         reason: Arc<str>,
     },
 }
 
-/// One address of a seed, as it was visited last.
+/// The last visit to one seed address.
 #[derive(Debug)]
 struct Visit {
-    /// The stream on which it is asked, while it has not answered.
+    /// The connection of the visit, until the seed replies.
     conn: Option<ConnId>,
     began: Time,
-    /// What it calls back with, and is asked for.
+    /// The number with which the seed calls back. The number of this node's question is derived from it.
     number: u64,
     reply: SeedReply,
-    /// Since when it says that this node fits, and has not been heard.
+    /// Since when the seed has accepted this node without UDP being confirmed.
     unheard_since: Option<Time>,
-    /// Whether a datagram came for which this node had not asked.
+    /// Whether its unsolicited datagram has arrived.
     has_called: bool,
-    /// Whether it answered a datagram of this node.
+    /// Whether it has answered a datagram from this node.
     has_answered: bool,
-    /// When it was asked by a datagram last.
+    /// When this node last sent it a datagram.
     asked: Option<Time>,
     /// Whether this node has asked to join it.
     is_joined: bool,
-    /// How often that was in vain, since it let this node in last.
+    /// Attempts to join it since the last success.
     failed_joins: u32,
 }
 
 impl Visit {
-    /// Whether it may still say something.
+    /// Whether a reply may still come.
     fn is_open(&self, now: Time) -> bool {
         self.conn.is_some() && now.since(self.began) < ANSWERED_WITHIN
     }
@@ -119,7 +119,7 @@ impl Visit {
         true
     }
 
-    /// Who answered, if this node fits there.
+    /// Returns the advertised address of the seed, if it accepts this node.
     fn who(&self) -> Option<SocketAddr> {
         match self.reply {
             SeedReply::Accepts { who, .. } => Some(who.addr),
@@ -127,7 +127,7 @@ impl Visit {
         }
     }
 
-    /// Whom to send a question, if that is the next step.
+    /// Returns the address and number for a UDP check, if that is the next step.
     fn to_ask(&self) -> Option<(SocketAddr, u64)> {
         match self.reply {
             SeedReply::Accepts { who, calls_back, .. } if !self.has_answered && (self.has_called || !calls_back) => {
@@ -138,25 +138,25 @@ impl Visit {
     }
 }
 
-/// What is to be done next.
+/// The next steps of joining.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Steps {
-    /// Addresses that are to be asked by a datagram, and for which number.
+    /// The addresses and numbers for UDP checks.
     pub(crate) ask: Vec<(SocketAddr, u64)>,
-    /// Seeds that are to be joined.
+    /// The seeds to join.
     pub(crate) join: Vec<SocketAddr>,
-    /// Seeds that have not called back and are to be visited again.
+    /// The seeds to visit again, because they have not called back.
     pub(crate) visit: Vec<SocketAddr>,
-    /// The identity that this node has to give up before it joins.
+    /// The identity that this node must give up before it joins.
     pub(crate) gone: Option<Identity>,
-    /// Members to which this node is to be presented.
+    /// The members to which this node presents itself, to get a [greeting](super::compat::greeting).
     pub(crate) present: Vec<Identity>,
 }
 
-/// See the module.
+/// The state of the visits to the seeds.
 #[derive(Debug)]
 pub(crate) struct Admission {
-    /// By the order of the configuration; `None` until the first answer of the name service.
+    /// In the order of the configuration. `None` until the resolver first answers.
     lookups: Vec<Option<Lookup>>,
     visits: BTreeMap<SocketAddr, Visit>,
     greeting: Greeting,
@@ -164,14 +164,14 @@ pub(crate) struct Admission {
     began: Time,
     /// When the first address was known.
     found: Option<Time>,
-    /// When an address was visited for the first time last, or another node answered last.
+    /// When an address was last visited for the first time, or another node last answered.
     last_progress: Time,
-    /// When a seed said last that this node fits.
+    /// When a seed last accepted this node.
     accepted_at: Option<Time>,
     settle_timeout: Option<Duration>,
-    /// Whether only this machine is concerned, whose names do not come late.
+    /// Whether the cluster is confined to this machine, where names do not appear late.
     is_on_loopback: bool,
-    /// Whether nobody can know of this node: it has no seeds, and a port that the system chose.
+    /// See [`is_unknown`](Self::is_unknown).
     is_unknown: bool,
     has_settled: bool,
 }
@@ -195,26 +195,26 @@ impl Admission {
         }
     }
 
-    /// The same for a node that advertises this address.
+    /// Sets the address that this node advertises.
     pub(crate) fn advertising(self, addr: SocketAddr, rules: Rules) -> Self {
         Admission { ip_versions: IpVersions::new(addr, !rules.lacks(Rule::UnusableSeedsAreAwaited)), ..self }
     }
 
-    /// The name service has answered about one seed.
+    /// Records the addresses of one seed.
     pub(crate) fn note_lookup(&mut self, seed: usize, lookup: Lookup) {
         if let Some(known) = self.lookups.get_mut(seed) {
             *known = Some(lookup);
         }
     }
 
-    /// The name service has answered about all of them, and these are their addresses.
+    /// Records the addresses of all seeds.
     pub(crate) fn note_all_lookups(&mut self, addrs: &[SocketAddr]) {
         if !matches!(&self.lookups[..], [Some(Lookup::Found(known))] if known == addrs) {
             self.lookups = vec![Some(Lookup::Found(addrs.to_vec()))];
         }
     }
 
-    /// Whether an address leads to this node itself, or to an instance that is active.
+    /// Whether an address leads to this node itself or to an active member.
     pub(crate) fn leads_to(&self, addr: SocketAddr, is_active: impl Fn(InstanceId) -> bool) -> bool {
         match self.visits.get(&addr).map(|visit| &visit.reply) {
             Some(SeedReply::Myself) => true,
@@ -223,20 +223,20 @@ impl Admission {
         }
     }
 
-    /// The addresses that were found and that this node can use, one seed after the other.
+    /// Returns the resolved addresses that this node can use, in the order of the seeds.
     pub(crate) fn found(&self) -> impl Iterator<Item = SocketAddr> {
         self.lookups.iter().flatten().flat_map(Lookup::addrs).copied().filter(|addr| self.ip_versions.is_usable(*addr))
     }
 
-    /// Every address that has its turn, some of them twice: those that were found, and those that turn this node away. The name
-    /// service may have forgotten these, and only they can take back what they said, if only by being gone.
+    /// Returns the addresses to visit, possibly with duplicates: the resolved ones, and those that refuse this node. The resolver may have
+    /// dropped the latter, but a refusal ends only when its address replies differently or falls silent.
     pub(crate) fn due(&self) -> impl Iterator<Item = SocketAddr> {
         let refuses = |visit: &Visit| !self.has_settled && matches!(visit.reply, SeedReply::Refuses { .. });
         let refusing = self.visits.iter().filter(move |(_, visit)| refuses(visit)).map(|(addr, _)| *addr);
         self.found().chain(refusing)
     }
 
-    /// The same, in order and once.
+    /// Returns the addresses to visit, sorted and without duplicates.
     pub(crate) fn addrs(&self) -> Vec<SocketAddr> {
         let mut addrs: Vec<SocketAddr> = self.due().collect();
         addrs.sort_unstable();
@@ -244,7 +244,7 @@ impl Admission {
         addrs
     }
 
-    /// This process stood still: nobody had a chance to be heard.
+    /// Restarts the timeouts after this process was paused.
     pub(crate) fn restart(&mut self, now: Time) {
         self.last_progress = now;
         for visit in self.visits.values_mut() {
@@ -252,27 +252,27 @@ impl Admission {
         }
     }
 
-    /// Since when this node can meet others by its seeds: names may come late, and mostly do so for all nodes of a new cluster at once.
+    /// Returns since when this node has had a seed address. Names may resolve late, usually for all nodes of a new cluster at once.
     pub(crate) fn found_since(&self) -> Option<Time> {
         self.found
     }
 
-    /// Whether nobody can know of this node, so that it need not wait for anybody.
+    /// Whether no other node can know of this one, so that it need not wait: it has no seeds, and the system chose its port.
     pub(crate) fn is_unknown(&self) -> bool {
         self.is_unknown
     }
 
-    /// Whether this node belongs to a cluster, be it one of its own, and can't be refused any more.
+    /// Whether this node belongs to a cluster, possibly its own, and can no longer be refused.
     pub(crate) fn has_settled(&self) -> bool {
         self.has_settled
     }
 
-    /// A scope has settled: from now on this node belongs to a cluster, be it one of its own.
+    /// Notes that a scope has settled.
     pub(crate) fn note_settled(&mut self) {
         self.has_settled = true;
     }
 
-    /// Which of these addresses are to be visited now. `draw` gives random numbers below a bound.
+    /// Chooses the addresses to visit now. `draw` returns a random number below a bound.
     pub(crate) fn choose(
         &self,
         now: Time,
@@ -292,7 +292,7 @@ impl Admission {
         chosen
     }
 
-    /// An address is asked on this stream. It keeps the number that it got first, so that a late answer is one.
+    /// Begins a visit on this connection. An address keeps its first number, so that late answers still count.
     pub(crate) fn begin(&mut self, now: Time, addr: SocketAddr, conn: ConnId, number: u64) {
         let before = self.visits.remove(&addr);
         self.found.get_or_insert(now);
@@ -318,17 +318,17 @@ impl Admission {
         self.visits.insert(addr, visit);
     }
 
-    /// The number that is asked for on a stream, if that is a visit.
+    /// Returns the number of the visit on a connection, if there is one.
     pub(crate) fn number_of(&self, conn: ConnId) -> Option<u64> {
         self.visits.values().find(|visit| visit.conn == Some(conn)).map(|visit| visit.number)
     }
 
-    /// What a seed said, or that its stream ended without a word. Says whether it was a visit.
+    /// Records the reply on a connection. Returns whether the connection belonged to a visit.
     pub(crate) fn note_reply(&mut self, now: Time, conn: ConnId, reply: SeedReply) -> bool {
         let Some(visit) = self.visits.values_mut().find(|visit| visit.conn == Some(conn)) else { return false };
         visit.conn = None;
         match reply {
-            // It lets nobody in, because nobody lets it in. Others are not kept waiting by that.
+            // The seed admits no node because it is not admitted itself. That must not keep this node waiting.
             SeedReply::Accepts { .. } if visit.failed_joins >= JOINS_MAX => return visit.note(reply),
             SeedReply::Accepts { .. } => {
                 visit.unheard_since.get_or_insert(now);
@@ -342,14 +342,14 @@ impl Admission {
         visit.note(reply)
     }
 
-    /// This seed has let this node in.
+    /// Notes that a join through this seed has succeeded.
     pub(crate) fn note_joined(&mut self, seed: SocketAddr) {
         if let Some(visit) = self.visits.get_mut(&seed) {
             visit.failed_joins = 0;
         }
     }
 
-    /// A datagram with this number came: a seed calls back, or answers. Says whether it is of one that was visited.
+    /// Handles the number in a seed's call back or answer. Returns whether it belongs to a visit.
     pub(crate) fn take_number(&mut self, now: Time, number: u64) -> bool {
         let is_known = |visit: &&mut Visit| number == visit.number || number == question(visit.number);
         let visits: Vec<&mut Visit> = self.visits.values_mut().filter(is_known).collect();
@@ -357,7 +357,7 @@ impl Admission {
         let is_reached = self.greeting.is_heard();
         let mut has_called = false;
         for visit in visits {
-            // It may overtake the answer on the stream.
+            // The datagram may overtake the reply over TCP.
             visit.has_called |= number == visit.number;
             has_called |= visit.has_called;
             if number == question(visit.number) {
@@ -378,7 +378,7 @@ impl Admission {
         is_any
     }
 
-    /// A seed that does not call back tells of the members, itself among them.
+    /// Notes the members that a seed of 0.1.0 lists, including itself.
     pub(crate) fn note_members(
         &mut self,
         seed: Identity,
@@ -390,17 +390,17 @@ impl Admission {
         }
     }
 
-    /// Whether this node takes part in nothing, because it waits for a greeting or is about to join after one.
+    /// Whether this node accepts no members, because it waits for a greeting or is about to join after one.
     pub(crate) fn defers_membership(&self, now: Time) -> bool {
         self.greeting.defers_membership(now)
     }
 
-    /// This node presents itself, and says of its identity that it is gone.
+    /// Notes that this node has reported its identity as down, to get a greeting.
     pub(crate) fn note_gone(&mut self, me: Identity) {
         self.greeting.note_gone(me);
     }
 
-    /// A datagram of a member came. Says whether it is the greeting that this node waits for.
+    /// Handles a datagram from a member. Returns whether it is the awaited greeting.
     pub(crate) fn take_greeting(&mut self, now: Time, member: Identity) -> bool {
         let is_greeting = self.greeting.is_awaited() && self.greeting.is_of_host(member);
         if is_greeting {
@@ -410,13 +410,13 @@ impl Admission {
         is_greeting
     }
 
-    /// Datagrams come for which this node had not asked. Answers are enough from now on.
+    /// Notes that unsolicited datagrams arrive. From now on, an answer from a seed is enough.
     fn note_reached(&mut self, now: Time) {
         self.last_progress = now;
         self.visits.values_mut().filter(|visit| visit.has_answered).for_each(|visit| visit.unheard_since = None);
     }
 
-    /// What is to be done now. `is_member`: whether another node is active.
+    /// Returns the steps to take now. `is_member`: whether any other node is active.
     pub(crate) fn steps(&mut self, now: Time, is_member: bool, rules: Rules) -> Steps {
         let mut steps = Steps::default();
         let is_refused = self.refusal().is_some();
@@ -455,18 +455,18 @@ impl Admission {
         steps
     }
 
-    /// Whether something is still to be heard, so that there may be more steps soon.
+    /// Whether any visit is unfinished, so that more steps may follow soon.
     pub(crate) fn is_visiting(&self, now: Time) -> bool {
         let goes_on =
             |visit: &Visit| visit.is_open(now) || matches!(visit.reply, SeedReply::Accepts { .. }) && !visit.is_joined;
         self.visits.values().any(goes_on)
     }
 
-    /// Who turns this node away, and why, if the cluster does: no settled node welcomes it, and at least as many settled ones
-    /// turn it away as others fit. One odd node must not keep all others from starting, and new ones that share a wrong key
-    /// must not become a cluster beside the one that refuses them.
+    /// Returns a refusing seed and its reason, if the cluster refuses this node: no settled seed accepts it, and the settled seeds that
+    /// refuse it are at least as many as the unsettled ones that accept it. One misconfigured node must not keep all others from starting,
+    /// and new nodes that share a wrong key must not form a cluster beside the one that refuses them.
     fn refusal(&self) -> Option<(SocketAddr, Arc<str>)> {
-        // Asked after every input of a node, most of which have settled.
+        // The fast path: this can run after every input.
         if self.has_settled {
             return None;
         }
@@ -484,21 +484,21 @@ impl Admission {
         refusals.min().map(|(_, addr, reason)| (addr, reason.clone()))
     }
 
-    /// A seed on which this node fits, and that it can't hear, or that can't hear it, for longer than lost datagrams explain.
+    /// Returns a seed that accepts this node, but with which UDP has failed for longer than packet loss explains.
     fn unheard(&self, now: Time) -> Option<SocketAddr> {
         let is_overdue = |since: Time| now.since(since) >= HEARD_WITHIN;
         let overdue = self.visits.values().filter(|visit| visit.unheard_since.is_some_and(is_overdue));
         overdue.filter_map(|visit| visit.who()).next()
     }
 
-    /// An address of another node, if the seeds name other nodes and all of their addresses are of the other IP version.
+    /// Returns an address of another node, if the seeds name other nodes only by addresses of the other IP version.
     fn unusable(&self, now: Time) -> Option<SocketAddr> {
         let is_complete = self.lookups.iter().all(Option::is_some) || now.since(self.began) >= LOOKING_MAX;
         let is_myself = |addr| self.visits.get(&addr).is_some_and(|visit| visit.reply == SeedReply::Myself);
         self.ip_versions.only_unusable(self.lookups.iter().flatten(), is_myself).filter(|_| is_complete)
     }
 
-    /// Whether every address of every seed had its turn, or it has taken too long.
+    /// Whether every address of every seed has been tried, or the time for that is up.
     fn has_tried_all(&self, now: Time) -> bool {
         let is_tried = |lookup: &Option<Lookup>| match lookup {
             None => false,
@@ -510,7 +510,7 @@ impl Admission {
         now.since(self.began) >= LOOKING_MAX || self.lookups.iter().all(is_tried)
     }
 
-    /// How this node stands to its cluster.
+    /// Returns the join status.
     pub(crate) fn standing(&self, now: Time, is_member: bool) -> Standing {
         if let Some((by, reason)) = self.refusal() {
             return Standing::Refused { by, reason };
@@ -534,7 +534,7 @@ impl Admission {
     }
 }
 
-/// The number that a seed is asked for, where it calls back with this one.
+/// Returns the number of the UDP check to a seed that calls back with `number`.
 fn question(number: u64) -> u64 {
     !number
 }

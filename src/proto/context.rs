@@ -1,4 +1,4 @@
-//! What the parts of a node share: time, membership, what is to be sent, done and woken for.
+//! The state that all parts of a node share: time, membership, outgoing messages, outputs and timers.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::{IpAddr, SocketAddr};
@@ -33,11 +33,11 @@ use crate::config::{Config, ConfigError};
 use crate::error::Unavailable;
 use crate::status::{Blocked, Event, Standing};
 
-/// How long calls wait for a cluster to let this node in: its predecessor under the same name has to be known to be gone, and
-/// firewalls are opened late.
+/// How long commands wait for the cluster to admit this node. A predecessor with the same name must be declared down first, and firewalls
+/// are sometimes opened late.
 const SHUT_OUT_MAX: Duration = Duration::from_secs(30);
 
-/// How often idle streams are looked for, while there are any.
+/// How often idle connections are closed, while there are connections.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(5);
 
 /// How often a [`Notice`] is repeated, for operators who missed it.
@@ -45,7 +45,7 @@ const NOTICE_INTERVAL: Duration = Duration::from_secs(3_600);
 /// How many distinct causes a log throttle remembers.
 pub(crate) const NOTICES_MAX: usize = 256;
 
-/// What a node is, beside its [`Config`].
+/// The parameters of a node that are not in its [`Config`].
 #[derive(Clone, Debug)]
 pub struct Birth {
     /// The advertised address.
@@ -54,96 +54,96 @@ pub struct Birth {
     pub instance: InstanceId,
     /// The seed of every random choice.
     pub seed: [u8; 32],
-    /// The wall clock at `Time::ZERO`, in milliseconds since the Unix epoch; only for showing "since when".
+    /// The wall clock at `Time::ZERO`, in milliseconds since the Unix epoch. Used only for display.
     pub wall_ms_at_zero: u64,
     /// Test switches, all off in production.
     pub rules: Rules,
     /// Fault sites, all off in production.
     pub fault_sites: FaultSites,
-    /// From which size on a cluster is large; the same for every node.
+    /// The size from which a cluster counts as large. Must be the same on every node.
     pub fanout: Fanout,
 }
 
-/// What a timer is for. Whoever is woken looks whether there is still something to do.
+/// The purpose of a timer. Timers are never cancelled: each handler checks whether there is still something to do.
 #[derive(Clone, Debug)]
 pub(crate) enum Alarm {
-    /// Ask again in these rounds.
+    /// Retry these start rounds.
     Ask(ScopeId, SmallVec<[(ChildKey, u32); 1]>),
-    /// Begin the rounds that have gathered.
+    /// Begin the start rounds that have accumulated.
     AskTick(ScopeId),
     /// Ask the next members.
     Questions,
-    /// A start that takes long gives its slot in the budget up.
+    /// A slow start gives up its slot in the budget.
     Slots,
-    /// The same for a slot of the reserve.
+    /// A slow start gives up its reserve slot.
     Reserve(ScopeId, ChildKey),
-    /// Tell the node of a child that a call still waits for it.
+    /// Remind the node of a child that a call still waits for it.
     Reminder(ScopeId, ChildKey),
-    /// Tell of children that are still starting.
+    /// Report the children that are still starting.
     Starts(ScopeId),
-    /// The same for stops.
+    /// Report the children that are still stopping.
     Stops(ScopeId),
-    /// A parcel of starts, by the last life in it.
+    /// Resend a batch of starts, identified by its last version.
     Parcel(ScopeId, Dot),
-    /// Tell how far the starts are that are under way.
+    /// Report the progress of the current starts.
     Progress(ScopeId),
-    /// Repeat a direct message.
+    /// Resend a direct message.
     Direct(ScopeId, ChildKey, u32),
     /// A backoff ends.
     Backoff(ScopeId, ChildKey, RunId),
-    /// The safety net.
+    /// Run reconciliation and anti-entropy.
     Sync,
-    /// Pass rumours on.
+    /// Send a round of gossip.
     Gossip,
-    /// Look whether a scope may settle.
+    /// Check whether a scope may settle.
     Settle(ScopeId),
-    /// Bring start-up children in line with the lists of the members.
+    /// Reconcile the start-up children with the lists of the members.
     Lists(ScopeId),
     /// A pull may be overdue or wanted.
     Exchange(ScopeId),
-    /// Close idle streams.
+    /// Close idle connections.
     Sweep,
     /// Choose watchers, and dial those that are missing.
     Watch,
-    /// Go on with the look of this number.
+    /// Continue the crash check with this number.
     CrashCheck(u64),
     /// Ask again whether this node was declared down during its pause.
     Hold(u64),
     /// Send a heartbeat.
     Heartbeat,
-    /// Ask a member again that has not answered.
+    /// Ask a silent member again.
     Suspicion(InstanceId),
-    /// Ask a member again that was said to be dead.
+    /// Probe a member again that was reported down.
     DeathReport(InstanceId),
     /// Search again for an unknown child.
     Find(ScopeId, u64),
-    /// Ask again what has become of a child.
+    /// Repeat an inquiry about a child.
     Inquiry(ScopeId, ChildKey, u64),
-    /// Tell again of removals.
+    /// Resend removals.
     Removals(ScopeId, u64),
-    /// Go on with the sets that are applied.
+    /// Continue to apply child sets.
     Sets(ScopeId),
-    /// Look whether this node still waits for a place.
+    /// Check whether this node still waits for a place.
     Place(ScopeId),
-    /// Look whether children have waited long enough for nodes that are gone.
+    /// Check whether children have waited long enough for absent nodes.
     Absence(ScopeId),
-    /// Take the names of fields out of the next records.
+    /// Strip the field names from the next records.
     Names(ScopeId),
-    /// Check the transfers of state.
+    /// Check the state transfers.
     Transfers(ScopeId),
-    /// Look whether this node may leave.
+    /// Check the progress of the leave.
     Leave,
-    /// Forget writers that are long dead.
+    /// Prune the writers that have long been down.
     Prune,
-    /// Go on with the visits to seeds.
+    /// Continue the visits to seeds.
     Visit,
-    /// Ask again who wants to join over this stream.
+    /// Repeat the UDP check of the node that wants to join over this connection.
     PendingJoin(ConnId),
 }
 
 impl Alarm {
-    /// Whether it does no harm before its time: whoever is woken looks whether there is something to do. Not the end of a
-    /// backoff or of a search, which is promised, nor a look that is remembered as set.
+    /// Whether firing early is harmless. It is not for the end of a backoff or a search, whose duration is promised, or for a timer whose
+    /// owner remembers that it is set.
     fn may_be_early(&self) -> bool {
         matches!(
             self,
@@ -152,31 +152,31 @@ impl Alarm {
     }
 }
 
-/// Something about other nodes that an operator is told.
+/// A problem with another node that is reported to the operator at a limited rate.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Notice {
-    /// The node at this address does not want this one, for the reason with this hash.
+    /// The node at this address refuses this one, for the reason with this hash.
     RefusedBy(SocketAddr, u64),
-    /// A node of this machine is refused.
+    /// This node refuses a node on this host.
     RefusedHost(IpAddr),
-    /// This member lives, and these packets do not pass.
+    /// This member is alive, but these packets are blocked.
     Unreached(InstanceId, Blocked),
 }
 
-/// What this node remembers of another instance, beside its membership.
+/// What this node tracks about a member, apart from its membership.
 #[derive(Debug, Default)]
 pub(crate) struct Peer {
-    /// Since when it has been asked without answering anything.
+    /// Since when it has left all Asks unanswered.
     pub(crate) unanswered_since: Option<Time>,
-    /// When it was last sent this node's table, unasked members excepted.
+    /// When this node last answered its request for the member table.
     pub(crate) table_sent: Option<Time>,
-    /// When its table was last asked for.
+    /// When this node last requested its table.
     pub(crate) table_asked: Option<Time>,
     /// When it became active.
     pub(crate) up_since: Time,
 }
 
-/// See the module.
+/// The shared state of a node, which is passed to every part.
 #[derive(Debug)]
 pub(crate) struct Context {
     pub(crate) now: Time,
@@ -189,9 +189,9 @@ pub(crate) struct Context {
     pub(crate) rng: ChaCha8Rng,
     pub(crate) membership: Membership,
     pub(crate) entry: Admission,
-    /// How this node stands to its cluster.
+    /// The join status that was last reported.
     pub(crate) standing: Standing,
-    /// Since when the cluster does not let it in, if so.
+    /// Since when the cluster has not admitted this node.
     shut_out_since: Option<Time>,
     pub(crate) codec: Codec,
     pub(crate) links: Links,
@@ -201,26 +201,25 @@ pub(crate) struct Context {
     pub(crate) questions: Questions,
     pub(crate) gossip: Gossip,
     gossip_set: bool,
-    /// When something was not passed on last because too much else was.
+    /// When a rumour was last dropped because the gossip queue was full.
     pub(crate) gossip_full: Option<Time>,
     pub(crate) outputs: VecDeque<Output>,
     pub(crate) timers: Timers<Alarm>,
     pub(crate) stats: Stats,
-    /// What an operator was told lately.
     notices: Throttle<Notice>,
     pub(crate) peers: BTreeMap<InstanceId, Peer>,
     pub(crate) budget: Budget,
     pub(crate) round_trip: RoundTrip,
     runs: u64,
     pub(crate) parts: Parts,
-    /// While messages that came through another member are handled: that member.
+    /// The relaying member, while relayed messages are handled.
     pub(crate) via: Option<Identity>,
     pub(crate) draining: bool,
-    /// While this node leaves, it gives away children up to this stage.
+    /// A leaving node drains the children up to this stage.
     pub(crate) leave_stage: i8,
-    /// For how long a transfer of state may make no progress.
+    /// How long a state transfer may make no progress.
     pub(crate) state_timeout: Duration,
-    /// Members whose process has ended as far as this node can see, until scopes are told that they are gone.
+    /// The members that were found to have crashed, until the scopes are notified that they are down.
     pub(crate) crashed: BTreeSet<InstanceId>,
     /// See [`Node::serving_calls`](super::Node::serving_calls).
     pub(crate) serves_calls: bool,
@@ -238,8 +237,8 @@ impl Context {
         let limits = &config.limits;
         let codec = match config.security.keys() {
             None => Codec::plaintext(&config.cluster),
-            // Never in plaintext for want of a key.
-            Some([]) => return Err(ConfigError { reasons: vec!["security is a keyring and has no keys".into()] }),
+            // Never fall back to plaintext because keys are missing.
+            Some([]) => return Err(ConfigError { reasons: vec!["security is a keyring without keys".into()] }),
             Some(keys) => {
                 let sender = Sender { instance: birth.instance, salt: rng.next_u64().to_be_bytes() };
                 Codec::keyed(&config.cluster, keys, sender)
@@ -290,7 +289,7 @@ impl Context {
         self.membership.me()
     }
 
-    /// Milliseconds since the Unix epoch, for showing only.
+    /// Returns the milliseconds since the Unix epoch. Used only for display.
     pub(crate) fn wall_ms(&self) -> u64 {
         self.wall_ms_at_zero + self.now.as_nanos() / 1_000_000
     }
@@ -317,8 +316,8 @@ impl Context {
         self.shut_out_since.is_some()
     }
 
-    /// Why calls that wait for this node to settle fail, once the cluster has not let it in for long enough. Before that it
-    /// mostly passes by itself.
+    /// Returns the error for commands that wait for this node to settle, once the cluster has not admitted it for [`SHUT_OUT_MAX`]. Shorter
+    /// refusals usually resolve themselves.
     pub(crate) fn shut_out(&self) -> Option<Unavailable> {
         let is_long = self.shut_out_since.is_some_and(|since| self.now.since(since) >= SHUT_OUT_MAX);
         match self.standing {
@@ -329,25 +328,25 @@ impl Context {
         }
     }
 
-    /// The number of members, this one included.
+    /// Returns the number of members, including this one.
     pub(crate) fn size(&self) -> usize {
         self.membership.active().len() + 1
     }
 
-    /// Whether members are so few that each may deal with every other at once. Where they are many that would be the
-    /// square of their number, so what has to get around goes from one to the next.
+    /// Whether the cluster is small enough for every member to contact all others at once. In a large cluster that would cost the square of
+    /// its size, so updates spread by gossip.
     pub(crate) fn is_small(&self) -> bool {
         self.membership.active().len() <= self.fanout.max()
     }
 
     pub(crate) fn set_timer(&mut self, after: Duration, reason: Wakeup, alarm: Alarm) {
-        /// Whatever an alarm sets rings in a later input: what goes on without a pause would otherwise let in nothing else.
+        /// A timer that another timer sets fires in a later input. Otherwise a chain of timers could starve all other inputs.
         const LATER: Duration = Duration::from_nanos(1);
         let after = self.sites.ring_after(after, alarm.may_be_early());
         self.timers.set(self.now + after.max(LATER), reason, alarm);
     }
 
-    /// Has a round ask again after a time. Those of a bulk share a timer.
+    /// Schedules the retry of a start round. The rounds of a batch share one timer.
     pub(crate) fn set_ask_timer(&mut self, after: Duration, scope: ScopeId, round: (ChildKey, u32)) {
         match self.timers.last_mut(self.now + after, Wakeup::Ask) {
             Some(Alarm::Ask(of, rounds)) if *of == scope => rounds.push(round),
@@ -393,7 +392,7 @@ impl Context {
         self.outbox.push_scoped(to, scope, message);
     }
 
-    /// Asks a member something that many are asked at once.
+    /// Sends a member a question that many members get at once. In a large cluster, such questions are paced.
     pub(crate) fn ask(&mut self, to: Identity, scope: ScopeId, question: ScopeMessage) {
         if self.is_small() {
             self.send_scoped(to, scope, question);
@@ -402,7 +401,7 @@ impl Context {
         }
     }
 
-    /// Tells members something that all of them answer. Each gets it whole or not at all.
+    /// Sends messages that all of these members answer. Each gets all of them or none.
     pub(crate) fn ask_all(&mut self, to: impl Iterator<Item = Identity>, scope: ScopeId, messages: &[ScopeMessage]) {
         if self.is_small() {
             self.outbox.push_together(to, scope, messages.iter().cloned());
@@ -411,7 +410,7 @@ impl Context {
         }
     }
 
-    /// Asks a member something through another one.
+    /// Sends a question through a relay.
     pub(crate) fn ask_through(&mut self, relay: Identity, question: &Message) {
         if self.is_small() {
             self.send(relay, question);
@@ -420,26 +419,26 @@ impl Context {
         }
     }
 
-    /// Lets the next members be asked when their turn comes.
+    /// Schedules the next turn of paced questions, if any are waiting.
     pub(crate) fn schedule_questions(&mut self) {
         if self.questions.needs_turn() {
             self.set_timer(TURN, Wakeup::Ask, Alarm::Questions);
         }
     }
 
-    /// How long it takes to ask all members.
+    /// Returns how long it takes to ask all members.
     pub(crate) fn asking_time(&self) -> Duration {
         TURN * self.questions.turns(self.membership.active().len())
     }
 
-    /// Tells every member, where they are few.
+    /// Sends a message to every member of a small cluster. Does nothing in a large one.
     pub(crate) fn send_to_all(&mut self, scope: ScopeId, message: ScopeMessage) {
         if self.is_small() {
             self.outbox.push_to_all(self.membership.active().values().copied(), scope, message);
         }
     }
 
-    /// Tells everybody: directly in a small cluster, by gossip in a large one.
+    /// Sends a message to every member: directly in a small cluster, by gossip in a large one.
     pub(crate) fn publish(&mut self, scope: ScopeId, message: ScopeMessage) {
         if self.is_small() {
             self.send_to_all(scope, message);
@@ -448,12 +447,12 @@ impl Context {
         }
     }
 
-    /// Sends a step of an exchange, which always takes a stream.
+    /// Sends a step of an exchange, always over TCP.
     pub(crate) fn send_exchange(&mut self, to: Identity, scope: ScopeId, step: Exchange) {
         self.send_on_stream(to, scope, ScopeMessage::Exchange(step));
     }
 
-    /// Sends something that has to arrive before the next step of an exchange.
+    /// Sends a message over TCP, so that it arrives before the next step of an exchange.
     pub(crate) fn send_on_stream(&mut self, to: Identity, scope: ScopeId, message: ScopeMessage) {
         let mut frame = self.frame();
         self.stats.encode(&mut frame, &Message::Scope(scope));
@@ -525,7 +524,7 @@ impl Context {
         }
     }
 
-    /// Lets a fresh record ride on what is sent anyway, and on packets of its own while there is any.
+    /// Spreads a new record by gossip: piggybacked on other packets, and in packets of its own while rumours are queued.
     pub(crate) fn spread(&mut self, scope: ScopeId, message: ScopeMessage) {
         let members = self.size();
         if members == 1 {
@@ -542,24 +541,25 @@ impl Context {
         }
     }
 
-    /// How long to wait for an answer before asking again for the `attempt`th time. Members that are busy with a bulk
-    /// answer late; asking them twice would make it later.
+    /// Returns how long to wait for an answer before retry number `attempt`. Members that are busy with a batch answer late, and asking
+    /// again would delay them further.
     pub(crate) fn ask_retry(&self, attempt: u32) -> Duration {
         self.round_trip.retry(self.now, attempt, self.asking_time())
     }
 
-    /// The same for what a user's call waits for. That is little beside Asks, and the overload may be over in the next moment.
+    /// Returns the retry delay for a command of the user. It is capped, because commands add little load compared with Asks, and the
+    /// overload may end at any moment.
     pub(crate) fn call_retry(&self, attempt: u32) -> Duration {
         const CALL_RETRY_MAX: Duration = Duration::from_secs(6);
         self.ask_retry(attempt).min(CALL_RETRY_MAX)
     }
 
-    /// Whether this node writes and reads sequels. All do but those that stand for the first release in a simulation.
+    /// Whether this node writes and reads deltas. Only a node that simulates 0.1.0 does not.
     pub(crate) fn knows_sequels(&self) -> bool {
         !self.rules.lacks(Rule::ListsAreFollowed)
     }
 
-    /// What this node can do: everything, unless it stands for a released revision in a simulation.
+    /// Returns the capabilities of this node: all of them, unless it simulates 0.1.0 or 0.1.1.
     pub(crate) fn abilities(&self) -> Abilities {
         if self.rules.lacks(Rule::ListsAreFollowed) {
             Abilities::default()
@@ -570,7 +570,7 @@ impl Context {
         }
     }
 
-    /// A fraction in [0, 1) for jitter.
+    /// Returns a random fraction in [0, 1), for jitter.
     pub(crate) fn fraction(&mut self) -> f64 {
         (self.rng.next_u64() >> 40) as f64 / (1u64 << 24) as f64
     }

@@ -1,7 +1,5 @@
-//! Who is alive: SWIM by foca, with the corrections that keep healthy nodes from changing identity and lossy
-//! clusters from dying. No other file names foca, but those below it.
-//!
-//! May not: know scopes or children, or decide what a death means.
+//! Membership: SWIM by foca, with corrections that keep healthy nodes from changing identity and keep clusters alive under packet loss.
+//! Only this module uses foca. It knows nothing of scopes or children.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
@@ -41,19 +39,17 @@ use reachability::Reachability;
 use renewals::Renewals;
 use set_hashes::SetHashes;
 
-/// How many members that became active last are told along with every answer: with fewer newcomers than this at
-/// once, no table has to be exchanged before a start.
+/// How many of the newest members are listed with every answer. With fewer newcomers at once, no table has to be exchanged before a start.
 pub(crate) const RECENT_MAX: usize = 40;
-/// And for how long: a newcomer is known everywhere within seconds.
+/// How long a member counts as new. All members know of it within seconds.
 const RECENT_FOR: Duration = Duration::from_secs(60);
 
-/// How often suspects are told that they are suspected by those that are not among their jurors. Well below every profile's
-/// time to refute.
+/// How often members that are not its jurors notify a suspect. Well below every profile's time to refute.
 const BUDDY_INTERVAL: Duration = Duration::from_millis(200);
-/// How often a node looks for members while it has none, or for seeds while none is a member: whoever starts then
-/// knows only them, and would settle apart. A third of `settle_timeout` if that is shorter.
+/// How often a node looks for members while it has none, or for seeds while none is a member: a node that starts then knows only the seeds,
+/// and would settle separately. A third of `settle_timeout` if that is shorter.
 const ALONE_INTERVAL: Duration = Duration::from_secs(1);
-/// At most one unasked announce per this time.
+/// The shortest interval between unsolicited announces.
 const NUDGE_INTERVAL: Duration = Duration::from_millis(50);
 
 impl foca::Identity for Identity {
@@ -69,18 +65,18 @@ impl foca::Identity for Identity {
         self.addr
     }
 
-    /// Never by a clock: a clock that stepped back would lose for ever.
+    /// Never decided by a clock: a node whose clock stepped back would lose forever.
     fn win_addr_conflict(&self, adversary: &Self) -> bool {
         (self.bump, self.instance) > (adversary.bump, adversary.instance)
     }
 }
 
-/// What changed.
+/// A change of the membership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Change {
     /// An instance is active.
     Up(Identity),
-    /// An active instance is under a new identity; nothing else changed.
+    /// An active instance has a new identity; nothing else changed.
     Renamed(Identity),
     /// An instance is down, has left, or was superseded by another one at its address.
     Down(Identity),
@@ -88,11 +84,11 @@ pub(crate) enum Change {
     Rejoined,
     /// This node has a new identity, because the others still knew an earlier process at its address.
     Succeeded,
-    /// Another process speaks from this node's address.
+    /// Another process uses this node's address.
     AddressConflict,
 }
 
-/// How an identity stands in this node's view.
+/// The status of an identity in this node's view.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Presence {
     /// It is active.
@@ -108,9 +104,9 @@ pub(crate) enum Presence {
 pub(crate) struct Suspect {
     pub(crate) member: Identity,
     pub(crate) incarnation: u16,
-    /// Whether it is this node whose probe it did not answer, just now.
+    /// Whether it has just failed a probe of this node.
     pub(crate) is_mine: bool,
-    /// Whether this node is one of those that tell it.
+    /// Whether this node is among those that notify the suspect.
     pub(crate) should_notify: bool,
 }
 
@@ -131,7 +127,7 @@ pub(crate) struct Membership {
     rules: Rules,
     collected: Collected,
     timers: Timers<Tick>,
-    /// foca's next turn to gossip while there is nothing to be gossiped: nobody need wake for it.
+    /// foca's gossip timer, parked while there is nothing to gossip so that an idle node does not wake for it.
     idle_gossip: Option<Timer<Identity>>,
     /// Every active instance.
     active: BTreeMap<InstanceId, Identity>,
@@ -139,28 +135,28 @@ pub(crate) struct Membership {
     recent: VecDeque<(Time, Identity)>,
     changes: VecDeque<Change>,
     suspects: VecDeque<Suspect>,
-    /// Those whose deaths others tell of.
+    /// Active members that others have reported as down.
     death_reports: BTreeSet<Identity>,
-    /// A SWIM packet without them.
+    /// A buffer for a SWIM packet without those reports.
     filtered: Vec<u8>,
     buddy_tick_set: bool,
     health: Health,
     isolation: Isolation,
     probes: Probes,
     reachability: Reachability,
-    /// Those that answer others and not this node, and what is wrong.
+    /// Members that answer others but not this node, and what is blocked.
     unreached: VecDeque<(Identity, Blocked)>,
     seeds: Vec<SocketAddr>,
-    /// Those who answered at the address of a seed.
+    /// The instances that answered at the address of a seed.
     found_at_seeds: BTreeSet<InstanceId>,
     wants_seeds: bool,
     alone_interval: Duration,
-    /// When members were looked for in vain last: pauses of the first seconds are short.
+    /// Rounds of discovery since the start or the last reset. The first ones follow each other quickly.
     seeks: u32,
     next_seek: Option<Time>,
     renewals: Renewals,
     nudged: Option<Time>,
-    /// For what size foca's parameters are, as a power of two, and whether they are those for when everything is late.
+    /// What foca is configured for: the cluster size as a power of two, and whether the node is overloaded.
     adjusted_to: (u32, bool),
     has_left: bool,
 }
@@ -220,12 +216,12 @@ impl Membership {
         *self.foca.identity()
     }
 
-    /// Every other active instance.
+    /// Returns every other active instance.
     pub(crate) fn active(&self) -> &BTreeMap<InstanceId, Identity> {
         &self.active
     }
 
-    /// The identity under which an instance is active.
+    /// Returns the identity under which an instance is active.
     pub(crate) fn identity_of(&self, instance: InstanceId) -> Option<Identity> {
         self.active.get(&instance).copied()
     }
@@ -241,29 +237,29 @@ impl Membership {
         self.active.get(&identity.instance) == Some(&identity)
     }
 
-    /// How many identities have gone within a minute, whether they died, left or were replaced by newer ones.
+    /// Returns how many identities died, left or were replaced within the last minute.
     pub(crate) fn recently_gone(&self) -> usize {
         self.sets.gone_len()
     }
 
-    /// A hash over the active members, this one included.
+    /// Returns a hash of the active members, including this one.
     pub(crate) fn hash(&self) -> u64 {
         self.sets.active(self.me())
     }
 
-    /// Whom this node knows, with so many of those at most that became active last, the latest first.
+    /// Returns a summary of the members that this node knows, with up to `recent_max` of the newest, the latest first.
     pub(crate) fn told(&self, recent_max: usize) -> Members {
         let recent = self.recent.iter().rev().take(recent_max).map(|(_, who)| *who).collect();
         Members { active: self.hash(), gone: self.sets.gone(), recent }
     }
 
-    /// Whether each member of a set is known here, be it active or gone. The set is told by its hash, and by what those
-    /// that have gone of late would add to it.
+    /// Whether this node knows every member of a set, as active or as gone. The set is given by the hashes of its active and its recently
+    /// gone members.
     pub(crate) fn knows_all(&self, (active, gone): (u64, u64)) -> bool {
         active == self.hash() || self.sets.covers(active) || self.sets.covers(active.wrapping_add(gone))
     }
 
-    /// What was told of long ago is no news any more.
+    /// Drops the arrivals and departures that are no longer recent.
     pub(crate) fn forget_old(&mut self, now: Time) {
         self.sets.forget_gone(now);
         while self.recent.front().is_some_and(|(since, _)| now.since(*since) >= RECENT_FOR) {
@@ -287,42 +283,41 @@ impl Membership {
         self.changes.pop_front()
     }
 
-    /// A suspect: each of them every now and then.
+    /// Returns the next suspect. Each is repeated periodically.
     pub(crate) fn poll_suspect(&mut self) -> Option<Suspect> {
         self.suspects.pop_front()
     }
 
-    /// An active member whose death others tell of. It counts as active until it is [buried](Self::bury).
+    /// Returns an active member that others have reported as down. It stays active until [`confirm_down`](Self::confirm_down).
     pub(crate) fn poll_death_report(&mut self) -> Option<Identity> {
         self.death_reports.pop_first()
     }
 
-    /// A datagram came that was believed.
+    /// Notes that an authentic datagram has arrived.
     pub(crate) fn note_datagram(&mut self, now: Time) {
         self.isolation.note_datagram(now);
     }
 
-    /// Whether this node accuses nobody, because it hears nobody and would have to hear several. Where there is only one
-    /// other, its silence is all that can be known of it.
+    /// Whether this node accuses no member, because it receives nothing although it should hear from several. With only one other member,
+    /// its silence is all the evidence there can be.
     pub(crate) fn withholds_judgement(&self, now: Time) -> bool {
         self.active.len() > 1
             && self.isolation.withholds_judgement(now, self.suspicion_max())
             && !self.rules.lacks(Rule::DeafAccusesNobody)
     }
 
-    /// At which incarnation this node speaks.
+    /// Returns the incarnation of this node.
     pub(crate) fn incarnation(&self) -> u16 {
         self.collected.incarnation
     }
 
-    /// How an active member is known: its incarnation, and whether it is suspected at it.
+    /// Returns the incarnation of an active member, and whether it is suspected at that incarnation.
     pub(crate) fn incarnation_of(&self, who: Identity) -> Option<(u16, bool)> {
         let member = self.foca.iter_members().find(|member| *member.id() == who)?;
         Some((member.incarnation(), member.state() == State::Suspect))
     }
 
-    /// This member is suspected at this incarnation, by this node or by another one. Says whether it is now; not if it is
-    /// known to have refuted that.
+    /// Suspects a member at this incarnation. Returns whether it is now suspected, which it is not if it has already refuted that.
     pub(crate) fn suspect(&mut self, now: Time, who: Identity, incarnation: u16, stats: &mut Stats) -> bool {
         if self.is_active(who) {
             self.apply(now, std::iter::once(Member::new(who, incarnation, State::Suspect)), stats);
@@ -330,7 +325,7 @@ impl Membership {
         self.incarnation_of(who) == Some((incarnation, true))
     }
 
-    /// This member was heard to live at this incarnation.
+    /// Records that a member is alive at this incarnation.
     pub(crate) fn refute(&mut self, now: Time, who: Identity, incarnation: u16, stats: &mut Stats) {
         if self.is_active(who) {
             self.apply(now, std::iter::once(Member::new(who, incarnation, State::Alive)), stats);
@@ -342,7 +337,7 @@ impl Membership {
         std::mem::take(&mut self.wants_seeds)
     }
 
-    /// The next SWIM packet to send. It is copied out of one buffer that is reused.
+    /// Copies the next SWIM packet into `packet`, and returns its destination.
     pub(crate) fn poll_packet(&mut self, packet: &mut Vec<u8>) -> Option<Identity> {
         let Some((to, range)) = self.collected.packets.pop_front() else {
             self.collected.bytes.clear();
@@ -353,14 +348,14 @@ impl Membership {
         Some(to)
     }
 
-    /// A random active member.
+    /// Returns a random active member.
     pub(crate) fn pick(&mut self) -> Option<Identity> {
         let count = self.active.len();
         let chosen = (count > 0).then(|| self.rng.next_u64() % count as u64)?;
         self.active.values().nth(chosen as usize).copied()
     }
 
-    /// Up to `count` random active members.
+    /// Returns up to `count` random active members.
     pub(crate) fn sample(&mut self, count: usize) -> Vec<Identity> {
         let mut all: Vec<_> = self.active.values().copied().collect();
         let count = count.min(all.len());
@@ -372,7 +367,7 @@ impl Membership {
         all
     }
 
-    /// A SWIM packet arrived. `sealed_by`: whose it must be, where that is known.
+    /// Handles a SWIM packet. `encrypted_by` is its authenticated sender, if known.
     pub(crate) fn handle_packet(
         &mut self,
         now: Time,
@@ -407,7 +402,7 @@ impl Membership {
             packet = &filtered;
         }
         if newcomers > room {
-            // What it says of its sender counts all the same: an answer that is missed would make a suspect of it.
+            // The header still counts: missing an answer would make its sender a suspect.
             stats.refused_newcomers += 1;
             packet = &packet[..head_len];
         }
@@ -439,7 +434,7 @@ impl Membership {
         stats.patience = self.stretch().into();
     }
 
-    /// A packet for another instance or bump of this address: its sender does not know who lives here now.
+    /// Announces this node to the sender of a packet that is addressed to another instance or bump at this address.
     fn announce_if_misaddressed(&mut self, now: Time, src: Identity, dst: Identity, stats: &mut Stats) {
         let me = self.me();
         let is_due = self.nudged.is_none_or(|last| now.since(last) >= NUDGE_INTERVAL);
@@ -474,7 +469,7 @@ impl Membership {
         {
             // foca would tell a member that refuted in time that it is down, and so make it change its identity.
             stats.suspect_timers_dropped += 1;
-            // Under a new identity it has been down indeed.
+            // If it has a new identity, the accusation was correct.
             if self.is_active(*member_id) {
                 self.health.note_wrong_accusation(member_id.instance);
             }
@@ -505,7 +500,7 @@ impl Membership {
         self.after_call(now, stats);
     }
 
-    /// The direct probe was answered. foca need not wait any longer for the time to ask others, and nobody wake for it.
+    /// Ends a probe that was answered directly, so that the node does not wake for the timer of the indirect probe.
     fn end_probe(&mut self, stats: &mut Stats) {
         let waits = |tick: &Tick| matches!(tick, Tick::Swim(Timer::SendIndirectProbe { .. }));
         if let Some(Tick::Swim(timer)) = self.timers.take_first(waits)
@@ -521,8 +516,8 @@ impl Membership {
             .any(|member| member.id() == id && member.incarnation() == incarnation && member.state() == State::Suspect)
     }
 
-    /// The clock jumped: this node was paused. Suspicions raised before count from now, because those suspected had
-    /// no chance to be heard. Under overload they stay stretched, or each pause would shorten them.
+    /// Handles a pause of this process. Earlier suspicions restart, because the suspects had no chance to be heard. Under overload they
+    /// stay stretched, or each pause would shorten them.
     pub(crate) fn handle_pause(&mut self, now: Time) {
         self.health.note_pause(now);
         self.isolation.restart(now);
@@ -555,14 +550,14 @@ impl Membership {
         }
     }
 
-    /// A seed named itself and its table: learn it, get past an earlier instance at this address, announce.
+    /// Handles the Welcome of a seed: merges its table, supersedes an earlier instance at this address, and announces this node.
     pub(crate) fn handle_welcome(&mut self, now: Time, from: Identity, table: &[TableEntry], stats: &mut Stats) {
         let me = self.me();
         let predecessor = table.iter().filter(|entry| entry.identity.addr == me.addr && entry.identity != me);
         if let Some(last) = predecessor.map(|entry| entry.identity).max_by_key(|it| (it.bump, it.instance)) {
             self.overtake(last, stats);
         }
-        // This node has dialled it, and has to hear of everybody: there may be more than come in a second.
+        // A joining node must learn of all members, even if they exceed the limit on newcomers per second.
         let room = self.free_capacity(now);
         self.merge_table_of(now, from.instance, table, room, stats);
         self.ensure_active(now, from, stats);
@@ -570,16 +565,16 @@ impl Membership {
         self.after_call(now, stats);
     }
 
-    /// Somebody told this node that it is suspected: refute.
+    /// Refutes a suspicion of this node.
     pub(crate) fn handle_suspected(&mut self, now: Time, who: Identity, incarnation: u16, stats: &mut Stats) {
-        // Of an older one it was refuted before, which whoever told it is answered.
+        // An older incarnation has been refuted already.
         if who == self.me() && incarnation >= self.incarnation() {
             stats.refutations += 1;
             self.apply(now, std::iter::once(Member::new(who, incarnation, State::Suspect)), stats);
         }
     }
 
-    /// The process of this identity has ended: down at once, and told to a few members at once. Says whether it was active.
+    /// Declares a member down, and gossips that at once. Returns whether it was active.
     pub(crate) fn declare_down(&mut self, now: Time, who: Identity, stats: &mut Stats) -> bool {
         if self.active.get(&who.instance) != Some(&who) || self.is_muted(now) {
             return false;
@@ -592,7 +587,7 @@ impl Membership {
         true
     }
 
-    /// What others told of the death of a member is true. Says whether it was active.
+    /// Accepts a verified death report. Returns whether the member was active.
     pub(crate) fn confirm_down(&mut self, now: Time, who: Identity, stats: &mut Stats) -> bool {
         let is_active = self.is_active(who);
         if is_active {
@@ -611,7 +606,7 @@ impl Membership {
         self.after_call(now, stats);
     }
 
-    /// Declares this node gone; what it sends from now on is only this farewell.
+    /// Declares this node gone. From now on it sends nothing but that.
     pub(crate) fn leave(&mut self, now: Time, stats: &mut Stats) {
         self.has_left = true;
         if self.foca.leave_cluster(&mut self.collected).is_err() {
@@ -624,12 +619,12 @@ impl Membership {
         self.has_left
     }
 
-    /// Whether this node says nothing about itself: it has left, or another process speaks from its address.
+    /// Whether this node is silent about itself: it has left, or another process uses its address.
     pub(crate) fn is_muted(&self, now: Time) -> bool {
         self.has_left || self.renewals.is_muted(now)
     }
 
-    /// Takes over what foca asked for and notices who came and went.
+    /// Takes the timers and notifications that foca has produced.
     fn after_call(&mut self, now: Time, stats: &mut Stats) {
         let has_updates = self.foca.updates_backlog() > 0;
         let mut timers = std::mem::take(&mut self.collected.timers);
@@ -639,7 +634,7 @@ impl Membership {
                     self.idle_gossip = Some(timer);
                     continue;
                 }
-                // Whoever is unwell probes less often, and gives more time for the answer.
+                // An unhealthy node probes less often, and allows more time for the answer.
                 Timer::ProbeRandomMember(_) | Timer::SendIndirectProbe { .. } => {
                     self.stretched(after).max(after * self.health.factor())
                 }
@@ -674,8 +669,8 @@ impl Membership {
         }
     }
 
-    /// Follows foca in what became of these instances. Only they are looked at: in a large cluster that forms or heals
-    /// every member comes by itself, and every member notices each.
+    /// Updates the active members from foca. Only the touched instances are compared: when a large cluster forms or heals, members arrive
+    /// one by one.
     fn notice_changes(&mut self, now: Time, touched: &BTreeSet<InstanceId>, stats: &mut Stats) {
         let me = self.me();
         let mut present: BTreeMap<InstanceId, Identity> = BTreeMap::new();
@@ -722,7 +717,7 @@ impl Membership {
         self.adjust();
     }
 
-    /// Whether a member is one of those through which the others are found; without seeds each is.
+    /// Whether a member is a seed. Without seeds, every member counts as one.
     fn is_seed(&self, member: &Identity) -> bool {
         self.seeds.is_empty() || self.is_at_seed(member)
     }
@@ -744,7 +739,7 @@ impl Membership {
     fn find_suspects(&mut self, now: Time) {
         self.buddy_tick_set = false;
         let suspects = self.foca.iter_members().filter(|member| member.state() == State::Suspect);
-        // In a large cluster a random sixteen of the members tell each suspect, not all of them.
+        // In a large cluster, about sixteen random members notify each suspect.
         let members = self.active.len().max(1) as u64;
         let mut any = false;
         for suspect in suspects {

@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 
 use super::Lookup;
 
-/// See the module.
+/// Sorts seed addresses into usable and unusable ones.
 #[derive(Debug)]
 pub(super) struct IpVersions {
     /// The address of this node.
@@ -26,7 +26,7 @@ impl IpVersions {
         addr.is_ipv4() == self.own.is_ipv4()
     }
 
-    /// An address of another node, if there is one and none is usable. `is_myself`: whether a usable address has led to this node.
+    /// Returns an address of another node, if there is one and none is usable. `is_myself`: whether a usable address has led to this node.
     pub(super) fn only_unusable<'a>(
         &self,
         lookups: impl Iterator<Item = &'a Lookup> + Clone,
@@ -43,7 +43,7 @@ impl IpVersions {
             lookups.clone().any(|lookup| matches!(lookup, Lookup::FoundWithLocal { local, .. } if local.contains(addr)))
         };
         let (local, remote): (Vec<_>, Vec<_>) = unusable.into_iter().partition(is_local);
-        // A node that is listed has one address of the other version. More are those of neighbours on its host that have not started yet.
+        // A node that is listed has one address of the other version. Any more belong to nodes on its host that have not started yet.
         let is_routable = |addr: &&SocketAddr| match addr {
             SocketAddr::V4(addr) => *addr.ip() != std::net::Ipv4Addr::LOCALHOST && !addr.ip().is_link_local(),
             SocketAddr::V6(addr) => !addr.ip().is_loopback() && !addr.ip().is_unicast_link_local(),

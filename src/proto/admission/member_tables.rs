@@ -151,8 +151,8 @@ mod tests {
         (identity, ScopeId::of("scope"), answer)
     }
 
-    /// Goal: one table sets free whatever waits for the same set of members, and nothing else.
-    /// Method: answers of three members, two of which know the same ones.
+    /// Goal: one table releases all answers that wait for the same member set, and no others. Method: answers of three members, two of
+    /// which know the same set.
     #[test]
     fn answers_wait_by_the_set_that_their_senders_know() {
         let mut deferred = MemberTables::new(Time::ZERO);
@@ -165,8 +165,8 @@ mod tests {
         assert_eq!(deferred.count, 0);
     }
 
-    /// Goal: so many answers wait and no more, but those that are too old to count make room.
-    /// Method: one more than there is room for, at once and when the others' time is over.
+    /// Goal: deferred answers are bounded, and expired ones make room. Method: one answer more than the limit, at once and after the others
+    /// have expired.
     #[test]
     fn answers_that_wait_are_bounded_and_old_ones_make_room() {
         let mut deferred = MemberTables::new(Time::ZERO);

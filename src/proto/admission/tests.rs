@@ -17,7 +17,7 @@ fn refuses(is_settled: bool) -> SeedReply {
     SeedReply::Refuses { is_settled, reason: "it has another key".into() }
 }
 
-/// A node with as many seeds, whose visits have come to this.
+/// Returns the admission of a node whose seeds have given these replies.
 fn visited(reply: &[SeedReply]) -> Admission {
     let addrs: Vec<SocketAddr> = (0..reply.len() as u8).map(addr).collect();
     let seeds = addrs.iter().map(ToString::to_string).collect();
@@ -34,10 +34,10 @@ fn is_refused(admission: &Admission) -> bool {
     matches!(admission.standing(at(1), false), Standing::Refused { .. })
 }
 
-/// Goal: neither one odd node nor a wrong secret decides for all. Method: a table of what seeds say, with whether this node is
-/// turned away.
+/// Goal: neither one misconfigured node nor a shared wrong key decides for all. Method: a table of replies, and whether this node is
+/// refused.
 #[test]
-fn a_cluster_refuses_a_node_and_one_odd_node_does_not() {
+fn a_cluster_can_refuse_a_node_but_one_misconfigured_node_cannot() {
     let table: [(&[SeedReply], bool); 9] = [
         (&[refuses(true)], true),
         (&[refuses(false)], true),
@@ -53,12 +53,11 @@ fn a_cluster_refuses_a_node_and_one_odd_node_does_not() {
         let mut admission = visited(reply);
         assert_eq!(is_refused(&admission), expected, "{reply:?}");
         admission.note_settled();
-        assert!(!is_refused(&admission), "whoever has settled belongs to a cluster");
+        assert!(!is_refused(&admission), "a settled node belongs to a cluster");
     }
 }
 
-/// Goal: nobody is joined before datagrams have passed both ways. Method: a seed that calls back and answers, step by step, and
-/// one of the first release, which only answers.
+/// Goal: no seed is joined before datagrams have passed both ways. Method: a seed that calls back and answers, step by step.
 #[test]
 fn a_seed_is_joined_when_datagrams_pass_both_ways() {
     let mut admission = visited(&[accepts(0, true)]);
@@ -73,8 +72,8 @@ fn a_seed_is_joined_when_datagrams_pass_both_ways() {
     assert_eq!(admission.steps(at(202), false, Rules::default()), Steps::default(), "once");
 }
 
-/// Goal: where seeds only answer, a datagram has to come for which nobody asked. Method: two seeds of the first release; one is asked,
-/// and this node presents itself to the other until it is greeted.
+/// Goal: if seeds only answer, an unsolicited datagram must arrive first. Method: two seeds of 0.1.0. This node asks one, and presents
+/// itself to the other until it is greeted.
 #[test]
 fn a_seed_that_only_answers_is_joined_after_a_greeting() {
     let member = |number| Identity { addr: addr(number), bump: 0, instance: InstanceId::new(number.into()) };
@@ -96,9 +95,9 @@ fn a_seed_that_only_answers_is_joined_after_a_greeting() {
     assert!(admission.defers_membership(at(3_501)) && !admission.defers_membership(at(3_502)));
 }
 
-/// Goal: where streams pass and datagrams do not, the node says so and runs nothing; a pause of the process is no such time.
+/// Goal: if TCP passes and UDP does not, the node reports that and runs nothing. A pause of the process does not count.
 #[test]
-fn a_node_that_is_not_heard_says_so() {
+fn a_node_without_udp_reports_that() {
     let mut admission = visited(&[accepts(0, true)]);
     assert_eq!(admission.standing(at(3_000), false), Standing::Looking);
     assert_eq!(admission.standing(at(3_001), false), Standing::Unheard { seed: addr(0) });
@@ -109,8 +108,8 @@ fn a_node_that_is_not_heard_says_so() {
     assert_eq!(admission.standing(at(10_000), false), Standing::Looking);
 }
 
-/// Goal: a node begins without others only when all seeds had their turn and were silent for `settle_timeout`, or after half a
-/// minute. Method: one seed whose name is answered late, one that does not exist, elsewhere and on loopback.
+/// Goal: a node starts alone only when all seeds were tried and were silent for `settle_timeout`, or after half a minute. Method: one name
+/// that resolves late and one that does not exist, on a network and on loopback.
 #[test]
 fn a_node_is_alone_when_all_seeds_were_tried_in_vain() {
     let config = |bind: &str| Config {
@@ -122,10 +121,10 @@ fn a_node_is_alone_when_all_seeds_were_tried_in_vain() {
     admission.note_lookup(0, Lookup::Found(vec![addr(1)]));
     admission.begin(at(0), addr(1), ConnId(1), 1);
     admission.note_reply(at(1), ConnId(1), SeedReply::Nothing);
-    assert_eq!(admission.standing(at(29_999), false), Standing::Looking, "the other name was not answered");
+    assert_eq!(admission.standing(at(29_999), false), Standing::Looking, "the other name is unresolved");
     assert_eq!(admission.standing(at(30_000), false), Standing::Alone);
     admission.note_lookup(1, Lookup::Missing);
-    assert_eq!(admission.standing(at(2_000), false), Standing::Looking, "it may come to be");
+    assert_eq!(admission.standing(at(2_000), false), Standing::Looking, "the name may still appear");
     let mut local = Admission::new(at(0), &config("127.0.0.1:7946"));
     [0, 1].into_iter().for_each(|seed| local.note_lookup(seed, Lookup::Missing));
     assert_eq!(local.standing(at(1_999), false), Standing::Looking);
@@ -134,13 +133,13 @@ fn a_node_is_alone_when_all_seeds_were_tried_in_vain() {
     assert_eq!(
         Admission::new(at(0), &Config::default()).standing(at(0), false),
         Standing::Alone,
-        "nobody can know of it"
+        "no other node can know of it"
     );
 }
 
-/// Goal: a seed on which this node fits is not forgotten as soon as one stream to it breaks. Method: it answers, and is silent from then on.
+/// Goal: one broken connection does not make a node forget a seed that accepted it. Method: the seed replies once, then falls silent.
 #[test]
-fn a_seed_that_falls_silent_is_missed_for_a_while() {
+fn a_seed_that_falls_silent_is_awaited_for_a_while() {
     let mut admission = visited(&[accepts(0, true)]);
     admission.begin(at(2_000), addr(0), ConnId(9), 0);
     admission.note_reply(at(2_100), ConnId(9), SeedReply::Nothing);
@@ -148,9 +147,9 @@ fn a_seed_that_falls_silent_is_missed_for_a_while() {
     assert_eq!(admission.standing(at(10_001), false), Standing::Alone);
 }
 
-/// Goal: of a name with many addresses all have their turn, those first that had none. Method: forty, sixteen at a time.
+/// Goal: all addresses of a name are visited, the unvisited ones first. Method: forty addresses, sixteen at a time.
 #[test]
-fn all_addresses_of_a_name_have_their_turn() {
+fn all_addresses_of_a_name_are_visited() {
     let addrs: Vec<SocketAddr> = (0..40).map(addr).collect();
     let mut admission = Admission::new(at(0), &Config::default());
     let mut visited = std::collections::BTreeSet::new();
@@ -167,10 +166,10 @@ fn all_addresses_of_a_name_have_their_turn() {
     assert_eq!(visited.len(), addrs.len());
 }
 
-/// Goal: whoever was turned away by a node that is gone by now is not turned away for ever. Method: the name leads elsewhere after
-/// the refusal, as it does when a pod is replaced; the old address has its turn until it is silent.
+/// Goal: a refusal ends when the refusing node is gone. Method: the name resolves elsewhere after the refusal, as when a pod is replaced.
+/// The old address is visited until it is silent.
 #[test]
-fn a_refusal_ends_with_the_node_that_said_so() {
+fn a_refusal_ends_when_the_refusing_node_is_gone() {
     let mut admission = visited(&[refuses(true)]);
     admission.note_all_lookups(&[addr(7)]);
     assert_eq!(admission.addrs(), [addr(0), addr(7)]);

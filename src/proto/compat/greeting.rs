@@ -1,55 +1,53 @@
-//! Whether datagrams reach this node for which it has not asked, where its seeds do not call back: those of the first release
-//! only answer, and answers pass many a firewall that lets in nothing else.
+//! For seeds of 0.1.0: tests whether this node can receive unsolicited UDP. Those seeds do not call back, they only answer, and answers
+//! pass many firewalls that block everything else.
 //!
-//! Members greet whoever is new by datagrams. So this node presents itself to a few of them, on a stream, and says in the same
-//! frame that it is gone: nobody asks it or waits for it, whether their greetings arrive or not.
+//! Members greet a new member with datagrams. So this node presents itself to a few members, its *hosts*, over TCP, and reports itself as
+//! down in the same frame. No member then waits for it, whether or not the greetings arrive.
 //!
-//! May not: send anything. That is done in `node/greetings`.
+//! This file only decides. [`greeting_packets`](super::greeting_packets) sends.
 
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use crate::proto::{Identity, Time};
 
-/// To so many members this node presents itself at once: one of them may have ended, or may not reach it.
+/// Hosts per attempt. A single one may be down, or unable to reach this node.
 const HOSTS_MAX: usize = 3;
-/// How long a greeting may take before this node presents itself again. Some are lost.
+/// How long to wait for a greeting before presenting again, since datagrams get lost.
 const PRESENT_AGAIN: Duration = Duration::from_millis(400);
-/// How long joining may take after a greeting. Until then, those who know this node under its old identity are not answered.
+/// How long joining may take after a greeting. Until then, members that know this node's old identity get no answer.
 const JOINED_WITHIN: Duration = Duration::from_millis(500);
-/// A node whose seed has not answered for so long waits for no greeting: whoever else comes may join it.
+/// If its seed has not answered for this long, a node stops waiting for a greeting, so that others may join it.
 const DEFERRED_MAX: Duration = Duration::from_secs(5);
-/// For how long a seed may leave questions unanswered until another one is asked too. Longer than it takes until seeds are
-/// visited again.
+/// How long a seed may leave questions unanswered before another is asked. Longer than the interval between visits.
 const ASKED_ALONE: Duration = Duration::from_secs(2);
 
-/// See the module.
+/// The state of the test.
 #[derive(Debug, Default)]
 pub(crate) struct Greeting {
-    /// Since when it is known that datagrams come for which this node had not asked.
+    /// When the first unsolicited datagram arrived.
     heard: Option<Time>,
-    /// The seed that is asked by datagrams, and when it was asked first or answered last. A firewall lets in whatever comes from
-    /// there, so the others are left alone.
+    /// The seed that is asked over UDP, and when it was first asked or last answered. A firewall lets in whatever comes from there, so no
+    /// other seed is contacted.
     asked: Option<(SocketAddr, Time)>,
-    /// Members to which this node presents itself.
     hosts: Vec<Identity>,
     presented: Option<Time>,
-    /// The identity of which this node has said that it is gone.
+    /// The identity that this node has reported as down.
     gone: Option<Identity>,
 }
 
 impl Greeting {
-    /// Whether datagrams came for which this node had not asked.
+    /// Whether an unsolicited datagram has arrived.
     pub(crate) fn is_heard(&self) -> bool {
         self.heard.is_some()
     }
 
-    /// Whether this node has begun to find that out, and does not know it yet.
+    /// Whether the test has begun and has no result yet.
     pub(crate) fn is_awaited(&self) -> bool {
         self.heard.is_none() && self.asked.is_some()
     }
 
-    /// Whether this node takes part in nothing yet: it waits for a greeting, or is about to join after one.
+    /// Whether this node accepts no members yet: it waits for a greeting, or is about to join after one.
     pub(crate) fn defers_membership(&self, now: Time) -> bool {
         self.asked.is_some_and(|(_, since)| match self.heard {
             None => now.since(since) < DEFERRED_MAX,
@@ -57,29 +55,29 @@ impl Greeting {
         })
     }
 
-    /// One came.
+    /// Notes an unsolicited datagram.
     pub(crate) fn hear(&mut self, now: Time) {
         self.heard = Some(now);
         self.hosts = Vec::new();
     }
 
-    /// A seed called back, so that no greeting is needed.
+    /// Notes that a seed has called back, which makes a greeting unnecessary.
     pub(crate) fn hear_call(&mut self, now: Time) {
         self.hear(now);
         self.asked.take_if(|_| self.gone.is_none());
     }
 
-    /// This node says of its identity that it is gone.
+    /// Notes that this node has reported its identity as down.
     pub(crate) fn note_gone(&mut self, me: Identity) {
         self.gone = Some(me);
     }
 
-    /// The identity under which this node can't join.
+    /// Takes the identity under which this node can no longer join.
     pub(crate) fn take_gone(&mut self) -> Option<Identity> {
         self.gone.take()
     }
 
-    /// Whether a seed may be asked by a datagram: one at a time, as long as it answers.
+    /// Returns whether a seed may be asked over UDP. One is asked at a time, for as long as it answers.
     pub(crate) fn may_ask(&mut self, now: Time, seed: SocketAddr) -> bool {
         match self.asked {
             Some((asked, since)) if asked != seed && now.since(since) < ASKED_ALONE => false,
@@ -91,12 +89,12 @@ impl Greeting {
         }
     }
 
-    /// A seed has answered a datagram.
+    /// Notes that a seed has answered a datagram.
     pub(crate) fn note_answer(&mut self, now: Time) {
         self.asked = self.asked.map(|(seed, _)| (seed, now));
     }
 
-    /// A seed tells of the members, itself among them. `draw` gives random numbers below a bound.
+    /// Chooses hosts among the members that a seed lists, which include the seed. `draw` returns a random number below a bound.
     pub(crate) fn choose_hosts(
         &mut self,
         seed: Identity,
@@ -111,12 +109,12 @@ impl Greeting {
             self.hosts.push(others.swap_remove(draw(others.len())));
         }
         if self.hosts.is_empty() {
-            // It shows at least whether this node can be reached where it says.
+            // That at least shows whether this node is reachable at its advertised address.
             self.hosts.push(seed);
         }
     }
 
-    /// To whom this node presents itself now.
+    /// Returns the hosts to which this node presents itself now.
     pub(crate) fn present(&mut self, now: Time) -> Vec<Identity> {
         if self.presented.is_some_and(|presented| now.since(presented) < PRESENT_AGAIN) {
             return Vec::new();
@@ -125,7 +123,7 @@ impl Greeting {
         self.hosts.clone()
     }
 
-    /// Whether a datagram of this member is a greeting, and no answer.
+    /// Whether a datagram from this member is a greeting rather than an answer.
     pub(crate) fn is_of_host(&self, member: Identity) -> bool {
         let is_asked = self.asked.is_some_and(|(asked, _)| asked == member.addr);
         !is_asked || self.hosts.iter().any(|host| host.instance == member.instance)
@@ -146,10 +144,10 @@ mod tests {
         Identity { addr, bump: 0, instance: InstanceId::new(number.into()) }
     }
 
-    /// Goal: a firewall that lets in answers can't hide that it lets in nothing else. Method: of five members one is asked, whichever
-    /// tells of the others; this node presents itself to the others alone.
+    /// Goal: a firewall that lets in answers can't hide that it blocks everything else. Method: one of five members is asked. Whichever
+    /// seed lists the members, this node presents itself only to the other four.
     #[test]
-    fn whoever_is_asked_by_datagrams_is_no_host() {
+    fn the_seed_that_is_asked_over_udp_is_not_a_host() {
         let members: Vec<Identity> = (1..=5).map(member).collect();
         for seed in [1, 2] {
             let mut greeting = Greeting::default();
@@ -162,7 +160,7 @@ mod tests {
         }
     }
 
-    /// Goal: where nobody else is there, it is found out at least whether this node can be reached where it says.
+    /// Goal: with a single seed, the test at least shows whether this node is reachable at its advertised address.
     #[test]
     fn a_lone_seed_is_the_host() {
         let mut greeting = Greeting::default();
@@ -172,7 +170,7 @@ mod tests {
         assert!(greeting.is_of_host(member(1)));
     }
 
-    /// Goal: a seed that answers is asked alone; one that does not keeps nobody out.
+    /// Goal: while a seed answers, no other is asked. One that does not answer does not block the join.
     #[test]
     fn seeds_are_asked_one_after_the_other() {
         let (mut greeting, [one, other]) = (Greeting::default(), [member(1).addr, member(2).addr]);

@@ -1,5 +1,5 @@
-//! Taking an identity that wins this node's address: against an earlier process that others remember there, or against its own
-//! identity that was declared down.
+//! Taking an identity that wins this node's address, against an earlier process that others remember there or against its own identity that
+//! was declared down.
 
 use std::net::SocketAddr;
 
@@ -9,7 +9,7 @@ use super::Membership;
 use crate::proto::{Identity, Rule, Stats, Time};
 
 impl Membership {
-    /// Somebody told this node that it is down, and which bump is known at its address there: take an identity that wins.
+    /// Handles the message that this node is down, and takes an identity that wins. `bump` is what the sender knows at this address.
     pub(crate) fn handle_you_are_down(&mut self, now: Time, who: Identity, bump: u32, stats: &mut Stats) {
         let me = self.me();
         // Only another process can have had a higher bump. foca may have renewed the identity since, but not far enough.
@@ -26,7 +26,7 @@ impl Membership {
         }
     }
 
-    /// A member knows another identity at this node's address. Takes a new one if that identity would win.
+    /// Takes a new identity if `other`, which a member knows at this node's address, would win.
     pub(super) fn overtake(&mut self, other: Identity, stats: &mut Stats) {
         if self.rules.lacks(Rule::RestartsRaiseNoAlarm) {
             self.rise_above(other.bump, stats);
@@ -35,7 +35,7 @@ impl Membership {
         }
     }
 
-    /// Passes a bump in one step, where foca's doubling would take many and look like a fight of two processes.
+    /// Exceeds a bump in one step. foca's doubling would take many, and look like a conflict between two processes.
     fn rise_above(&mut self, bump: u32, stats: &mut Stats) -> bool {
         let me = self.me();
         let Some(bump) = bump.checked_add(1).filter(|bump| *bump > me.bump) else { return false };
@@ -45,7 +45,7 @@ impl Membership {
         changed
     }
 
-    /// The bump of the member that is known at an address.
+    /// Returns the bump of the member that is known at an address.
     pub(crate) fn bump_at(&self, addr: SocketAddr) -> u32 {
         let known = self.foca.iter_membership_state().find(|member| member.id().addr == addr);
         known.map_or(0, |member| member.id().bump)

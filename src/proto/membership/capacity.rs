@@ -1,4 +1,4 @@
-//! For how many members there is room: the living have their places, and the dead are remembered in those that are left.
+//! The limit on members. Live members come first, and down ones are remembered in the remaining capacity.
 
 use std::time::Duration;
 
@@ -9,19 +9,19 @@ use crate::logging::line;
 use crate::proto::base::rate_limit::Allowance;
 use crate::proto::{Identity, Stats, Time};
 
-/// So many members may come within a second. More than any cluster has that starts at once or heals, up to a thousand nodes;
-/// in larger ones members are told again, and come a second later. Whoever makes members up, which takes a key where there
-/// is one, needs so much longer, and a node that works on them does other things in between.
+/// New members per second. Enough for up to a thousand nodes that start or heal at once; in larger clusters the rest is gossiped again and
+/// added a second later. The limit slows down an attacker who forges members, which takes a key if the cluster has one, and lets the node
+/// do other work in between.
 const NEWCOMERS_PER_SECOND_MAX: usize = 1_024;
-/// How often an operator is told that there are too few places.
+/// How often each warning about the limit is repeated.
 const WARN_INTERVAL: Duration = Duration::from_secs(3_600);
 
-/// The places of a node.
+/// The limits on the number of members and on their rate of arrival.
 #[derive(Debug)]
 pub(super) struct Capacity {
     max: usize,
     newcomers: Allowance,
-    /// When it was told last that the dead are forgotten early, and that newcomers are kept out.
+    /// When the node last warned that down members are forgotten early, and that newcomers are refused.
     warned: [Option<Time>; 2],
 }
 
@@ -30,12 +30,12 @@ impl Capacity {
         Capacity { max, newcomers: Allowance::per_second(NEWCOMERS_PER_SECOND_MAX, now), warned: [None; 2] }
     }
 
-    /// So many members have come.
+    /// Counts new members against the rate limit.
     pub(super) fn take(&mut self, newcomers: usize) {
         self.newcomers.take(newcomers);
     }
 
-    /// Whether this is to be told, which it then counts as.
+    /// Returns whether a warning is due, and counts it as given if so.
     fn should_warn(&mut self, now: Time, is_full: bool) -> bool {
         let last = &mut self.warned[usize::from(is_full)];
         let is_due = last.is_none_or(|last| now.since(last) >= WARN_INTERVAL);
@@ -47,18 +47,18 @@ impl Capacity {
 }
 
 impl Membership {
-    /// How many identities are kept, down ones included.
+    /// Returns how many identities are stored, including down ones.
     pub(crate) fn known(&self) -> usize {
         self.foca.iter_membership_state().len()
     }
 
-    /// How many members may come now.
+    /// Returns how many members may be added now.
     pub(super) fn room(&mut self, now: Time) -> usize {
         let capacity = self.free_capacity(now);
         self.capacity.newcomers.left(now).min(capacity)
     }
 
-    /// How many members may come in the end. The dead make room.
+    /// Returns how many members may be added in total. Down members make room.
     pub(super) fn free_capacity(&mut self, now: Time) -> usize {
         let free = self.capacity.max.saturating_sub(self.foca.num_members());
         if free == 0 && self.capacity.should_warn(now, true) {
@@ -72,8 +72,8 @@ impl Membership {
         free
     }
 
-    /// Forgets those that have been dead for longest, where there are more members than places. Whoever still speaks of them
-    /// would bring them back for as long as it takes to notice that they are silent.
+    /// Evicts the members that have been down longest, while the limit is exceeded. If another node still lists one as alive, it returns
+    /// until it is found silent.
     pub(super) fn evict_down(&mut self, now: Time, stats: &mut Stats) {
         let before = self.known();
         while self.known() > self.capacity.max {
@@ -94,7 +94,7 @@ impl Membership {
         }
     }
 
-    /// The timer by which whoever went first would be forgotten.
+    /// Takes the timer that would remove the member that went down first.
     fn take_oldest_down(&mut self) -> Option<Timer<Identity>> {
         let is_one = |tick: &Tick| matches!(tick, Tick::Swim(Timer::RemoveDown(_)));
         match self.timers.take_first(is_one) {
@@ -118,10 +118,10 @@ mod tests {
         Identity { addr, bump: 0, instance: InstanceId::new(number.into()) }
     }
 
-    /// Goal: those who have gone keep nobody out, and those who live do. Method: ten places, a hundred members that come and go,
-    /// then as many as there are places, and one more.
+    /// Goal: only live members count against the limit. Method: a limit of ten, a hundred members that come and go, then ten that stay, and
+    /// one more.
     #[test]
-    fn only_the_living_need_a_place() {
+    fn only_live_members_count_against_the_limit() {
         let config = Config { limits: Limits { members_max: 10, ..Limits::default() }, ..Config::default() };
         let mut members = Membership::new(identity(1), &config, Rules::default(), [7; 32], Time::ZERO);
         let mut stats = Stats::default();

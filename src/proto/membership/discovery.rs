@@ -1,4 +1,4 @@
-//! Looking for members: for any while there are none, for lost seeds now and then.
+//! Discovery: a node looks for any member while it has none, and periodically for seeds that it has lost.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -8,27 +8,27 @@ use rand_core::Rng;
 use super::{Membership, Tick};
 use crate::proto::{InstanceId, Rule, Stats, Time, Wakeup};
 
-/// Never more often than this, however short `settle_timeout` is.
+/// The shortest interval, however short `settle_timeout` is.
 const SEEK_INTERVAL_MIN: Duration = Duration::from_millis(50);
-/// How often a node with members looks after seeds that are not among them, so that parts which started apart meet.
+/// How often a node with members contacts the seeds that are not among them, so that clusters that started separately merge.
 const SEEDS_INTERVAL: Duration = Duration::from_secs(15);
 
 impl Membership {
-    /// The seeds were resolved.
+    /// Sets the resolved addresses of the seeds.
     pub(crate) fn set_seeds(&mut self, seeds: impl Iterator<Item = SocketAddr>) {
         let me = self.me().addr;
         self.seeds.clear();
         self.seeds.extend(seeds.filter(|seed| *seed != me));
     }
 
-    /// This instance was found at the address of a seed, although it may advertise another one.
+    /// Notes that an instance answered at the address of a seed, although it may advertise another.
     pub(crate) fn note_seed(&mut self, instance: InstanceId) {
         let active = &self.active;
         self.found_at_seeds.retain(|found| active.contains_key(found));
         self.found_at_seeds.insert(instance);
     }
 
-    /// Looks for members at this time, if not before.
+    /// Schedules a round of discovery, unless an earlier one is scheduled.
     pub(super) fn seek_at(&mut self, at: Time) {
         if self.next_seek.is_none_or(|next| at < next) {
             self.next_seek = Some(at);
@@ -36,7 +36,7 @@ impl Membership {
         }
     }
 
-    /// Goes on looking for members: at once and often while there are none, now and then for lost seeds.
+    /// Runs a round of discovery and schedules the next: soon while there are no members, otherwise rarely.
     pub(super) fn seek(&mut self, now: Time, stats: &mut Stats) {
         self.next_seek = None;
         if self.has_left {
@@ -45,7 +45,7 @@ impl Membership {
         let is_alone = self.active.is_empty();
         let has_seed = self.active.values().any(|member| self.is_at_seed(member));
         let is_cut_off = is_alone || !(self.seeds.is_empty() || has_seed);
-        // In a large cluster without a seed sixteen of the members look for one, not all of them.
+        // In a large cluster, only about sixteen members resolve the seeds.
         self.wants_seeds = is_alone || self.rng.next_u64() % self.active.len() as u64 <= 16;
         if is_alone {
             let me = self.me();

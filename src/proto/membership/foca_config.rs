@@ -8,16 +8,16 @@ use foca::PeriodicParams;
 use crate::config::Profile;
 use crate::proto::transport::packet::SWIM_BYTES_MAX;
 
-/// Ghosts must stay known as dead for longer than any packet or partition can plausibly last.
+/// Down members must be remembered for longer than any packet or partition can plausibly last.
 pub(super) const REMOVE_DOWN_AFTER: Duration = Duration::from_secs(24 * 3600);
 
-/// SWIM's suspicion grows with the logarithm of the size; up to 10 members it is the profile's.
+/// Returns the longest suspicion. It grows with the logarithm of the cluster size; up to 10 members it is the profile's.
 pub(super) fn suspicion_max(profile: Profile, class: u32) -> Duration {
     profile.suspect_to_down_after().mul_f64(f64::max(1.0, f64::from(class) * std::f64::consts::LOG10_2))
 }
 
-/// foca's parameters for a profile and a cluster of about `2^class` members, and where everything is late: what is told there
-/// takes the time that answers need.
+/// Returns foca's parameters for a profile and a cluster of about `2^class` members. Under overload the fanout shrinks, because gossip
+/// takes time that answers need.
 pub(super) fn foca_config(profile: Profile, (class, is_strained): (u32, bool)) -> foca::Config {
     let size = 1u64 << class;
     let members = |count| NonZeroUsize::new(count).unwrap_or(NonZeroUsize::MIN);

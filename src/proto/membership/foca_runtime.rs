@@ -1,4 +1,4 @@
-//! Where foca puts what it wants done.
+//! The [`foca::Runtime`] of a node, which collects foca's packets, timers and notifications.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
@@ -7,16 +7,16 @@ use foca::{Notification, Timer};
 
 use crate::proto::{Identity, InstanceId};
 
-/// What foca asked for during one call.
+/// The output of one call to foca.
 #[derive(Debug, Default)]
 pub(super) struct Collected {
     pub(super) bytes: Vec<u8>,
     pub(super) packets: VecDeque<(Identity, std::ops::Range<usize>)>,
     pub(super) timers: Vec<(Duration, Timer<Identity>)>,
-    /// The instances whose standing may have changed.
+    /// The instances whose status may have changed.
     pub(super) touched: BTreeSet<InstanceId>,
     pub(super) rejoined: bool,
-    /// At which incarnation this node speaks. foca does not tell, but writes it on each packet.
+    /// The incarnation of this node. foca does not expose it, but writes it in each packet.
     pub(super) incarnation: u16,
     /// The member that was probed.
     pub(super) probed: Option<(Identity, u8)>,

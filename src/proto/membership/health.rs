@@ -1,80 +1,77 @@
-//! How well this node is itself, as far as it can tell: whoever hears late finds others silent that are not (Lifeguard's
-//! local health, Dadgar et al. 2018).
-//!
-//! May not: know how the others are.
+//! The local health of this node (Lifeguard, Dadgar et al. 2018). A node that reads its packets late finds healthy members silent, so it
+//! stretches its timeouts.
 
 use std::time::Duration;
 
 use crate::config::Profile;
 use crate::proto::{InstanceId, Time};
 
-/// The worst that a node thinks of itself. What it waits for takes four times as long then, and it is well again some ten
-/// seconds after its last mistake; more would leave its probes to others for a minute.
+/// The worst health score. Timeouts are then four times as long, and the node recovers about ten seconds after its last mistake. With a
+/// higher limit it would hardly probe for a minute.
 const WORST: u32 = 3;
 
-/// Everything is stretched at most so many times. A node still hears of a death within a minute then.
+/// The limit on the stretch factor. A node then still learns of a death within a minute.
 const STRAIN_MAX: u32 = 31;
 
-/// A node that is so many times later than this part of the time for an answer takes so many times longer for everything: with a
-/// part as small as that, nodes that share a processor ask each other less long before answers miss their time.
+/// Each lag of `probe_rtt` divided by this adds one to the stretch factor. With a step that small, nodes that share a processor slow down
+/// long before their answers time out.
 const STRAIN_PART: u32 = 8;
 
-/// After so long without a late turn a node counts as about half as late. Shorter, and nodes fall back into their usual pace before what
-/// waits has been worked off.
+/// The half-life of the measured lag. With a shorter one, nodes return to their usual pace before they have worked off their backlog.
 const HALF_LIFE: Duration = Duration::from_secs(3);
 
-/// Pauses of a process that are closer to each other come from an overloaded host.
+/// Pauses that are closer together indicate an overloaded host.
 const PAUSES_APART: Duration = Duration::from_secs(10);
 
-/// See the module.
+/// The health score and the lag of this node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Health {
-    /// Saturates on both sides; 0 is well.
+    /// Saturates on both sides; 0 is healthy.
     mistakes: u32,
-    /// The member that this node has wrongly accused last, until it is well again.
+    /// The member that this node last accused falsely, until the node is healthy again.
     falsely_accused: Option<InstanceId>,
-    /// How late things happen here.
+    /// The smoothed lag.
     late: Duration,
-    /// When that was noted, and how late the last turn was.
+    /// The time and the lag of the last sample.
     noted: (Time, Duration),
-    /// When this process stood still last, and until when that made it late and nothing else.
+    /// When this process was last paused, and until when lag is put down to a pause alone.
     paused: Option<Time>,
     excused_until: Time,
 }
 
 impl Health {
-    /// A sign that this node is unwell: it was woken late, accused somebody who lives, or was accused itself.
+    /// Notes a sign of bad health: this node woke late, accused a live member, or was accused itself.
     pub(crate) fn worsen(&mut self) {
         self.mistakes = (self.mistakes + 1).min(WORST);
     }
 
-    /// This node has accused a member that lives. If that is the same one again, the member is the likelier cause.
+    /// Notes that this node has accused a live member. If it is the same one again, that member is the likelier cause.
     pub(crate) fn note_wrong_accusation(&mut self, of: InstanceId) {
         if self.falsely_accused.replace(of) != Some(of) {
             self.worsen();
         }
     }
 
-    /// A sign that it is not: a probe was answered in time.
+    /// Notes a sign of good health: a probe was answered in time.
     pub(crate) fn improve(&mut self) {
         self.mistakes = self.mistakes.saturating_sub(1);
         self.falsely_accused = self.falsely_accused.filter(|_| self.mistakes > 0);
     }
 
-    /// How many times as long as usual it waits before it accuses somebody.
+    /// Returns the factor by which this node waits longer before it accuses a member.
     pub(crate) fn factor(self) -> u32 {
         1 + self.mistakes
     }
 
-    /// A turn of this node should have come then, or half of an answer's way began then. What is late once counts half, what is late
-    /// twice in a row counts whole.
+    /// Records a lag: of a timer that was due at `due`, or half the round trip of a probe. A single delay counts half, two in a row count
+    /// fully.
     pub(crate) fn note_lateness(&mut self, now: Time, due: Time) {
         let late = now.since(due.max(self.excused_until));
         let (noted, before) = std::mem::replace(&mut self.noted, (now, late));
         self.late = halved(self.late, now.since(noted)).max(late.min(before)).max(late / 2);
     }
 
-    /// This process stood still. Once is no sign of scarce time; again within a while it is.
+    /// Notes a pause of this process. One pause does not indicate overload, but a second one soon after does.
     pub(crate) fn note_pause(&mut self, now: Time) {
         let last = self.paused.replace(now);
         if last.is_none_or(|last| now.since(last) >= PAUSES_APART) {
@@ -82,14 +79,14 @@ impl Health {
         }
     }
 
-    /// How many times as long as usual everything takes at present, beyond the first.
+    /// Returns the stretch factor minus one.
     pub(crate) fn strain(self, profile: Profile) -> u32 {
         let part = profile.probe_rtt() / STRAIN_PART;
         (self.late.as_nanos() / part.as_nanos()).min(STRAIN_MAX.into()) as u32
     }
 }
 
-/// What is left of a time after another one, in which it halves again and again; straight lines between these points.
+/// Returns what is left of a lag after some time. It halves every [`HALF_LIFE`], and falls linearly in between.
 fn halved(left: Duration, after: Duration) -> Duration {
     let halvings = after.as_nanos() / HALF_LIFE.as_nanos();
     if halvings >= 32 {
@@ -125,10 +122,10 @@ mod tests {
         assert_eq!(factors, [2, 2, 2, 3]);
     }
 
-    /// Goal: a node that is late again and again takes longer for everything, and is as fast as before some seconds after it. Method:
-    /// one pause, two late turns, turns in time, and two pauses.
+    /// Goal: repeated lag stretches the timeouts, and they recover some seconds later. Method: one pause, two late timers, punctual timers,
+    /// and two pauses.
     #[test]
-    fn only_what_goes_on_stretches_time() {
+    fn only_repeated_lag_stretches_timeouts() {
         let at = |millis: u64| Time::ZERO + Duration::from_millis(millis);
         let mut health = Health::default();
         let strain = |health: &mut Health, now, late| {

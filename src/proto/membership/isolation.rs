@@ -1,27 +1,23 @@
-//! Whether this node hears anybody. One that hears nobody can't tell whether all others fell silent or only its own ears
-//! did (a firewall, a cable, a process that stood still), and the others, who may hear it well, would have to refute what it
-//! accuses them of.
-//!
-//! May not: know who the others are, or accuse anybody.
+//! Whether this node receives anything at all. If not, it can't tell whether all others are silent or it is cut off itself, by a firewall,
+//! a cable or a pause. The others may still receive from it, and would have to refute its accusations.
 
 use std::time::Duration;
 
 use crate::config::Profile;
 use crate::proto::Time;
 
-/// Heartbeats in a row without any datagram at all: where two or more others live, each of them says something within
-/// that time, and of what they say a tenth may be lost.
+/// Heartbeat periods without any datagram after which a node counts as isolated. With two or more live members, each sends something within
+/// that time, even if a tenth is lost.
 const SILENT_HEARTBEATS: u32 = 3;
 
-/// For so many suspicions a node that hears nobody holds its judgement back: longer than most networks are broken in one
-/// direction, and than it takes those others to give it up that get no answers from it. If they are all gone it has to take
-/// over in the end.
+/// For how many suspicion timeouts an isolated node accuses no member. That outlasts most one-way faults, and gives the others time to
+/// declare it down. If they are all gone, it must take over in the end.
 const SUSPICIONS: u32 = 3;
 
-/// See the module.
+/// Tracks since when this node has received nothing.
 #[derive(Debug)]
 pub(crate) struct Isolation {
-    /// From when on this node hears nobody, unless it hears somebody before.
+    /// From when this node counts as isolated, unless a datagram arrives first.
     isolated_from: Time,
     silence_max: Duration,
 }
@@ -32,18 +28,17 @@ impl Isolation {
         Isolation { isolated_from: now + silence_max, silence_max }
     }
 
-    /// A datagram came that was believed.
+    /// Notes an authentic datagram.
     pub(crate) fn note_datagram(&mut self, now: Time) {
         self.isolated_from = now + self.silence_max;
     }
 
-    /// This process stood still: whom it heard before counts no more.
+    /// Discards what was received before a pause of this process.
     pub(crate) fn restart(&mut self, now: Time) {
         self.isolated_from = now;
     }
 
-    /// Whether nobody was heard for longer than it takes others to say something, and not for so long that they are more
-    /// likely gone. A suspicion lasts `suspicion_max` at most.
+    /// Whether nothing has arrived for longer than live members would be silent, but not for so long that they are probably gone.
     pub(crate) fn withholds_judgement(&self, now: Time, suspicion_max: Duration) -> bool {
         now >= self.isolated_from && now.since(self.isolated_from) < suspicion_max * SUSPICIONS
     }
@@ -57,10 +52,10 @@ mod tests {
         Time::ZERO + Duration::from_millis(millis)
     }
 
-    /// Goal: judgement is held back from when nobody was heard for three heartbeats until three suspicions later, and at
-    /// once after a pause; whatever is heard ends it.
+    /// Goal: accusations are withheld after three silent heartbeat periods, or at once after a pause, for three suspicion timeouts. Any
+    /// datagram ends that.
     #[test]
-    fn who_hears_nobody_holds_back_for_three_suspicions() {
+    fn an_isolated_node_withholds_accusations_for_three_suspicions() {
         let mut isolation = Isolation::new(at(0), Profile::Lan);
         let withholds =
             |isolation: &Isolation, millis| isolation.withholds_judgement(at(millis), Duration::from_secs(4));

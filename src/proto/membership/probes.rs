@@ -1,4 +1,4 @@
-//! How long SWIM's direct probes take there and back, as far as its packets show.
+//! Round-trip times of SWIM's direct probes, measured from its packets.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -10,18 +10,18 @@ use crate::proto::stats::nanos;
 use crate::proto::{Identity, InstanceId, Rule, Stats, Time};
 use crate::status::Blocked;
 
-/// So many probes are remembered that nobody has answered yet: enough for answers that take some periods.
+/// Unanswered probes that are remembered: enough for answers that take several probe periods.
 const UNANSWERED_MAX: usize = 8;
 
-/// The probe that is on its way, and how long others took.
+/// The probes in flight, and the round trips of earlier ones.
 #[derive(Debug)]
 pub(crate) struct Probes {
     last: Option<(Identity, u8, Time)>,
-    /// Those before it, the latest last.
+    /// Earlier probes without an answer, the latest last.
     unanswered: VecDeque<(Identity, u8, Time)>,
-    /// The member that did not answer the last probe, and answered another one that was asked to try.
+    /// The member that answered the last probe only indirectly.
     indirect: Option<(Identity, u8)>,
-    /// The last answer: from whom, when it came, and how long it took.
+    /// The last answer: its sender, its time of arrival, and its round trip.
     answer: Option<(InstanceId, Time, Duration)>,
     rtt: Duration,
     rtt_max: Duration,
@@ -29,14 +29,14 @@ pub(crate) struct Probes {
 
 impl Default for Probes {
     fn default() -> Self {
-        // With all the room that it ever needs: no packet allocates.
+        // Allocated in full, so that no packet causes an allocation.
         let unanswered = VecDeque::with_capacity(UNANSWERED_MAX + 1);
         Probes { last: None, unanswered, indirect: None, answer: None, rtt: Duration::ZERO, rtt_max: Duration::ZERO }
     }
 }
 
 impl Probes {
-    /// A member was probed under this number.
+    /// Notes that a member was probed with this number.
     pub(crate) fn sent(&mut self, now: Time, member: Identity, number: u8, stats: &mut Stats) {
         stats.probes_sent += 1;
         self.unanswered.extend(self.last.replace((member, number, now)));
@@ -45,17 +45,18 @@ impl Probes {
         }
     }
 
-    /// How long the way there and back took of an answer that comes now, be it too late or not.
+    /// Returns the round trip of an answer that arrives now, even if it is too late.
     fn took(&self, now: Time, member: Identity, number: u8) -> Option<Duration> {
         let all = self.unanswered.iter().chain(&self.last);
         let sent = all.rev().find(|(probed, sent, _)| *probed == member && *sent == number);
         sent.map(|(_, _, sent)| now.since(*sent))
     }
 
-    /// How long answers take in general, given one that took so long; `None` if this one does not show that.
+    /// Returns the general delay that an answer with this round trip shows, or `None` if it shows none.
     ///
-    /// A member that was paused answers all that it was asked at once, and a slow one is slow alone. So a delay counts only as far as
-    /// the answer before had it too: that of another member if there is one, which came before this probe was sent.
+    /// A member that was paused answers all its probes at once, and a slow member says nothing about the others. So a delay counts only as
+    /// far as the previous answer shares it. That answer must have arrived before this probe was sent, and from another member if there is
+    /// one.
     fn confirmed(&mut self, now: Time, member: InstanceId, took: Duration, is_pair: bool) -> Option<Duration> {
         let earlier = self.answer.replace((member, now, took));
         let (other, came, before) = earlier?;
@@ -66,8 +67,7 @@ impl Probes {
         (other != member || is_pair).then_some(before.min(took))
     }
 
-    /// A member answered the probe of this number; whether it was the last one, and the first answer to it. No other
-    /// counts: numbers come again.
+    /// Notes an answer. Returns whether it is the first answer to the last probe. No other counts, because numbers repeat.
     pub(crate) fn answered(&mut self, now: Time, member: Identity, number: u8, stats: &mut Stats) -> bool {
         let Some((_, _, sent)) = self.last.take_if(|(probed, last, _)| *probed == member && *last == number) else {
             return false;
@@ -79,8 +79,7 @@ impl Probes {
         true
     }
 
-    /// A member answered another one that had been asked to try, under the number of this node's own probe. Says whether that
-    /// one is still unanswered, once.
+    /// Notes an indirect answer to a probe. Returns `true` once if that probe still lacks a direct answer.
     fn answered_indirectly(&mut self, member: Identity, number: u8) -> bool {
         let is_open = matches!(self.last, Some((probed, last, _)) if probed == member && last == number);
         is_open && self.indirect.replace((member, number)) != Some((member, number))
@@ -94,7 +93,7 @@ impl Probes {
 }
 
 impl Membership {
-    /// What a packet shows of this node's probes. Says whether it answers the last one.
+    /// Records what a packet shows about this node's probes. Returns whether it answers the last one.
     pub(super) fn note_probe_answers(&mut self, now: Time, header: &Header<Identity>, stats: &mut Stats) -> bool {
         self.reachability.heard(header.src.instance);
         match header.message {
@@ -124,12 +123,11 @@ impl Membership {
         }
     }
 
-    /// A member that answers others and not this node, and what is wrong.
+    /// Returns a member that answers others but not this node, and what is blocked.
     pub(crate) fn poll_unreached(&mut self) -> Option<(Identity, Blocked)> {
         self.unreached.pop_front()
     }
 
-    /// Whom this node reaches only in part.
     pub(crate) fn reachability(&mut self) -> &mut Reachability {
         &mut self.reachability
     }

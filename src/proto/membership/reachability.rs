@@ -1,7 +1,5 @@
-//! Whom this node reaches only in part, though the member lives: a firewall between two hosts, or a port that is open for one
-//! protocol alone. SWIM and the questions before a start find a way around, so that nobody would notice.
-//!
-//! May not: decide whether a member lives.
+//! Live members that this node reaches only in part, because of a firewall between two hosts or a port that is open for only one protocol.
+//! SWIM and start rounds route around such faults, so they would go unnoticed.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,40 +7,41 @@ use std::time::Duration;
 use crate::proto::{InstanceId, Time};
 use crate::status::Blocked;
 
-/// Probes in a row that a member answered to others and not to this node. Where a third of all datagrams is lost, it comes to
-/// that once in thirty times.
+/// Consecutive probes that a member answers only indirectly before that is reported. At 33 % packet loss, one in thirty series gets that
+/// far.
 const INDIRECT_ONLY_MAX: u32 = 5;
-/// Streams to a member that could not be opened, in a row and for so long: by then it is known whether it has ended.
+/// Consecutive failed connections to a member before that is reported, and the time that they must span. By then a crash would have been
+/// detected.
 const UNOPENED: u32 = 3;
 const UNOPENED_FOR: Duration = Duration::from_secs(10);
 
-/// Members with which something is wrong; nearly always none.
+/// The members with a fault. Almost always empty.
 #[derive(Debug, Default)]
 pub(crate) struct Reachability(BTreeMap<InstanceId, Trouble>);
 
 #[derive(Debug, Default)]
 struct Trouble {
     indirect_only: u32,
-    /// Whether it was heard since it did not answer first.
+    /// Whether a datagram from it has arrived since it first failed to answer.
     is_heard: bool,
     unopened: u32,
     unopened_since: Option<Time>,
 }
 
 impl Reachability {
-    /// A member answered a probe of this node: datagrams pass both ways.
+    /// Notes a direct answer to a probe: datagrams pass both ways.
     pub(super) fn answered(&mut self, who: InstanceId) {
         self.end(who, |trouble| (trouble.indirect_only, trouble.is_heard) = (0, false));
     }
 
-    /// A datagram of a member came.
+    /// Notes a datagram from a member.
     pub(super) fn heard(&mut self, who: InstanceId) {
         if let Some(trouble) = self.0.get_mut(&who) {
             trouble.is_heard = true;
         }
     }
 
-    /// A member did not answer this node, and answered another one that was asked to try. What is wrong, if that repeats.
+    /// Notes that a member answered a probe only indirectly. Returns what is blocked, if that keeps happening.
     pub(super) fn answered_indirectly(&mut self, who: InstanceId) -> Option<Blocked> {
         let trouble = self.0.entry(who).or_default();
         trouble.indirect_only += 1;
@@ -50,12 +49,12 @@ impl Reachability {
         trouble.indirect_only.is_multiple_of(INDIRECT_ONLY_MAX).then_some(way)
     }
 
-    /// A stream to a member was open.
+    /// Notes that a connection to a member was open.
     pub(crate) fn opened(&mut self, who: InstanceId) {
         self.end(who, |trouble| (trouble.unopened, trouble.unopened_since) = (0, None));
     }
 
-    /// A stream to a member could not be opened. What is wrong, if that repeats.
+    /// Notes that a connection to a member failed. Returns what is blocked, if that keeps happening.
     pub(crate) fn failed_to_open(&mut self, now: Time, who: InstanceId) -> Option<Blocked> {
         let trouble = self.0.entry(who).or_default();
         trouble.unopened += 1;
@@ -63,7 +62,7 @@ impl Reachability {
         (trouble.unopened >= UNOPENED && now.since(since) >= UNOPENED_FOR).then_some(Blocked::StreamsTo)
     }
 
-    /// A member is gone.
+    /// Forgets a member that is down.
     pub(super) fn forget(&mut self, who: InstanceId) {
         self.0.remove(&who);
     }
@@ -84,10 +83,10 @@ mod tests {
 
     const WHO: InstanceId = InstanceId::new(7);
 
-    /// Goal: what is wrong is said of datagrams that are lost again and again, and of the right direction. Method: a member that
-    /// is heard, one that is not, and one that answers in between.
+    /// Goal: repeated loss of datagrams is reported with the right direction. Method: a member whose datagrams arrive, one whose do not,
+    /// and a direct answer in between.
     #[test]
-    fn the_direction_that_fails_is_told_by_whom_is_heard() {
+    fn the_blocked_direction_is_reported() {
         for (is_heard, blocked) in [(true, Blocked::DatagramsTo), (false, Blocked::DatagramsFrom)] {
             let mut reachability = Reachability::default();
             for _ in 1..INDIRECT_ONLY_MAX {
@@ -101,10 +100,9 @@ mod tests {
         }
     }
 
-    /// Goal: a port that takes no streams is told of when its node has had the time to be found dead. Method: many failures
-    /// within a moment, and one later.
+    /// Goal: a blocked TCP port is reported only after a crash would have been detected. Method: many failures at once, and one later.
     #[test]
-    fn a_port_that_takes_no_streams_is_told_after_a_while() {
+    fn a_blocked_tcp_port_is_reported_after_a_while() {
         let mut reachability = Reachability::default();
         assert!((0..100).all(|_| reachability.failed_to_open(Time::ZERO, WHO).is_none()));
         assert_eq!(reachability.failed_to_open(Time::ZERO + UNOPENED_FOR, WHO), Some(Blocked::StreamsTo));

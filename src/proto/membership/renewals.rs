@@ -1,5 +1,5 @@
-//! The new identities that this node takes: because others had declared it down, because they still know an earlier process at its
-//! address, or because another live one speaks from there.
+//! Why this node takes a new identity: others have declared it down, they still know an earlier process at its address, or another live
+//! process uses that address.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -8,20 +8,19 @@ use super::Change;
 use crate::config::Profile;
 use crate::proto::{Rule, Rules, Time};
 
-/// Own renewals within [`WINDOW`] that can be explained by false alarms; more means that another live process speaks from this
-/// address.
+/// The renewals within [`WINDOW`] that false suspicions can explain. More mean that another live process uses this address.
 const RENEWALS_MAX: usize = 5;
 const WINDOW: Duration = Duration::from_secs(10);
-/// How long this node is muted after that, before it tries again: first this long, then twice as long each time. So a conflict that
-/// is over keeps it out for about as long again, and one that lasts disturbs the other process once a minute.
+/// How long this node is then muted before it tries again. The time doubles up to the maximum, so a conflict that has ended keeps the node
+/// out for about as long again, and one that lasts disturbs the other process once a minute.
 const PAUSE_FIRST: Duration = Duration::from_secs(5);
 const PAUSE_MAX: Duration = Duration::from_secs(60);
 
-/// See the module.
+/// The recent identity changes of this node.
 #[derive(Debug, Default)]
 pub(super) struct Renewals {
     recent: VecDeque<Time>,
-    /// When a member first took this process for one.
+    /// When another node first treated this process as a member.
     accepted: Option<Time>,
     /// No silent member is declared down sooner than this.
     suspicion_min: Duration,
@@ -39,20 +38,20 @@ impl Renewals {
         Renewals { suspicion_min, ..Renewals::default() }
     }
 
-    /// Somebody has taken this process for a member. Before that, nobody can have declared it down.
+    /// Notes that another node treats this process as a member. Before that, none can have declared it down.
     pub(super) fn note_accepted(&mut self, now: Time) {
         self.accepted.get_or_insert(now);
     }
 
-    /// Says whether the renewal that follows is known to be because of another process at this address.
+    /// Records whether the next renewal is known to be because of another process at this address.
     pub(super) fn note_cause(&mut self, is_predecessor: bool) {
         self.is_for_predecessor = is_predecessor;
     }
 
-    /// This node has a new identity; says what that means.
+    /// Records a new identity, and returns what it means.
     pub(super) fn note(&mut self, now: Time) -> Change {
-        // Members that came later do not remember the earlier process, and accept this one. The others reject it in the same words
-        // as one that was declared down, but sooner than that can have happened.
+        // Members that joined later do not remember the earlier process, and accept this one. The others reject it with the same message as
+        // a member that was declared down, but sooner than that can have happened.
         let may_be_down = self.accepted.is_some_and(|accepted| now.since(accepted) >= self.suspicion_min);
         let is_for_predecessor = std::mem::take(&mut self.is_for_predecessor);
         self.recent.push_back(now);
@@ -72,7 +71,7 @@ impl Renewals {
         }
     }
 
-    /// Whether this node says nothing about itself, because another process speaks from its address.
+    /// Whether this node is silent about itself, because another process uses its address.
     pub(super) fn is_muted(&self, now: Time) -> bool {
         self.muted_until.is_some_and(|until| now < until)
     }
@@ -82,10 +81,10 @@ impl Renewals {
 mod tests {
     use super::*;
 
-    /// Goal: a restart, a false alarm and two processes at one address are told apart. Method: new identities before and after somebody
-    /// has accepted this one, and too many of them.
+    /// Goal: a restart, a false suspicion and two processes at one address are distinguished. Method: new identities before and after this
+    /// node was accepted, and too many of them.
     #[test]
-    fn the_reason_for_a_new_identity_is_told() {
+    fn the_reasons_for_a_new_identity_are_distinguished() {
         let mut renewals = Renewals::new(Profile::Lan, Rules::default());
         let at = |seconds| Time::ZERO + Duration::from_secs(seconds);
         assert!(matches!(renewals.note(at(1)), Change::Succeeded));

@@ -1,9 +1,9 @@
-//! Whether all members of a set are known here, told by the hash of the set alone.
+//! Decides from the hash of a member set whether this node knows all of its members.
 //!
-//! Whoever is asked says which members it knows, and its permission counts only if the asker knows each of them, be it
-//! active or gone. While many members go at once hardly two nodes know the same set, and to exchange tables of members
-//! with everybody who is asked would cost the cube of their number. But nearly all of these sets are told apart by deaths
-//! alone: with those that are gone since a short while they are the same set again, or one that was known here before.
+//! Each answer to an Ask says which members its sender knows, and counts only if the asker knows each of them, as active or as gone. While
+//! many members go down at once, hardly any two nodes know the same set, and exchanging tables with every member that is asked would cost
+//! the cube of the cluster size. But nearly all of these sets differ only by deaths: with the recently gone members added they are equal,
+//! or equal to a set that this node knew before.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -11,16 +11,15 @@ use std::time::Duration;
 use crate::proto::base::hash::fmix64;
 use crate::proto::{Identity, Time};
 
-/// For how long a member that is gone counts among those that were. A death is known everywhere within seconds; from then
-/// on the sets of the active ones are equal again. It need not be known for longer, and must not be for ever, or a newcomer
-/// that never knew the dead would never agree with anybody.
+/// How long a member counts as recently gone. All members learn of a death within seconds, after which the active sets are equal again. It
+/// must not be forever, or a newcomer that never knew the dead member would never agree with the others.
 const GONE_FOR: Duration = Duration::from_secs(60);
-/// As many as may come within a second, too.
+/// Equal to the limit on newcomers per second.
 const GONE_MAX: usize = 1_024;
-/// So many sets are remembered: what a thousand nodes lose or gain within a second or two changes the set so often. 2 kB.
+/// The number of remembered sets (2 kB). In a cluster of a thousand, the set can change that often within a second or two.
 const SETS_MAX: usize = 256;
 
-/// See the module. A hash of a set is a sum over its members, so that it follows each change at once.
+/// The hashes of the current and of earlier member sets. A hash is a sum over the members, so each change updates it in constant time.
 #[derive(Debug, Default)]
 pub(super) struct SetHashes {
     active: u64,
@@ -30,17 +29,17 @@ pub(super) struct SetHashes {
 }
 
 impl SetHashes {
-    /// The hash of the active members, this one included.
+    /// Returns the hash of the active members, including this one.
     pub(super) fn active(&self, me: Identity) -> u64 {
         self.active.wrapping_add(identity_hash(&me))
     }
 
-    /// What those that are gone add to it.
+    /// Returns what the recently gone members add to the hash.
     pub(super) fn gone(&self) -> u64 {
         self.gone_sum
     }
 
-    /// How many those are.
+    /// Returns the number of recently gone members.
     pub(super) fn gone_len(&self) -> usize {
         self.gone.len()
     }
@@ -56,7 +55,7 @@ impl SetHashes {
         self.forget_gone(now);
     }
 
-    /// Whoever is gone for long counts no longer.
+    /// Drops the members that are no longer recently gone.
     pub(super) fn forget_gone(&mut self, now: Time) {
         let is_over = |(since, _): &(Time, Identity), count| now.since(*since) >= GONE_FOR || count > GONE_MAX;
         while self.gone.front().is_some_and(|gone| is_over(gone, self.gone.len())) {
@@ -65,14 +64,14 @@ impl SetHashes {
         }
     }
 
-    /// The sets of the active members as they are now, without those that are gone and with them, are known from now on.
+    /// Remembers the current active set, with and without the recently gone members.
     pub(super) fn note(&mut self, me: Identity) {
         let active = self.active(me);
         self.note_set(active);
         self.note_set(active.wrapping_add(self.gone_sum));
     }
 
-    /// Each member of this set is active here, or gone.
+    /// Remembers a set of which every member is known as active or gone.
     pub(super) fn note_set(&mut self, hash: u64) {
         if self.covers(hash) {
             return;
@@ -83,20 +82,20 @@ impl SetHashes {
         self.sets.push_back(hash);
     }
 
-    /// Whether each member of this set is known to be active here, or gone.
+    /// Whether every member of this set is known as active or gone.
     pub(super) fn covers(&self, hash: u64) -> bool {
         let (front, back) = self.sets.as_slices();
         front.contains(&hash) || back.contains(&hash)
     }
 
-    /// Somebody that is gone is forgotten, and would be new again: what was known before may be no more.
+    /// Forgets all sets. Needed when a down member is evicted, because it would be new again.
     pub(super) fn forget_sets(&mut self) {
         self.sets.clear();
     }
 }
 
-/// What a member adds to the hash of a set. An identity that is gone never comes back; whoever was taken for dead has
-/// another one, and makes another set.
+/// Returns what a member adds to the hash of a set. An identity never returns: a member that was falsely declared down takes another one,
+/// and so makes another set.
 pub(super) fn identity_hash(id: &Identity) -> u64 {
     let port = u64::from(id.addr.port());
     let ip = match id.addr.ip() {
@@ -116,7 +115,7 @@ mod tests {
         Identity { addr, bump, instance: InstanceId::new(number) }
     }
 
-    /// What member 1 knows when it has met the members 2 to 9.
+    /// Returns the sets of member 1 after it has met members 2 to 9.
     fn nine() -> SetHashes {
         let mut known = SetHashes::default();
         (2..10).for_each(|number| known.came(&member(number, 0)));
@@ -136,8 +135,8 @@ mod tests {
         known.covers(active) || known.covers(active.wrapping_add(gone))
     }
 
-    /// Goal: whoever has heard of other deaths than this node, or in another order, knows nobody whom it does not know.
-    /// Method: two of nine members with any of the losses of three members.
+    /// Goal: a node that has learned of other deaths, or in another order, knows no member that this node does not. Method: two views of
+    /// nine members, each with any subset of three deaths.
     #[test]
     fn sets_that_differ_by_deaths_alone_are_known() {
         let losses: [&[u64]; 8] = [&[], &[2], &[3], &[4], &[3, 2], &[2, 4], &[4, 3], &[4, 2, 3]];
@@ -149,10 +148,9 @@ mod tests {
         }
     }
 
-    /// Goal: a newcomer is not taken for known, and neither is a member that was held for dead and has come back.
-    /// Method: the other one meets them; then this one does.
+    /// Goal: neither a newcomer nor a member that has rejoined counts as known. Method: the other node meets them first, then this one.
     #[test]
-    fn newcomers_and_those_who_come_back_from_the_dead_make_other_sets() {
+    fn new_and_rejoined_members_make_other_sets() {
         for newcomer in [member(10, 0), member(2, 1)] {
             let (mut known, mut told) = (nine(), nine());
             lose(&mut known, Time::ZERO, &[2]);
@@ -165,9 +163,8 @@ mod tests {
         }
     }
 
-    /// Goal: those that are gone are forgotten, and so is what was known before: one by one when their time is over, and
-    /// beyond a number.
-    /// Method: two deaths half a minute apart; then more deaths than are remembered.
+    /// Goal: gone members expire, and both they and the sets are bounded. Method: two deaths half a minute apart, then more deaths than are
+    /// remembered.
     #[test]
     fn the_dead_are_forgotten_and_the_sets_are_bounded() {
         let mut known = nine();

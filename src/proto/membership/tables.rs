@@ -1,4 +1,4 @@
-//! Who is told of in numbers: tables of members, the updates in a SWIM packet, and how many of them may be new.
+//! Lists of members from other nodes: member tables, the updates in a SWIM packet, and the limit on new members in them.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -11,7 +11,7 @@ use crate::proto::wire::{TableEntry, TableState};
 use crate::proto::{Identity, InstanceId, Rule, Stats, Time};
 
 impl Membership {
-    /// This node's table: active members always, down ones too (the receiver applies those that it holds active).
+    /// Returns this node's table. It includes down members, which the receiver applies only if it has them as active.
     pub(crate) fn table(&self) -> Vec<TableEntry> {
         let entry = |member: &Member<Identity>| TableEntry {
             identity: *member.id(),
@@ -26,14 +26,14 @@ impl Membership {
         self.foca.iter_membership_state().map(entry).chain([me]).collect()
     }
 
-    /// Takes over what another member knows. A death counts only for an identity that is active here: otherwise two
-    /// nodes would teach each other their dead for ever.
+    /// Merges the table of another member. A death counts only for an identity that is active here, or two nodes would pass their down
+    /// members back and forth forever.
     pub(crate) fn merge_table(&mut self, now: Time, from: InstanceId, table: &[TableEntry], stats: &mut Stats) {
         let room = self.room(now);
         self.merge_table_of(now, from, table, room, stats);
     }
 
-    /// The same, with room for so many that are not known.
+    /// Merges a table, with room for this many unknown members.
     pub(super) fn merge_table_of(
         &mut self,
         now: Time,
@@ -51,9 +51,8 @@ impl Membership {
         }
     }
 
-    /// What of a table is new here, and how many it names of whom nothing is known; only so many of those as there is room
-    /// for are among the news. Tables are nearly equal nearly always, and foca looks for each member that it is told of
-    /// among all.
+    /// Returns the entries of a table that change something here, with at most `room` unknown members, and the number of all unknown ones.
+    /// Filtering first is cheaper: tables are almost always nearly equal, and foca searches linearly for each entry.
     fn updates_from(&mut self, from: InstanceId, table: &[TableEntry], room: usize) -> (Vec<Member<Identity>>, usize) {
         let me = self.me();
         let held: BTreeMap<SocketAddr, &Member<Identity>> =
@@ -72,7 +71,7 @@ impl Membership {
                     false
                 }
                 TableState::Down => is_active,
-                // My own incarnation is mine to tell; that I am suspected, I refute.
+                // Only this node sets its own incarnation, but it must refute a suspicion.
                 TableState::Suspect if entry.identity == me => true,
                 TableState::Alive | TableState::Suspect => entry.identity.addr != me.addr,
             };
@@ -85,7 +84,7 @@ impl Membership {
         (updates, newcomers)
     }
 
-    /// Somebody unknown speaks for itself, or is vouched for: it is a member.
+    /// Adds an unknown node that has spoken or was vouched for, if there is room. Returns its status.
     pub(crate) fn ensure_active(&mut self, now: Time, identity: Identity, stats: &mut Stats) -> Presence {
         let me = self.me();
         if identity.addr == me.addr || identity.instance == me.instance {
@@ -101,18 +100,18 @@ impl Membership {
         }
     }
 
-    /// Who says to have sent a SWIM packet.
+    /// Returns the sender that a SWIM packet claims.
     pub(crate) fn sender_of(packet: &[u8]) -> Option<Identity> {
         postcard::take_from_bytes::<foca::Header<Identity>>(packet).ok().map(|(header, _)| header.src)
     }
 
-    /// Whether a member tells of the death of another one that is active here: not its own, by which it leaves.
+    /// Whether `from` reports the death of another active member. A report about itself is a leave.
     fn is_death_report(&self, from: InstanceId, who: &Identity) -> bool {
         let is_active = self.active.get(&who.instance) == Some(who);
         is_active && who.instance != from && !self.rules.lacks(Rule::ObituariesAreChecked)
     }
 
-    /// How many members that are not active here a packet tells of, and of how many deaths, which are noted.
+    /// Sets the death reports in a packet aside. Returns the number of members in it that are not active here, and of those reports.
     pub(super) fn read_updates(&mut self, from: InstanceId, updates: &[u8]) -> (usize, usize) {
         let (mut newcomers, mut death_reports) = (0, 0);
         for (update, _) in each(updates) {
@@ -126,7 +125,7 @@ impl Membership {
         (newcomers, death_reports)
     }
 
-    /// Writes a packet without the deaths that are to be checked first.
+    /// Copies a packet without the death reports, which must be verified first.
     pub(super) fn strip_death_reports(&self, from: InstanceId, packet: &[u8], updates: &[u8], left: &mut Vec<u8>) {
         let is_left =
             |update: &Member<Identity>| update.state() != State::Down || !self.is_death_report(from, update.id());
@@ -149,12 +148,12 @@ impl From<TableState> for State {
     }
 }
 
-/// Whether an identity that is not active is unknown where this member is held at its address.
+/// Whether an inactive identity is unknown, given the member that is stored for its address.
 pub(super) fn is_unknown_beside(identity: &Identity, held: Option<&Member<Identity>>) -> bool {
     held.is_none_or(|held| held.id() != identity && foca::Identity::win_addr_conflict(identity, held.id()))
 }
 
-/// The hash of those that are active in a table. An instance has one identity, as [active](Membership::active) has it.
+/// Returns the hash of the active members of a table. Each instance counts once, as in [`Membership::active`].
 fn hash_of(table: &[TableEntry]) -> u64 {
     let mut newest: BTreeMap<InstanceId, Identity> = BTreeMap::new();
     for entry in table.iter().filter(|entry| entry.state != TableState::Down) {
@@ -164,7 +163,7 @@ fn hash_of(table: &[TableEntry]) -> u64 {
     newest.values().map(identity_hash).fold(0, u64::wrapping_add)
 }
 
-/// The updates in a SWIM packet as foca writes them, each with its bytes; a datagram holds some 60 at most.
+/// Returns the updates of a SWIM packet, each with its bytes. A datagram holds about 60 at most.
 fn each(updates: &[u8]) -> impl Iterator<Item = (Member<Identity>, &[u8])> + Clone {
     let (count, mut rest) =
         updates.split_first_chunk().map_or((0, updates), |(count, rest)| (u16::from_be_bytes(*count), rest));
@@ -196,8 +195,8 @@ mod tests {
         (hash_of(table), 0)
     }
 
-    /// Goal: of a table only what is not known goes to foca, which looks for each member among all.
-    /// Method: a table of a hundred; then the same with one suspect, one death and one newcomer.
+    /// Goal: only the changes in a table reach foca. Method: a table of a hundred, then the same with one suspect, one death and one
+    /// newcomer.
     #[test]
     fn only_what_is_new_in_a_table_is_applied() {
         let (mut membership, mut stats) = (membership(), Stats::default());
@@ -213,8 +212,8 @@ mod tests {
         assert_eq!((updates.iter().map(|member| *member.id()).collect::<Vec<_>>(), newcomers), (expected.to_vec(), 1));
     }
 
-    /// Goal: the set of a table counts as known when its members are, not while there was no room for one of them.
-    /// Method: a table of three with room for two, then with room for all.
+    /// Goal: the set of a table counts as known only when all its members were added. Method: a table of three with room for two, merged
+    /// twice.
     #[test]
     fn the_set_of_a_table_is_known_when_all_of_it_was_merged() {
         let (mut membership, mut stats) = (membership(), Stats::default());

@@ -14,7 +14,7 @@ fn member(number: u16) -> Membership {
     Membership::new(identity(number), &Config::default(), Rules::default(), [number as u8; 32], Time::ZERO)
 }
 
-/// Carries the packets of two members to each other for so long, unless they are cut off.
+/// Runs two members for a time, and delivers their packets unless they are cut off.
 fn run(members: &mut [Membership; 2], from: Time, duration: Duration, are_cut_off: bool) -> Time {
     let (mut now, mut packet, mut stats) = (from, Vec::new(), Stats::default());
     while now < from + duration {
@@ -36,10 +36,9 @@ fn changes(member: &mut Membership) -> Vec<Change> {
     std::iter::from_fn(|| member.poll_change()).collect()
 }
 
-/// Goal: what SWIM finds comes out as changes. Method: the second of two members is welcomed by the first one, and later neither
-/// hears the other one.
+/// Goal: SWIM's findings are reported as changes. Method: the first of two members welcomes the second, and later they are partitioned.
 #[test]
-fn members_that_come_and_go_are_told_as_changes() {
+fn members_that_come_and_go_are_reported_as_changes() {
     let mut members = [member(1), member(2)];
     members[1].handle_welcome(Time::ZERO, identity(1), &[], &mut Stats::default());
     let now = run(&mut members, Time::ZERO, Duration::from_secs(3), false);

@@ -1,6 +1,4 @@
-//! How fast a node asks and how long it waits: by the size of the cluster, and by how late it and the others are at present.
-//!
-//! May not: measure anything. That is done in [`health`](super::health).
+//! Scales the intervals and timeouts of a node by the cluster size and by the lag that [`health`](super::health) measures.
 
 use std::time::Duration;
 
@@ -8,31 +6,30 @@ use super::foca_config::{foca_config, suspicion_max};
 use super::{Health, Membership};
 use crate::proto::Rule;
 
-/// From how many times longer than usual on everything counts as late: each turn tells one member where it told three.
+/// The stretch factor from which the node counts as overloaded, and gossips to one member instead of three.
 const STRAINED_FROM: u32 = 4;
 
 impl Membership {
-    /// How well this node is.
     pub(crate) fn health(&mut self) -> &mut Health {
         &mut self.health
     }
 
-    /// How long this may take, or is to wait, as late as things are at present.
+    /// Returns a duration stretched for the current lag.
     pub(crate) fn stretched(&self, usual: Duration) -> Duration {
         usual * self.stretch()
     }
 
-    /// How many times longer than usual everything takes at present.
+    /// Returns the current stretch factor.
     pub(crate) fn stretch(&self) -> u32 {
         if self.rules.lacks(Rule::LatenessStretches) { 1 } else { 1 + self.health.strain(self.profile) }
     }
 
-    /// How long a suspicion lasts that nobody confirms.
+    /// Returns the duration of a suspicion that no other member confirms.
     pub(crate) fn suspicion_max(&self) -> Duration {
         suspicion_max(self.profile, self.adjusted_to.0)
     }
 
-    /// foca's parameters follow the size of the cluster, by powers of two, and whether everything is late.
+    /// Reconfigures foca when the cluster size crosses a power of two, or overload begins or ends.
     pub(super) fn adjust(&mut self) {
         let adjusted = ((self.active.len() + 1).next_power_of_two().ilog2(), self.stretch() >= STRAINED_FROM);
         if adjusted != self.adjusted_to && self.foca.set_config(foca_config(self.profile, adjusted)).is_ok() {

@@ -64,7 +64,7 @@ pub(super) fn sizes(
     joins: &PendingJoins,
     crashes: &CrashDetector,
 ) -> Vec<Size> {
-    debug_assert!(scopes.values().all(Scope::is_counted_right), "the counts of a scope are out of step");
+    debug_assert!(scopes.values().all(Scope::is_counted_right), "the counts of a scope are inconsistent");
     let limits = &cx.config.limits;
     let (open, half_open, backlog) = cx.links.sizes();
     // Outputs that a fault site withholds wait for the next input, which may come after this call.

@@ -1,5 +1,5 @@
-//! A few nodes without sockets and tasks, for the unit tests beside the parts of a node. What one says arrives at the others
-//! at once, and time goes from timer to timer. Clusters under faults are for the simulator.
+//! A few nodes without sockets or tasks, for unit tests. Packets arrive at once, and time jumps from timer to timer. Use the simulator for
+//! clusters under faults.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -19,11 +19,11 @@ use crate::status::{Event, Location, Outcome};
 /// The scope that every node joins.
 pub(crate) const SCOPE: &str = "scope";
 
-/// The nodes, and what is between them.
+/// The nodes and the network between them.
 pub(crate) struct Nodes {
     pub(crate) nodes: Vec<Node>,
     pub(crate) now: Time,
-    /// Nodes that neither hear nor are heard.
+    /// Nodes that can neither send nor receive.
     pub(crate) cut_off: BTreeSet<usize>,
     /// Children whose `init` fails.
     pub(crate) failing: BTreeSet<ChildId>,
@@ -35,15 +35,15 @@ pub(crate) struct Nodes {
     pub(crate) started: Vec<(usize, ChildId, StartReason)>,
     /// Why runs were told to stop, in order.
     pub(crate) stopped: Vec<(usize, ChildId, StopReason)>,
-    /// What the nodes told their users, in order.
+    /// The events that the nodes emitted, in order.
     pub(crate) events: Vec<(usize, Event)>,
     calls: u64,
     replies: BTreeMap<RequestId, Reply>,
-    /// The other end of each stream, and whose it is.
+    /// The other end of each connection, and its node.
     ends: BTreeMap<(usize, ConnId), (usize, ConnId)>,
 }
 
-/// What a settled member without kinds says of itself.
+/// Returns the record of a settled member without kinds.
 pub(crate) fn member_record() -> MemberRecord {
     MemberRecord {
         name: "a".into(),
@@ -69,13 +69,13 @@ fn index(addr: SocketAddr) -> usize {
     }
 }
 
-/// A child that runs until it is told to stop.
+/// Returns the spec of a child that runs until it is told to stop.
 pub(crate) fn spec(id: &str) -> ChildSpec {
     ChildSpec::raw(id, "kind", "").expect("short names")
 }
 
 impl Nodes {
-    /// So many nodes that have found each other and have settled in one scope.
+    /// Creates nodes that have found each other and have settled in one scope.
     pub(crate) fn settled(count: usize) -> Self {
         let mut nodes = Nodes::unsettled(count);
         nodes.run_until(|nodes| {
@@ -85,12 +85,12 @@ impl Nodes {
         nodes
     }
 
-    /// So many nodes that know nothing of each other yet.
+    /// Creates nodes that do not know each other yet.
     pub(crate) fn unsettled(count: usize) -> Self {
         Self::made(count, |node, now| Self::node(node, "haulout", now))
     }
 
-    /// One node for each of these lists of start-up children.
+    /// Creates one node for each list of start-up children.
     pub(crate) fn listing(lists: &[Vec<ChildSpec>]) -> Self {
         Self::made(lists.len(), |node, now| Self::joined(node, "haulout", now, Vec::new(), lists[node].clone()))
     }
@@ -115,18 +115,18 @@ impl Nodes {
         nodes
     }
 
-    /// A node that has joined the scope. Node 0 is everybody's seed.
+    /// Creates a node that has joined the scope. Node 0 is the seed of all nodes.
     pub(crate) fn node(number: usize, cluster: &str, now: Time) -> Node {
         Self::joined(number, cluster, now, Vec::new(), Vec::new())
     }
 
-    /// A node that says of itself what those of the first release do: its user's labels leave no room for anything else.
+    /// Creates a node whose record looks like one of 0.1.0: its labels leave no room for capabilities.
     pub(crate) fn old_node(number: usize, now: Time) -> Node {
         let labels = (0..LABELS_MAX).map(|label| (label.to_string(), String::new()));
         Self::joined(number, "haulout", now, labels.collect(), Vec::new())
     }
 
-    /// A node with these labels.
+    /// Creates a node with these labels.
     pub(crate) fn labelled(number: usize, cluster: &str, now: Time, labels: Vec<(String, String)>) -> Node {
         Self::joined(number, cluster, now, labels, Vec::new())
     }
@@ -162,13 +162,13 @@ impl Nodes {
         node
     }
 
-    /// A user calls a node; what it answers at once.
+    /// Sends a command to a node, and returns the reply if it comes at once.
     pub(crate) fn call(&mut self, node: usize, command: Command) -> Option<Reply> {
         let request = self.begin(node, command);
         self.reply(request).cloned()
     }
 
-    /// A user calls a node, and waits for the answer.
+    /// Sends a command to a node, and waits for the reply.
     #[track_caller]
     pub(crate) fn call_and_wait(&mut self, node: usize, command: Command) -> Reply {
         let request = self.begin(node, command);
@@ -176,7 +176,7 @@ impl Nodes {
         self.replies[&request].clone()
     }
 
-    /// A user calls a node, and looks for the answer later.
+    /// Sends a command to a node. Read the reply later with [`reply`](Self::reply).
     pub(crate) fn begin(&mut self, node: usize, command: Command) -> RequestId {
         self.calls += 1;
         let request = RequestId(self.calls);
@@ -185,34 +185,34 @@ impl Nodes {
         request
     }
 
-    /// What was answered to a call, if it was.
+    /// Returns the reply to a command, if there is one yet.
     pub(crate) fn reply(&self, request: RequestId) -> Option<&Reply> {
         self.replies.get(&request)
     }
 
-    /// Starts a child by a call to a node.
+    /// Starts a child through a node.
     pub(crate) fn start(&mut self, node: usize, spec: ChildSpec) -> Option<Reply> {
         self.call(node, Command::Start { scope: ScopeId::of(SCOPE), spec, replicated: 0 })
     }
 
-    /// Terminates a child by a call to a node.
+    /// Terminates a child through a node.
     pub(crate) fn terminate(&mut self, node: usize, id: &str) -> Option<Reply> {
         let id = ChildId::new(id).expect("a short id");
         self.call(node, Command::Terminate { scope: ScopeId::of(SCOPE), id, replicated: 0 })
     }
 
-    /// Where a child runs, by the books of a node.
+    /// Returns where a child runs, according to a node.
     pub(crate) fn whereis(&self, node: usize, id: &str) -> Option<Location> {
         self.nodes[node].whereis(ScopeId::of(SCOPE), &ChildId::new(id).expect("a short id")).flatten()
     }
 
-    /// On which nodes a child runs, with its epochs.
+    /// Returns the nodes on which a child runs, with its epochs.
     pub(crate) fn runs_of(&self, id: &str) -> Vec<(usize, Epoch)> {
         let runs = self.running.iter().filter(|(_, (child, _))| child.as_bytes() == id.as_bytes());
         runs.map(|((node, _), (_, epoch))| (*node, *epoch)).collect()
     }
 
-    /// The run of a child on a node ends by itself.
+    /// Makes the run of a child end by itself.
     pub(crate) fn exit(&mut self, id: &str, outcome: Outcome) {
         let run = self.running.iter().find(|(_, (child, _))| child.as_bytes() == id.as_bytes()).map(|(run, _)| *run);
         let (node, run) = run.expect("it runs");
@@ -221,14 +221,14 @@ impl Nodes {
         self.carry_all();
     }
 
-    /// Lets time go by.
+    /// Advances the time.
     pub(crate) fn run_for(&mut self, duration: Duration) {
         let end = self.now + duration;
         while self.step(end) {}
         self.now = end;
     }
 
-    /// Lets time go by until something is so, for an hour at most.
+    /// Advances the time until a condition holds, for an hour at most.
     #[track_caller]
     pub(crate) fn run_until(&mut self, is_so: impl Fn(&Nodes) -> bool) {
         let end = self.now + Duration::from_secs(3_600);
@@ -237,7 +237,7 @@ impl Nodes {
         }
     }
 
-    /// Goes to the next timer; `false` if there is none before the end.
+    /// Advances to the next timer. Returns `false` if there is none before `end`.
     fn step(&mut self, end: Time) -> bool {
         let next = self.nodes.iter().filter_map(Node::poll_timeout).map(|(at, _)| at).min();
         let Some(next) = next.filter(|next| *next <= end) else { return false };
@@ -251,7 +251,7 @@ impl Nodes {
         true
     }
 
-    /// Carries everything that there is to say, and what it leads to.
+    /// Delivers all packets and performs all outputs, until none are left.
     pub(crate) fn carry_all(&mut self) {
         while (0..self.nodes.len()).fold(false, |any, node| self.carry(node) | any) {}
     }
@@ -278,7 +278,7 @@ impl Nodes {
         any
     }
 
-    /// Does what a node asks its caller to do.
+    /// Performs an output of a node.
     fn act(&mut self, from: usize, output: Output) {
         let now = self.now;
         match output {

@@ -8,7 +8,7 @@ use crate::proto::wire::{Ask, Message, ScopeMessage, Sequel, encode};
 use crate::spec::ChildId;
 use crate::status::Event;
 
-/// Goal: nodes that know one address of each other become one cluster. Method: three that have the first one as their seed.
+/// Goal: nodes that share a seed form one cluster. Method: three nodes with the first as their seed.
 #[test]
 fn nodes_find_each_other_by_a_seed() {
     let nodes = Nodes::settled(3);
@@ -17,8 +17,7 @@ fn nodes_find_each_other_by_a_seed() {
     }
 }
 
-/// Goal: a node that belongs to another cluster is let in nowhere, and its users hear why. Method: its seed is a node of the
-/// first cluster.
+/// Goal: a node of another cluster is refused, and its users learn why. Method: its seed is a node of the first cluster.
 #[test]
 fn a_node_of_another_cluster_is_told_why_it_is_refused() {
     let mut nodes = Nodes::settled(1);
@@ -31,8 +30,8 @@ fn a_node_of_another_cluster_is_told_why_it_is_refused() {
     assert!(nodes.events.iter().any(|(node, event)| *node == 1 && is_why(event)));
 }
 
-/// Goal: a member that was cut off is given up, and is one again when it can be heard, as the same instance under another
-/// identity. Method: half a minute apart.
+/// Goal: a member that is cut off is declared down, and rejoins as the same instance with a new identity. Method: a partition of half a
+/// minute.
 #[test]
 fn a_member_that_was_declared_down_comes_back() {
     let mut nodes = Nodes::settled(3);
@@ -47,10 +46,10 @@ fn a_member_that_was_declared_down_comes_back() {
     assert!(after.bump > before.bump);
 }
 
-/// Goal: each sequel is taken once, also where its scope is unknown; one that follows nothing suitable or is cut off is refused and
-/// counted. Method: datagrams of a member; the permissions that they bring about, and the refusals.
+/// Goal: each delta is handled once, even if its scope is unknown. One that follows no suitable message or is truncated is refused and
+/// counted. Method: datagrams from a member; the permissions and refusals that they cause.
 #[test]
-fn sequels_are_taken_or_refused() {
+fn deltas_are_handled_or_refused() {
     let mut nodes = Nodes::settled(2);
     let from = nodes.nodes[1].identity();
     let key = ChildKey::new(ChildId::new("id").unwrap());

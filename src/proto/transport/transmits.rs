@@ -1,4 +1,4 @@
-//! Datagrams on their way out, in one buffer that is reused.
+//! The queue of outgoing datagrams.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -8,7 +8,7 @@ use crate::proto::transport::packet::{Binding, Codec};
 use crate::proto::wire::{Message, encode_sender};
 use crate::proto::{Identity, Stats, Transmit};
 
-/// See the module.
+/// Encrypted datagrams, stored in one buffer that is reused.
 #[derive(Debug, Default)]
 pub(crate) struct Transmits {
     bytes: Vec<u8>,
@@ -20,14 +20,14 @@ impl Transmits {
         self.queue.is_empty()
     }
 
-    /// Forgets what was sent; the buffer stays.
+    /// Reclaims the buffer if all datagrams have been sent.
     pub(crate) fn clear(&mut self) {
         if self.queue.is_empty() {
             self.bytes.clear();
         }
     }
 
-    /// Queues a whole packet, which is sealed here.
+    /// Encrypts and queues a finished packet.
     pub(crate) fn push(&mut self, codec: &mut Codec, to: SocketAddr, packet: &[u8]) {
         let start = self.bytes.len();
         self.bytes.extend_from_slice(packet);

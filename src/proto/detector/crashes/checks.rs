@@ -1,78 +1,74 @@
-//! Looks at members whose process may have ended: does the port refuse, does a probe find silence, do others see the same?
+//! The logic of a crash check, without I/O: does the port refuse, do probes go unanswered, do other members see the same?
 //!
-//! When a process dies, its kernel closes its streams and refuses new ones, within a millisecond; silence takes seconds to
-//! judge. None of the signs is proof alone: a firewall refuses, a stopped process is silent (but its kernel accepts), a
-//! stream may break at some limit, and a looker whose own network is broken sees everybody like that. So a member is
-//! taken for crashed only when its port refuses *and* it answers nothing, two members see it so, and none of those asked
-//! reaches it.
-//!
-//! May not: send anything, choose whom to ask, or say what a death means.
+//! When a process dies, its kernel closes its connections and refuses new ones within a millisecond, whereas silence takes seconds to
+//! judge. No sign is proof alone: a firewall refuses, a stopped process is silent (but its kernel accepts), a connection may break at some
+//! limit, and a node whose own network is broken sees every member that way. So a member counts as crashed only if its port refuses *and*
+//! it answers nothing, two members observe that, and no witness reaches it.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use crate::proto::{ConnId, Identity, InstanceId, Rule, Rules, Time};
 
-/// Looks at once. Beyond, members are left to SWIM's probes.
+/// Concurrent checks. Further members are left to SWIM's probes.
 pub(crate) const CHECKS_MAX: usize = 64;
-/// Of them, those that another member asked for: they must not keep this node from looking of its own accord.
+/// How many of them may be on request of other members, so that this node can still start its own.
 const ASKED_MAX: usize = CHECKS_MAX / 2;
-/// Looks begun within a second because another member asked: each dials a third one, which forged requests must not make an
-/// attack on it.
+/// Checks per second on request. Each dials a third member, which forged requests must not turn into an attack.
 const ASKED_PER_SECOND_MAX: usize = 64;
-/// Pauses before silence counts, with a probe before each: with a tenth of all datagrams lost, both ways, one of them fails in a thousand looks.
+/// Probes, one per interval, before silence counts. At 10 % packet loss each way, all of them fail in one of a thousand checks.
 pub(crate) const PROBES: u32 = 4;
-/// After so many pauses a look that waits for others ends, unless it is patient.
+/// The intervals after which a check that waits for witnesses ends, unless `duration_max` is longer.
 const TICKS_MAX: u32 = 3 * PROBES;
-/// A stream that is accepted and ends at once may be one of the last that a dying process was given.
+/// Dials per check. A connection that is accepted and closed at once may be one of the last that a dying process got.
 const DIALS_MAX: u32 = 3;
-/// Members that one look is told to; any further one asks again.
+/// Members that get the result of one check. Any others ask again.
 const ASKERS_MAX: usize = 16;
 
-/// What the port of a member did.
+/// The result of dialling the member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Port {
-    /// Nothing yet.
+    /// No result yet.
     Dialled,
-    /// It took the stream: a process is there, running or not.
+    /// The connection was accepted: a process exists, running or not.
     Accepts,
-    /// Its machine says that nobody listens.
+    /// The host says that nothing listens.
     Refuses,
-    /// It could not be tried.
+    /// The port could not be tested.
     Unknown,
 }
 
-/// How far a look is.
+/// The state of a check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Conclusion {
-    /// It goes on.
+    /// It is still in progress.
     Open,
-    /// The member answers, or its process is there, or somebody else reaches it.
+    /// The member answers, or its process exists, or a witness reaches it.
     Alive,
-    /// Nothing was found out.
+    /// It ended without a result.
     Unclear,
-    /// Whoever asked was told; this node accuses nobody.
+    /// It ran only on request, and the askers have the result.
     Reported,
     /// The process of the member has ended.
     Crashed,
 }
 
-/// One look at one member.
+/// One check of one member.
 #[derive(Debug)]
 pub(crate) struct Check {
     pub(crate) suspect: Identity,
-    /// How long to wait between two probes.
+    /// The time between two probes.
     pub(crate) interval: Duration,
-    /// When it goes on.
+    /// When the next probe is due.
     pub(crate) next: Time,
-    /// Whether this node saw a reason itself, and not only another one asked.
+    /// Whether this node has its own reason for the check, rather than only a request.
     pub(crate) accuses: bool,
-    /// How long it waits in all where the process seems to have ended and those who were asked are silent: where many die
-    /// together the deaths of those become known meanwhile, and others are asked.
+    /// How long the check may last if the process appears to have ended and the witnesses are silent. When many members die together, their
+    /// deaths become known in this time and other witnesses are asked.
     duration_max: Duration,
     began: Time,
     waited: Duration,
-    /// The stream that tries the port.
+    /// The connection that tests the port.
     pub(crate) conn: Option<ConnId>,
     dialled: Time,
     port: Port,
@@ -80,11 +76,11 @@ pub(crate) struct Check {
     answered: bool,
     ticks: u32,
     askers: Vec<(Identity, u64)>,
-    /// Who was asked to look too, and whether they say that it is gone.
+    /// The witnesses, and whether each reports the member as gone.
     witnesses: Vec<(Identity, Option<bool>)>,
-    /// One of them that lives and has not said what it sees.
+    /// A witness that is alive but has not reported yet.
     slow_witness: Option<InstanceId>,
-    /// Whether one of them died before it said anything, and is one no more.
+    /// Whether a witness went down before it reported.
     has_lost_witness: bool,
 }
 
@@ -111,7 +107,7 @@ impl Check {
         }
     }
 
-    /// The port is tried by this stream.
+    /// Notes that this connection tests the port.
     pub(crate) fn dialled(&mut self, now: Time, conn: ConnId) {
         self.conn = Some(conn);
         self.dialled = now;
@@ -123,18 +119,18 @@ impl Check {
         self.port = Port::Accepts;
     }
 
-    /// The port refuses. That took a round trip, and answers may take as long.
+    /// Notes that the port refuses. That took a round trip, so answers may take as long.
     pub(crate) fn refused(&mut self, now: Time) {
         self.conn = None;
         self.port = Port::Refuses;
         self.interval = self.interval.max(now.since(self.dialled));
     }
 
-    /// The stream has ended, or could not be opened. Says whether to try again.
+    /// Notes that the connection closed or failed to open. Returns whether to dial again.
     pub(crate) fn closed(&mut self) -> bool {
         self.conn = None;
         match self.port {
-            // It goes on being accepted: that it was closed may be a limit of streams.
+            // The port still counts as accepting: a connection limit may have caused the close.
             Port::Accepts => self.dials < DIALS_MAX,
             _ => {
                 self.port = Port::Unknown;
@@ -147,49 +143,49 @@ impl Check {
         self.answered = true;
     }
 
-    /// The member has said something else than an answer. That may be the last word of a process that has ended since, so it only
-    /// earns it one more probe, and not for ever.
+    /// Notes a datagram from the member that is not an answer. It may be the last of a process that has ended since, so it earns the member
+    /// only one more probe, and only until `duration_max`.
     pub(crate) fn note_datagram(&mut self, now: Time) {
         if now.since(self.began) < self.duration_max {
             self.ticks = self.ticks.min(PROBES - 2);
         }
     }
 
-    /// Somebody wants to know.
+    /// Adds a member that wants the result.
     pub(crate) fn add_asker(&mut self, asker: (Identity, u64)) {
         if self.askers.len() < ASKERS_MAX && !self.askers.contains(&asker) {
             self.askers.push(asker);
         }
     }
 
-    /// Those who want to know, to be told what was seen, and the numbers of their requests.
+    /// Takes the members that want the result, with the numbers of their requests.
     pub(crate) fn take_askers(&mut self) -> Vec<(Identity, u64)> {
         std::mem::take(&mut self.askers)
     }
 
-    /// Whether others should be asked to look too.
+    /// Whether witnesses should be asked.
     pub(crate) fn wants_witnesses(&self, rules: Rules) -> bool {
         self.accuses && (self.port == Port::Refuses || rules.lacks(Rule::CrashIsRefused))
     }
 
-    /// Who is asked to look too, and has not said what it sees.
+    /// Returns the witnesses that have not reported.
     pub(crate) fn silent_witnesses(&self) -> Vec<Identity> {
         self.witnesses.iter().filter(|(_, seen)| seen.is_none()).map(|(witness, _)| *witness).collect()
     }
 
-    /// Whether nobody was asked yet, or somebody who died before it said anything.
+    /// Whether there are no witnesses yet, or one went down before it reported.
     pub(crate) fn lacks_witnesses(&self, is_member: impl Fn(Identity) -> bool) -> bool {
         self.witnesses.is_empty() || self.witnesses.iter().any(|&(witness, seen)| seen.is_none() && !is_member(witness))
     }
 
-    /// As many look too as were chosen: whoever died before it said anything is replaced.
+    /// Fills up the witnesses from `chosen`, replacing those that went down before they reported.
     pub(crate) fn choose_witnesses(&mut self, chosen: Vec<Identity>, is_member: impl Fn(Identity) -> bool) {
         let asked = self.witnesses.len();
         self.witnesses.retain(|&(witness, seen)| seen.is_some() || is_member(witness));
         self.has_lost_witness |= self.witnesses.len() < asked;
         let most = chosen.len().max(self.witnesses.len());
         for witness in chosen {
-            // One that took another identity is one process still.
+            // A witness with a new identity is still the same process.
             if self.witnesses.iter().all(|(other, _)| other.instance != witness.instance) {
                 self.witnesses.push((witness, None));
             }
@@ -197,19 +193,19 @@ impl Check {
         self.witnesses.truncate(most);
     }
 
-    /// One of them has looked. Whoever has reached the member once contradicts, whatever it sees later.
+    /// Records the report of a witness. One that has reached the member once contradicts a crash, whatever it sees later.
     pub(crate) fn witnessed(&mut self, by: Identity, gone: bool) {
         for (_, seen) in self.witnesses.iter_mut().filter(|(witness, _)| witness.instance == by.instance) {
             *seen = Some(gone && seen.unwrap_or(true));
         }
     }
 
-    /// Whether those who have said nothing are asked whether they live at all: by now their word should be here.
+    /// Whether silent witnesses should be probed themselves, because their reports are overdue.
     pub(crate) fn doubts_witnesses(&self) -> bool {
         self.ticks >= PROBES
     }
 
-    /// One that was asked answers, though not what it was asked. Says whether it is one.
+    /// Notes an echo from a witness that has not reported. Returns whether `witness` is one.
     pub(crate) fn note_slow_witness(&mut self, witness: Identity) -> bool {
         let is_one = self.silent_witnesses().contains(&witness);
         if is_one {
@@ -218,8 +214,8 @@ impl Check {
         is_one
     }
 
-    /// Time for the next probe. One that comes too late by as long as a member has to answer shows that this process was
-    /// held up itself: it begins anew, and so do those that it asked.
+    /// Advances to the next probe. If that is late by more than the timeout, this process was delayed itself: the check restarts, and the
+    /// witnesses are asked again.
     pub(crate) fn tick(&mut self, now: Time) {
         self.ticks += 1;
         if now.since(self.next) > self.timeout() {
@@ -240,17 +236,17 @@ impl Check {
         }
     }
 
-    /// How long the member has to answer.
+    /// Returns how long the member has to answer.
     pub(crate) fn timeout(&self) -> Duration {
         self.interval * PROBES
     }
 
-    /// Whether to probe again: as long as the look goes on, so that a process that comes back contradicts.
+    /// Whether to probe again. Probes continue for the whole check, so that a process that resumes can contradict it.
     pub(crate) fn needs_probe(&self) -> bool {
         !self.answered
     }
 
-    /// Whether the member is gone, as far as this node can see itself.
+    /// Returns whether the member is gone by this node's own observation, or `None` if that is still open.
     pub(crate) fn observation(&self, rules: Rules) -> Option<bool> {
         let is_silent = !self.answered && self.ticks >= PROBES;
         if is_silent && rules.lacks(Rule::CrashIsRefused) {
@@ -258,20 +254,20 @@ impl Check {
         }
         match self.port {
             Port::Refuses if is_silent || rules.lacks(Rule::CrashIsSilent) => Some(true),
-            // If it is silent, it is stopped or too slow: that it accepts proves no life, but no death either.
+            // A silent member that accepts is stopped or too slow. That is not proof of a crash.
             Port::Accepts if self.answered || is_silent => Some(false),
             _ if self.answered && !rules.lacks(Rule::CrashIsSilent) => Some(false),
             _ => None,
         }
     }
 
-    /// What is to be done. `suffices`: there is nobody else to ask, and this look alone has to do. `most_live`: far more
-    /// members live than are or seem to be dead.
+    /// Returns the conclusion so far. `decides_alone`: there is no other member to ask. `most_are_alive`: far more members are alive than
+    /// are or appear to be down.
     pub(crate) fn conclusion(&self, decides_alone: bool, most_are_alive: bool, rules: Rules) -> Conclusion {
         let is_over = self.ticks >= TICKS_MAX;
         match self.observation(rules) {
             Some(false) => return Conclusion::Alive,
-            // Whoever asked is more patient, and would take no answer for one that agrees or is gone.
+            // The asker waits longer, and would treat a missing report as agreement or as a dead witness.
             None if self.ticks >= PROBES && !self.askers.is_empty() && !is_over && self.port != Port::Unknown => {
                 return Conclusion::Open;
             }
@@ -282,15 +278,15 @@ impl Check {
         }
         let count = |what| self.witnesses.iter().filter(|(_, seen)| *seen == what).count();
         let missing = count(None);
-        // One who does not answer may have died in the same moment. One who lives may be the only one that reaches the member, and
-        // its word was lost or is late: it has as long as it may look. Where most are silent, the network of this node is broken,
-        // and whoever agrees may share it.
+        // A silent witness may have died at the same moment. A live one may be the only member that reaches the suspect, with its report
+        // lost or late, so it gets the full length of a check. If most are silent, this node's network is broken, and those that agree may
+        // share the fault.
         let has_slow_witness =
             self.witnesses.iter().any(|(by, seen)| seen.is_none() && self.slow_witness == Some(by.instance));
         let is_waited_for = has_slow_witness && !rules.lacks(Rule::WitnessIsHeard);
         let ticks = if is_waited_for { TICKS_MAX + 1 } else { 2 * PROBES };
         let are_enough = missing == 0 || missing == 1 && self.witnesses.len() >= 3 && self.ticks >= ticks;
-        // A few that share a broken network would replace all who could contradict, one after the other.
+        // Otherwise a few members on a broken network would replace, one by one, all witnesses that could contradict them.
         let may_judge =
             are_enough && (most_are_alive || !self.has_lost_witness || rules.lacks(Rule::MostLiveToReplace));
         if decides_alone || rules.lacks(Rule::CrashHasTwoWitnesses) {
@@ -309,16 +305,16 @@ impl Check {
     }
 }
 
-/// The looks that go on, by number.
+/// The checks in progress, by number.
 #[derive(Debug, Default)]
 pub(crate) struct Checks {
     checks: BTreeMap<u64, Check>,
-    /// When looks were begun because another member asked, of the last second.
+    /// The start times of the checks on request in the last second.
     asked: VecDeque<Time>,
 }
 
 impl Checks {
-    /// Begins a look; `false` where there are too many.
+    /// Adds a check. Returns `false` if there are too many.
     pub(crate) fn insert(&mut self, now: Time, number: u64, check: Check, is_asked: bool) -> bool {
         let has_room = self.checks.len() < CHECKS_MAX && (!is_asked || self.may_be_asked(now));
         if has_room {
@@ -340,32 +336,31 @@ impl Checks {
         self.checks.get_mut(&number)
     }
 
-    /// The look at this member, if one goes on.
+    /// Returns the number of the check of this member.
     pub(crate) fn of(&self, suspect: Identity) -> Option<u64> {
         self.checks.iter().find(|(_, check)| check.suspect == suspect).map(|(&number, _)| number)
     }
 
-    /// The look that tries a port by this stream.
+    /// Returns the number of the check that dialled this connection.
     pub(crate) fn by_conn(&self, conn: ConnId) -> Option<u64> {
         self.checks.iter().find(|(_, check)| check.conn == Some(conn)).map(|(&number, _)| number)
     }
 
-    /// Ends a look.
     pub(crate) fn remove(&mut self, number: u64) -> Option<Check> {
         self.checks.remove(&number)
     }
 
-    /// The looks at members that this does not hold for.
+    /// Returns the checks of all members for which `keep` is false.
     pub(crate) fn all_but(&self, keep: impl Fn(Identity) -> bool) -> Vec<u64> {
         self.checks.iter().filter(|(_, check)| !keep(check.suspect)).map(|(&number, _)| number).collect()
     }
 
-    /// How many members seem to be gone, as far as this node can see itself.
+    /// Returns how many members are gone by this node's own observation.
     pub(crate) fn seen_gone(&self, rules: Rules) -> usize {
         self.checks.values().filter(|check| check.observation(rules) == Some(true)).count()
     }
 
-    /// Those that have asked somebody who died before it said anything, or nobody.
+    /// Returns the checks that have no witnesses, or one that went down before it reported.
     pub(crate) fn lacking_witnesses(&self, is_member: impl Fn(Identity) -> bool) -> Vec<u64> {
         self.checks.iter().filter(|(_, check)| check.lacks_witnesses(&is_member)).map(|(&number, _)| number).collect()
     }
@@ -385,7 +380,7 @@ mod tests {
         Identity { addr, bump: 0, instance: InstanceId::new(number.into()) }
     }
 
-    /// A look of this node's own accord that has asked members 2, 3 and 4.
+    /// Returns a check on this node's own initiative, with members 2, 3 and 4 as witnesses.
     fn check(sign: impl FnOnce(&mut Check), ticks: u32) -> Check {
         let mut check = Check::new(member(1), Time::ZERO, Duration::from_millis(10), Duration::from_millis(200));
         check.accuses = true;
@@ -396,10 +391,10 @@ mod tests {
         check
     }
 
-    /// Goal: each sign alone, and each contradiction, ends in no death. Method: a table of what the port did, what others
-    /// said, and how many turns went by.
+    /// Goal: no single sign, and no contradicted one, leads to a death. Method: a table of port results, witness reports and elapsed
+    /// intervals.
     #[test]
-    fn a_crash_is_refused_silent_seen_by_another_and_contradicted_by_nobody() {
+    fn a_crash_needs_a_refusal_silence_a_witness_and_no_contradiction() {
         type Sign = fn(&mut Check);
         type Row = (Sign, &'static [(u16, bool)], u32, Conclusion);
         let closed: Sign = |check| assert!(!check.closed());
@@ -436,7 +431,7 @@ mod tests {
     }
 
     #[test]
-    fn in_a_pair_one_look_has_to_do_and_whoever_was_only_asked_accuses_nobody() {
+    fn in_a_pair_one_check_decides_and_a_witness_never_accuses() {
         let mut check = check(|check| check.refused(Time::ZERO), 4);
         assert_eq!(check.conclusion(true, true, Rules::default()), Conclusion::Crashed);
         check.accuses = false;
@@ -445,7 +440,7 @@ mod tests {
     }
 
     #[test]
-    fn a_look_that_was_held_up_itself_begins_anew() {
+    fn a_check_restarts_after_this_process_was_delayed() {
         let mut check = check(|check| check.refused(Time::ZERO), 3);
         check.tick(check.next + Duration::from_millis(41));
         assert_eq!(check.conclusion(true, true, Rules::default()), Conclusion::Open);
@@ -454,7 +449,7 @@ mod tests {
     }
 
     #[test]
-    fn what_others_saw_before_this_process_was_held_up_is_asked_again() {
+    fn witnesses_are_asked_again_after_this_process_was_delayed() {
         let mut check = check(|check| check.refused(Time::ZERO), 3);
         (2..=4).for_each(|witness| check.witnessed(member(witness), true));
         check.tick(check.next + Duration::from_millis(41));
@@ -463,10 +458,10 @@ mod tests {
         assert_eq!(check.conclusion(false, true, Rules::default()), Conclusion::Open);
     }
 
-    /// Goal: one who was asked and has died is replaced, unless it had said what it sees; those who live are not.
-    /// Method: of three, one has agreed, and that one and another one die.
+    /// Goal: a witness that dies is replaced unless it has reported; live ones are not. Method: one of three agrees, then it and another
+    /// one die.
     #[test]
-    fn whoever_was_asked_and_died_is_replaced() {
+    fn a_witness_that_dies_is_replaced() {
         let mut check = check(|check| check.refused(Time::ZERO), 4);
         check.witnessed(member(2), true);
         assert!(!check.lacks_witnesses(|_| true));
@@ -478,7 +473,7 @@ mod tests {
         assert_eq!(
             check.conclusion(false, true, Rules::default()),
             Conclusion::Open,
-            "what the dead one said comes too late"
+            "the dead witness's report comes too late"
         );
         check.witnessed(member(5), true);
         check.witnessed(member(4), true);
@@ -487,7 +482,7 @@ mod tests {
     }
 
     #[test]
-    fn one_that_was_asked_and_takes_another_identity_does_not_count_twice() {
+    fn a_witness_with_a_new_identity_does_not_count_twice() {
         let mut check = check(|check| check.refused(Time::ZERO), 8);
         check.witnessed(member(2), true);
         let renamed = Identity { bump: 1, ..member(2) };
@@ -498,9 +493,9 @@ mod tests {
         assert_eq!(check.conclusion(false, true, Rules::default()), Conclusion::Open);
     }
 
-    /// Goal: what others ask for is bounded, at once and by time, and leaves room for what this node sees itself.
+    /// Goal: checks on request are bounded in number and rate, and leave room for this node's own.
     #[test]
-    fn looks_on_request_are_bounded_and_leave_room_for_others() {
+    fn checks_on_request_are_bounded_and_leave_room_for_others() {
         let check = || Check::new(member(1), Time::ZERO, Duration::from_millis(10), Duration::from_millis(200));
         let mut checks = Checks::default();
         let begun = (0..100).filter(|&number| checks.insert(Time::ZERO, number, check(), true)).count();
@@ -517,13 +512,12 @@ mod tests {
         assert!(one_by_one(Time::ZERO + Duration::from_secs(1), 100));
     }
 
-    /// Goal: a witness whose way to the member is longer than it knows does not leave the one who asked without an answer.
-    /// Method: its probe is answered after five turns, and then the one who asked is to be told; without an answer the look
-    /// ends in its time.
+    /// Goal: a witness with a slower path to the member than it expects still reports. Method: its probe is answered after five intervals;
+    /// without an answer, the check ends on time.
     #[test]
-    fn whoever_was_asked_waits_for_an_answer_as_long_as_a_look_may_last() {
+    fn a_witness_waits_for_an_answer_as_long_as_a_check_may_last() {
         let mut check = check(|check| check.accuses = false, 4);
-        assert_eq!(check.conclusion(false, true, Rules::default()), Conclusion::Unclear, "nobody waits for it");
+        assert_eq!(check.conclusion(false, true, Rules::default()), Conclusion::Unclear, "no member has asked");
         check.add_asker((member(9), 7));
         assert_eq!(check.conclusion(false, true, Rules::default()), Conclusion::Open);
         check.tick(check.next);
@@ -536,7 +530,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_takes_long_to_refuse_may_take_as_long_to_answer() {
+    fn a_slow_refusal_extends_the_timeout() {
         let check = check(|check| check.refused(Time::ZERO + Duration::from_millis(30)), 1);
         assert_eq!(check.next, Time::ZERO + Duration::from_millis(10 + 30));
     }
@@ -551,6 +545,6 @@ mod tests {
         }
         assert!(!check.closed());
         (0..4).for_each(|_| check.tick(check.next));
-        assert_eq!(check.conclusion(true, true, Rules::default()), Conclusion::Alive, "it goes on being accepted");
+        assert_eq!(check.conclusion(true, true, Rules::default()), Conclusion::Alive, "the port still accepts");
     }
 }

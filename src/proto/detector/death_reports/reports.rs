@@ -1,40 +1,37 @@
-//! Deaths that others tell of: believed only when the member does not answer this node either.
+//! When a death report is confirmed: only if the member does not answer this node either.
 //!
-//! In SWIM a death is final, and whoever hears of it believes it. But the other side of a split that heals tells of the
-//! deaths of this side's members: a node that believed it would run what its own neighbours run. So each such death is
-//! checked by a few questions, each with twice as long for the answer as the one before. Where the member lives, that costs
-//! a round trip; where it is suspected here, or its port refuses, a moment; else about as long as the shortest suspicion.
-//!
-//! May not: send anything, or say what a death means.
+//! In SWIM a death is final, and every member accepts it. But when a partition heals, the other side reports the members of this side as
+//! dead, and a node that accepted that would start children that its neighbours still run. So each report is verified with a few probes,
+//! each with twice the timeout of the one before. For a live member that costs a round trip. For one that is suspected here or whose port
+//! refuses, it takes a moment; otherwise about as long as the shortest suspicion.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::proto::{ConnId, Identity, InstanceId, Time};
 
-/// Ports tried at once; a port that refuses does so within a round trip. Where more die together, the others take their
-/// turns.
+/// Ports that are dialled at once. A refusal takes one round trip, and further members wait their turn.
 const DIALS_MAX: usize = 32;
-/// Questions without an answer after which a death is believed for which nothing speaks but that it was told. With a tenth
-/// of all datagrams lost, both ways, and answers that take as long as the fifth question, one check in a thousand errs. It
-/// lasts about as long as the shortest suspicion: nothing else says that the member is silent.
+/// Unanswered probes that confirm a report without other evidence. At 10 % packet loss each way, and with answers as slow as the fifth
+/// timeout, one in a thousand verifications errs. They take about as long as the shortest suspicion, because nothing else shows that the
+/// member is silent.
 const PROBES: u32 = 7;
-/// The same where the member was suspected: this node has told it so several times, and it has not said that it lives.
+/// The number for a suspect, which has already been notified several times and has not refuted.
 const PROBES_OF_SUSPECT: u32 = 4;
-/// The same where the port refuses. That alone is no proof, as a firewall may be the reason.
+/// The number if the port refuses. That alone is not proof, since a firewall may be the cause.
 const PROBES_IF_REFUSED: u32 = 1;
 
-/// A member that was said to be dead.
+/// The verification of one report.
 #[derive(Debug)]
 pub(crate) struct DeathReport {
     pub(crate) member: Identity,
-    /// The number of the questions that it is asked.
+    /// The number of its probes.
     pub(crate) number: u64,
-    /// When it is asked again.
+    /// When the next probe is due.
     pub(crate) next: Time,
-    /// How long it has for the answer.
+    /// The timeout of the current probe.
     pub(crate) timeout: Duration,
-    /// The stream that tries its port.
+    /// The connection that tests its port.
     conn: Option<ConnId>,
     first_timeout: Duration,
     late_after: Duration,
@@ -45,7 +42,7 @@ pub(crate) struct DeathReport {
 }
 
 impl DeathReport {
-    /// It has been asked once, and has so long for the answer. `late_after`: how late a turn may be that counts.
+    /// Starts with the first probe sent. A timer that fires more than `late_after` late does not count.
     pub(crate) fn new(member: Identity, number: u64, now: Time, first_timeout: Duration, late_after: Duration) -> Self {
         DeathReport {
             member,
@@ -61,20 +58,20 @@ impl DeathReport {
         }
     }
 
-    /// It was suspected here when its death was told.
+    /// Marks the member as already suspected when the report arrived.
     pub(crate) fn of_suspect(self) -> Self {
         DeathReport { was_suspected: true, ..self }
     }
 
-    /// The time for an answer is over. A turn that comes too late does not count: this process stood still, and the answer
-    /// may wait to be read. One that is always a little late waits the longer for each answer, and may count.
+    /// Counts an unanswered probe, unless the timer is very late: then this process was paused, and the answer may be waiting to be read. A
+    /// timer that is a little late only gives the member more time, so it counts.
     pub(crate) fn tick(&mut self, now: Time) {
         self.unanswered += u32::from(now.since(self.next) <= self.late_after);
         self.timeout = self.first_timeout * (1 << self.unanswered);
         self.next = now + self.timeout;
     }
 
-    /// Whether what was told is true as far as this node can see.
+    /// Whether enough probes went unanswered.
     pub(crate) fn is_confirmed(&self) -> bool {
         let enough = match self {
             DeathReport { refused: true, .. } => PROBES_IF_REFUSED,
@@ -85,13 +82,13 @@ impl DeathReport {
     }
 }
 
-/// Those that are being checked.
+/// The reports that are being verified.
 #[derive(Debug, Default)]
 pub(crate) struct Reports {
     of: BTreeMap<InstanceId, DeathReport>,
-    /// Whose ports are tried, by the streams that do.
+    /// The members whose ports are being tested, by connection.
     dials: BTreeMap<ConnId, InstanceId>,
-    /// Whose ports are still to be tried.
+    /// The members whose ports are still to be tested.
     undialled: BTreeSet<InstanceId>,
 }
 
@@ -109,7 +106,7 @@ impl Reports {
         self.of.get_mut(&instance)
     }
 
-    /// Ends a check; gives the stream that still tries the port.
+    /// Ends a verification. Returns the connection that is still testing the port.
     pub(crate) fn remove(&mut self, instance: InstanceId) -> Option<ConnId> {
         self.undialled.remove(&instance);
         let conn = self.of.remove(&instance)?.conn?;
@@ -117,12 +114,12 @@ impl Reports {
         Some(conn)
     }
 
-    /// Whether one more port is to be tried now.
+    /// Whether another port should be dialled now.
     pub(crate) fn may_dial(&self) -> bool {
         self.dials.len() < DIALS_MAX && !self.undialled.is_empty()
     }
 
-    /// Says whose port this stream is to try.
+    /// Assigns the next member to this connection, and returns it.
     pub(crate) fn dial(&mut self, conn: ConnId) -> Option<Identity> {
         let instance = self.undialled.pop_first()?;
         let report = self.of.get_mut(&instance)?;
@@ -131,7 +128,7 @@ impl Reports {
         Some(report.member)
     }
 
-    /// The stream that tries a port has ended, or was taken; `false` if it is no such stream.
+    /// Records the result of a dial. Returns `false` if the connection is not one of these.
     pub(crate) fn end_dial(&mut self, conn: ConnId, refused: bool) -> bool {
         let Some(report) = self.dials.remove(&conn).and_then(|instance| self.of.get_mut(&instance)) else {
             return false;
@@ -141,7 +138,7 @@ impl Reports {
         true
     }
 
-    /// Those of members that this does not hold for.
+    /// Returns the reported members for which `keep` is false.
     pub(crate) fn all_but(&self, keep: impl Fn(Identity) -> bool) -> Vec<InstanceId> {
         self.of.iter().filter(|(_, report)| !keep(report.member)).map(|(&instance, _)| instance).collect()
     }
@@ -168,21 +165,21 @@ mod tests {
     }
 
     #[test]
-    fn silence_proves_it_the_sooner_the_more_speaks_for_it() {
+    fn more_evidence_confirms_a_report_sooner() {
         assert_eq!(confirmed_after(&mut report()), TIMEOUT * 127);
         assert_eq!(confirmed_after(&mut report().of_suspect()), TIMEOUT * 15);
         let mut reports = Reports::default();
         reports.insert(report());
         assert!(reports.dial(ConnId(3)).is_some());
-        assert!(!reports.end_dial(ConnId(4), true), "another stream");
+        assert!(!reports.end_dial(ConnId(4), true), "another connection");
         assert!(reports.end_dial(ConnId(3), true));
         let refused = reports.get(InstanceId::new(1)).expect("it is there");
         assert!(!refused.is_confirmed(), "a firewall refuses too");
         assert_eq!(confirmed_after(refused), TIMEOUT);
     }
 
-    /// Goal: ports are tried a few at a time and each once, and the others' turn comes when one has refused or its check ends.
-    /// Method: four more than may be tried at once; of the first, one refuses and one answers, and so does one that waits.
+    /// Goal: each port is dialled once, a few at a time, and the next when one refuses or its verification ends. Method: four more reports
+    /// than the limit. Of the dialled members one refuses and one answers, and so does one that waits.
     #[test]
     fn ports_are_tried_a_few_at_a_time_and_each_once() {
         let instance = |n: usize| InstanceId::new(n as u64);
@@ -207,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn a_turn_that_comes_after_a_pause_does_not_count_and_a_little_late_ones_do() {
+    fn a_timer_after_a_pause_does_not_count_but_slightly_late_ones_do() {
         let mut held_up = report();
         (1..PROBES).for_each(|_| held_up.tick(held_up.next));
         held_up.tick(held_up.next + TIMEOUT * 31);

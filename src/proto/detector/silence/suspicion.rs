@@ -1,10 +1,8 @@
-//! When a silent member is given up: first asked by whoever misses a heartbeat, then suspected and asked by a few at
-//! the same time, and down the sooner the more of them hear nothing (Lifeguard's suspicion, Dadgar et al. 2018).
+//! The timing of suspicions, without I/O. A silent member is first probed by the watcher that misses its heartbeat, then suspected and
+//! asked by its jurors. The more of them confirm the silence, the sooner it is declared down (Lifeguard, Dadgar et al. 2018).
 //!
-//! What counts is not how much time goes by but how many questions stay unanswered that were asked in time: a process that
-//! was held up itself has not listened.
-//!
-//! May not: send anything, choose whom to ask, or say what a death means.
+//! What counts is not elapsed time but unanswered questions that were asked on time, because a process that was delayed itself has not been
+//! listening.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -12,26 +10,25 @@ use std::time::Duration;
 use crate::config::Profile;
 use crate::proto::{Identity, InstanceId, Time};
 
-/// Members that ask a suspect, each for itself: those whose word is needed, and two more that may be dead, cut off or
-/// standing still in the same moment.
+/// Members that ask a suspect independently: those that are needed to confirm, and two more in case some are dead, cut off or paused.
 pub(crate) const JURORS: usize = CONFIRMATIONS_MAX + 3;
-/// So many others that hear nothing shorten a suspicion as far as it goes. With one the accuser's own network may be broken,
-/// with two also that of its neighbour; the fourth witness in all makes it the suspect's.
+/// The confirmations that shorten a suspicion to its minimum. With one, the accuser's own network may be broken, and with two also its
+/// neighbour's. Four observers in all point to the suspect.
 const CONFIRMATIONS_MAX: usize = 3;
-/// How far a suspicion is shortened by none, one, two and three others, in thousandths of the way from the longest to the
-/// shortest, where so many may confirm it: Lifeguard's log(C + 1) / log(K + 1), so that the first counts most.
+/// How far a suspicion is shortened, in thousandths of the way from the longest to the shortest, by possible and actual confirmations. This
+/// is Lifeguard's log(C + 1) / log(K + 1), so the first counts most.
 const SHARES: [[u32; CONFIRMATIONS_MAX + 1]; CONFIRMATIONS_MAX + 1] =
     [[0; 4], [0, 1_000, 1_000, 1_000], [0, 631, 1_000, 1_000], [0, 500, 792, 1_000]];
-/// Unanswered questions after which a member that was missed is suspected, and after which a juror says that it hears nothing
-/// either: at a loss of 10 % both ways, seven of a thousand healthy ones.
+/// Unanswered questions after which a member is suspected, and after which a juror confirms the silence. At 10 % packet loss each way, that
+/// happens to seven in a thousand healthy members.
 const QUESTIONS: u32 = 3;
-/// A turn that is later than so many is late: less happens to every process now and then, and a slow one is late by as much
-/// each time and still hears what is said.
+/// The periods by which a timer must be overdue to count as late. Every process has shorter delays, and one that is steadily slow still
+/// receives its answers.
 pub(crate) const LATE_AFTER: u32 = 3;
-/// How many questions a late turn takes back: what waits to be read must have been read before anything is decided.
+/// The questions that a late timer takes back: waiting packets must be read before anything is decided.
 const LATE_COSTS: u32 = 3;
 
-/// How long a suspicion lasts of which so many others know, of those `others` that could.
+/// Returns the duration of a suspicion that has this many confirmations, out of `others` members that could confirm it.
 pub(crate) fn duration(profile: Profile, max: Duration, confirmations: usize, others: usize) -> Duration {
     let expected = others.min(CONFIRMATIONS_MAX);
     let share = SHARES[expected][confirmations.min(CONFIRMATIONS_MAX)];
@@ -43,17 +40,16 @@ pub(crate) fn duration(profile: Profile, max: Duration, confirmations: usize, ot
 #[derive(Debug)]
 pub(crate) struct Suspicion {
     pub(crate) member: Identity,
-    /// The number of the probes that it is sent before it is suspected.
+    /// The number of the probes that it gets before it is suspected.
     pub(crate) number: u64,
-    /// At which incarnation it is suspected; `None` while only this node misses it.
+    /// The incarnation at which it is suspected, or `None` while only this node misses it.
     pub(crate) suspected_at: Option<u16>,
-    /// Whether this node was the one that missed it.
+    /// Whether this node raised the suspicion.
     pub(crate) is_mine: bool,
-    /// When it is asked again.
+    /// When the next question is due.
     pub(crate) next: Time,
-    /// How long it has for each answer.
+    /// The usual time between questions.
     period: Duration,
-    /// How many questions it left unanswered.
     unanswered: u32,
     confirmed_by: BTreeSet<InstanceId>,
 }
@@ -72,7 +68,7 @@ impl Suspicion {
         }
     }
 
-    /// From now on it is suspected: it is asked anew, and so are the others.
+    /// Marks the member as suspected, and restarts the counts.
     pub(crate) fn suspect(&mut self, now: Time, incarnation: u16) {
         self.suspected_at = Some(incarnation);
         self.next = now + self.period;
@@ -80,7 +76,7 @@ impl Suspicion {
         self.confirmed_by.clear();
     }
 
-    /// The time for an answer is over. Says whether this node comes too late to tell: it was held up itself.
+    /// Counts an unanswered question. Returns whether the timer was late instead, because this node was delayed itself.
     pub(crate) fn tick(&mut self, now: Time, next: Duration) -> bool {
         let is_late = now.since(self.next) > self.period * LATE_AFTER;
         self.unanswered = if is_late { self.unanswered.saturating_sub(LATE_COSTS) } else { self.unanswered + 1 };
@@ -88,34 +84,33 @@ impl Suspicion {
         is_late
     }
 
-    /// This node has not listened: nothing counts that went before.
+    /// Restarts the counts, because this node has not been listening.
     pub(crate) fn restart(&mut self) {
         self.unanswered = 0;
         self.confirmed_by.clear();
     }
 
-    /// Another member hears nothing of it either.
+    /// Notes that another member confirms the silence.
     pub(crate) fn confirm(&mut self, by: InstanceId) {
         self.confirmed_by.insert(by);
     }
 
-    /// Whether it was silent for long enough to be suspected by a node that is so well.
+    /// Whether the member has been silent for long enough to be suspected by a node with this health.
     pub(crate) fn is_suspicious(&self, health_factor: u32) -> bool {
         self.unanswered >= QUESTIONS * health_factor
     }
 
-    /// Whether it has been suspected and silent for so long that a death of which others tell is believed: half of what it
-    /// takes to give it up at the earliest.
+    /// Whether the suspect has been silent for long enough to confirm a death report: half the shortest suspicion.
     pub(crate) fn confirms_death(&self, profile: Profile) -> bool {
         self.suspected_at.is_some() && self.period * self.unanswered >= profile.suspicion_min() / 2
     }
 
-    /// Whether now is a time to tell the other jurors: again and again, because what is told may be lost.
+    /// Whether to notify the other jurors now. That is repeated, because datagrams get lost.
     pub(crate) fn is_report_due(&self) -> bool {
         self.unanswered > 0 && self.unanswered.is_multiple_of(QUESTIONS)
     }
 
-    /// Whether it is given up, where a suspicion lasts so long at most and so many others could confirm it.
+    /// Whether the suspicion has expired. It lasts `max` at most, and `others` members could confirm it.
     pub(crate) fn is_over(&self, profile: Profile, max: Duration, others: usize) -> bool {
         self.period * self.unanswered >= duration(profile, max, self.confirmed_by.len(), others)
     }
@@ -124,25 +119,25 @@ impl Suspicion {
 /// A heartbeat that a member has promised.
 #[derive(Clone, Copy, Debug)]
 struct Expected {
-    /// By when; `None` while the member is asked, because it has not come.
+    /// The deadline, or `None` while the member is being probed because the heartbeat is overdue.
     by: Option<Time>,
-    /// How long after the last one.
+    /// The time allowed between heartbeats.
     within: Duration,
     /// When the member has promised it. Until then it is not missed, even if the member is probed sooner.
     promised: Time,
-    /// How many have not come since the last one that did, although the member lives.
+    /// Consecutive heartbeats that did not come although the member is alive.
     missed: u32,
 }
 
-/// After so many in a row that did not come from a member that lives, it gives them to somebody else.
+/// After this many, a live member is assumed to have chosen other watchers.
 const MISSED_MAX: u32 = 6;
 
-/// The members that do not answer this node, and those of which it expects a heartbeat.
+/// The members that do not answer this node, and those from which it expects a heartbeat.
 #[derive(Debug, Default)]
 pub(crate) struct Suspicions {
     suspicions: BTreeMap<InstanceId, Suspicion>,
     expected: BTreeMap<InstanceId, Expected>,
-    /// It is not looked before who is overdue.
+    /// No heartbeat counts as overdue before this time.
     pub(crate) not_before: Time,
 }
 
@@ -159,7 +154,7 @@ impl Suspicions {
         self.suspicions.remove(&instance)
     }
 
-    /// A heartbeat came, and says within which time the next one will. It ends a suspicion that is this node's alone.
+    /// Records a heartbeat and when the next is due. It ends the probing of a member that is not suspected yet.
     pub(crate) fn expect(&mut self, instance: InstanceId, now: Time, within: Duration, promised: Duration) {
         if self.suspicions.get(&instance).is_some_and(|suspicion| suspicion.suspected_at.is_none()) {
             self.suspicions.remove(&instance);
@@ -168,7 +163,7 @@ impl Suspicions {
             .insert(instance, Expected { by: Some(now + within), within, promised: now + promised, missed: 0 });
     }
 
-    /// A member lives whose heartbeat did not come: it may have been lost, and the next one is expected.
+    /// Expects the next heartbeat of a member that has proved to be alive, since the last may have been lost.
     pub(crate) fn expect_again(&mut self, instance: InstanceId, now: Time) {
         if let Some(expected) = self.expected.get_mut(&instance).filter(|expected| expected.by.is_none()) {
             expected.by = Some(now + expected.within);
@@ -179,14 +174,13 @@ impl Suspicions {
         }
     }
 
-    /// When the next heartbeat is overdue, and that is looked at. Each that comes puts it off, so that nobody wakes for
-    /// what has come.
+    /// Returns when the next heartbeat becomes overdue. Each heartbeat postpones that, so the node does not wake while they arrive.
     pub(crate) fn next_deadline(&self) -> Option<Time> {
         let next = self.expected.values().filter_map(|expected| expected.by).min();
         next.map(|next| next.max(self.not_before))
     }
 
-    /// Those whose heartbeat has not come.
+    /// Takes the members whose heartbeat is overdue.
     pub(crate) fn take_overdue(&mut self, now: Time) -> Vec<InstanceId> {
         let mut overdue = Vec::new();
         for (&instance, expected) in self.expected.iter_mut().filter(|(_, it)| it.by.is_some_and(|by| by <= now)) {
@@ -196,13 +190,13 @@ impl Suspicions {
         overdue
     }
 
-    /// This node has not listened for a while. What it expected it goes on to expect: a heartbeat that is overdue then
-    /// raises a question and no more, and whoever fell silent meanwhile would be missed by nobody.
+    /// Restarts all suspicions after a pause. Heartbeats are still expected: an overdue one only causes a probe, and otherwise no node
+    /// would notice a member that fell silent meanwhile.
     pub(crate) fn restart(&mut self) {
         self.suspicions.values_mut().for_each(Suspicion::restart);
     }
 
-    /// Forgets whoever this does not hold for.
+    /// Forgets the members for which `keep` is false.
     pub(crate) fn retain(&mut self, keep: impl Fn(InstanceId, Option<Identity>) -> bool) {
         self.suspicions.retain(|instance, suspicion| keep(*instance, Some(suspicion.member)));
         self.expected.retain(|instance, _| keep(*instance, None));
@@ -239,7 +233,7 @@ mod tests {
     /// Goal: the suspicion lasts as Lifeguard says. Method: its formula beside the table, for every row.
     #[test]
     #[expect(clippy::disallowed_methods, reason = "compared with a tolerance, and on no node")]
-    fn a_suspicion_is_the_shorter_the_more_confirm_it() {
+    fn confirmations_shorten_a_suspicion_as_in_lifeguard() {
         let min = Profile::Lan.suspicion_min();
         for others in 1..=5_usize {
             let mut before = Duration::MAX;
@@ -252,21 +246,21 @@ mod tests {
                 before = duration;
             }
         }
-        assert_eq!(duration(Profile::Lan, MAX, 0, 0), MAX, "where nobody can confirm it");
+        assert_eq!(duration(Profile::Lan, MAX, 0, 0), MAX, "if no member can confirm it");
         assert_eq!(duration(Profile::Lan, MAX, 9, 9), min);
     }
 
     #[test]
-    fn questions_that_stay_unanswered_end_it_and_others_that_hear_nothing_end_it_sooner() {
+    fn unanswered_questions_end_a_suspicion_and_confirmations_end_it_sooner() {
         assert_eq!(ticks_until_over(&mut suspected(), 8), 40);
         let mut suspicion = suspected();
-        // The same one twice is one.
+        // A repeated confirmation counts once.
         [2, 3, 4, 4].into_iter().for_each(|by| suspicion.confirm(member(by).instance));
         assert_eq!(ticks_until_over(&mut suspicion, 8), 13);
     }
 
     #[test]
-    fn a_death_that_others_tell_of_is_confirmed_by_half_a_suspicion() {
+    fn half_a_suspicion_confirms_a_death_report() {
         let mut suspicion = suspected();
         (0..6).for_each(|_| assert!(!suspicion.tick(suspicion.next, PERIOD)));
         assert!(!suspicion.confirms_death(Profile::Lan));
@@ -275,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_was_held_up_itself_asks_again() {
+    fn a_delayed_node_asks_again() {
         let mut suspicion = suspected();
         (2..=4).for_each(|by| suspicion.confirm(member(by).instance));
         (0..12).for_each(|_| assert!(!suspicion.tick(suspicion.next, PERIOD)));
@@ -283,18 +277,18 @@ mod tests {
         assert!(!suspicion.is_over(Profile::Lan, MAX, 8));
         assert_eq!(ticks_until_over(&mut suspicion, 8), 4);
         suspicion.restart();
-        assert_eq!(ticks_until_over(&mut suspicion, 8), 40, "after a pause nothing counts, not even what others heard");
+        assert_eq!(ticks_until_over(&mut suspicion, 8), 40, "a pause resets the confirmations too");
     }
 
     #[test]
-    fn an_unwell_node_waits_longer_before_it_accuses() {
+    fn an_unhealthy_node_waits_longer_before_it_accuses() {
         let mut suspicion = Suspicion::new(member(1), 7, Time::ZERO, PERIOD);
         (0..3).for_each(|_| assert!(!suspicion.tick(suspicion.next, PERIOD)));
         assert!(suspicion.is_suspicious(1) && !suspicion.is_suspicious(2));
     }
 
     #[test]
-    fn a_sign_of_life_ends_what_one_node_doubts_and_not_what_all_suspect() {
+    fn a_heartbeat_ends_probing_but_not_a_suspicion() {
         let mut suspicions = Suspicions::default();
         let soon = Time::ZERO + PERIOD;
         suspicions.insert(Suspicion::new(member(1), 7, Time::ZERO, PERIOD));
@@ -310,7 +304,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lost_sign_of_life_is_followed_by_the_next_until_too_many_are_lost() {
+    fn heartbeats_are_expected_until_too_many_are_lost() {
         let mut suspicions = Suspicions::default();
         suspicions.expect(member(1).instance, Time::ZERO, PERIOD, PERIOD);
         let mut missed = 0;

@@ -1,11 +1,8 @@
-//! Which senders of other nodes are believed in a keyed cluster, and what each of them has said already.
+//! The trusted senders of an encrypted cluster, and the replay window of each.
 //!
-//! A sealed packet proves that somebody with a key has sealed it, not that it was just now: it may have been recorded,
-//! hours ago, from a process that has ended since. Nothing else than its members remembers that, and when all of them have
-//! been restarted nobody does. So a sender is believed when a member that is believed calls it one, or when it has answered
-//! a challenge: on a stream by the handshake, on UDP by a number that it sends back.
-//!
-//! May not: know what packets say.
+//! An encrypted packet proves that a holder of the key made it, but not when: it may have been recorded hours ago from a process that has
+//! since ended. Only the members remember that process, and none does once all have restarted. So a sender is trusted when a trusted member
+//! vouches for it, or when it has answered a challenge: over TCP with the handshake, over UDP by returning a number.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,21 +10,20 @@ use std::time::Duration;
 use crate::proto::transport::packet::{Sender, Stamp};
 use crate::proto::{InstanceId, Time};
 
-/// How many counters below the highest one of a sender are remembered. Its packets to everybody share one counter, so that
-/// of a hundred members each gets every hundredth; what was overtaken by more than this is lost.
+/// How many counters below a sender's highest are remembered. A sender has one counter for all receivers, so each of a hundred members sees
+/// every hundredth value. A packet that is overtaken by more than this is dropped.
 const WINDOW: u64 = (WORDS as u64 - 1) * 64;
 const WORDS: usize = 33;
 
-/// How long a challenge may be answered: a slow round trip.
+/// How long a challenge can be answered: a slow round trip.
 const CHALLENGE_MAX: Duration = Duration::from_secs(2);
-/// A sender that goes on talking is challenged again after so long: the first one may have been lost.
+/// After this time, a sender that keeps sending is challenged again, since the first challenge may have been lost.
 const CHALLENGE_RETRY: Duration = Duration::from_millis(100);
-/// Challenges that may be outstanding. Nodes that start together shake hands on streams first; only who hears of another
-/// by a datagram first is challenged.
+/// The limit on outstanding challenges. Nodes that start together first shake hands over TCP, and only a sender that is first heard over
+/// UDP is challenged.
 pub(crate) const CHALLENGES_MAX: usize = 4_096;
 
-/// The packets of one sender that came, by their counters: the ones up to `WINDOW` below the highest one exactly, as in
-/// RFC 6479.
+/// The counters received from one sender, exact for the `WINDOW` values below the highest, as in RFC 6479.
 #[derive(Debug)]
 struct Window {
     top: u64,
@@ -41,7 +37,7 @@ impl Window {
         window
     }
 
-    /// Notes a packet; `false` if it came before or is too old to know.
+    /// Records a packet. Returns `false` if it is a duplicate or too old to tell.
     fn enter(&mut self, counter: u64) -> bool {
         let is_new = self.is_new(counter);
         if counter > self.top {
@@ -80,18 +76,18 @@ struct Challenge {
     last: Time,
 }
 
-/// What is to be made of a packet.
+/// The verdict on a packet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Trust {
-    /// Its sender is believed, and it is new.
+    /// Its sender is trusted, and it is new.
     Trusted,
-    /// It came before, or is too old to know.
+    /// It is a duplicate, or too old to tell.
     Replayed,
-    /// Nobody says that its sender senders.
+    /// Nothing shows that its sender is alive.
     Unproven,
 }
 
-/// See the module.
+/// The trusted senders and the outstanding challenges.
 #[derive(Debug)]
 pub(crate) struct Senders {
     known: BTreeMap<InstanceId, Known>,
@@ -104,7 +100,7 @@ impl Senders {
         Senders { known: BTreeMap::new(), challenges: BTreeMap::new(), known_max }
     }
 
-    /// What is to be made of a packet, if it is of whom it names. `is_vouched_for`: whether its instance is an active member.
+    /// Returns the verdict on a packet without recording it. `is_vouched_for`: whether its instance is an active member.
     pub(crate) fn peek(&self, stamp: Stamp, is_vouched_for: bool) -> Trust {
         match self.known.get(&stamp.sender.instance) {
             Some(known) if known.salt == stamp.sender.salt => match known.window.is_new(stamp.counter) {
@@ -116,7 +112,7 @@ impl Senders {
         }
     }
 
-    /// The same of a packet that is, which is noted.
+    /// Returns the verdict on an authenticated packet, and records it.
     pub(crate) fn enter(&mut self, stamp: Stamp, is_vouched_for: bool) -> Trust {
         match self.peek(stamp, is_vouched_for) {
             Trust::Trusted if !self.admit(stamp) => Trust::Unproven,
@@ -124,7 +120,7 @@ impl Senders {
         }
     }
 
-    /// The sender of this packet has shown that it goes on. Says whether there is room to know it.
+    /// Trusts the sender of this packet. Returns whether there is room for it.
     pub(crate) fn admit(&mut self, stamp: Stamp) -> bool {
         let Sender { instance, salt } = stamp.sender;
         let is_full = self.is_full();
@@ -140,7 +136,7 @@ impl Senders {
         true
     }
 
-    /// The number that a sender shall send back; `None` if it was asked just now or too many others are.
+    /// Returns the number that a sender must send back, or `None` if it was just challenged or too many others are.
     pub(crate) fn challenge(&mut self, now: Time, sender: Sender, number: impl FnOnce() -> u64) -> Option<u64> {
         if let Some(open) = self.challenges.get_mut(&sender).filter(|open| now.since(open.first) < CHALLENGE_MAX) {
             let is_due = now.since(open.last) >= CHALLENGE_RETRY;
@@ -158,28 +154,28 @@ impl Senders {
         Some(number)
     }
 
-    /// Whether a number is what this sender was asked for. It is asked for no more.
+    /// Whether a number answers the challenge to this sender in time. The right number ends the challenge.
     pub(crate) fn is_proof(&mut self, now: Time, sender: Sender, number: u64) -> bool {
         let is_it = self.challenges.get(&sender).is_some_and(|open| open.number == number);
         is_it && self.challenges.remove(&sender).is_some_and(|open| now.since(open.first) < CHALLENGE_MAX)
     }
 
-    /// A member is gone: its sender is believed no more, and its packets need not be remembered for that.
+    /// Stops trusting a member that is down, which makes its replay window unnecessary.
     pub(crate) fn forget(&mut self, instance: InstanceId) {
         self.known.remove(&instance);
     }
 
-    /// Forgets those that are no members, which have shown that they live and made nothing of it.
+    /// Forgets the senders that proved to be alive but never became members.
     pub(crate) fn forget_all_but(&mut self, is_member: impl Fn(InstanceId) -> bool) {
         self.known.retain(|instance, _| is_member(*instance));
     }
 
-    /// Whether no further sender can be known.
+    /// Whether there is no room for another sender.
     pub(crate) fn is_full(&self) -> bool {
         self.known.len() >= self.known_max
     }
 
-    /// How many senders are known and how many challenges are outstanding.
+    /// Returns the number of trusted senders and of outstanding challenges.
     pub(crate) fn sizes(&self) -> (usize, usize) {
         (self.known.len(), self.challenges.len())
     }
@@ -222,10 +218,10 @@ mod tests {
         }
     }
 
-    /// Goal: a sender is believed when it is vouched for or has shown that it senders, each packet once. Method: both ways, and
-    /// another sender under the same instance.
+    /// Goal: a sender is trusted when it is vouched for or has proved to be alive, and each packet passes once. Method: both ways, and
+    /// another sender with the same instance.
     #[test]
-    fn a_life_is_believed_when_vouched_for_or_proven() {
+    fn a_sender_is_trusted_when_vouched_for_or_proven() {
         let mut senders = Senders::new(8);
         assert_eq!(senders.enter(stamp(5), false), Trust::Unproven);
         assert_eq!(senders.enter(stamp(5), true), Trust::Trusted);
@@ -263,7 +259,7 @@ mod tests {
             let stamp = Stamp { sender: sender(instance, 0), counter: 1 };
             assert_eq!(senders.enter(stamp, true) == Trust::Trusted, instance < 8);
         }
-        assert!(senders.challenge(at(2_000), sender(9_999, 0), || 1).is_some(), "what is over makes room");
+        assert!(senders.challenge(at(2_000), sender(9_999, 0), || 1).is_some(), "expired challenges make room");
         senders.forget_all_but(|instance| instance.get() == 3);
         assert_eq!(senders.sizes(), (1, 1));
     }
