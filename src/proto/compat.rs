@@ -5,6 +5,7 @@
 //!
 //! | file | item | version | purpose |
 //! |---|---|---|---|
+//! | `admission.rs` | `calls_back`, `Steps::present`, `Steps::gone` | 0.1.0 | drives the [`greeting`] |
 //! | `crdt/capabilities.rs` | `CAN`, `Ability::LABELLED`, `Abilities::V0_1_1` | 0.1.1 | one label per capability instead of a bit set |
 //! | `crdt/capabilities.rs` | `Abilities::knows_options` | 0.1.0 | keeps children with options away from it |
 //! | `crdt/placeholders.rs` | `EntryName::plain` | 0.1.0 | identifies a start-up child without field names |
@@ -16,6 +17,6 @@
 //! | `rpc/keepalive.rs` | `ASSUME_AFTER` | 0.1.1 | detects a dead connection without asking the peer |
 
 pub(crate) mod greeting;
-mod implied_capabilities;
 pub(crate) mod greeting_packets;
+mod implied_capabilities;
 pub(crate) mod pending_joins;

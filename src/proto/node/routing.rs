@@ -13,7 +13,7 @@ use crate::proto::detector::silence;
 use crate::proto::membership::{Presence, RECENT_MAX};
 use crate::proto::scope::Scope;
 use crate::proto::transport::auth::{self, Trust};
-use crate::proto::transport::handshake::{self, Request, Response};
+use crate::proto::transport::handshake::{self, Handshake, Request, Response};
 use crate::proto::transport::links::Expect;
 use crate::proto::transport::packer;
 use crate::proto::transport::packet::{Binding, Packet, Refused};
@@ -129,20 +129,20 @@ impl Node {
         cx.stats.frames_received += 1;
         cx.stats.frame_bytes_received += bytes.len() as u64;
         let Some(from) = cx.links.addr(conn) else { return };
-        match cx.links.expect(cx.now, conn) {
-            Expect::Hello => {
-                match Request::read(cx, &mut self.auth, conn, from, bytes, scopes::has_settled(&self.scopes)) {
-                    Some(request) => self.route_request(request),
-                    None => self.close(conn),
-                }
-            }
+        let expected = cx.links.expect(cx.now, conn);
+        let mut handshake = Handshake { cx, auth: &mut self.auth, conn, from };
+        match expected {
+            Expect::Hello => match handshake.read_request(bytes, scopes::has_settled(&self.scopes)) {
+                Some(request) => self.route_request(request),
+                None => self.close(conn),
+            },
             Expect::Welcome { purpose, meant } => {
-                let response = handshake::read_response(cx, &mut self.auth, conn, from, bytes, purpose, meant);
+                let response = handshake.read_response(bytes, purpose, meant);
                 self.route_response(conn, from, purpose, response);
             }
             Expect::Nothing => {}
             Expect::Calls => cx.outputs.push_back(Output::CallFrame { conn, bytes: bytes.to_vec() }),
-            expected => {
+            _ => {
                 let mut plaintext = std::mem::take(&mut self.plaintext);
                 let packet = cx.codec.open(bytes, cx.links.binding(conn), &mut plaintext);
                 if let Err(refused) = packet.and_then(|packet| self.route_later_frame(conn, from, &packet, expected)) {
@@ -211,7 +211,8 @@ impl Node {
         match expected {
             Expect::Proof { purpose } if purpose.carries_calls() => {
                 let sender = packet.from.ok_or(Refused::Malformed)?;
-                if !handshake::accept_caller(&mut self.cx, &mut self.auth, conn, sender, packet, purpose) {
+                let mut handshake = Handshake { cx: &mut self.cx, auth: &mut self.auth, conn, from };
+                if !handshake.accept_caller(sender, packet, purpose) {
                     self.close(conn);
                 }
             }

@@ -64,41 +64,6 @@ pub(crate) struct Request {
 }
 
 impl Request {
-    /// Reads the first frame of an accepted connection. If it is invalid, reports that and returns `None`: the caller then closes the
-    /// connection.
-    pub(crate) fn read(
-        cx: &mut Context,
-        auth: &mut Auth,
-        conn: ConnId,
-        from: SocketAddr,
-        bytes: &[u8],
-        has_settled: bool,
-    ) -> Option<Self> {
-        let refused = match read_first(cx, conn, bytes) {
-            // Only the host can be compared, because connections come from another port.
-            Ok((sender, Message::Hello(_), _))
-                if cx.config.check_source && sender.addr.ip().to_canonical() != from.ip().to_canonical() =>
-            {
-                Refused::Source
-            }
-            Ok((sender, Message::Hello(hello), extra)) => {
-                let is_visit = hello.purpose == Purpose::Examine && !cx.rules.lacks(Rule::DatagramsBeforeJoin);
-                let call_back = match extra {
-                    Some(Message::CallBack(number)) if is_visit => Some(number),
-                    _ => None,
-                };
-                return Some(Request { conn, from, sender, hello, call_back, has_visited: settled(extra).is_some() });
-            }
-            Ok(_) => Refused::Malformed,
-            Err(refused) => refused,
-        };
-        auth.refuse(cx, from, refused);
-        if let Some(hint) = Hint::about(refused, has_settled) {
-            cx.outputs.push_back(Output::Frame { conn, bytes: hint.to_frame() });
-        }
-        None
-    }
-
     /// Whether the sender wants to become a member, so that it needs a unique name and gets the member table.
     pub(crate) fn wants_membership(&self) -> bool {
         matches!(self.hello.purpose, Purpose::Join | Purpose::Examine)
@@ -193,112 +158,149 @@ pub(crate) struct Acceptance {
     pub(crate) table: Vec<TableEntry>,
 }
 
-/// Reads the answer to this node's Hello, and completes the handshake if it is a Welcome. `meant` is the instance that was dialled.
-pub(crate) fn read_response(
-    cx: &mut Context,
-    auth: &mut Auth,
-    conn: ConnId,
-    from: SocketAddr,
-    bytes: &[u8],
-    purpose: Purpose,
-    meant: Option<InstanceId>,
-) -> Response {
-    if let Some(hint) = Hint::from_frame(bytes) {
-        return Response::Refused { reason: hint.explain(), is_settled: hint.is_settled };
-    }
-    match read_first(cx, conn, bytes) {
-        Ok((sender, Message::Welcome(_), _)) if !purpose.carries_messages() && meant != Some(sender.instance) => {
-            Response::Declined
-        }
-        Ok((seed, Message::Welcome(Welcome { table, .. }), extra)) if purpose == Purpose::Examine => {
-            // A node lists at least itself. An empty table comes from a diagnostic tool that listens in its place.
-            if table.is_empty() {
-                return Response::Useless;
-            }
-            Response::Visited(Acceptance { seed, stamp: cx.links.heard(conn), is_settled: settled(extra), table })
-        }
-        Ok((sender, Message::Welcome(welcome), extra)) => {
-            if let Some(stamp) = cx.links.heard(conn) {
-                auth.trust(cx, stamp);
-            }
-            complete(cx, conn, sender, purpose, &welcome, extra)
-        }
-        Ok((_, Message::Refuse(_), _)) if !purpose.carries_messages() => Response::Declined,
-        Ok((_, Message::Refuse(refusal), extra)) => {
-            Response::Refused { reason: refusal.explain(&cx.config.cluster), is_settled: settled(extra) }
-        }
-        invalid => {
-            auth.refuse(cx, from, invalid.err().unwrap_or(Refused::Malformed));
-            Response::Useless
-        }
-    }
+/// Reads the handshake frames of one connection.
+pub(crate) struct Handshake<'a> {
+    pub(crate) cx: &'a mut Context,
+    pub(crate) auth: &'a mut Auth,
+    pub(crate) conn: ConnId,
+    pub(crate) from: SocketAddr,
 }
 
-fn complete(
-    cx: &mut Context,
-    conn: ConnId,
-    sender: Identity,
-    purpose: Purpose,
-    welcome: &Welcome,
-    extra: Option<Message>,
-) -> Response {
-    cx.links.greeted(conn, sender.instance, &mut cx.stats);
-    if cx.codec.is_keyed() || purpose == Purpose::Calls {
-        let mut proof = cx.frame();
+impl Handshake<'_> {
+    /// Reads the first frame of an accepted connection. If it is invalid, reports that and returns `None`: the caller then closes the
+    /// connection.
+    pub(crate) fn read_request(&mut self, bytes: &[u8], has_settled: bool) -> Option<Request> {
+        let first = self.read_first(bytes);
+        let Handshake { ref mut cx, ref mut auth, conn, from } = *self;
+        let refused = match first {
+            // Only the host can be compared, because connections come from another port.
+            Ok((sender, Message::Hello(_), _))
+                if cx.config.check_source && sender.addr.ip().to_canonical() != from.ip().to_canonical() =>
+            {
+                Refused::Source
+            }
+            Ok((sender, Message::Hello(hello), extra)) => {
+                let is_visit = hello.purpose == Purpose::Examine && !cx.rules.lacks(Rule::DatagramsBeforeJoin);
+                let call_back = match extra {
+                    Some(Message::CallBack(number)) if is_visit => Some(number),
+                    _ => None,
+                };
+                return Some(Request { conn, from, sender, hello, call_back, has_visited: settled(extra).is_some() });
+            }
+            Ok(_) => Refused::Malformed,
+            Err(refused) => refused,
+        };
+        auth.refuse(cx, from, refused);
+        if let Some(hint) = Hint::about(refused, has_settled) {
+            cx.outputs.push_back(Output::Frame { conn, bytes: hint.to_frame() });
+        }
+        None
+    }
+
+    /// Reads the answer to this node's Hello, and completes the handshake if it is a Welcome. `meant` is the instance that was dialled.
+    pub(crate) fn read_response(&mut self, bytes: &[u8], purpose: Purpose, meant: Option<InstanceId>) -> Response {
+        if let Some(hint) = Hint::from_frame(bytes) {
+            return Response::Refused { reason: hint.explain(), is_settled: hint.is_settled };
+        }
+        match self.read_first(bytes) {
+            Ok((sender, Message::Welcome(_), _)) if !purpose.carries_messages() && meant != Some(sender.instance) => {
+                Response::Declined
+            }
+            Ok((seed, Message::Welcome(Welcome { table, .. }), extra)) if purpose == Purpose::Examine => {
+                // A node lists at least itself. An empty table comes from a diagnostic tool that listens in its place.
+                if table.is_empty() {
+                    return Response::Useless;
+                }
+                Response::Visited(Acceptance {
+                    seed,
+                    stamp: self.cx.links.heard(self.conn),
+                    is_settled: settled(extra),
+                    table,
+                })
+            }
+            Ok((sender, Message::Welcome(welcome), extra)) => self.complete(sender, purpose, &welcome, extra),
+            Ok((_, Message::Refuse(_), _)) if !purpose.carries_messages() => Response::Declined,
+            Ok((_, Message::Refuse(refusal), extra)) => {
+                Response::Refused { reason: refusal.explain(&self.cx.config.cluster), is_settled: settled(extra) }
+            }
+            invalid => {
+                self.auth.refuse(self.cx, self.from, invalid.err().unwrap_or(Refused::Malformed));
+                Response::Useless
+            }
+        }
+    }
+
+    fn complete(&mut self, sender: Identity, purpose: Purpose, welcome: &Welcome, extra: Option<Message>) -> Response {
+        let (cx, conn) = (&mut *self.cx, self.conn);
+        if let Some(stamp) = cx.links.heard(conn) {
+            self.auth.trust(cx, stamp);
+        }
+        cx.links.greeted(conn, sender.instance, &mut cx.stats);
+        if cx.codec.is_keyed() || purpose == Purpose::Calls {
+            let mut proof = cx.frame();
+            if purpose == Purpose::Calls {
+                cx.stats.encode(&mut proof, &Message::Abilities(Abilities::ALL));
+            }
+            cx.links.prove(conn, welcome.nonce, proof, &mut cx.codec, &mut cx.outputs);
+        }
         if purpose == Purpose::Calls {
-            cx.stats.encode(&mut proof, &Message::Abilities(Abilities::ALL));
+            self.begin_calls(sender.instance, Message::abilities(extra), purpose, 0);
+        } else if sender.addr == cx.me().addr {
+            return Response::Useless;
+        } else if purpose == Purpose::Join {
+            if let Some(seed) = cx.links.addr(conn) {
+                cx.entry.note_joined(seed);
+            }
+            cx.membership.handle_welcome(cx.now, sender, &welcome.table, &mut cx.stats);
         }
-        cx.links.prove(conn, welcome.nonce, proof, &mut cx.codec, &mut cx.outputs);
+        Response::Open
     }
-    if purpose == Purpose::Calls {
-        begin_calls(cx, conn, (sender.instance, Message::abilities(extra)), purpose, 0);
-    } else if sender.addr == cx.me().addr {
-        return Response::Useless;
-    } else if purpose == Purpose::Join {
-        if let Some(seed) = cx.links.addr(conn) {
-            cx.entry.note_joined(seed);
+
+    /// Handles the third frame of a connection for calls. Returns `false` if there is no room: the caller then closes the connection.
+    pub(crate) fn accept_caller(&mut self, sender: Identity, packet: &Packet<'_>, purpose: Purpose) -> bool {
+        let (cx, conn) = (&mut *self.cx, self.conn);
+        // Clients are not remembered: they come and go, and send no datagrams.
+        if let Some(stamp) = packet.stamp.filter(|_| purpose == Purpose::Calls) {
+            self.auth.trust(cx, stamp);
         }
-        cx.membership.handle_welcome(cx.now, sender, &welcome.table, &mut cx.stats);
+        if !cx.links.has_room_for_caller(purpose) {
+            cx.stats.streams_refused += 1;
+            return false;
+        }
+        cx.links.greeted_for(conn, sender.instance, purpose, &mut cx.stats);
+        let abilities = Message::abilities(postcard::from_bytes(packet.messages).ok());
+        self.begin_calls(sender.instance, abilities, purpose, packet.key);
+        true
     }
-    Response::Open
-}
 
-/// Handles the third frame of a connection for calls. Returns `false` if there is no room: the caller then closes the connection.
-pub(crate) fn accept_caller(
-    cx: &mut Context,
-    auth: &mut Auth,
-    conn: ConnId,
-    sender: Identity,
-    packet: &Packet<'_>,
-    purpose: Purpose,
-) -> bool {
-    // Clients are not remembered: they come and go, and send no datagrams.
-    if let Some(stamp) = packet.stamp.filter(|_| purpose == Purpose::Calls) {
-        auth.trust(cx, stamp);
+    /// Passes a connection to the [`rpc`](crate::proto::rpc) layer, with keys derived from entry `key` of the keyring.
+    fn begin_calls(&mut self, peer: InstanceId, abilities: Abilities, purpose: Purpose, key: usize) {
+        let (cx, conn) = (&mut *self.cx, self.conn);
+        let keys = cx.links.nonces(conn).and_then(|nonces| cx.codec.call_keys(key, nonces));
+        cx.links.note_key(conn, keys.as_ref().map(|(mark, _)| *mark));
+        let seals = Seals::new(keys.map(|(_, keys)| keys), !conn.is_accepted());
+        let client_of = if let Purpose::Client(scope) = purpose { Some(scope) } else { None };
+        cx.outputs.push_back(Output::Calls { conn, peer, abilities, seals, client_of });
     }
-    if !cx.links.has_room_for_caller(purpose) {
-        cx.stats.streams_refused += 1;
-        return false;
-    }
-    cx.links.greeted_for(conn, sender.instance, purpose, &mut cx.stats);
-    let abilities = Message::abilities(postcard::from_bytes(packet.messages).ok());
-    begin_calls(cx, conn, (sender.instance, abilities), purpose, packet.key);
-    true
-}
 
-/// Passes a connection to the [`rpc`](crate::proto::rpc) layer, with keys derived from entry `key` of the keyring.
-fn begin_calls(
-    cx: &mut Context,
-    conn: ConnId,
-    (peer, abilities): (InstanceId, Abilities),
-    purpose: Purpose,
-    key: usize,
-) {
-    let keys = cx.links.nonces(conn).and_then(|nonces| cx.codec.call_keys(key, nonces));
-    cx.links.note_key(conn, keys.as_ref().map(|(mark, _)| *mark));
-    let seals = Seals::new(keys.map(|(_, keys)| keys), !conn.is_accepted());
-    let client_of = if let Purpose::Client(scope) = purpose { Some(scope) } else { None };
-    cx.outputs.push_back(Output::Calls { conn, peer, abilities, seals, client_of });
+    /// Returns the sender of a first frame, its message, and the extra message that may follow. Nodes of 0.1.0 neither send nor read one.
+    ///
+    /// Frames of another cluster are read too, so that their sender gets a reason instead of silence.
+    fn read_first(&mut self, bytes: &[u8]) -> Result<(Identity, Message, Option<Message>), Refused> {
+        let (cx, conn) = (&mut *self.cx, self.conn);
+        let (binding, mut plaintext) = (cx.links.binding(conn), Vec::new());
+        let packet = match cx.codec.open(bytes, binding, &mut plaintext) {
+            // If its keys differ as well, nothing more can be learned.
+            Err(Refused::OtherCluster) => {
+                cx.codec.open_foreign(bytes, binding, &mut plaintext).map_err(|_| Refused::OtherCluster)
+            }
+            packet => packet,
+        }?;
+        let (message, after) = postcard::take_from_bytes::<Message>(packet.messages).map_err(|_| Refused::Malformed)?;
+        cx.stats.note_received(message.topic(), packet.messages.len());
+        cx.links.heard_first(conn, packet.stamp);
+        Ok((packet.from.ok_or(Refused::Malformed)?, message, postcard::from_bytes(after).ok()))
+    }
 }
 
 fn draw_nonce(cx: &mut Context) -> StreamNonce {
@@ -307,24 +309,6 @@ fn draw_nonce(cx: &mut Context) -> StreamNonce {
         cx.rng.fill_bytes(&mut nonce);
     }
     nonce
-}
-
-/// Returns the sender of a first frame, its message, and the extra message that may follow. Nodes of 0.1.0 neither send nor read one.
-///
-/// Frames of another cluster are read too, so that their sender gets a reason instead of silence.
-fn read_first(cx: &mut Context, conn: ConnId, bytes: &[u8]) -> Result<(Identity, Message, Option<Message>), Refused> {
-    let (binding, mut plaintext) = (cx.links.binding(conn), Vec::new());
-    let packet = match cx.codec.open(bytes, binding, &mut plaintext) {
-        // If its keys differ as well, nothing more can be learned.
-        Err(Refused::OtherCluster) => {
-            cx.codec.open_foreign(bytes, binding, &mut plaintext).map_err(|_| Refused::OtherCluster)
-        }
-        packet => packet,
-    }?;
-    let (message, after) = postcard::take_from_bytes::<Message>(packet.messages).map_err(|_| Refused::Malformed)?;
-    cx.stats.note_received(message.topic(), packet.messages.len());
-    cx.links.heard_first(conn, packet.stamp);
-    Ok((packet.from.ok_or(Refused::Malformed)?, message, postcard::from_bytes(after).ok()))
 }
 
 fn settled(extra: Option<Message>) -> Option<bool> {

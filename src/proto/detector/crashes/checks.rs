@@ -5,17 +5,10 @@
 //! limit, and a node whose own network is broken sees every member that way. So a member counts as crashed only if its port refuses *and*
 //! it answers nothing, two members observe that, and no witness reaches it.
 
-use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use crate::proto::{ConnId, Identity, InstanceId, Rule, Rules, Time};
 
-/// Concurrent checks. Further members are left to SWIM's probes.
-pub(crate) const CHECKS_MAX: usize = 64;
-/// How many of them may be on request of other members, so that this node can still start its own.
-const ASKED_MAX: usize = CHECKS_MAX / 2;
-/// Checks per second on request. Each dials a third member, which forged requests must not turn into an attack.
-const ASKED_PER_SECOND_MAX: usize = 64;
 /// Probes, one per interval, before silence counts. At 10 % packet loss each way, all of them fail in one of a thousand checks.
 pub(crate) const PROBES: u32 = 4;
 /// The intervals after which a check that waits for witnesses ends, unless `duration_max` is longer.
@@ -228,7 +221,7 @@ impl Check {
         self.next = now + if self.ticks < TICKS_MAX { self.interval } else { self.timeout() };
     }
 
-    /// Forgets a refusal that is older than `age_max`. On an overloaded node a look may take many seconds, in which a firewall may
+    /// Forgets a refusal that is older than `age_max`. On an overloaded node a check may take many seconds, in which a firewall may
     /// have opened again.
     pub(crate) fn expire_refusal(&mut self, now: Time, age_max: Duration) {
         if self.port == Port::Refuses && now.since(self.dialled) > age_max {
@@ -302,71 +295,6 @@ impl Check {
         } else {
             Conclusion::Unclear
         }
-    }
-}
-
-/// The checks in progress, by number.
-#[derive(Debug, Default)]
-pub(crate) struct Checks {
-    checks: BTreeMap<u64, Check>,
-    /// The start times of the checks on request in the last second.
-    asked: VecDeque<Time>,
-}
-
-impl Checks {
-    /// Adds a check. Returns `false` if there are too many.
-    pub(crate) fn insert(&mut self, now: Time, number: u64, check: Check, is_asked: bool) -> bool {
-        let has_room = self.checks.len() < CHECKS_MAX && (!is_asked || self.may_be_asked(now));
-        if has_room {
-            self.asked.extend(is_asked.then_some(now));
-            self.checks.insert(number, check);
-        }
-        has_room
-    }
-
-    fn may_be_asked(&mut self, now: Time) -> bool {
-        while self.asked.front().is_some_and(|begun| now.since(*begun) >= Duration::from_secs(1)) {
-            self.asked.pop_front();
-        }
-        let asked = self.checks.values().filter(|check| !check.accuses).count();
-        asked < ASKED_MAX && self.asked.len() < ASKED_PER_SECOND_MAX
-    }
-
-    pub(crate) fn get(&mut self, number: u64) -> Option<&mut Check> {
-        self.checks.get_mut(&number)
-    }
-
-    /// Returns the number of the check of this member.
-    pub(crate) fn of(&self, suspect: Identity) -> Option<u64> {
-        self.checks.iter().find(|(_, check)| check.suspect == suspect).map(|(&number, _)| number)
-    }
-
-    /// Returns the number of the check that dialled this connection.
-    pub(crate) fn by_conn(&self, conn: ConnId) -> Option<u64> {
-        self.checks.iter().find(|(_, check)| check.conn == Some(conn)).map(|(&number, _)| number)
-    }
-
-    pub(crate) fn remove(&mut self, number: u64) -> Option<Check> {
-        self.checks.remove(&number)
-    }
-
-    /// Returns the checks of all members for which `keep` is false.
-    pub(crate) fn all_but(&self, keep: impl Fn(Identity) -> bool) -> Vec<u64> {
-        self.checks.iter().filter(|(_, check)| !keep(check.suspect)).map(|(&number, _)| number).collect()
-    }
-
-    /// Returns how many members are gone by this node's own observation.
-    pub(crate) fn seen_gone(&self, rules: Rules) -> usize {
-        self.checks.values().filter(|check| check.observation(rules) == Some(true)).count()
-    }
-
-    /// Returns the checks that have no witnesses, or one that went down before it reported.
-    pub(crate) fn lacking_witnesses(&self, is_member: impl Fn(Identity) -> bool) -> Vec<u64> {
-        self.checks.iter().filter(|(_, check)| check.lacks_witnesses(&is_member)).map(|(&number, _)| number).collect()
-    }
-
-    pub(crate) fn len(&self) -> usize {
-        self.checks.len()
     }
 }
 
@@ -491,25 +419,6 @@ mod tests {
         assert_eq!(check.silent_witnesses(), [member(3), member(5)]);
         check.witnessed(renamed, true);
         assert_eq!(check.conclusion(false, true, Rules::default()), Conclusion::Open);
-    }
-
-    /// Goal: checks on request are bounded in number and rate, and leave room for this node's own.
-    #[test]
-    fn checks_on_request_are_bounded_and_leave_room_for_others() {
-        let check = || Check::new(member(1), Time::ZERO, Duration::from_millis(10), Duration::from_millis(200));
-        let mut checks = Checks::default();
-        let begun = (0..100).filter(|&number| checks.insert(Time::ZERO, number, check(), true)).count();
-        assert_eq!(begun, ASKED_MAX);
-        let begun = (100..200).filter(|&number| checks.insert(Time::ZERO, number, check(), false)).count();
-        assert_eq!(begun, CHECKS_MAX - ASKED_MAX);
-        let mut checks = Checks::default();
-        let mut one_by_one = |now, number| {
-            let has_begun = checks.insert(now, number, check(), true);
-            checks.remove(number);
-            has_begun
-        };
-        assert_eq!((0..100).filter(|&number| one_by_one(Time::ZERO, number)).count(), ASKED_PER_SECOND_MAX);
-        assert!(one_by_one(Time::ZERO + Duration::from_secs(1), 100));
     }
 
     /// Goal: a witness with a slower path to the member than it expects still reports. Method: its probe is answered after five intervals;
