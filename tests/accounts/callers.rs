@@ -14,7 +14,7 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use crate::account::{Deposit, Find};
-use crate::dice::Dice;
+use crate::rng::Dice;
 
 pub(crate) const ACCOUNTS: usize = 1_000;
 /// In each process.

@@ -4,10 +4,10 @@
 mod account;
 mod books;
 mod callers;
-mod dice;
 mod manual;
 #[path = "../sockets/ports.rs"]
 mod ports;
 mod process;
+mod rng;
 mod story;
 mod waiting;

@@ -12,9 +12,9 @@ use tokio::time::{Instant, sleep};
 use crate::account::{Account, Statement};
 use crate::books::Books;
 use crate::callers::{ACCOUNTS, Known, Notes, account, read_notes};
-use crate::dice::Dice;
 use crate::ports::free_addr;
 use crate::process::{Process, SCOPE};
+use crate::rng::Dice;
 use crate::waiting::{DEADLINE, soon, until};
 
 const NODES: usize = 5;

@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use tokio::task::JoinSet;
 
+use crate::dns::Records;
 use crate::journal::Journal;
 use crate::manifests::{Container, Kind, Manifests, Probe};
-use crate::names::Records;
 use crate::pod::Pod;
 
 /// How long anything may take. Far more than it should take, for loaded machines.

@@ -5,16 +5,16 @@ use std::path::PathBuf;
 use haulout::{Client, Config, Key, Node, Security};
 
 use crate::cluster::{Cluster, until};
+use crate::dns::Answers;
 use crate::manifests::Manifests;
-use crate::names::Answers;
-use crate::stage;
+use crate::namespace;
 
 /// Goal: with the settings of the manifest, every job runs exactly once after whatever ordinary operation does, and never twice at a
 /// time. Method: pods that start before their name resolves, and then see one pod each; one that is killed; deployments that also
 /// change the key; none at all, and all again.
 #[test]
 fn pods_of_a_deployment_run_every_job_once() {
-    stage::play("story::pods_of_a_deployment_run_every_job_once", |folder| {
+    namespace::play("story::pods_of_a_deployment_run_every_job_once", |folder| {
         story("docs/deploy/deployment.yaml", folder)
     });
 }
@@ -22,7 +22,7 @@ fn pods_of_a_deployment_run_every_job_once() {
 /// The same for pods that keep their names, but not their addresses.
 #[test]
 fn pods_of_a_stateful_set_run_every_job_once() {
-    stage::play("story::pods_of_a_stateful_set_run_every_job_once", |folder| {
+    namespace::play("story::pods_of_a_stateful_set_run_every_job_once", |folder| {
         story("docs/deploy/statefulset.yaml", folder)
     });
 }
@@ -65,7 +65,7 @@ async fn story(manifest: &str, folder: PathBuf) {
 /// turned away any more when those who did so are gone. Method: one with another key beside the others, which are then taken away.
 #[test]
 fn a_pod_with_a_wrong_key_is_not_ready_before_it_is_the_last() {
-    stage::play("story::a_pod_with_a_wrong_key_is_not_ready_before_it_is_the_last", |folder| async move {
+    namespace::play("story::a_pod_with_a_wrong_key_is_not_ready_before_it_is_the_last", |folder| async move {
         let mut cluster = Cluster::new(Manifests::with("docs/deploy/deployment.yaml"), folder).await;
         cluster.records.answer_with(Answers::All);
         cluster.set_keys(&Key::new([1; 32]).to_base64());
@@ -93,7 +93,7 @@ fn a_pod_with_a_wrong_key_is_not_ready_before_it_is_the_last() {
 /// the manifest, and a node of the test as the second member that it waits for.
 #[test]
 fn a_client_reaches_a_pod_on_loopback() {
-    stage::play("story::a_client_reaches_a_pod_on_loopback", |folder| async move {
+    namespace::play("story::a_client_reaches_a_pod_on_loopback", |folder| async move {
         let mut cluster = Cluster::new(Manifests::with("docs/deploy/deployment.yaml"), folder).await;
         let key = Key::new([1; 32]);
         cluster.records.answer_with(Answers::All);
@@ -124,7 +124,7 @@ fn a_client_reaches_a_pod_on_loopback() {
 /// which the resolver would wait for minutes.
 #[test]
 fn a_client_gives_up_a_silent_name_service() {
-    stage::play("story::a_client_gives_up_a_silent_name_service", |folder| async move {
+    namespace::play("story::a_client_gives_up_a_silent_name_service", |folder| async move {
         let _silent = std::net::UdpSocket::bind("127.0.0.1:53").expect("the port is free here");
         std::fs::write(folder.join("resolv.conf"), "nameserver 127.0.0.1\noptions timeout:30 attempts:5\n")
             .expect("it is ours");

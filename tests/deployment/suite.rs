@@ -4,14 +4,14 @@
 //! `.ci/run containers` runs the stories and shows their progress.
 
 mod cluster;
+mod dns;
 #[path = "../../examples/jobs.rs"]
 mod jobs;
 mod journal;
-mod layers;
+mod layered_config;
 mod manifests;
-mod names;
+mod namespace;
 mod pod;
 mod settings;
-mod stage;
 mod story;
 mod yaml;

@@ -3,32 +3,52 @@
 //! What happened is judged from what the children themselves write down (see [`support::journal`]), not from the
 //! library's books. Nothing waits for a fixed time: conditions are awaited, with a deadline.
 
-mod bad_input;
-mod blocking;
-mod call_connections;
-mod callers;
-mod calls;
-mod chaos;
-mod children;
-mod clients;
-mod connection_faults;
-mod crashes;
-mod dependencies;
-mod holding;
-mod kinds;
-mod leaving;
-mod listings;
-mod moves;
-mod paused_time;
-mod preparing;
-mod processes;
-mod restarts;
-mod scopes;
-mod security;
-mod sets;
-mod states;
 mod support;
-mod termination;
-mod told;
-mod values;
-mod watches;
+
+/// Calls to children, watches and clients.
+mod calls {
+    pub(crate) mod caller_tasks;
+    pub(crate) mod clients;
+    pub(crate) mod connection_faults;
+    pub(crate) mod connections;
+    pub(crate) mod delivery;
+    pub(crate) mod paused_time;
+    pub(crate) mod values;
+    pub(crate) mod watches;
+}
+
+/// The life cycle of a child.
+mod children {
+    pub(crate) mod dependencies;
+    pub(crate) mod kinds;
+    pub(crate) mod listings;
+    pub(crate) mod reasons;
+    pub(crate) mod restarts;
+    pub(crate) mod sets;
+    pub(crate) mod start_and_update;
+    pub(crate) mod termination;
+}
+
+/// Nodes that join, leave and fail.
+mod cluster {
+    pub(crate) mod chaos;
+    pub(crate) mod crashes;
+    pub(crate) mod leaving;
+    pub(crate) mod processes;
+    pub(crate) mod scopes;
+    pub(crate) mod security;
+}
+
+/// Children that move between nodes.
+mod moves {
+    pub(crate) mod preparing;
+    pub(crate) mod rebalancing;
+    pub(crate) mod state_transfer;
+}
+
+/// Invalid input, and user code that blocks.
+mod misuse {
+    pub(crate) mod bad_input;
+    pub(crate) mod blocking_children;
+    pub(crate) mod blocking_users;
+}

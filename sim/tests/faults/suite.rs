@@ -1,13 +1,13 @@
 //! The suite: each scenario through the simulator and on processes, several at a time, and the table of what came of it.
 
+mod cluster;
 mod delay;
-mod figures;
-mod lab;
+mod hosts;
 mod links;
-mod play;
+mod measurements;
 mod record;
+mod runner;
 mod script;
-mod stage;
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -24,7 +24,7 @@ use tokio::sync::Semaphore;
 use tokio::task::{JoinSet, spawn_blocking};
 
 use crate::node::{self, NodeOptions};
-use figures::{Figures, Row, Table};
+use measurements::{Figures, Row, Table};
 
 /// Clusters at a time. Their processes rest most of the time, and two processors are enough for them.
 const CLUSTERS_AT_ONCE: usize = 4;
@@ -105,7 +105,7 @@ fn begin(options: &Options) -> ExitCode {
     }
     let mut args: Vec<OsString> = vec!["inside".into()];
     args.extend(options.only.iter().map(Into::into));
-    match lab::enter(&args) {
+    match hosts::enter(&args) {
         Ok(command) => block_on(stand_by(command)),
         Err(why) if options.if_possible => {
             println!("skipped: {why}");
@@ -188,7 +188,7 @@ async fn try_out(name: &str, scenario: Scenario, number: u8, dir: &Path) -> Resu
     let (simulated, mut broken) = spawn_blocking(move || simulate(&simulated)).await?;
     let real = match script::steps(&scenario) {
         Ok(steps) => {
-            let (figures, more) = play::play(&scenario, &steps, number, dir).await?;
+            let (figures, more) = runner::play(&scenario, &steps, number, dir).await?;
             broken.extend(more);
             Ok(figures)
         }

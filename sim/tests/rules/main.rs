@@ -5,27 +5,47 @@
 //! calls. So a rule that gets lost from the code makes its test fail. Where two rules cover each other, both are taken
 //! out, and the test says so.
 
-mod budget;
-mod calls;
-mod crashes;
-mod declines;
-mod entering;
-mod groups;
-mod handover;
-mod inheritance;
-mod lists;
-mod membership;
-mod order;
-mod pauses;
-mod reading;
-mod scarcity;
-mod scopes;
-mod security;
-mod sets;
-mod slips;
-mod stages;
-mod state;
-mod state_transfer;
-mod succession;
 mod support;
-mod watches;
+
+/// Calls to children, and watches.
+mod calls {
+    pub(crate) mod delivery;
+    pub(crate) mod watches;
+}
+
+/// Membership, failure detection and authentication.
+mod cluster {
+    pub(crate) mod crashes;
+    pub(crate) mod joining;
+    pub(crate) mod membership;
+    pub(crate) mod overload;
+    pub(crate) mod pauses;
+    pub(crate) mod security;
+}
+
+/// Placement, state transfer and draining.
+mod moves {
+    pub(crate) mod declines;
+    pub(crate) mod groups;
+    pub(crate) mod handed_over_state;
+    pub(crate) mod leave_stages;
+    pub(crate) mod state_transfer;
+    pub(crate) mod succession;
+}
+
+/// Replicated state, and the commands that write it.
+mod replication {
+    pub(crate) mod bookkeeping;
+    pub(crate) mod command_order;
+    pub(crate) mod desired_state;
+    pub(crate) mod scopes;
+    pub(crate) mod sets;
+    pub(crate) mod startup_lists;
+}
+
+/// When an owner may start a child.
+mod starts {
+    pub(crate) mod argument_decoding;
+    pub(crate) mod start_budget;
+    pub(crate) mod start_permission;
+}

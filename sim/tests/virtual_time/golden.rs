@@ -20,8 +20,8 @@ use samples::{Sample, identity, samples, scope};
 use variants::variants;
 
 use crate::determinism::{UPDATE, is_set};
-use crate::hostile::refused;
-use crate::lone::Lone;
+use crate::input::invalid_messages::refused;
+use crate::single_node::Lone;
 
 fn golden(version: u8, file: &str) -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join(format!("tests/golden/v{version}/{file}.txt"))

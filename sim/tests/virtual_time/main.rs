@@ -3,44 +3,64 @@
 //! One file per subject. Everything is judged from outside: from the children's own start and stop times, from
 //! listings and from events.
 
-mod any_bytes;
-mod budgets;
-mod chaos;
-mod children;
-mod crashes;
-mod declines;
 mod determinism;
-mod early;
-mod entering;
-mod examining;
-mod figures;
 mod golden;
-mod greetings;
-mod groups;
-mod hostile;
-mod leaving;
-mod listings;
-mod lists;
-mod lone;
-mod membership;
-mod mixed;
-mod moves;
-mod network;
-mod node_wait;
 #[path = "../../../benches/pair/mod.rs"]
 mod pair;
-mod pauses;
-mod placement;
-mod processes;
 mod regressions;
-mod restarts;
-mod scarcity;
-mod scopes;
-mod security;
-mod silence;
-mod stages;
-mod startup;
-mod staying;
-mod succession;
+mod single_node;
 mod support;
-mod terminate;
+
+/// The life cycle of a child.
+mod children {
+    pub(crate) mod listings;
+    pub(crate) mod restarts;
+    pub(crate) mod scopes;
+    pub(crate) mod start_and_update;
+    pub(crate) mod start_budget;
+    pub(crate) mod startup;
+    pub(crate) mod startup_lists;
+    pub(crate) mod terminate;
+}
+
+/// Joining, leaving and observing a cluster.
+mod cluster {
+    pub(crate) mod joining;
+    pub(crate) mod joining_old_nodes;
+    pub(crate) mod leave_stages;
+    pub(crate) mod leaving;
+    pub(crate) mod membership;
+    pub(crate) mod metrics;
+    pub(crate) mod mixed_versions;
+    pub(crate) mod reachability;
+}
+
+/// Faults of processes and of the network.
+mod failures {
+    pub(crate) mod chaos;
+    pub(crate) mod crashes;
+    pub(crate) mod network;
+    pub(crate) mod overload;
+    pub(crate) mod pauses;
+    pub(crate) mod processes;
+    pub(crate) mod silence;
+}
+
+/// Malformed, forged and replayed input.
+mod input {
+    pub(crate) mod arbitrary_bytes;
+    pub(crate) mod invalid_messages;
+    pub(crate) mod security;
+}
+
+/// Where children run, and when they move.
+mod moves {
+    pub(crate) mod declines;
+    pub(crate) mod groups;
+    pub(crate) mod node_wait;
+    pub(crate) mod placement;
+    pub(crate) mod preparing;
+    pub(crate) mod rebalancing;
+    pub(crate) mod staying;
+    pub(crate) mod succession;
+}

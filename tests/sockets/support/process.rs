@@ -15,7 +15,7 @@ use tokio::process::{Child, ChildStderr, ChildStdin, ChildStdout, Command};
 
 use super::{Act, Journal, Member, Worker, soon};
 
-/// The argument by which a process is told its configuration; see [`crate::processes`].
+/// The argument by which a process is told its configuration; see [`crate::cluster::processes`].
 const VARIABLE: &str = "HAULOUT_TEST_NODE";
 
 /// The variable from which a process may take this key, and the key.
@@ -110,7 +110,7 @@ impl Process {
         let orders = Orders { config, worker: journal.worker(Act::Live) };
         let (variable, key) = variable_key();
         let mut child = Command::new(std::env::current_exe().expect("this executable"))
-            .args(["--exact", "processes::a_node_in_a_process_of_its_own", "--nocapture", "--test-threads=1"])
+            .args(["--exact", "cluster::processes::a_node_in_a_process_of_its_own", "--nocapture", "--test-threads=1"])
             .env(VARIABLE, serde_json::to_string(&orders).expect("orders can be written"))
             .env(variable, key.to_base64())
             .stdin(Stdio::piped())

@@ -16,7 +16,7 @@ use haulout_sim::random::Random;
 use nfq::{Message, Queue, Verdict};
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
-use super::lab::Host;
+use super::hosts::Host;
 use crate::clock;
 
 /// How late a packet may be let go beyond its time, or be taken in.

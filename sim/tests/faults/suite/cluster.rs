@@ -11,7 +11,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use tokio::task::JoinSet;
 
 use super::delay::Delay;
-use super::lab::{Host, Lab};
+use super::hosts::{Host, Lab};
 use super::links::{Links, rules};
 use crate::control::{Answer, Listed, Request};
 use crate::journal::{Entry, Follower};

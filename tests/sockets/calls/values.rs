@@ -1,7 +1,7 @@
 //! Values arrive as they were written: as arguments, requests, replies and state, from nodes and from clients.
 
 #[allow(dead_code, reason = "the unit tests use the rest")]
-#[path = "../../src/runtime/codec/values/samples.rs"]
+#[path = "../../../src/runtime/codec/values/samples.rs"]
 mod samples;
 
 use haulout::{BoxError, CallError, Child, ChildContext, ChildSpec, Client, Request, Started, Undelivered};

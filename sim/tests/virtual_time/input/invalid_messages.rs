@@ -11,7 +11,7 @@ use haulout::{Config, Event, RefusalReason, Security, Unavailable};
 use haulout_sim::random::Random;
 use haulout_sim::{Cluster, Datagram, NodeIdx, Options, Treatment};
 
-use crate::lone::Lone;
+use crate::single_node::Lone;
 use crate::support::*;
 
 fn bytes(random: &mut Random, max: usize) -> Vec<u8> {

@@ -8,7 +8,7 @@ use haulout::proto::{ConnId, Identity, InstanceId, Output, ScopeId, StreamEvent,
 use proptest::collection::vec;
 use proptest::prelude::*;
 
-use crate::lone::Lone;
+use crate::single_node::Lone;
 
 fn peer() -> Identity {
     Identity { addr: SocketAddr::from(([10, 0, 0, 1], 7946)), bump: 0, instance: InstanceId::new(5) }

@@ -7,7 +7,7 @@ use haulout::proto::wire::{Hello, Message, Purpose, Welcome};
 use haulout::proto::{Identity, InstanceId, Output, ScopeId, StreamEvent, placement};
 use haulout::{Key, Security};
 
-use crate::lone::Lone;
+use crate::single_node::Lone;
 
 /// What an operator runs beside a node: it has the keys and is nobody.
 struct Visitor {

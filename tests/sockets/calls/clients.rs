@@ -8,11 +8,11 @@ use haulout::{
 };
 use tokio::sync::oneshot;
 
-use crate::processes::Processes;
+use crate::calls::watches::next_run;
+use crate::cluster::processes::Processes;
 use crate::support::accounts::*;
 use crate::support::cluster::SCOPE;
 use crate::support::{Act, Cluster, DEADLINE, Member, config, free_addr, require, soon, until};
-use crate::watches::next_run;
 
 async fn connect(config: &Config) -> Client {
     Client::connect(config.clone(), SCOPE).await.expect("it is let in")

@@ -8,7 +8,7 @@ use haulout::{Event, Standing};
 use haulout_sim::journal::Run;
 use haulout_sim::{Cluster, FIRST_RELEASE, Firewall, NodeIdx, NodeOptions, Options, for_each_seed};
 
-use crate::entering::{keyed, standings};
+use crate::cluster::joining::{keyed, standings};
 use crate::support::*;
 
 /// A cluster of so many nodes of the first release, to which later nodes come as these rules have it.

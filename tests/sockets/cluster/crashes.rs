@@ -11,7 +11,7 @@ use haulout::{Config, Profile};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use crate::processes::Processes;
+use crate::cluster::processes::Processes;
 use crate::support::cluster::ids;
 use crate::support::process::Counts;
 use crate::support::{config, require, soon, until};

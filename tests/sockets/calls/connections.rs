@@ -6,11 +6,11 @@ use haulout::{CallError, ChildRef, Client, Config, InDoubt, Key, Security};
 use tokio::runtime::Builder;
 use tokio::task::JoinHandle;
 
+use crate::calls::watches::next_run;
 use crate::support::accounts::*;
 use crate::support::cluster::SCOPE;
 use crate::support::relay::Relay;
 use crate::support::{DEADLINE, Member, config, free_addr, soon};
-use crate::watches::next_run;
 
 /// Longer than a connection lingers when nothing is in flight.
 const SLOW: Duration = Duration::from_millis(1_500);

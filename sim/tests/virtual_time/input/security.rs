@@ -8,8 +8,8 @@ use haulout::proto::{Command, Identity, InstanceId, Reply};
 use haulout::{Config, Event, Key, RefusalReason, Security, SetKeyringError};
 use haulout_sim::{Cluster, Datagram, NodeIdx, Options};
 
-use crate::hostile::recorded_frames;
-use crate::lone::Lone;
+use crate::input::invalid_messages::recorded_frames;
+use crate::single_node::Lone;
 use crate::support::*;
 
 fn keyed(seed: u64) -> Options {

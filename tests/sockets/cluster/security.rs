@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use haulout::{ChildState, Config, Event, Key, Node, Security, Stats};
 
-use crate::processes::Processes;
+use crate::cluster::processes::Processes;
 use crate::support::cluster::{SCOPE, event, ids};
 use crate::support::process::variable_key;
 use crate::support::{Act, Cluster, Member, Worker, config, require, until};

@@ -9,7 +9,7 @@ use tokio::io::AsyncReadExt;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
-use crate::processes::Processes;
+use crate::cluster::processes::Processes;
 use crate::support::cluster::{SCOPE, ids, nanos};
 use crate::support::journal::now;
 use crate::support::process::Process;

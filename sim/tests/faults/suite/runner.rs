@@ -9,11 +9,11 @@ use haulout::proto::Time;
 use haulout_sim::Scenario;
 use tokio::time::sleep;
 
-use super::figures::Figures;
+use super::cluster::Stage;
 use super::links::Links;
+use super::measurements::Figures;
 use super::record::Record;
 use super::script::Step;
-use super::stage::Stage;
 use crate::clock;
 use crate::control::Request;
 use crate::journal::What;

@@ -5,7 +5,7 @@ use haulout::{Config, Event, Security, Standing};
 use haulout_sim::journal::Run;
 use haulout_sim::{Cluster, Link, NameService, NodeIdx, NodeOptions, Options, PacketClass, Range, for_each_seed};
 
-use crate::security::ring;
+use crate::input::security::ring;
 use crate::support::*;
 
 /// What is wrong with a newcomer.
