@@ -67,40 +67,16 @@ pub struct Birth {
 /// The purpose of a timer. Timers are never cancelled: each handler checks whether there is still something to do.
 #[derive(Clone, Debug)]
 pub(crate) enum Alarm {
-    /// Retry these start rounds.
-    Ask(ScopeId, SmallVec<[(ChildKey, u32); 1]>),
-    /// Begin the start rounds that have accumulated.
-    AskTick(ScopeId),
+    /// A timer of a scope.
+    Scope(ScopeId, ScopeTimer),
     /// Ask the next members.
     Questions,
     /// A slow start gives up its slot in the budget.
     Slots,
-    /// A slow start gives up its reserve slot.
-    Reserve(ScopeId, ChildKey),
-    /// Remind the node of a child that a call still waits for it.
-    Reminder(ScopeId, ChildKey),
-    /// Report the children that are still starting.
-    Starts(ScopeId),
-    /// Report the children that are still stopping.
-    Stops(ScopeId),
-    /// Resend a batch of starts, identified by its last version.
-    Parcel(ScopeId, Dot),
-    /// Report the progress of the current starts.
-    Progress(ScopeId),
-    /// Resend a direct message.
-    Direct(ScopeId, ChildKey, u32),
-    /// A backoff ends.
-    Backoff(ScopeId, ChildKey, RunId),
     /// Run reconciliation and anti-entropy.
     Sync,
     /// Send a round of gossip.
     Gossip,
-    /// Check whether a scope may settle.
-    Settle(ScopeId),
-    /// Reconcile the start-up children with the lists of the members.
-    Lists(ScopeId),
-    /// A pull may be overdue or wanted.
-    Exchange(ScopeId),
     /// Close idle connections.
     Sweep,
     /// Choose watchers, and dial those that are missing.
@@ -115,22 +91,6 @@ pub(crate) enum Alarm {
     Suspicion(InstanceId),
     /// Probe a member again that was reported down.
     DeathReport(InstanceId),
-    /// Search again for an unknown child.
-    Find(ScopeId, u64),
-    /// Repeat an inquiry about a child.
-    Inquiry(ScopeId, ChildKey, u64),
-    /// Resend removals.
-    Removals(ScopeId, u64),
-    /// Continue to apply child sets.
-    Sets(ScopeId),
-    /// Check whether this node still waits for a place.
-    Place(ScopeId),
-    /// Check whether children have waited long enough for absent nodes.
-    Absence(ScopeId),
-    /// Strip the field names from the next records.
-    Names(ScopeId),
-    /// Check the state transfers.
-    Transfers(ScopeId),
     /// Check the progress of the leave.
     Leave,
     /// Prune the writers that have long been down.
@@ -141,13 +101,63 @@ pub(crate) enum Alarm {
     PendingJoin(ConnId),
 }
 
+/// What a timer of a scope is for.
+#[derive(Clone, Debug)]
+pub(crate) enum ScopeTimer {
+    /// Check whether this node still waits for a place.
+    Place,
+    /// A child may have waited long enough for its node.
+    NodeWait,
+    /// A pull may have stalled, or be due.
+    Sync,
+    /// Check whether this node may settle.
+    Settle,
+    /// Remind the node of a child that a call still waits for it.
+    Reminder(ChildKey),
+    /// A slow start gives up its slot of the reserve.
+    Reserve(ChildKey),
+    /// Send the record of a child again.
+    Put(ChildKey, u32),
+    /// Send a batch of starts again. It is named by its last version.
+    Batch(Dot),
+    /// Send a group of removals again.
+    Removals(u64),
+    /// Bring the start-up children in line with the lists of the members.
+    StartupList,
+    /// Rewrite the next records for a 0.1.0 or 0.1.1 node.
+    Downgrade,
+    /// Ask again in these rounds.
+    Ask(SmallVec<[(ChildKey, u32); 1]>),
+    /// Let the queued rounds ask.
+    AskTick,
+    /// A backoff ends.
+    Backoff(ChildKey, RunId),
+    /// Publish the claims of children that are still starting.
+    StartClaims,
+    /// Publish the claims of children that are still stopping.
+    StopClaims,
+    /// Report the progress of many starts.
+    Progress,
+    /// Check the state transfers.
+    Transfers,
+    /// Search for an unknown child again.
+    Search(u64),
+    /// Ask again what has become of a watched child.
+    Inquiry(ChildKey, u64),
+    /// Take the next turn of each apply.
+    Apply,
+}
+
 impl Alarm {
     /// Whether firing early is harmless. It is not for the end of a backoff or a search, whose duration is promised, or for a timer whose
     /// owner remembers that it is set.
     fn may_be_early(&self) -> bool {
         matches!(
             self,
-            Alarm::Ask(..) | Alarm::Direct(..) | Alarm::Sync | Alarm::Gossip | Alarm::Settle(_) | Alarm::Sweep
+            Alarm::Scope(_, ScopeTimer::Ask(_) | ScopeTimer::Put(..) | ScopeTimer::Settle)
+                | Alarm::Sync
+                | Alarm::Gossip
+                | Alarm::Sweep
         )
     }
 }
@@ -349,9 +359,18 @@ impl Context {
     /// Schedules the retry of a start round. The rounds of a batch share one timer.
     pub(crate) fn set_ask_timer(&mut self, after: Duration, scope: ScopeId, round: (ChildKey, u32)) {
         match self.timers.last_mut(self.now + after, Wakeup::Ask) {
-            Some(Alarm::Ask(of, rounds)) if *of == scope => rounds.push(round),
-            _ => self.set_timer(after, Wakeup::Ask, Alarm::Ask(scope, [round].into())),
+            Some(Alarm::Scope(of, ScopeTimer::Ask(rounds))) if *of == scope => rounds.push(round),
+            _ => self.set_scope_timer(scope, after, Wakeup::Ask, ScopeTimer::Ask([round].into())),
         }
+    }
+
+    pub(crate) fn set_scope_timer(&mut self, scope: ScopeId, after: Duration, reason: Wakeup, timer: ScopeTimer) {
+        self.set_timer(after, reason, Alarm::Scope(scope, timer));
+    }
+
+    /// Returns for how long a member has been asked without answering anything.
+    pub(crate) fn silent_for(&self, member: InstanceId) -> Option<Duration> {
+        Some(self.now.since(self.peers.get(&member)?.unanswered_since?))
     }
 
     pub(crate) fn event(&mut self, scope: ScopeId, event: Event) {

@@ -174,7 +174,7 @@ impl Node {
     /// Handles an event of a run of a child.
     pub fn handle_child(&mut self, now: Time, run: RunId, event: ChildEvent) {
         self.before_input(now);
-        if let Some(scope) = self.scopes.values_mut().find(|scope| scope.runs.get(run).is_some()) {
+        if let Some(scope) = self.scopes.values_mut().find(|scope| scope.runner_state().child_of(run).is_some()) {
             scope.handle_child(&mut self.cx, run, event);
         }
         if self.leave.is_drained(&self.scopes) {
@@ -243,7 +243,7 @@ impl Node {
             | Command::Seek { scope, .. }
             | Command::Watch { scope, .. }
             | Command::WaitUntilRunning { scope, .. } => match self.scopes.get_mut(&scope) {
-                Some(scope) => scope.call(cx, request, command),
+                Some(scope) => scope.api().command(cx, request, command),
                 None => cx.reply(request, Reply::Unavailable(Unavailable::NodeGone)),
             },
         }
@@ -253,14 +253,18 @@ impl Node {
     /// Notes that the user no longer waits for the reply to a command.
     pub fn cancel(&mut self, request: RequestId) {
         self.leave.cancel(request);
-        self.scopes.values_mut().for_each(|scope| scope.cancel(request));
+        self.scopes.values_mut().for_each(|scope| scope.api().cancel(request));
     }
 
     /// Notes that the `init` of a run calls a child or waits for it. If that child needs a start slot, it goes ahead of its callers.
     pub fn note_dependency(&mut self, now: Time, run: RunId, scope: ScopeId, id: &ChildId) {
         self.before_input(now);
-        if let Some(level) = self.scopes.values().find_map(|scope| scope.level_below(run)) {
-            self.in_scope(scope, |scope, cx| scope.note_dependency(cx, &ChildKey::new(id.clone()), level));
+        if let Some(level) = self
+            .scopes
+            .values()
+            .find_map(|scope| Some(scope.waiters().demand().level_below(scope.runner_state().child_of(run)?)))
+        {
+            self.in_scope(scope, |scope, cx| scope.add_dependency(cx, &ChildKey::new(id.clone()), level));
         }
         self.after_input();
     }
@@ -320,7 +324,7 @@ impl Node {
     /// Returns the node that gets requests for a child, or why there is none. Returns `None` if it takes a command to find out. `not` is
     /// a run that accepts no more requests.
     pub fn host_of(&self, scope: ScopeId, id: &ChildId, not: Option<Epoch>) -> Option<Result<InstanceId, Undelivered>> {
-        self.settled_scope(scope)?.host_of(&ChildKey::new(id.clone()), not, self.cx.rules)
+        self.settled_scope(scope)?.listing().host_of(&ChildKey::new(id.clone()), not, self.cx.rules)
     }
 
     /// Opens a connection to a member to call its children. [`Output::Calls`] or [`Output::NoCalls`] follows.
@@ -368,19 +372,19 @@ impl Node {
     /// that run, the child restarts with a higher epoch.
     pub fn outrun(&mut self, now: Time, scope: ScopeId, id: &ChildId, epoch: Epoch) {
         self.before_input(now);
-        self.in_scope(scope, |scope, cx| scope.outrun(cx, &ChildKey::new(id.clone()), epoch));
+        self.in_scope(scope, |scope, cx| scope.runner().outrun(cx, &ChildKey::new(id.clone()), epoch));
         self.after_input();
     }
 
     /// Returns the run of a child that this node claims.
     pub fn own_run(&self, scope: ScopeId, id: &ChildId) -> Option<RunMark> {
-        self.scopes.get(&scope)?.own_run(&ChildKey::new(id.clone()))
+        self.scopes.get(&scope)?.listing().own_run(&ChildKey::new(id.clone()))
     }
 
     /// Returns what this node knows about a run that has replied to a caller.
     pub fn check_mark(&self, scope: ScopeId, id: &ChildId, run: &RunMark) -> MarkState {
         match self.settled_scope(scope) {
-            Some(scope) => scope.check_mark(&ChildKey::new(id.clone()), run),
+            Some(scope) => scope.listing().check_mark(&ChildKey::new(id.clone()), run),
             None if self.scopes.contains_key(&scope) => MarkState::Unsure,
             None => MarkState::Unknown,
         }
@@ -420,13 +424,13 @@ impl Node {
     /// Returns the live members of a scope, ordered by name. The list is built on demand, because in a large cluster that is forming it
     /// changes far more often than it is read.
     pub fn members(&self, scope: ScopeId) -> Vec<MemberInfo> {
-        self.scopes.get(&scope).map(Scope::member_infos).unwrap_or_default()
+        self.scopes.get(&scope).map(|scope| scope.roster().infos()).unwrap_or_default()
     }
 
     /// Returns where a child runs, as far as this node knows. Returns `None` if the caller must send a command instead, which waits until
     /// the scope has settled or is refused.
     pub fn whereis(&self, scope: ScopeId, id: &ChildId) -> Option<Option<Location>> {
-        Some(self.settled_scope(scope)?.locate(&ChildKey::new(id.clone())))
+        Some(self.settled_scope(scope)?.listing().locate(&ChildKey::new(id.clone())))
     }
 
     /// Returns one page of a listing, for which it visits `max` children, or `None` like [`whereis`](Self::whereis). `end` is `None` for
@@ -435,29 +439,29 @@ impl Node {
     /// The pages are not a snapshot. A child that is added or removed meanwhile may be missing; all others appear. Removals can make a
     /// child appear in two pages, of which the later is more recent.
     pub fn page(&self, scope: ScopeId, which: Which, end: Option<usize>, max: usize) -> Option<Page> {
-        Some(self.settled_scope(scope)?.page(self.cx.now, which, end, max))
+        Some(self.settled_scope(scope)?.listing().page(self.cx.now, which, end, max))
     }
 
     /// Returns the specs of the desired children, like [`page`](Self::page).
     pub fn specs(&self, scope: ScopeId, which: Which, end: Option<usize>, max: usize) -> Option<Page<ChildSpec>> {
-        Some(self.settled_scope(scope)?.specs(which, end, max))
+        Some(self.settled_scope(scope)?.listing().specs(which, end, max))
     }
 
     /// Returns why a child is not running, as far as this node knows, or `None` if it is running.
     pub fn why_not_running(&self, scope: ScopeId, id: &ChildId) -> Result<Option<NotRunning>, Unknown> {
         let scope = self.scopes.get(&scope).filter(|_| !self.cx.membership.has_left()).ok_or(Unknown::Scope)?;
         let key = ChildKey::new(id.clone());
-        if scope.is_settled() && scope.life(&key).is_none() {
+        if scope.is_settled() && scope.table().record(&key).is_none() {
             return Err(Unknown::Child);
         }
-        Ok(scope.why_not_running(self.cx.now, &self.cx.standing, &key))
+        Ok(scope.why_not_running(&self.cx, &key))
     }
 
     /// Returns the child that a pending command waits for, and why it is not running.
     pub fn awaited(&self, request: RequestId) -> Option<(ScopeId, ChildId, NotRunning)> {
-        let (scope, id) = self.scopes.values().find_map(|scope| Some((scope, scope.asked_for(request)?)))?;
-        let reason = scope.why_not_running(self.cx.now, &self.cx.standing, &ChildKey::new(id.clone()))?;
-        Some((scope.id, id, reason))
+        let (scope, id) = self.scopes.values().find_map(|scope| Some((scope, scope.child_of(request)?)))?;
+        let reason = scope.why_not_running(&self.cx, &ChildKey::new(id.clone()))?;
+        Some((scope.id(), id, reason))
     }
 
     /// Returns a scope that can answer without waiting.
@@ -477,7 +481,7 @@ impl Node {
 
     /// Returns the gauges of one scope, or `None` if this node has not joined it.
     pub fn measured_scope(&self, scope: ScopeId) -> Option<ScopeStats> {
-        self.scopes.get(&scope).map(|scope| scope.measured(self.cx.now))
+        self.scopes.get(&scope).map(|scope| scope.stats(self.cx.now))
     }
 }
 
@@ -490,24 +494,24 @@ impl Node {
 
     /// Returns the root hash of a scope's replicated state.
     pub fn root(&self, scope: ScopeId) -> Option<u64> {
-        self.scopes.get(&scope).map(Scope::root)
+        self.scopes.get(&scope).map(|scope| scope.table().root())
     }
 
     /// Returns a hash of the records that a scope holds, without those that it has only seen.
     pub fn records_root(&self, scope: ScopeId) -> Option<u64> {
-        self.scopes.get(&scope).map(Scope::records_root)
+        self.scopes.get(&scope).map(|scope| scope.table().records_root())
     }
 
     /// Returns how many writers a scope remembers, and how many ranges of their serial numbers.
     pub fn seen_size(&self, scope: ScopeId) -> Option<(usize, usize)> {
-        let seen = self.scopes.get(&scope)?.desired.seen();
+        let seen = self.scopes.get(&scope)?.table().desired().seen();
         Some((seen.len(), seen.ranges()))
     }
 
     /// Whether this node is idle: no start round, stop or backoff is pending in any scope, and no address conflict mutes it.
     pub fn is_quiet(&self) -> bool {
         !self.cx.membership.is_muted(self.cx.now)
-            && self.scopes.values().all(|scope| scope.is_settled() && scope.children.unstable_len() == 0)
+            && self.scopes.values().all(|scope| scope.is_settled() && scope.table().unstable_len() == 0)
     }
 
     /// Returns the fill level of every table and queue.

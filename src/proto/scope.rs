@@ -1,218 +1,167 @@
-//! One scope on one node: its replicated state, its members, its children.
+//! One scope on one node: its replicated state, its members and its children.
 //!
-//! The parts of what it does are in the files below it: [`calls`](self) of users, settling, exchanges, placement.
-//! Which child runs here is decided in `supervision`, whether it may start in `handover`. Whatever changes state
-//! only marks children as dirty; [`Scope::reconcile_dirty`] acts on them once, at the end of each input.
+//! A scope consists of parts, each with private state. A part uses only the parts above it in this table:
+//!
+//! | part | responsibility |
+//! |---|---|
+//! | `table` | the records, the claims and the local state of each child |
+//! | `roster` | the members, and which of them may own children |
+//! | `placement` | the owner of each child |
+//! | `sync` | anti-entropy and settling |
+//! | `state` | the transfer of handed-over state |
+//! | `waiters` | the commands that wait for a child |
+//! | `delivery` | sending changes until they are acknowledged |
+//! | `desired` | writing and merging the records of children; start-up lists |
+//! | `compat` | arguments that 0.1.0 and 0.1.1 nodes can read |
+//! | `runner` | start permission, supervision, restarts |
+//! | `api` | the commands of users |
+//!
+//! Most parts are used through a short-lived view, such as [`Runner`], which borrows exactly what that part may read and change. What has
+//! to go the other way is a return value, which the `Scope` passes on at once: here, in `messages` and in `timers`.
+//!
+//! A change only marks children as dirty. [`Scope::reconcile_dirty`] acts on them at the end of each input.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::net::SocketAddr;
-use std::sync::Arc;
+use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
+use std::time::Duration;
 
-use super::base::hash::fmix64;
 use super::context::Context;
-use super::crdt::{Abilities, BucketMap, ChildKey, Claim, Desired, MemberRecord, Owned, OwnedKey, Record, Replica};
-use super::placement::Candidate;
-use super::transport::state_transfer::Receipt;
-use super::wire::{ScopeMessage, Status};
-use super::{Command, Dot, Epoch, Identity, InstanceId, Output, RequestId, Rule, Runs, ScopeId, ScopeSetup};
+use super::crdt::{ChildKey, ClaimState, MemberRecord};
+use super::stats::nanos;
+use super::wire::ScopeMessage;
+use super::{
+    ChildEvent, Epoch, Identity, InstanceId, Output, RequestId, Rule, RunId, ScopeId, ScopeSetup, ScopeStats, Time,
+};
 use crate::logging::line;
-use crate::spec::{Kind, Spec};
+use crate::spec::ChildId;
+use crate::status::{Event, NotRunning};
 
-mod absence;
-mod calls;
-mod children;
-mod claims;
-mod declines;
-mod demand;
-mod earlier;
-mod early;
-mod exchange;
-mod figures;
-mod gaps;
-mod groups;
-mod handover;
-mod heard;
-mod held;
-mod listing;
-mod lists;
-mod members;
-mod merging;
-mod names;
-mod outcomes;
-mod parcels;
-mod placing;
-mod progress;
-mod reading;
-mod reasons;
-mod removals;
-mod rivals;
-mod seeking;
-mod sets;
-mod settling;
-mod stages;
+mod api;
+mod compat;
+mod delivery;
+mod desired;
+mod messages;
+mod placement;
+mod roster;
+mod runner;
 mod state;
-mod staying;
-mod strain;
-mod succession;
-mod supervision;
-mod telling;
-mod unheard;
-mod untold;
-mod watching;
+mod sync;
+mod table;
+#[cfg(test)]
+mod tests;
+mod timers;
+mod waiters;
 
-use absence::Absences;
-use calls::Find;
-use children::Children;
-pub(crate) use children::{Child, Doing};
-use declines::Declines;
-use demand::Demand;
-use earlier::Departures;
-use early::EarlyRuns;
-use exchange::Exchanges;
-use gaps::Gaps;
-use groups::Groups;
-use handover::AskPace;
-use held::Held;
-use lists::Lists;
-pub(crate) use members::member_info;
-use names::Shortening;
-use outcomes::Outcomes;
-use parcels::Parcels;
-use placing::Candidates;
-use progress::Progress;
-use reading::Readings;
-use removals::Removals;
-use rivals::Rivals;
-use sets::Sets;
-use settling::Settling;
-use state::States;
-use succession::Succession;
-use telling::Direct;
-use unheard::Unheard;
-use untold::Untold;
-use watching::Watches;
-
-/// So many children that have changed at once are looked at in the order in which they came. They lie in memory in that order, and
-/// what is said of them then extends one range of serial numbers.
-const BULK_MIN: usize = 32;
-
-/// What is known of an active member of the scope.
-#[derive(Debug)]
-pub(crate) struct ScopeMember {
-    pub(crate) record: Arc<MemberRecord>,
-    addr: SocketAddr,
-    /// What it can do.
-    abilities: Abilities,
-    /// The hash of the start-up children that it lists, 0 if there are none.
-    list: u64,
-    /// The stage up to which it gives its children away, if it leaves and later ones have to wait.
-    leave_stage: Option<i8>,
-    /// The serial number of its record.
-    version: u64,
-    pub(crate) candidate: Candidate,
-    /// The same for children that wait for their node.
-    home: Candidate,
-    /// The serial number of this node's record that it is known to have.
-    echoed: u64,
-    /// Another live member has its name and came first.
-    is_shadowed: bool,
-    /// It waits for a place, and owns only what nobody else can run.
-    is_reserve: bool,
-}
+use api::{Api, ApiState, Listing};
+use compat::Downgrade;
+use delivery::{Delivery, DeliveryState};
+use desired::{Declarations, Writer};
+use placement::Placement;
+use roster::Roster;
+use runner::{Runner, RunnerState};
+use state::{States, Transfers};
+use sync::{SyncState, Syncer};
+pub(crate) use table::Activity;
+use table::Table;
+use waiters::Waiters;
 
 /// See the module.
 #[derive(Debug)]
 pub(crate) struct Scope {
-    pub(crate) id: ScopeId,
-    name: Arc<str>,
-    me: InstanceId,
-    pub(crate) desired: Replica<ChildKey, Desired>,
-    pub(crate) owned: Replica<OwnedKey, Owned>,
-    pub(crate) members: BTreeMap<InstanceId, ScopeMember>,
-    /// What all of them can do.
-    pub(crate) abilities: Abilities,
-    /// Whether any of them gives away only some of its children for now.
-    is_left_in_stages: bool,
-    shortening: Shortening,
-    /// Those of them that may own children, in order.
-    candidates: Candidates,
-    /// Those that may only if no candidate can.
-    reserve: Candidates,
-    succession: Succession,
-    /// The members by name: more than one only where a name is held twice.
-    names: BTreeMap<Arc<str>, BTreeSet<InstanceId>>,
-    /// Their records, and every child that is desired or runs here.
-    pub(crate) children: Children,
-    pub(crate) runs: Runs<ChildKey>,
-    /// Since when children that this node owns do not run.
-    gaps: Gaps,
-    groups: Groups,
-    rounds: u32,
-    /// Rounds that have not asked yet, in the order in which they may.
-    pub(crate) to_ask: VecDeque<ChildKey>,
-    /// How many rounds ask at once.
-    pub(crate) asking: usize,
-    ask_pace: AskPace,
-    /// Children that could start, or be asked for where they run, and wait for a slot in the budget of this node.
-    pub(crate) held: Held,
-    demand: Demand,
-    progress: Progress,
-    readings: Readings,
-    early: EarlyRuns,
+    table: Table,
+    roster: Roster,
+    placement: Placement,
+    sync: SyncState,
     states: States,
-    untold: Untold,
-    /// The claims that say that their member declined.
-    declined: BTreeSet<OwnedKey>,
-    declines: Declines,
-    /// Children that belong here and stay where they run.
-    left_alone: BTreeSet<ChildKey>,
-    departures: Departures,
-    absences: Absences,
-    settling: Option<Settling>,
-    lists: Lists,
-    sets: Sets,
-    /// Calls that wait for this node to settle, in the order in which they came.
-    queued: BTreeMap<RequestId, Command>,
-    directs: BucketMap<ChildKey, Direct>,
-    direct_tokens: u32,
-    parcels: Parcels,
-    removals: Removals,
-    rivals: Rivals,
-    unheard: Unheard,
-    finds: BTreeMap<u64, Find>,
-    find_tokens: u64,
-    waiters: BucketMap<ChildKey, Vec<RequestId>>,
-    /// Those of them who want to know where requests go, and which run takes none.
-    sought: BTreeMap<RequestId, Option<Epoch>>,
-    watches: Watches,
-    outcomes: Outcomes,
-    /// Kinds of which somebody who started a child here was told that no member knows them.
-    unknown_kinds: BTreeSet<Kind>,
-    /// Calls that wait for acknowledgements or for a run, with their child.
-    waits: BTreeMap<RequestId, ChildKey>,
-    exchanges: Exchanges,
-    dirty: Vec<ChildKey>,
-    /// Whether any member changed in what users see of it.
-    are_members_changed: bool,
-    /// Members that may own other children than before.
-    dirty_members: BTreeSet<InstanceId>,
-    /// Names that others hold than before, or with other rights.
-    dirty_names: BTreeSet<Arc<str>>,
-    /// How many children the audit has passed, in the order in which they lie in memory.
-    audited: usize,
-    forged: u32,
+    waiters: Waiters,
+    delivery: DeliveryState,
+    declarations: Declarations,
+    downgrade: Downgrade,
+    runner: RunnerState,
+    api: ApiState,
 }
 
+/// Borrows the fields of a [`Writer`] from a scope, for the views that have them.
+macro_rules! with_writer {
+    ($scope:ident, $view:ident { $($field:ident: $value:expr)? }) => {
+        $view {
+            $($field: $value,)?
+            declarations: &mut $scope.declarations,
+            table: &mut $scope.table,
+            roster: &$scope.roster,
+            placement: &mut $scope.placement,
+            sync: &$scope.sync,
+            states: &mut $scope.states,
+            waiters: &mut $scope.waiters,
+            delivery: &mut $scope.delivery,
+        }
+    };
+}
+
+// The parts.
 impl Scope {
-    pub(crate) fn new(cx: &mut Context, setup: ScopeSetup) -> Self {
-        let me = cx.me().instance;
-        let id = ScopeId::of(&setup.name);
-        let mut kinds = setup.kinds;
-        kinds.sort();
+    pub(crate) fn table(&self) -> &Table {
+        &self.table
+    }
+
+    pub(crate) fn roster(&self) -> &Roster {
+        &self.roster
+    }
+
+    pub(crate) fn states(&self) -> &States {
+        &self.states
+    }
+
+    pub(crate) fn waiters(&self) -> &Waiters {
+        &self.waiters
+    }
+
+    pub(crate) fn runner_state(&self) -> &RunnerState {
+        &self.runner
+    }
+
+    pub(crate) fn listing(&self) -> Listing<'_> {
+        Listing(self.placement.owners(&self.table, &self.roster))
+    }
+
+    pub(crate) fn syncer(&mut self) -> Syncer<'_> {
+        Syncer { state: &mut self.sync, table: &mut self.table, roster: &self.roster, placement: &self.placement }
+    }
+
+    pub(crate) fn transfers(&mut self) -> Transfers<'_> {
+        Transfers { states: &mut self.states, table: &mut self.table, roster: &self.roster, placement: &self.placement }
+    }
+
+    fn delivery(&mut self) -> Delivery<'_> {
+        Delivery { state: &mut self.delivery, table: &mut self.table, roster: &self.roster, waiters: &mut self.waiters }
+    }
+
+    fn writer(&mut self) -> Writer<'_> {
+        with_writer!(self, Writer {})
+    }
+
+    fn downgrade(&mut self) -> (&mut Downgrade, Writer<'_>) {
+        (&mut self.downgrade, with_writer!(self, Writer {}))
+    }
+
+    pub(crate) fn runner(&mut self) -> Runner<'_> {
+        with_writer!(self, Runner { state: &mut self.runner })
+    }
+
+    pub(crate) fn api(&mut self) -> Api<'_> {
+        with_writer!(self, Api { state: &mut self.api })
+    }
+}
+
+// What involves several parts.
+impl Scope {
+    pub(crate) fn new(cx: &mut Context, mut setup: ScopeSetup) -> Self {
+        let (id, me) = (ScopeId::of(&setup.name), cx.me().instance);
+        setup.kinds.sort();
         let mut record = MemberRecord {
             name: cx.name.clone(),
             weight: setup.weight.max(1),
-            kinds,
+            kinds: setup.kinds,
             labels: setup.labels,
             version: setup.version,
             settled: false,
@@ -220,8 +169,8 @@ impl Scope {
             draining: cx.draining,
             left: false,
         };
-        let lists = Lists::new(id, setup.children);
-        if !record.add_abilities(cx.abilities(), lists.hash()) {
+        let declarations = Declarations::new(id, setup.children);
+        if !record.add_abilities(cx.abilities(), declarations.startup().hash()) {
             line!(
                 SCOPE,
                 [scope = id],
@@ -232,395 +181,263 @@ impl Scope {
             );
         }
         let mut scope = Scope {
-            id,
-            name: setup.name.into(),
-            me,
-            desired: Replica::new(me, cx.rules),
-            owned: Replica::new(me, cx.rules),
-            members: BTreeMap::new(),
-            abilities: Abilities::default(),
-            is_left_in_stages: false,
-            shortening: Shortening::default(),
-            candidates: Candidates::default(),
-            reserve: Candidates::default(),
-            succession: Succession::default(),
-            names: BTreeMap::new(),
-            children: Children::default(),
-            runs: Runs::default(),
-            gaps: Gaps::default(),
-            groups: Groups::new(cx.rules),
-            rounds: 0,
-            to_ask: VecDeque::new(),
-            asking: 0,
-            ask_pace: AskPace::default(),
-            held: Held::default(),
-            demand: Demand::default(),
-            progress: Progress::default(),
-            readings: Readings::default(),
-            early: EarlyRuns::default(),
+            table: Table::new(id, setup.name.into(), me, cx.rules),
+            roster: Roster::new(id, me),
+            placement: Placement::new(cx.rules),
+            sync: SyncState::new(cx.now, setup.members_min),
             states: States::default(),
-            untold: Untold::default(),
-            declined: BTreeSet::new(),
-            declines: Declines::default(),
-            left_alone: BTreeSet::new(),
-            departures: Departures::default(),
-            absences: Absences::new(cx.rules),
-            settling: Some(Settling::new(cx.now, setup.members_min)),
-            lists,
-            sets: Sets::default(),
-            queued: BTreeMap::new(),
-            directs: BucketMap::default(),
-            direct_tokens: 0,
-            parcels: Parcels::default(),
-            removals: Removals::default(),
-            rivals: Rivals::default(),
-            unheard: Unheard::default(),
-            finds: BTreeMap::new(),
-            find_tokens: 0,
-            waiters: BucketMap::default(),
-            sought: BTreeMap::new(),
-            watches: Watches::default(),
-            outcomes: Outcomes::default(),
-            unknown_kinds: BTreeSet::new(),
-            waits: BTreeMap::new(),
-            exchanges: Exchanges::default(),
-            dirty: Vec::new(),
-            are_members_changed: false,
-            dirty_members: BTreeSet::new(),
-            dirty_names: BTreeSet::new(),
-            audited: 0,
-            forged: 0,
+            waiters: Waiters::default(),
+            delivery: DeliveryState::default(),
+            declarations,
+            downgrade: Downgrade::default(),
+            runner: RunnerState::default(),
+            api: ApiState::default(),
         };
-        scope.write_member(cx, record);
-        scope.begin_settling(cx);
+        scope.roster.write_me(cx, &mut scope.table, record);
+        scope.syncer().begin_settling(cx);
         scope
     }
 
+    pub(crate) fn id(&self) -> ScopeId {
+        self.table.scope()
+    }
+
+    /// Whether this node has the state of the scope, and may own children.
     pub(crate) fn is_settled(&self) -> bool {
-        self.settling.is_none()
+        self.sync.is_settled()
     }
 
-    /// How many calls wait for this node to settle.
-    pub(crate) fn calls_queued(&self) -> usize {
-        self.queued.len()
-    }
-
-    /// How many searches and direct messages are on their way.
-    pub(crate) fn calls_pending(&self) -> usize {
-        self.finds.len() + self.directs.len() + self.parcels.len() + self.removals.len()
-    }
-
-    pub(crate) fn status(&self) -> Status {
-        if self.is_settled() { Status::Settled } else { Status::Unsettled }
-    }
-
-    /// A hash over everything that is replicated.
-    pub(crate) fn root(&self) -> u64 {
-        self.desired.root().wrapping_add(fmix64(self.owned.root()))
-    }
-
-    /// A hash over the records alone.
-    pub(crate) fn records_root(&self) -> u64 {
-        self.desired.records_root().wrapping_add(fmix64(self.owned.records_root()))
-    }
-
-    /// What this node says of itself.
-    pub(crate) fn my_record(&self) -> Option<&Record<Owned>> {
-        self.children.owned(&OwnedKey::member(self.me))
-    }
-
-    /// Changes what this node says of itself, and tells everybody.
-    pub(crate) fn change_member(&mut self, cx: &mut Context, change: impl FnOnce(&mut MemberRecord)) {
-        let Some(member) = self.members.get(&self.me) else { return };
-        let mut record = MemberRecord::clone(&member.record);
-        change(&mut record);
-        self.write_member(cx, record);
-    }
-
-    fn write_member(&mut self, cx: &mut Context, record: MemberRecord) {
-        let key = OwnedKey::member(self.me);
-        let record = self.owned.write(&mut self.children, key.clone(), Owned::Member(Arc::new(record))).clone();
-        self.note_member(cx, self.me, &record);
-        self.publish_owned(cx, key, record);
-    }
-
-    /// Tells the others of a record of one's own.
-    pub(crate) fn publish_owned(&self, cx: &mut Context, key: OwnedKey, record: Record<Owned>) {
-        let message = ScopeMessage::PutOwned(key, record);
-        cx.publish(self.id, message);
-    }
-
-    /// Tells a member what this node says of itself.
-    pub(crate) fn tell_of_me(&self, cx: &mut Context, member: Identity) {
-        if let Some(record) = self.my_record() {
-            let put = ScopeMessage::PutOwned(OwnedKey::member(self.me), record.clone());
-            cx.send_scoped(member, self.id, put);
+    /// Lets this node own children and carry out commands from now on.
+    fn settle(&mut self, cx: &mut Context) {
+        if !self.syncer().end_settling(cx) {
+            return;
         }
+        line!(SCOPE, [id = self.id()], info!(scope = ?id, "settled"));
+        cx.entry.note_settled();
+        let joined = self.table.owned_replica().top() + 1;
+        let place = self.roster.first_place(cx, &self.table);
+        self.roster.change_me(cx, &mut self.table, |record| {
+            (record.settled, record.joined) = (true, joined);
+            record.set_place(place.as_deref());
+        });
+        self.writer().start_listed(cx);
+        cx.event(self.id(), Event::Settled);
+        self.api().run_queued(cx);
     }
 
-    /// An instance became active: tell it who is here, and find out what it has.
-    pub(crate) fn member_up(&mut self, cx: &mut Context, identity: Identity) {
-        self.tell_of_me(cx, identity);
-        self.exchange_status(cx, identity);
-        for key in self.children.waiting() {
-            self.ask_newcomer(cx, &key, identity);
-        }
-        if cx.is_small() {
-            self.pull_soon(cx, identity.instance);
-        }
-    }
-
-    /// Instances are not active any more: what they said of themselves is void.
-    pub(crate) fn members_down(&mut self, cx: &mut Context, gone: &BTreeSet<InstanceId>) {
-        self.note_departures(cx, gone);
-        let is_void = |writer| gone.contains(&writer) && !cx.rules.lacks(Rule::DownVoidsClaims);
-        let forgotten = self.owned.forget_writers(&mut self.children, is_void);
-        for (key, record) in forgotten {
-            self.note_owned_gone(cx, &key, &record);
-        }
-        self.departures.forget_old();
-        if cx.rules.lacks(Rule::NeverPrune) {
-            self.desired.prune(&gone.iter().copied().collect::<Vec<_>>());
-        }
-        self.forget_answers(gone);
-        for &instance in gone {
-            self.forget_member(cx, instance);
-            self.peer_lost(cx, instance);
-            self.end_transfers_with(cx, instance);
-        }
-        for key in self.children.waiting() {
-            self.void_round_unless_free(cx, &key, gone);
-        }
-    }
-
-    /// What is to be passed on of a message if it turns out to be new, with the state that it may change. In clusters in
-    /// which not everybody is told directly, most would otherwise hear of a change only when they compare states.
-    pub(crate) fn news(&self, cx: &Context, message: &ScopeMessage) -> Option<(u64, ScopeMessage)> {
-        if cx.is_small() {
-            return None;
-        }
-        let told = match message {
-            ScopeMessage::Put(..) | ScopeMessage::PutOwned(..) | ScopeMessage::DelOwned(..) => message.clone(),
-            ScopeMessage::PutDirect(key, record) => ScopeMessage::Put(key.clone(), record.clone()),
-            ScopeMessage::Del { key, dot, birth, .. } => {
-                ScopeMessage::Del { key: key.clone(), dot: *dot, birth: *birth, direct: false }
-            }
-            _ => return None,
-        };
-        Some((self.root(), told))
-    }
-
-    /// Whoever hears of something for the first time tells others.
-    pub(crate) fn pass_on(&mut self, cx: &mut Context, news: Option<(u64, ScopeMessage)>) {
-        if let Some((before, message)) = news
-            && self.root() != before
-        {
-            cx.spread(self.id, message);
-        }
-    }
-
-    /// A message about this scope from an active member.
-    pub(crate) fn handle(&mut self, cx: &mut Context, from: Identity, message: ScopeMessage) {
-        self.unheard.forget(from.instance);
-        match message {
-            ScopeMessage::Lead { echo, record, .. } => self.handle_lead(cx, from, echo, record),
-            ScopeMessage::Put(key, record) => {
-                self.take_desired(cx, key, record);
-            }
-            ScopeMessage::PutDirect(key, record) => {
-                let dot = record.dot;
-                if self.take_desired(cx, key.clone(), record) && !self.holds_back(&key) {
-                    self.send_back(cx, from, cx.via, &[ScopeMessage::Ack(key, dot)]);
-                }
-            }
-            ScopeMessage::Del { key, dot, birth, direct } => {
-                self.take_delete(cx, &key, dot, birth);
-                if direct {
-                    self.send_back(cx, from, cx.via, &[ScopeMessage::Ack(key.clone(), dot)]);
-                }
-                self.note_met(cx, from.instance, key, dot);
-            }
-            ScopeMessage::Ack(key, dot) => {
-                if self.parcels.acknowledge(from.instance, dot) {
-                    self.apply_soon(cx);
-                }
-                self.handle_ack(cx, from.instance, &key, dot);
-            }
-            ScopeMessage::PutOwned(key, record) => self.take_owned(cx, key, record),
-            ScopeMessage::DelOwned(key, dot) => self.take_owned_delete(cx, &key, dot),
-            ScopeMessage::Ask(ask) => self.handle_ask(cx, from, ask),
-            ScopeMessage::Answer(answer) => self.handle_answer(cx, from, answer),
-            ScopeMessage::StatusRequest => self.handle_status_request(cx, from),
-            ScopeMessage::Status(status) => self.handle_status(cx, from, status),
-            ScopeMessage::Find(token, key) => self.answer_find(cx, from, token, key),
-            ScopeMessage::Found(token, key, record) => self.handle_found(cx, from, token, key, record),
-            ScopeMessage::Exchange(step) => self.handle_exchange(cx, from, step),
-            ScopeMessage::State(key, epoch, state) => self.handle_whole_state(cx, from, (key, epoch), state),
-            ScopeMessage::StateHeld(key, epoch) => {
-                self.handle_receipt(cx, from.instance, (&key, epoch), Receipt::Complete)
-            }
-            ScopeMessage::StateChunk { key, life, epoch, chunk } => {
-                self.handle_chunk(cx, from, (key, life, epoch), chunk)
-            }
-            ScopeMessage::StateReceipt(key, epoch, receipt) => {
-                self.handle_receipt(cx, from.instance, (&key, epoch), receipt)
-            }
-            ScopeMessage::Succeed => self.succeed(cx, from),
-            ScopeMessage::Absent { record, ago } => self.take_absence(cx, record, ago),
-            ScopeMessage::Inquiry(token, key) => self.answer_inquiry(cx, from, token, key),
-            ScopeMessage::Report(token, key, report) => self.take_report(cx, from.instance, token, &key, report),
-            ScopeMessage::Wanted(key, level) => self.take_wanted(cx, &key, level),
-        }
-    }
-
-    fn handle_lead(&mut self, cx: &mut Context, from: Identity, echo: u64, record: Option<Box<Record<Owned>>>) {
-        if let Some(record) = record {
-            self.take_owned(cx, OwnedKey::member(from.instance), *record);
-        }
-        if let Some(member) = self.members.get_mut(&from.instance) {
-            member.echoed = member.echoed.max(echo);
-        }
-    }
-
-    /// What leads asks and answers to a member: the versions of both records, and this node's until it was echoed.
-    pub(crate) fn lead(&self, to: InstanceId) -> ScopeMessage {
-        let mine = self.my_record();
-        let version = mine.map_or(0, |record| record.dot.n);
-        let (echo, echoed) = self.members.get(&to).map_or((0, 0), |member| (member.version, member.echoed));
-        let record = mine.filter(|_| echoed < version).cloned().map(Box::new);
-        ScopeMessage::Lead { version, echo, record }
-    }
-
-    /// Acts on everything that changed since the last input.
+    /// Acts on everything that has changed since the last call.
     pub(crate) fn reconcile_dirty(&mut self, cx: &mut Context) {
-        if self.are_members_changed {
-            self.find_shadowed(cx);
-            self.follow_places(cx);
-            self.are_members_changed = false;
-            self.note_lists(cx);
-            self.follow_abilities(cx);
-            self.mark_kept();
-            let changed = std::mem::take(&mut self.dirty_members);
-            if !changed.is_empty() {
-                self.place_all(&changed);
-            }
-            cx.outputs.push_back(Output::Members { scope: self.id });
-            // A run may have been told of before its member was.
-            self.dirty.extend(self.waiters.keys().chain(self.watches.keys()).cloned());
+        if let Some(changed) = self.roster.refresh(cx) {
+            self.members_changed(cx, &changed);
         }
-        self.follow_others(cx);
+        self.runner().recheck_broken_kinds(cx);
         loop {
-            self.place_groups();
-            if self.dirty.len() >= BULK_MIN {
-                self.dirty.reverse();
+            self.placement.place_groups(&mut self.table, &self.roster);
+            self.table.order_dirty();
+            while let Some(key) = self.table.pop_dirty() {
+                self.runner().reconcile(cx, &key);
+                self.api().child_changed(cx, &key);
             }
-            while let Some(key) = self.dirty.pop() {
-                self.reconcile(cx, &key);
-                self.tell_waiters(cx, &key);
-                self.tell_watchers(cx, &key);
-                self.follow_demand(cx, &key);
-            }
-            // Whoever has nobody to ask starts at once, or finds that there is nothing to start.
-            self.ask_more(cx);
-            if self.dirty.is_empty() && self.groups.are_placed() {
+            // With no member to ask, a child starts or ends right here, which marks it again.
+            self.runner().ask_more(cx);
+            if !self.table.has_dirty() && self.placement.are_groups_placed() {
                 break;
             }
         }
-        self.follow_starts(cx);
+        self.runner().watch_progress(cx);
     }
 
-    /// This node has a new identity, since the others had declared it down: nothing that was permitted before counts, and what it
-    /// says of itself has been forgotten there.
+    fn members_changed(&mut self, cx: &mut Context, changed: &BTreeSet<InstanceId>) {
+        let (downgrade, mut writer) = self.downgrade();
+        writer.compare_lists(cx);
+        downgrade.members_changed(cx, &mut writer);
+        self.placement.mark_held_for_node(&mut self.table);
+        if !changed.is_empty() {
+            self.placement.place_all(&mut self.table, &self.roster, changed, self.runner.has_deferred(&self.roster));
+        }
+        cx.outputs.push_back(Output::Members { scope: self.id() });
+        // A claim may have arrived before the record of its member.
+        self.waiters.mark_all(&mut self.table);
+    }
+
+    /// Handles what the runtime reports about a run.
+    pub(crate) fn handle_child(&mut self, cx: &mut Context, run: RunId, event: ChildEvent) {
+        self.runner().handle_event(cx, run, event);
+        self.reconcile_dirty(cx);
+    }
+
+    /// Sends what has been held back to be batched. Call before packets go out.
+    pub(crate) fn flush(&mut self, cx: &mut Context) {
+        self.delivery().send_removals(cx);
+        self.runner().begin_claim_delay(cx);
+    }
+
+    /// Introduces this node to a member that has become active.
+    pub(crate) fn member_up(&mut self, cx: &mut Context, member: Identity) {
+        self.send_member_record(cx, member);
+        self.syncer().exchange_status(cx, member);
+        self.runner().member_up(cx, member);
+        if cx.is_small() {
+            self.syncer().pull_soon(cx, member.instance);
+        }
+    }
+
+    pub(crate) fn send_member_record(&self, cx: &mut Context, to: Identity) {
+        self.roster.send_me(cx, &self.table, to);
+    }
+
+    /// Removes members that are down, with their claims.
+    pub(crate) fn members_down(&mut self, cx: &mut Context, down: &BTreeSet<InstanceId>) {
+        self.roster.note_departures(cx, down);
+        for (key, record) in self.table.forget_members(cx, down) {
+            self.owned_removed(cx, &key, &record);
+        }
+        self.roster.trim_departures();
+        for &instance in down {
+            self.remove_member(cx, instance);
+            self.syncer().member_down(cx, instance);
+            self.transfers().member_down(cx, instance);
+        }
+        self.runner().members_down(cx, down);
+    }
+
+    fn remove_member(&mut self, cx: &mut Context, instance: InstanceId) {
+        self.delivery.silence().forget(instance);
+        if let Some(member) = self.roster.remove(cx, instance) {
+            self.placement.note_absence(cx.now, member);
+        }
+    }
+
+    /// Handles the end of the connection to a member.
+    pub(crate) fn connection_lost(&mut self, cx: &mut Context, member: InstanceId) {
+        self.states.connection_lost(member);
+        self.syncer().connection_lost(cx, member);
+    }
+
+    /// Handles a new identity of this node, after it was declared down. Earlier permissions are void, and the other members have
+    /// dropped its records.
     pub(crate) fn renewed(&mut self, cx: &mut Context) {
         if !cx.rules.lacks(Rule::RejoinVoidsRounds) {
-            self.void_all_rounds(cx);
+            self.runner().void_rounds(cx);
         }
-        for (key, record) in self.children.owned_by(self.me) {
-            self.publish_owned(cx, key, record);
+        for (key, record) in self.table.owned_by(self.table.me()) {
+            cx.publish(self.id(), ScopeMessage::PutOwned(key, record));
         }
-        self.resync_with_all(cx);
+        self.syncer().resync(cx);
     }
 
-    /// The clock jumped, or this node is new to the others: every permission is void.
-    pub(crate) fn void_all_rounds(&mut self, cx: &mut Context) {
-        for key in self.children.waiting() {
-            self.begin_round(cx, &key);
-        }
+    /// Records that an `init` on this node calls a child.
+    pub(crate) fn add_dependency(&mut self, cx: &mut Context, key: &ChildKey, level: u8) {
+        self.waiters.add_dependency(cx, &self.table, key, level);
     }
 
-    /// The live claims of others on a child.
-    pub(crate) fn foreign_claims(&self, key: &ChildKey) -> impl Iterator<Item = (InstanceId, &Claim)> {
-        self.claims(key).filter(|(instance, claim)| *instance != self.me && claim.is_live())
+    /// Returns the child that an unanswered command is about.
+    pub(crate) fn child_of(&self, request: RequestId) -> Option<ChildId> {
+        self.waiters.child_of(request).map(ChildKey::id).or_else(|| self.api.child_of(request)).cloned()
     }
 
-    /// Whether another node says that it runs a child.
-    pub(crate) fn is_claimed_elsewhere(&self, key: &ChildKey) -> bool {
-        self.foreign_claims(key).next().is_some()
-    }
-
-    /// Every claim on a child.
-    pub(crate) fn claims(&self, key: &ChildKey) -> impl Iterator<Item = (InstanceId, &Claim)> {
-        self.children.claims(key).filter_map(|(instance, record)| Some((instance, record.value.claim()?)))
-    }
-
-    /// What is replicated of a child.
-    pub(crate) fn life(&self, key: &ChildKey) -> Option<(Dot, u64, Arc<Spec>, u32)> {
-        let record = self.children.record(key)?;
-        Some((record.dot, record.birth, record.value.spec.clone(), record.value.run))
-    }
-
-    /// Marks a child whose claim this node changed, if somebody waits for it.
-    pub(crate) fn mark_awaited(&mut self, key: &ChildKey) {
-        if self.waiters.contains_key(key) || self.watches.contains_key(key) || self.demand.follows(key) {
-            self.mark(key);
+    /// Returns why a child is not running; `None` if it is, or is not known here.
+    pub(crate) fn why_not_running(&self, cx: &Context, key: &ChildKey) -> Option<NotRunning> {
+        match self.is_settled() {
+            true => self.listing().why_not_running(cx.now, key),
+            false => Some(NotRunning::NotSettled(cx.standing.clone())),
         }
     }
 
-    /// Marks a child to be looked at, at the end of this input.
-    pub(crate) fn mark(&mut self, key: &ChildKey) {
-        self.dirty.push(key.clone());
-    }
-
-    /// Whether a member is active; the node itself always is.
-    pub(crate) fn is_active(&self, cx: &Context, instance: InstanceId) -> bool {
-        instance == self.me || cx.membership.identity_of(instance).is_some()
-    }
-
-    /// R6: forgets what dead writers without a record have written, beyond the bound, those heard of first.
-    pub(crate) fn prune(&mut self, cx: &mut Context) {
-        const DEAD_WRITERS_MAX: usize = 65_536;
-        if self.desired.seen().len() <= DEAD_WRITERS_MAX {
-            return;
+    /// Returns the metrics of the scope. The cost does not depend on the number of children.
+    pub(crate) fn stats(&self, now: Time) -> ScopeStats {
+        let count = |activity| self.table.count(activity) as u64;
+        let lasted = |since: Option<Time>| since.map_or(0, |since| nanos(now.since(since)));
+        let seen = [self.table.desired().seen(), self.table.owned_replica().seen()];
+        ScopeStats {
+            members: self.roster.len() as u64,
+            members_settled: self.roster.iter().filter(|(_, member)| member.record.settled).count() as u64,
+            children_desired: self.table.live_len() as u64,
+            children_unplaced: self.table.unplaced_len() as u64,
+            children_waiting: count(Activity::Waiting),
+            children_held: self.runner.held_len() as u64,
+            held_nanos_max: lasted(self.runner.held_since()),
+            children_starting: count(Activity::Starting),
+            children_running: count(Activity::Running) + count(Activity::Challenging),
+            children_stopping: count(Activity::Stopping),
+            children_backing_off: count(Activity::BackingOff),
+            children_waiting_for_node: self.placement.held_for_node_len() as u64,
+            kinds_declined: self.runner.broken_kinds_len() as u64,
+            orphan_nanos_max: lasted(self.runner.longest_downtime_since()),
+            records: (self.table.records_len() + self.table.owned_len()) as u64,
+            writers_seen: seen.iter().map(|seen| seen.len() as u64).sum(),
+            ranges_seen: seen.iter().map(|seen| seen.ranges() as u64).sum(),
+            calls_waiting: self.api.queued_len() as u64,
+            unsettled_nanos_max: lasted(self.sync.settling_since()),
+            directs_waiting: (self.api.searches_len() + self.delivery.len()) as u64,
         }
-        let live: BTreeSet<InstanceId> =
-            self.children.iter().filter_map(|(_, entry)| Some(entry.record.as_ref()?.dot.writer)).collect();
-        let startup: BTreeSet<InstanceId> = self.lists.writers().collect();
-        let mut dead: Vec<_> = self
-            .desired
-            .seen()
-            .writers()
-            .into_iter()
-            .filter(|writer| !live.contains(writer) && !startup.contains(writer) && !self.is_active(cx, *writer))
-            .collect();
-        dead.sort_unstable_by_key(|writer| self.desired.seen().arrival(*writer));
-        let excess = dead.len().saturating_sub(DEAD_WRITERS_MAX);
-        cx.stats.seen_pruned += excess as u64;
-        self.desired.prune(&dead[..excess]);
+    }
+
+    /// Whether the incremental counts agree with a walk over the table. For tests and the simulator.
+    pub(crate) fn are_counts_right(&self) -> bool {
+        self.table.are_counts_right(self.runner.longest_downtime_since())
     }
 }
 
-/// Whether a record is one that its key can hold, and that its writer's own node would have let through.
-pub(crate) fn is_shaped(key: &OwnedKey, value: &Owned) -> bool {
-    match value {
-        Owned::Claim(_) => key.child().is_some(),
-        Owned::Member(member) => key.child().is_none() && !member.is_too_large(),
+// Leaving. The node decides when each step is taken.
+impl Scope {
+    /// Asks a waiting member to take this node's place. Returns whether the node should wait for that.
+    pub(crate) fn find_successor(&mut self, cx: &mut Context) -> bool {
+        self.roster.find_successor(cx)
+    }
+
+    /// Publishes that this node drains its children up to the current stage, and stops those that have been asked for.
+    pub(crate) fn begin_stage(&mut self, cx: &mut Context) {
+        let stage = Some(cx.leave_stage).filter(|stage| *stage < i8::MAX);
+        self.roster.change_me(cx, &mut self.table, |record| {
+            record.draining = true;
+            record.set_leave_stage(stage);
+        });
+        self.runner().begin_stage(cx);
+        self.reconcile_dirty(cx);
+    }
+
+    /// See [`Runner::finish_stages`].
+    pub(crate) fn finish_stages(
+        &mut self,
+        cx: &mut Context,
+        stages: &RangeInclusive<i8>,
+        expects_member: bool,
+    ) -> usize {
+        let left = self.runner().finish_stages(cx, stages, expects_member);
+        self.reconcile_dirty(cx);
+        left
+    }
+
+    /// Stops all children. Returns how long the slowest may take.
+    pub(crate) fn stop_all(&mut self, cx: &mut Context) -> Duration {
+        let longest = self.runner().stop_all(cx);
+        self.reconcile_dirty(cx);
+        longest
+    }
+
+    /// Whether this node need not wait for a child whose run `epoch` was here: it is terminated, has no owner, waits for this node to
+    /// return, or has a later run elsewhere. With `must_be_up`, that run must have finished starting.
+    pub(crate) fn has_moved(&self, now: Time, key: &ChildKey, epoch: Epoch, must_be_up: bool) -> bool {
+        let counts = |state| !must_be_up || state != ClaimState::Starting;
+        self.table.record(key).and(self.table.owner(key)).is_none()
+            || self.table.foreign_claims(key).any(|(_, claim)| claim.epoch > epoch && counts(claim.state))
+            || self.placement.owners(&self.table, &self.roster).is_left_waiting(now, key)
+    }
+
+    /// The number of children that are lost when this node exits: no other member has their records, and its start-up list would not
+    /// bring them back.
+    pub(crate) fn last_copies(&self) -> usize {
+        match self.roster.settled_others().next() {
+            Some(_) => 0,
+            None => self.table.live_len() - self.declarations.startup().restored_len(&self.table),
+        }
+    }
+
+    /// Publishes that this node has left, and fails all commands.
+    pub(crate) fn close(&mut self, cx: &mut Context) {
+        self.roster.change_me(cx, &mut self.table, |record| record.left = true);
+        self.reconcile_dirty(cx);
+        self.api().close(cx);
     }
 }
-
-/// Whether what is said of a member counts: only as long as it is active, because nothing would take it back later.
-pub(crate) fn counts(cx: &Context, member: InstanceId) -> bool {
-    cx.membership.identity_of(member).is_some() || cx.rules.lacks(Rule::ClaimsOfActiveOnly)
-}
-
-#[cfg(test)]
-mod tests;

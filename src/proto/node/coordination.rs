@@ -36,7 +36,7 @@ impl Node {
         self.scopes.values_mut().for_each(|scope| scope.reconcile_dirty(cx));
         self.slots.grant(cx, &mut self.scopes);
         if cx.parts.is_any_answered() {
-            self.scopes.values_mut().for_each(|scope| scope.take_answers(cx));
+            self.scopes.values_mut().for_each(|scope| scope.api().collect_apply_replies(cx));
         }
         self.status.update(cx);
     }
@@ -77,8 +77,7 @@ impl Node {
     pub(super) fn flush(&mut self) {
         self.cx.membership.forget_old(self.cx.now);
         for scope in self.scopes.values_mut() {
-            scope.send_removals(&mut self.cx);
-            scope.begin_patience(&mut self.cx);
+            scope.flush(&mut self.cx);
         }
         self.packer.flush(&mut self.cx, &self.scopes);
     }
@@ -93,7 +92,6 @@ impl Node {
         cx.set_timer(cx.config.sync_interval, Wakeup::Sync, Alarm::Sync);
         for scope in self.scopes.values_mut() {
             scope.sync(cx);
-            scope.look_after_exchanges(cx);
         }
         if let Some(member) = cx.membership.pick()
             && !self.scopes.is_empty()
@@ -138,7 +136,7 @@ impl Node {
         let cx = &mut self.cx;
         if self.known_as != cx.me() {
             self.known_as = cx.me();
-            self.scopes.values_mut().for_each(|scope| scope.restart_pull(cx));
+            self.scopes.values_mut().for_each(|scope| scope.syncer().restart_pull(cx));
         }
         while let Some(suspect) = cx.membership.poll_suspect() {
             self.silence.handle_swim_suspect(cx, suspect);
@@ -206,7 +204,7 @@ impl Node {
             self.auth.forget(member);
             if cx.serves_calls {
                 // This must come before the scopes drop the records that show whether the member left gracefully.
-                let has_left = self.scopes.values().all(|scope| scope.has_given_up_runs(member));
+                let has_left = self.scopes.values().all(|scope| scope.listing().has_given_up_runs(member));
                 cx.outputs.push_back(Output::MemberDown { member, has_left });
             }
             cx.links.close_gone(member, &mut cx.outputs);
@@ -338,7 +336,7 @@ impl Node {
             unreachable::note_dialled(cx, &self.scopes, ended);
         }
         if ended.purpose != Purpose::Watch {
-            return self.scopes.values_mut().for_each(|scope| scope.stream_lost(cx, ended.peer));
+            return self.scopes.values_mut().for_each(|scope| scope.connection_lost(cx, ended.peer));
         }
         if ended.was_open {
             cx.stats.watches_lost += 1;

@@ -14,7 +14,7 @@ use super::scopes::{self, Scopes};
 use crate::error::LeaveError;
 use crate::logging::line;
 use crate::proto::context::{Alarm, Context};
-use crate::proto::crdt::{ChildKey, ClaimState};
+use crate::proto::crdt::ChildKey;
 use crate::proto::scope::Scope;
 use crate::proto::wire::{Message, Roots, TableEntry, TableState};
 use crate::proto::{Epoch, Identity, InstanceId, Output, Reply, RequestId, Rule, ScopeId, Time, Wakeup};
@@ -141,8 +141,8 @@ impl Leave {
     pub(super) fn note_roots(&mut self, scopes: &Scopes, from: Identity, roots: &Roots) {
         let Some((_, confirmed)) = self.current.as_mut().and_then(|leaving| leaving.done.as_mut()) else { return };
         // Piggybacked roots may cover only a few scopes, but every shared scope must be equal.
-        let shared = scopes.values().filter(|scope| scope.members.contains_key(&from.instance));
-        if shared.map(|scope| (scope.id, scope.root())).all(|mine| roots.iter().any(|root| root == mine)) {
+        let shared = scopes.values().filter(|scope| scope.roster().get(from.instance).is_some());
+        if shared.map(|scope| (scope.id(), scope.table().root())).all(|mine| roots.iter().any(|root| root == mine)) {
             confirmed.insert(from.instance);
         }
     }
@@ -150,17 +150,17 @@ impl Leave {
     /// Checks the progress and takes the next step. Returns a [`Farewell`] when the leave is finished.
     pub(super) fn advance(&mut self, cx: &mut Context, scopes: &mut Scopes) -> Option<Farewell> {
         let Some(leaving) = &mut self.current else {
-            in_any_scope(cx, scopes, Scope::pass_states_on);
+            in_any_scope(cx, scopes, |scope, cx| scope.transfers().pass_states_on(cx));
             return None;
         };
         if !cx.draining && !leaving.begin_drain(cx, scopes) {
             return None;
         }
         leaving.progress.report(cx, scopes);
-        let holds_states = in_any_scope(cx, scopes, Scope::pass_states_on);
+        let holds_states = in_any_scope(cx, scopes, |scope, cx| scope.transfers().pass_states_on(cx));
         let must_be_up = leaving.stages.has_more();
         leaving.draining.retain(|(scope, key), run| {
-            scopes.get(scope).is_some_and(|scope| !has_moved(scope, cx.now, key, run.epoch, must_be_up))
+            scopes.get(scope).is_some_and(|scope| !scope.has_moved(cx.now, key, run.epoch, must_be_up))
         });
         let (is_late, has_all_moved) = (cx.now >= leaving.deadline, leaving.draining.is_empty() && !holds_states);
         let awaits_newcomer = !is_late && leaving.stopped.is_none() && leaving.awaits_newcomer(cx, scopes);
@@ -181,7 +181,7 @@ impl Leave {
         let cannot_drain_more = is_late
             || !awaits_newcomer
                 && !leaving.stages.has_more()
-                && scopes.values().all(|scope| scope.children.active() == 0 || !scope.has_heir());
+                && scopes.values().all(|scope| scope.table().runs_len() == 0 || !scope.roster().has_staying_other());
         match leaving.stopped {
             None if cannot_drain_more => leaving.stop_all(cx, scopes),
             Some((since, longest))
@@ -202,13 +202,13 @@ impl Leave {
 impl Leaving {
     /// Begins to drain, unless a scope still waits for a node that may succeed this one. Returns whether it has begun.
     fn begin_drain(&mut self, cx: &mut Context, scopes: &mut Scopes) -> bool {
-        if cx.now < self.deadline && in_any_scope(cx, scopes, Scope::seeks_successor) {
+        if cx.now < self.deadline && in_any_scope(cx, scopes, Scope::find_successor) {
             self.schedule_check(cx, scopes);
             return false;
         }
         cx.draining = true;
         let runs =
-            scopes.values().flat_map(|scope| scope.unfinished().map(|(key, run)| ((scope.id, key.clone()), run)));
+            scopes.values().flat_map(|scope| scope.table().runs().map(|(key, run)| ((scope.id(), key.clone()), run)));
         self.draining =
             runs.map(|(key, run)| (key, Drained { epoch: run.epoch, stage: run.spec.leave_stage() })).collect();
         if !cx.rules.lacks(Rule::LeaveInStages) {
@@ -235,7 +235,7 @@ impl Leaving {
 
     /// Stops the children that are still here, whatever their stage.
     fn stop_all(&mut self, cx: &mut Context, scopes: &mut Scopes) {
-        let longest = scopes.values_mut().map(|scope| scope.stop_everything(cx)).max().unwrap_or_default();
+        let longest = scopes.values_mut().map(|scope| scope.stop_all(cx)).max().unwrap_or_default();
         self.stopped = Some((cx.now, longest));
         self.draining.clear();
         if self.stages.has_more() {
@@ -249,7 +249,8 @@ impl Leaving {
             return;
         }
         let children = u32::try_from(self.draining.len()).unwrap_or(u32::MAX);
-        let states = u32::try_from(scopes.values().map(Scope::states_held).sum::<usize>()).unwrap_or(u32::MAX);
+        let states =
+            u32::try_from(scopes.values().map(|scope| scope.states().len()).sum::<usize>()).unwrap_or(u32::MAX);
         let for_states = CHECK_INTERVAL_PER_STATE.saturating_mul(states).min(SYNC_TIMEOUT / 4);
         let for_children = CHECK_INTERVAL_PER_CHILD.saturating_mul(children);
         let after = for_children.max(for_states).min(self.deadline.since(cx.now)).max(CHECK_INTERVAL);
@@ -260,7 +261,7 @@ impl Leaving {
     /// Whether children that only this node knows may still find another node: one is settling in their scope, or may be about to.
     fn awaits_newcomer(&self, cx: &Context, scopes: &Scopes) -> bool {
         let may_come = cx.now.since(self.began) < NEWCOMER_GRACE;
-        scopes.values().any(|scope| (may_come || scope.is_anybody_settling()) && scope.last_copies() > 0)
+        scopes.values().any(|scope| (may_come || scope.roster().is_any_settling()) && scope.last_copies() > 0)
     }
 
     /// Notifies the new owners of drained children that this node is leaving, a few at a time.
@@ -272,12 +273,12 @@ impl Leaving {
         if owners.to_notify.is_empty() {
             owners
                 .to_notify
-                .extend(self.draining.keys().filter_map(|(id, key)| Some((scopes.get(id)?.owner(key)?, *id))));
+                .extend(self.draining.keys().filter_map(|(id, key)| Some((scopes.get(id)?.table().owner(key)?, *id))));
         }
         for _ in 0..NOTIFIED_MAX {
             let Some((owner, scope)) = owners.to_notify.pop_first() else { break };
             if let (Some(owner), Some(scope)) = (cx.membership.identity_of(owner), scopes.get(&scope)) {
-                scope.tell_of_me(cx, owner);
+                scope.send_member_record(cx, owner);
             }
         }
         let is_round_over = owners.to_notify.is_empty();
@@ -298,7 +299,7 @@ impl Leaving {
             missing.into_iter().for_each(|member| cx.send(member, &roots));
             self.schedule_check(cx, scopes);
         }
-        if in_any_scope(cx, scopes, |scope, cx| scope.finish_transfers(cx, waited < SYNC_TIMEOUT / 2))
+        if in_any_scope(cx, scopes, |scope, cx| scope.transfers().finish_transfers(cx, waited < SYNC_TIMEOUT / 2))
             && waited < SYNC_TIMEOUT
         {
             self.schedule_check(cx, scopes);
@@ -324,7 +325,7 @@ impl CallDrain {
             *self = CallDrain::Begun;
             cx.outputs.push_back(Output::DrainCalls);
         }
-        scopes.values_mut().for_each(|scope| scope.refuse_seekers_of_waiting(cx));
+        scopes.values_mut().for_each(|scope| scope.api().refuse_lookups_of_waiting(cx));
         *self == CallDrain::Begun
     }
 }
@@ -334,12 +335,12 @@ impl Farewell {
     fn announce(cx: &mut Context, scopes: &mut Scopes, requests: Vec<RequestId>) -> Self {
         let mut lost_states = Vec::new();
         for scope in scopes.values_mut() {
-            lost_states.extend(scope.abandon_states(cx));
+            lost_states.extend(scope.transfers().abandon_states(cx));
             let children = scope.last_copies();
             if children > 0 {
                 line!(
                     SCOPE,
-                    [scope = scope.id, children],
+                    [scope = scope.id(), children],
                     warn!(
                         ?scope,
                         children,
@@ -347,9 +348,7 @@ impl Farewell {
                     )
                 );
             }
-            scope.change_member(cx, |record| record.left = true);
-            scope.reconcile_dirty(cx);
-            scope.refuse_calls(cx);
+            scope.close(cx);
         }
         // foca notifies three members and then goes silent, so this node notifies all of them itself.
         let gone = Message::Table(vec![TableEntry { identity: cx.me(), incarnation: 0, state: TableState::Down }]);
@@ -378,21 +377,13 @@ fn in_any_scope(cx: &mut Context, scopes: &mut Scopes, step: impl Fn(&mut Scope,
 }
 
 fn runs_anything(scopes: &Scopes) -> bool {
-    scopes.values().any(|scope| scope.children.active() > 0)
-}
-
-/// Whether the leave need not wait for a child: it is not desired, has no owner, waits for this node to come back, or another node has
-/// claimed a later run. `must_be_up` requires that run to have started, because later stages wait for it.
-fn has_moved(scope: &Scope, now: Time, key: &ChildKey, epoch: Epoch, must_be_up: bool) -> bool {
-    let is_up = |state| !must_be_up || state != ClaimState::Starting;
-    let runs_elsewhere = || scope.foreign_claims(key).any(|(_, claim)| claim.epoch > epoch && is_up(claim.state));
-    let has_owner = scope.children.record(key).is_some() && scope.owner(key).is_some();
-    !has_owner || runs_elsewhere() || scope.is_left_waiting(now, key)
+    scopes.values().any(|scope| scope.table().runs_len() > 0)
 }
 
 /// Fails the leave because children have not ended.
 fn report_stuck(cx: &mut Context, scopes: &Scopes, requests: &[RequestId]) {
-    let running: Vec<ChildId> = scopes.values().flat_map(Scope::unfinished).map(|(key, _)| key.id().clone()).collect();
+    let running: Vec<ChildId> =
+        scopes.values().flat_map(|scope| scope.table().runs()).map(|(key, _)| key.id().clone()).collect();
     line!(
         NODE,
         [running],

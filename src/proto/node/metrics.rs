@@ -4,12 +4,12 @@ use super::scopes::Scopes;
 use crate::proto::compat::pending_joins::PendingJoins;
 use crate::proto::context::Context;
 use crate::proto::detector::crashes::{CHECKS_MAX, CrashDetector};
-use crate::proto::scope::{Doing, Scope};
+use crate::proto::scope::{Activity, Scope};
 use crate::proto::stats::nanos;
 use crate::proto::transport::auth::{Auth, CHALLENGES_MAX};
 use crate::proto::transport::links::WATCHES_MAX;
 use crate::proto::transport::outbox::RUMOURS_MAX;
-use crate::proto::{HALF_OPEN_MAX, Stats};
+use crate::proto::{HALF_OPEN_MAX, ScopeStats, Stats};
 
 /// Returns the counters of a node with its gauges filled in.
 pub(super) fn measure(cx: &Context, scopes: &Scopes) -> Stats {
@@ -25,7 +25,7 @@ pub(super) fn measure(cx: &Context, scopes: &Scopes) -> Stats {
     stats.starting_places_taken = cx.budget.taken() as u64;
     stats.scopes_joined = scopes.len() as u64;
     for scope in scopes.values() {
-        stats.scopes.add(&scope.measured(cx.now));
+        stats.scopes.add(&scope.stats(cx.now));
     }
     stats
 }
@@ -64,12 +64,13 @@ pub(super) fn sizes(
     joins: &PendingJoins,
     crashes: &CrashDetector,
 ) -> Vec<Size> {
-    debug_assert!(scopes.values().all(Scope::is_counted_right), "the counts of a scope are inconsistent");
+    debug_assert!(scopes.values().all(Scope::are_counts_right), "the counts of a scope are inconsistent");
     let limits = &cx.config.limits;
     let (open, half_open, backlog) = cx.links.sizes();
     // Outputs that a fault site withholds wait for the next input, which may come after this call.
     let outputs = if cx.sites.is_withholding() { 0 } else { cx.outputs.len() };
     let most = |size: fn(&Scope) -> usize| scopes.values().map(size).max().unwrap_or(0);
+    let stat = |of: fn(ScopeStats) -> u64| scopes.values().map(|it| of(it.stats(cx.now)) as usize).max().unwrap_or(0);
     vec![
         Size::limited("scopes", scopes.len(), limits.scopes_max),
         Size::limited("members", cx.membership.known(), limits.members_max),
@@ -82,19 +83,19 @@ pub(super) fn sizes(
         Size::limited("crash checks", crashes.len(), CHECKS_MAX),
         Size::limited("bytes queued for a stream", backlog, limits.stream_backlog_bytes_max),
         Size::limited("rumours", cx.gossip.len(), RUMOURS_MAX),
-        Size::limited("desired children", most(|scope| scope.children.desired()), limits.children_max),
-        Size::counted("records", most(|scope| scope.children.desired() + scope.children.owned_len())),
-        Size::counted("writers seen", most(|scope| scope.desired.seen().len() + scope.owned.seen().len())),
-        Size::counted("ranges seen", most(|scope| scope.desired.seen().ranges() + scope.owned.seen().ranges())),
-        Size::limited("waiting calls", most(Scope::calls_queued), limits.waiting_calls_max),
+        Size::limited("desired children", most(|scope| scope.table().records_len()), limits.children_max),
+        Size::counted("records", stat(|stats| stats.records)),
+        Size::counted("writers seen", stat(|stats| stats.writers_seen)),
+        Size::counted("ranges seen", stat(|stats| stats.ranges_seen)),
+        Size::limited("waiting calls", stat(|stats| stats.calls_waiting), limits.waiting_calls_max),
         Size::transient("children that start or move", cx.budget.taken() + cx.budget.reserved()),
-        Size::transient("children that wait to start or move", most(|scope| scope.held.len())),
+        Size::transient("children that wait to start or move", most(|scope| scope.runner_state().held_len())),
         Size::transient("outputs", outputs),
         Size::transient("members that are still to be asked", cx.questions.len()),
-        Size::transient("rounds", most(|scope| scope.children.count(Doing::Waiting))),
-        Size::transient("rounds that have not asked", most(|scope| scope.to_ask.len())),
-        Size::transient("children in no stable state", most(|scope| scope.children.unstable_len())),
-        Size::transient("rounds that ask", most(|scope| scope.asking)),
-        Size::transient("searches and direct messages", most(Scope::calls_pending)),
+        Size::transient("rounds", most(|scope| scope.table().count(Activity::Waiting))),
+        Size::transient("rounds that have not asked", most(|scope| scope.runner_state().rounds_len().0)),
+        Size::transient("children in no stable state", most(|scope| scope.table().unstable_len())),
+        Size::transient("rounds that ask", most(|scope| scope.runner_state().rounds_len().1)),
+        Size::transient("searches and direct messages", stat(|stats| stats.directs_waiting)),
     ]
 }

@@ -40,11 +40,11 @@ impl Pauses {
         let may_be_down = duration >= cx.config.profile.suspicion_min();
         for scope in scopes.values_mut() {
             if !cx.rules.lacks(Rule::PauseRestartsWait) {
-                scope.wait_anew(cx.now);
+                scope.syncer().restart_settling(cx.now);
             }
             // After a shorter pause, start permissions expire before any member can be declared down.
             if may_be_down && !cx.rules.lacks(Rule::PauseVoidsRounds) {
-                scope.void_all_rounds(cx);
+                scope.runner().void_rounds(cx);
             }
         }
         // Short pauses often follow a long one, which is still the one that counts.
@@ -68,7 +68,7 @@ impl Pauses {
             && pause.explains_down(cx)
             && !cx.rules.lacks(Rule::PauseEndsRuns)
         {
-            scopes.values_mut().for_each(|scope| scope.stop_what_was_taken_over(cx, pause.from));
+            scopes.values_mut().for_each(|scope| scope.runner().stop_taken_over(cx, pause.from));
         }
     }
 }

@@ -392,7 +392,7 @@ impl Node {
 
     fn route_roots(&mut self, from: Identity, roots: &Roots, are_last: bool) {
         for (scope, root) in roots.iter() {
-            self.in_scope(scope, |scope, cx| scope.handle_root(cx, from, root, are_last));
+            self.in_scope(scope, |scope, cx| scope.syncer().handle_root(cx, from, root, are_last));
         }
         self.leave.note_roots(&self.scopes, from, roots);
     }
@@ -420,29 +420,7 @@ impl Node {
     pub(super) fn route_timer(&mut self, timer: Alarm) {
         let cx = &mut self.cx;
         match timer {
-            Alarm::Ask(id, rounds) => self.in_scope(id, |scope, cx| {
-                rounds.iter().for_each(|(key, round)| scope.next_attempt(cx, key, *round));
-            }),
-            Alarm::AskTick(id) => self.in_scope(id, Scope::ask_in_tick),
-            Alarm::Reserve(id, key) => self.in_scope(id, |scope, cx| scope.expire_reserve(cx, &key)),
-            Alarm::Reminder(id, key) => self.in_scope(id, |scope, cx| scope.remind(cx, &key)),
-            Alarm::Starts(id) => self.in_scope(id, Scope::tell_starts),
-            Alarm::Stops(id) => self.in_scope(id, Scope::tell_stops),
-            Alarm::Parcel(id, last) => self.in_scope(id, |scope, cx| scope.repeat_parcel(cx, last)),
-            Alarm::Progress(id) => self.in_scope(id, Scope::tell_progress),
-            Alarm::Direct(id, key, token) => self.in_scope(id, |scope, cx| scope.repeat_direct(cx, &key, token)),
-            Alarm::Backoff(id, key, run) => self.in_scope(id, |scope, cx| scope.end_backoff(cx, &key, run)),
-            Alarm::Settle(id) => self.in_scope(id, Scope::look_whether_settled),
-            Alarm::Place(id) => self.in_scope(id, Scope::look_at_place),
-            Alarm::Absence(id) => self.in_scope(id, Scope::look_at_kept),
-            Alarm::Lists(id) => self.in_scope(id, Scope::look_at_lists),
-            Alarm::Exchange(id) => self.in_scope(id, Scope::look_after_exchanges),
-            Alarm::Find(id, token) => self.in_scope(id, |scope, cx| scope.repeat_find(cx, token)),
-            Alarm::Inquiry(id, key, token) => self.in_scope(id, |scope, cx| scope.repeat_inquiry(cx, &key, token)),
-            Alarm::Removals(id, token) => self.in_scope(id, |scope, cx| scope.repeat_removals(cx, token)),
-            Alarm::Sets(id) => self.in_scope(id, Scope::go_on_applying),
-            Alarm::Names(id) => self.in_scope(id, Scope::shorten_all),
-            Alarm::Transfers(id) => self.in_scope(id, Scope::check_transfers),
+            Alarm::Scope(id, timer) => self.in_scope(id, |scope, cx| scope.handle_timer(cx, timer)),
             Alarm::Questions => cx.questions.begin_turn(),
             // Slots are granted after every input.
             Alarm::Slots => {}

@@ -59,9 +59,7 @@ impl Inbox<'_> {
         match self.scopes.get_mut(&id) {
             Some(scope) => {
                 // What arrives on a connection is a batch. Anti-entropy spreads that more cheaply than gossip.
-                let news = if envelope.is_stream { None } else { scope.news(cx, &message) };
-                scope.handle(cx, sender, message);
-                scope.pass_on(cx, news);
+                scope.handle(cx, sender, message, !envelope.is_stream);
             }
             None => answer_for_absent_scope(cx, sender, id, message),
         }
@@ -89,7 +87,7 @@ impl Inbox<'_> {
                 rest = after;
             }
             if let Some(scope) = self.scopes.get(&scope) {
-                scope.expect(&message, ahead.iter().map(|delta| &delta.key));
+                scope.table().prefetch(&message, ahead.iter().map(|delta| &delta.key));
             }
             for delta in &ahead {
                 if !delta.turn(&mut message) {
@@ -108,7 +106,7 @@ impl Inbox<'_> {
             if self.cx.membership.identity_of(from.instance).is_some()
                 && let Some(scope) = self.scopes.get_mut(&scope)
             {
-                scope.handle_answer(self.cx, from, answer);
+                scope.handle_answer(self.cx, from.instance, &answer);
             }
         }
     }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use crate::error::{JoinScopeError, Unavailable};
 use crate::proto::context::Context;
 use crate::proto::crdt::records::{LABELS_MAX, RECORD_BYTES_MAX, record_bytes};
-use crate::proto::scope::{Scope, member_info};
+use crate::proto::scope::Scope;
 use crate::proto::transport::packer::ScopeHeaders;
 use crate::proto::wire::{Message, ROOTS_MAX, Roots, ScopeMessage};
 use crate::proto::{Identity, InstanceId, ScopeId, ScopeSetup};
@@ -64,7 +64,7 @@ pub(super) fn has_settled(scopes: &Scopes) -> bool {
 }
 
 pub(super) fn roots(scopes: &Scopes) -> Roots {
-    scopes.values().map(|scope| (scope.id, scope.root())).collect()
+    scopes.values().map(|scope| (scope.id(), scope.table().root())).collect()
 }
 
 /// Sends the roots of all scopes to a member. An empty list is sent too, so that the member does not wait for it.
@@ -74,16 +74,15 @@ pub(super) fn send_roots(cx: &mut Context, scopes: &Scopes, to: Identity) {
 
 /// Returns what each scope knows about a member.
 pub(super) fn member_infos(scopes: &Scopes, member: InstanceId) -> Vec<(ScopeId, MemberInfo)> {
-    scopes.values().filter_map(|scope| Some((scope.id, member_info(member, scope.members.get(&member)?)))).collect()
+    scopes.values().filter_map(|scope| Some((scope.id(), scope.roster().info(member)?))).collect()
 }
 
 /// Returns the address of another live member that has the name that `sender` wants. A predecessor at its address does not count.
 pub(super) fn name_holder(cx: &Context, scopes: &Scopes, name: &str, sender: Identity) -> Option<SocketAddr> {
     let mine = (cx.name.as_ref() == name).then(|| cx.me().addr);
     let others = scopes.values().flat_map(|scope| {
-        scope.members.iter().filter(|(instance, _)| **instance != sender.instance).filter_map(|(&instance, m)| {
-            (m.record.name.as_ref() == name && !m.record.left).then(|| scope.addr_of(instance)).flatten()
-        })
+        let others = scope.roster().iter().filter(|(instance, _)| *instance != sender.instance);
+        others.filter(|(_, it)| *it.record.name == *name && !it.record.left).map(|(_, it)| it.addr)
     });
     mine.into_iter().chain(others).find(|addr| *addr != sender.addr)
 }
@@ -91,17 +90,10 @@ pub(super) fn name_holder(cx: &Context, scopes: &Scopes, name: &str, sender: Ide
 impl ScopeHeaders for Scopes {
     fn piggyback_roots(&self, turn: usize) -> Option<Roots> {
         let chosen = self.values().cycle().skip(turn.checked_rem(self.len())?).take(self.len().min(ROOTS_MAX));
-        Some(chosen.filter(|scope| scope.is_settled()).map(|scope| (scope.id, scope.root())).collect())
+        Some(chosen.filter(|scope| scope.is_settled()).map(|scope| (scope.id(), scope.table().root())).collect())
     }
 
     fn lead(&self, scope: ScopeId, to: InstanceId) -> Option<ScopeMessage> {
         Some(self.get(&scope)?.lead(to))
-    }
-}
-
-impl Scope {
-    /// Whether another member is still settling and is not about to leave.
-    pub(crate) fn is_anybody_settling(&self) -> bool {
-        self.members.values().map(|member| &member.record).any(|it| !it.settled && !it.draining && !it.left)
     }
 }

@@ -36,14 +36,16 @@ impl StartSlots {
             self.timer_due = Some(due);
             cx.set_timer(due.since(cx.now), Wakeup::Ask, Alarm::Slots);
         }
-        let is_contested = scopes.values().any(|scope| !scope.to_ask.is_empty());
+        let is_contested = scopes.values().any(|scope| scope.runner_state().rounds_len().0 > 0);
         let Some(attempt) = cx.budget.next_turn(is_contested) else { return false };
         let last = &mut self.last_served[attempt as usize];
         let later = scopes.range((Bound::Excluded(*last), Bound::Unbounded));
-        let Some((&id, _)) = later.chain(&*scopes).find(|(_, scope)| scope.held.has(attempt)) else { return false };
+        let Some((&id, _)) = later.chain(&*scopes).find(|(_, scope)| scope.runner_state().has_held(attempt)) else {
+            return false;
+        };
         *last = id;
         if let Some(scope) = scopes.get_mut(&id) {
-            scope.release_held(cx, attempt);
+            scope.runner().grant_slot(cx, attempt);
             scope.reconcile_dirty(cx);
         }
         true
@@ -52,10 +54,10 @@ impl StartSlots {
 
 /// Grants one reserve slot to the child with the highest level. Returns `false` if no such slot is free or no child waits.
 fn grant_reserve(cx: &mut Context, scopes: &mut Scopes) -> bool {
-    let waiting = scopes.values_mut().filter_map(|scope| Some((scope.next_for_reserve()?, scope)));
+    let waiting = scopes.values_mut().filter_map(|scope| Some((scope.waiters().demand().next_for_reserve()?, scope)));
     let next = waiting.min_by_key(|(next, _)| *next);
     let Some((_, scope)) = next.filter(|((level, _), _)| cx.budget.has_reserve(level.0)) else { return false };
-    scope.admit_next(cx);
+    scope.runner().grant_reserve(cx);
     scope.reconcile_dirty(cx);
     true
 }

@@ -6,7 +6,7 @@
 //! A node that knows of a state and can't get it holds [`Content::Missing`] instead, which travels in the same way. The node that starts
 //! the next run counts the loss. If no other node has learnt of the state, the one on which it was handed over does.
 //!
-//! May not: look into a state. It belongs to the child.
+//! A state is opaque here. This part decides when a run may stop and when a start may be permitted; the runner then does it.
 
 mod admission;
 mod leaving;
@@ -19,13 +19,13 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use self::admission::Senders;
+pub(crate) use self::admission::Senders;
 use self::pacing::Sizes;
 use self::receiving::Partials;
 use self::sending::Routes;
-use super::Scope;
-use super::children::Phase;
-use super::lists::has_run;
+use super::placement::Placement;
+use super::roster::Roster;
+use super::table::{Phase, Table, has_run};
 use crate::logging::line;
 use crate::proto::context::Context;
 use crate::proto::crdt::{Ability, ChildKey, Desired, Record};
@@ -47,7 +47,7 @@ struct HeldState {
 }
 
 impl HeldState {
-    /// Whether it is up to this node to count the loss, if no run gets it.
+    /// Whether this node counts the loss if no run gets the state.
     fn counts_here(&self) -> bool {
         self.source.is_none()
             && !self.is_known_elsewhere
@@ -57,7 +57,7 @@ impl HeldState {
 
 /// See the module. Empty unless children use state.
 #[derive(Debug, Default)]
-pub(super) struct States {
+pub(crate) struct States {
     held: BTreeMap<ChildKey, HeldState>,
     partials: Partials,
     senders: Senders,
@@ -74,6 +74,25 @@ impl States {
     /// The member from which this node has a child's state.
     pub(super) fn source(&self, key: &ChildKey) -> Option<InstanceId> {
         self.held.get(key)?.source
+    }
+
+    /// The number of states that this node holds.
+    pub(crate) fn len(&self) -> usize {
+        self.held.len()
+    }
+
+    pub(super) fn senders(&mut self) -> &mut Senders {
+        &mut self.senders
+    }
+
+    /// Drops the state of a child after a terminate, and after most updates.
+    pub(super) fn record_changed(&mut self, table: &mut Table, key: &ChildKey, old: &Record<Desired>) {
+        if !table.live(key).is_some_and(|new| keeps_state(old, new)) {
+            self.forget(key);
+            if let Some(run) = table.run_mut(key) {
+                run.discards_state = true;
+            }
+        }
     }
 
     fn hold(&mut self, key: &ChildKey, epoch: Epoch, content: Content, source: Option<InstanceId>) {
@@ -111,10 +130,18 @@ fn count_loss(cx: &mut Context, key: &ChildKey, reason: &'static str) {
     );
 }
 
-impl Scope {
-    /// Whether no run of a child is known after this one. A new record numbers its runs anew, so it has to have had none.
+/// [`States`] with the parts that it uses.
+pub(crate) struct Transfers<'a> {
+    pub(super) states: &'a mut States,
+    pub(super) table: &'a mut Table,
+    pub(super) roster: &'a Roster,
+    pub(super) placement: &'a Placement,
+}
+
+impl Transfers<'_> {
+    /// Whether no run of a child is known after this one. A new version restarts the run numbers, so it must not have had a run.
     fn is_last_run(&self, cx: &Context, key: &ChildKey, epoch: Epoch) -> bool {
-        let Some(record) = self.children.live(key) else { return false };
+        let Some(record) = self.table.live(key) else { return false };
         let is_same_birth = record.birth == epoch.birth;
         let is_renumbered = (!is_same_birth || record.birth == 0) && !cx.rules.lacks(Rule::StateFollowsRecord);
         let is_last = is_same_birth && record.value.run <= epoch.run || is_renumbered && !has_run(record);
@@ -126,38 +153,36 @@ impl Scope {
     fn count_run(&mut self, key: &ChildKey, epoch: Epoch) {
         let counts =
             |record: &Record<Desired>| record.birth == epoch.birth && record.value.spec.restart != Restart::Temporary;
-        if self.children.live(key).is_some_and(counts)
-            && let Some(value) = self.children.value_mut(key)
-        {
-            value.run = value.run.max(epoch.run);
+        if self.table.live(key).is_some_and(counts) {
+            self.table.raise_run(key, epoch.run);
         }
     }
 
-    /// A run is about to stop or end. If a duplicate with a higher epoch has come and gone meanwhile, this one still has the newest state.
+    /// Call before a run stops or ends. If a duplicate with a higher epoch has come and gone meanwhile, this run still has the newest state.
     pub(super) fn note_survivor(&mut self, cx: &Context, key: &ChildKey) {
-        let (Some(run), Some(record)) = (self.children.run(key), self.children.live(key)) else { return };
+        let (Some(run), Some(record)) = (self.table.run(key), self.table.live(key)) else { return };
         let last = record.value.run;
         let is_only =
-            run.phase() == Phase::Running && run.duplicate_since().is_none() && !self.is_claimed_elsewhere(key);
+            run.phase() == Phase::Running && run.duplicate_since().is_none() && !self.table.is_claimed_elsewhere(key);
         if is_only
-            && (record.dot, record.birth) == (run.life, run.epoch.birth)
+            && (record.dot, record.birth) == (run.version, run.epoch.birth)
             && !self.is_last_run(cx, key, run.epoch)
             && !cx.rules.lacks(Rule::SurvivorHasNewestState)
-            && let Some(run) = self.children.run_mut(key)
+            && let Some(run) = self.table.run_mut(key)
         {
-            run.troubles().outlived_run = Some(last);
+            run.history().outlived_run = Some(last);
         }
     }
 
-    /// A run on this node hands over a state, in place of the one that it was given. Its end follows.
+    /// Holds the state that a run on this node hands over just before it ends, in place of the one that it was given.
     pub(super) fn hold_state(&mut self, cx: &mut Context, key: &ChildKey, state: Bytes) {
         self.note_survivor(cx, key);
-        let Some(run) = self.children.run(key) else { return };
+        let Some(run) = self.table.run(key) else { return };
         self.states.sizes.note(&run.spec.kind, state.len());
         self.states.routes.release(key);
         if !run.discards_state {
             // Above the runs that it has outlived, whose states may still be held somewhere.
-            let outlived = run.troubles.as_ref().and_then(|troubles| troubles.outlived_run);
+            let outlived = run.history.as_ref().and_then(|history| history.outlived_run);
             let epoch = Epoch { run: outlived.map_or(run.epoch.run, |last| last.saturating_add(1)), ..run.epoch };
             self.states.hold(key, epoch, Content::State(state), None);
             self.count_run(key, epoch);
@@ -165,24 +190,24 @@ impl Scope {
         }
     }
 
-    /// A run ends without the state that it should have handed over. A start that fails passes on what it was given.
+    /// Records that a run ends without the state that it should have handed over. A start that fails passes on what it was given.
     pub(super) fn hold_missing_state(&mut self, key: &ChildKey, missing: Missing) {
-        if let Some(run) = self.children.run(key).filter(|run| run.phase() != Phase::Starting && !run.discards_state)
+        if let Some(run) = self.table.run(key).filter(|run| run.phase() != Phase::Starting && !run.discards_state)
             && !self.states.held.contains_key(key)
         {
             self.states.hold(key, run.epoch, Content::Missing(missing), None);
         }
     }
 
-    /// A run fails after it could not decode its state. Its end follows.
+    /// Drops the state of a run that could not decode it and is about to fail.
     pub(super) fn drop_unreadable_state(&mut self, cx: &mut Context, key: &ChildKey, error: Arc<str>) {
-        let Some(run) = self.children.run_mut(key) else { return };
+        let Some(run) = self.table.run_mut(key) else { return };
         if run.discards_state || cx.rules.lacks(Rule::UnreadableStateIsDropped) {
             return;
         }
         // Only a state that is dropped now earns a free retry, so a child can't loop on it.
         let had_state = self.states.held.get(key).is_some_and(|held| matches!(held.content, Content::State(_)));
-        run.troubles().has_dropped_state = had_state && run.phase() == Phase::Starting;
+        run.history().has_dropped_state = had_state && run.phase() == Phase::Starting;
         self.states.hold(key, run.epoch, Content::Missing(Missing::Counted), None);
         cx.stats.states_lost += 1;
         line!(
@@ -192,7 +217,7 @@ impl Scope {
         );
     }
 
-    /// The state for the run `epoch`, which begins now and which the child's record does not count yet. It stays here until that run
+    /// Returns the state for the run `epoch`, which begins now and which the child's record does not count yet. It stays here until that run
     /// is up, so that a failed start passes it on.
     pub(super) fn state_for_run(
         &mut self,
@@ -225,24 +250,13 @@ impl Scope {
     fn status_without_state(&mut self, key: &ChildKey, reason: &StartReason) -> StateStatus {
         let is_unknown = match reason {
             StartReason::TakenOver { .. } | StartReason::Unknown => true,
-            StartReason::Moved { .. } => !self.abilities.has(Ability::StateTransfer),
+            StartReason::Moved { .. } => !self.roster.abilities().has(Ability::StateTransfer),
             StartReason::FirstKnown => return StateStatus::NoState,
             StartReason::Restarted { .. } | StartReason::Updated => false,
         };
-        let Some(run) = self.children.run_mut(key) else { return StateStatus::Unknown };
+        let Some(run) = self.table.run_mut(key) else { return StateStatus::Unknown };
         run.may_lack_state |= is_unknown;
         if run.may_lack_state { StateStatus::Unknown } else { StateStatus::NoState }
-    }
-
-    /// The record of a child has changed: its state ends with a terminate, and with most updates.
-    pub(super) fn follow_record_with_state(&mut self, key: &ChildKey, displaced: Option<&Record<Desired>>) {
-        let Some(old) = displaced else { return };
-        if !self.children.live(key).is_some_and(|new| keeps_state(old, new)) {
-            self.states.forget(key);
-            if let Some(run) = self.children.run_mut(key) {
-                run.discards_state = true;
-            }
-        }
     }
 
     /// Drops what this node has of a child's state if there has been a later run.
@@ -253,14 +267,14 @@ impl Scope {
         self.drop_outdated_partials(cx, key);
         let Some(held) = self.states.held.get(key) else { return };
         if !self.is_last_run(cx, key, held.epoch) {
-            let is_desired = self.children.live(key).is_some();
+            let is_desired = self.table.live(key).is_some();
             if self.states.drop_held(key).is_some_and(|held| held.counts_here()) && is_desired {
                 count_loss(cx, key, "the child has started on another node without it");
             }
         }
     }
 
-    /// The same for all children. A run may be heard of without its claim.
+    /// Does the same for all children, because a later run may become known without its claim.
     pub(super) fn drop_outdated_states(&mut self, cx: &mut Context) {
         let keys: Vec<ChildKey> = self.states.held.keys().chain(self.states.partials.keys()).cloned().collect();
         keys.iter().for_each(|key| self.drop_outdated_state(cx, key));
@@ -268,8 +282,8 @@ impl Scope {
         self.states.senders.drop_idle(cx.now);
     }
 
-    /// A member is gone, with the states that it was sending or receiving.
-    pub(super) fn end_transfers_with(&mut self, cx: &Context, member: InstanceId) {
+    /// Ends all transfers from and to a member that is down.
+    pub(super) fn member_down(&mut self, cx: &Context, member: InstanceId) {
         self.states.routes.remove(member);
         self.give_up_receiving_from(cx, member);
     }

@@ -34,17 +34,17 @@ impl Progress {
     pub(super) fn report(&mut self, cx: &mut Context, scopes: &Scopes) {
         let is_due = self.next <= cx.now;
         for scope in scopes.values() {
-            let left = scope.children.active();
-            let last = self.scopes.entry(scope.id).or_default();
+            let left = scope.table().runs_len();
+            let last = self.scopes.entry(scope.id()).or_default();
             if !is_due && (left > 0 || last.left == 0) {
                 continue;
             }
-            let still = last.stopping.take().filter(|(key, run)| scope.children.is_stopping(key, *run));
+            let still = last.stopping.take().filter(|(key, run)| scope.table().is_stopping(key, *run));
             let waits_for = still.as_ref().map(|(key, _)| key.id().clone());
-            last.stopping = still.or_else(|| scope.children.first_stopping());
+            last.stopping = still.or_else(|| scope.table().first_stopping());
             if (left, &waits_for) != (last.left, &last.waits_for) {
                 (last.left, last.of, last.waits_for) = (left, last.of.max(left), waits_for.clone());
-                cx.event(scope.id, Event::LeaveUnderWay { left: left as u64, of: last.of as u64, waits_for });
+                cx.event(scope.id(), Event::LeaveUnderWay { left: left as u64, of: last.of as u64, waits_for });
             }
         }
         if is_due {

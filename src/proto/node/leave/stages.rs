@@ -60,7 +60,7 @@ impl Stages {
         if draining.any(|stage| stages.contains(&stage)) {
             return false;
         }
-        let awaits_newcomer = awaits_newcomer || scopes.values().any(|scope| scope.is_anybody_settling());
+        let awaits_newcomer = awaits_newcomer || scopes.values().any(|scope| scope.roster().is_any_settling());
         scopes.values_mut().map(|scope| scope.finish_stages(cx, &stages, awaits_newcomer)).sum::<usize>() == 0
     }
 }

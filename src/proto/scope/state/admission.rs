@@ -6,10 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
-use crate::proto::scope::Scope;
-use crate::proto::{InstanceId, Rule, Time};
+use crate::proto::{InstanceId, Time};
 
 /// How many children that still run on one member are asked for at once. Those that are stopping do not count.
 const ASKING_MAX: usize = 128;
@@ -32,7 +30,7 @@ impl Sender {
 
 /// See the module. Empty unless states arrive.
 #[derive(Debug, Default)]
-pub(super) struct Senders(BTreeMap<InstanceId, Sender>);
+pub(crate) struct Senders(BTreeMap<InstanceId, Sender>);
 
 impl Senders {
     pub(super) fn note_chunk(&mut self, now: Time, from: InstanceId) {
@@ -43,55 +41,42 @@ impl Senders {
         self.0.retain(|_, sender| now < sender.sends_until || !sender.asking.is_empty() || !sender.parked.is_empty());
     }
 
-    /// The member for which a child's round is admitted or parked.
-    fn of(&self, key: &ChildKey) -> Option<InstanceId> {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Returns the member for which a child's round is admitted or parked.
+    pub(crate) fn of(&self, key: &ChildKey) -> Option<InstanceId> {
         let has = |sender: &Sender| sender.asking.contains(key) || sender.parked.contains(key);
         self.0.iter().find(|(_, sender)| has(sender)).map(|(member, _)| *member)
     }
-}
 
-impl Scope {
-    /// Whether a round that is about to ask is parked instead.
-    pub(in crate::proto::scope) fn parks_round(&mut self, cx: &mut Context, key: &ChildKey) -> bool {
-        if self.states.senders.0.is_empty() || cx.rules.lacks(Rule::AsksArePaced) {
-            return false;
-        }
-        self.follow_runner(cx, key);
-        let Some(runner) = self.up_elsewhere(key) else { return false };
-        let Some(sender) = self.states.senders.0.get_mut(&runner) else { return false };
-        let is_parked = !sender.asking.contains(key) && !sender.has_room(cx.now);
+    /// Admits or parks the round of a child that runs on a member. Returns whether it is parked.
+    pub(crate) fn add(&mut self, now: Time, key: &ChildKey, member: InstanceId) -> bool {
+        let Some(sender) = self.0.get_mut(&member) else { return false };
+        let is_parked = !sender.asking.contains(key) && !sender.has_room(now);
         if is_parked {
             sender.parked.insert(key.clone());
-            self.set_round_aside(cx, key);
         } else {
             sender.parked.remove(key);
             sender.asking.insert(key.clone());
         }
-        self.admit_rounds(cx, runner);
         is_parked
     }
 
-    /// A child may not run on its member any more, or its round may be over. Then the next one has its turn.
-    pub(in crate::proto::scope) fn follow_runner(&mut self, cx: &Context, key: &ChildKey) {
-        let Some(runner) = self.states.senders.of(key) else { return };
-        if self.children.round(key).is_some() && self.up_elsewhere(key) == Some(runner) {
-            return;
-        }
-        let Some(sender) = self.states.senders.0.get_mut(&runner) else { return };
-        sender.asking.remove(key);
-        if sender.parked.remove(key) {
-            self.to_ask.push_front(key.clone());
-        }
-        self.admit_rounds(cx, runner);
+    /// Removes the round of a child. Returns whether it was parked.
+    pub(crate) fn remove(&mut self, key: &ChildKey, member: InstanceId) -> bool {
+        self.0.get_mut(&member).is_some_and(|sender| {
+            sender.asking.remove(key);
+            sender.parked.remove(key)
+        })
     }
 
-    fn admit_rounds(&mut self, cx: &Context, runner: InstanceId) {
-        let Some(sender) = self.states.senders.0.get_mut(&runner) else { return };
-        while sender.has_room(cx.now)
-            && let Some(key) = sender.parked.pop_first()
-        {
-            self.to_ask.push_front(key.clone());
-            sender.asking.insert(key);
-        }
+    /// Admits the next parked round for a member, if there is room.
+    pub(crate) fn admit_next(&mut self, now: Time, member: InstanceId) -> Option<ChildKey> {
+        let sender = self.0.get_mut(&member).filter(|sender| sender.has_room(now))?;
+        let key = sender.parked.pop_first()?;
+        sender.asking.insert(key.clone());
+        Some(key)
     }
 }

@@ -1,12 +1,12 @@
 //! What a leaving node does with the states that it holds. It sends each to the child's owner, asked or not, and stays until the next
 //! run has it. What it can't pass on, it reports to a node that stays.
 
+use super::Transfers;
 use super::sending::Format;
 use crate::logging::line;
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, Desired, Record};
-use crate::proto::scope::Scope;
-use crate::proto::scope::children::Local;
+use crate::proto::scope::roster::is_staying;
 use crate::proto::transport::state_transfer::{Content, Missing, Stage};
 use crate::proto::{InstanceId, Rule};
 use crate::spec::ChildId;
@@ -14,20 +14,15 @@ use crate::spec::ChildId;
 /// How many children a log line names.
 const NAMED_MAX: usize = 8;
 
-impl Scope {
-    /// How many states this node holds.
-    pub(crate) fn states_held(&self) -> usize {
-        self.states.held.len()
-    }
-
+impl Transfers<'_> {
     /// The children that have ended here and whose states this node holds.
     fn idle_with_state(&self) -> Vec<ChildKey> {
-        let is_idle = |key: &&ChildKey| matches!(self.children.local(key), Local::Idle(_));
+        let is_idle = |key: &&ChildKey| self.table.is_idle(key);
         self.states.held.keys().filter(is_idle).cloned().collect()
     }
 
     fn is_staying(&self, member: InstanceId) -> bool {
-        self.members.get(&member).is_some_and(|it| it.record.settled && !it.record.draining && !it.record.left)
+        self.roster.get(member).is_some_and(|it| is_staying(&it.record))
     }
 
     /// How far the transfer of a child's state to a member is. On a stalled route it counts as abandoned, unless the member is
@@ -57,8 +52,8 @@ impl Scope {
         let mut waits = false;
         for key in self.idle_with_state() {
             let is_state = matches!(self.states.held[&key].content, Content::State(_));
-            let Some(owner) = self.owner(&key) else {
-                waits |= is_state && self.is_anybody_settling();
+            let Some(owner) = self.table.owner(&key) else {
+                waits |= is_state && self.roster.is_any_settling();
                 continue;
             };
             let format = self.format_for(&key, owner);
@@ -66,7 +61,7 @@ impl Scope {
                 self.offer_state(cx, &key, owner);
             }
             // A child that waits for this node to come back has no next run yet.
-            let will_start = is_state && self.awaited_by(cx.now, &key).is_none();
+            let will_start = is_state && self.placement.owners(self.table, self.roster).awaited(cx.now, &key).is_none();
             waits |= match self.stage_to(cx, &key, owner) {
                 Some(Stage::Sending) => true,
                 Some(Stage::Abandoned) => false,
@@ -76,7 +71,7 @@ impl Scope {
         waits
     }
 
-    /// The node is about to go: reports the states that have no successor to a node that stays. Returns whether there is still
+    /// Reports the states that have no successor to a node that stays, just before this one exits. Returns whether there is still
     /// something to wait for. While it `is_patient`, that includes members that have declined a child: they may take that back now that
     /// it runs nowhere.
     pub(crate) fn finish_transfers(&mut self, cx: &mut Context, is_patient: bool) -> bool {
@@ -84,13 +79,17 @@ impl Scope {
             return false;
         }
         // Every node picks the same one, which counts each loss once.
-        let witness =
-            self.members.keys().copied().find(|member| self.is_staying(*member) && self.takes_chunks(*member));
+        let witness = self
+            .roster
+            .iter()
+            .map(|(member, _)| member)
+            .find(|member| self.is_staying(*member) && self.takes_chunks(*member));
         let (mut waits, mut lost) = (false, Vec::new());
         for key in self.idle_with_state() {
-            let owner = self.owner(&key);
-            let is_declined = |record: &Record<Desired>| self.others_eligible(&record.value.spec).next().is_some();
-            if is_patient && owner.is_none() && self.children.live(&key).is_some_and(is_declined) {
+            let owner = self.table.owner(&key);
+            let is_declined =
+                |record: &Record<Desired>| self.roster.eligible_others(&record.value.spec).next().is_some();
+            if is_patient && owner.is_none() && self.table.live(&key).is_some_and(is_declined) {
                 waits = true;
                 continue;
             }
@@ -109,7 +108,7 @@ impl Scope {
         waits
     }
 
-    /// The node goes now. Returns the children whose states are lost only because it has no more time.
+    /// Counts and logs the states that are lost as the node exits. Returns the children whose states are lost only because it has no more time.
     pub(crate) fn abandon_states(&mut self, cx: &mut Context) -> Vec<ChildId> {
         self.drop_outdated_states(cx);
         let (mut lost, mut interrupted) = (Vec::new(), Vec::new());
@@ -118,7 +117,7 @@ impl Scope {
             if matches!(held.content, Content::State(_)) {
                 lost.push(key.id().clone());
                 let is_sending = |owner| self.stage_to(cx, key, owner) == Some(Stage::Sending);
-                interrupted.extend(self.owner(key).is_some_and(is_sending).then(|| key.id().clone()));
+                interrupted.extend(self.table.owner(key).is_some_and(is_sending).then(|| key.id().clone()));
             }
         }
         self.warn_of_lost(lost);
@@ -131,7 +130,7 @@ impl Scope {
         if states > 0 {
             line!(
                 SCOPE,
-                [scope = self.name.clone(), states, children],
+                [scope = self.table.scope_name(), states, children],
                 warn!(
                     scope = &*scope,
                     states,

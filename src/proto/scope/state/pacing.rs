@@ -7,12 +7,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use super::Transfers;
 use super::sending::Route;
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
-use crate::proto::scope::Scope;
-use crate::proto::scope::children::Phase;
-use crate::proto::wire::Verdict;
+use crate::proto::scope::table::{Asker, Phase};
 use crate::proto::{InstanceId, Rule, Time};
 use crate::spec::Kind;
 
@@ -80,17 +79,17 @@ impl Route {
     }
 }
 
-impl Scope {
-    /// A run has asked for its state, so children of its kind are likely to hand one over.
-    pub(in crate::proto::scope) fn note_stateful(&mut self, key: &ChildKey) {
-        if let Some(record) = self.children.live(key) {
+impl Transfers<'_> {
+    /// Records that a run has asked for its state, so that children of its kind are expected to hand one over.
+    pub(crate) fn note_stateful(&mut self, key: &ChildKey) {
+        if let Some(record) = self.table.live(key) {
             self.states.sizes.0.entry(record.value.spec.kind.clone()).or_default();
         }
     }
 
     /// Whether a child that is to move to a member keeps running for now. If not, room is reserved for its state.
-    pub(in crate::proto::scope) fn defers_stop(&mut self, cx: &mut Context, key: &ChildKey, to: InstanceId) -> bool {
-        let expected = self.children.run(key).and_then(|run| self.states.sizes.expected(&run.spec.kind));
+    pub(crate) fn defers_stop(&mut self, cx: &mut Context, key: &ChildKey, to: InstanceId) -> bool {
+        let expected = self.table.run(key).and_then(|run| self.states.sizes.expected(&run.spec.kind));
         let Some(bytes) = expected.filter(|_| !cx.rules.lacks(Rule::StopsArePaced)) else { return false };
         let route = self.states.routes.to(cx, to);
         let has_room = route.has_room(cx);
@@ -103,32 +102,25 @@ impl Scope {
         !has_room
     }
 
-    /// A child that was stopped for a member has ended, with or without a state.
-    pub(in crate::proto::scope) fn stop_next(&mut self, cx: &mut Context, key: &ChildKey, kind: &Kind, to: InstanceId) {
+    /// Frees the room of a child that has ended for a move, with or without a state. Returns whether stops for that member are paced.
+    pub(crate) fn note_stopped(&mut self, key: &ChildKey, kind: &Kind, to: InstanceId) -> bool {
         if self.states.routes.release(key) {
             self.states.sizes.note(kind, 0);
         }
-        if self.states.routes.get(to).is_some() {
-            self.resume_stops(cx, to);
-        }
+        self.states.routes.get(to).is_some()
     }
 
-    /// Stops deferred children while there is room, if the member still asks for them.
-    pub(super) fn resume_stops(&mut self, cx: &mut Context, to: InstanceId) {
-        loop {
-            let route = self.states.routes.to(cx, to);
-            let Some((key, asked)) = route.has_room(cx).then(|| route.stops.deferred.pop_first()).flatten() else {
-                return;
-            };
-            let is_wanted = cx.now.since(asked) < cx.config.profile.ask_ttl() && self.owner(&key) == Some(to);
-            let run = self
-                .children
-                .run(&key)
-                .filter(|run| is_wanted && matches!(run.phase(), Phase::Starting | Phase::Running));
-            if let Some(asker) = run.and_then(|run| run.asker.clone()).filter(|asker| asker.instance == to) {
-                let verdict = self.yield_run(cx, &key, &asker, true);
-                debug_assert!(verdict == Verdict::Busy || cx.rules.lacks(Rule::FreeOnlyWhenStopped));
+    /// Returns the next deferred child for which there is room now, if the member still asks for it.
+    pub(crate) fn next_stop(&mut self, cx: &Context, to: InstanceId) -> Option<(ChildKey, Asker)> {
+        let route = self.states.routes.to(cx, to);
+        while route.has_room(cx) {
+            let (key, asked) = route.stops.deferred.pop_first()?;
+            let is_wanted = cx.now.since(asked) < cx.config.profile.ask_ttl() && self.table.owner(&key) == Some(to);
+            let run = self.table.run(&key).filter(|run| matches!(run.phase(), Phase::Starting | Phase::Running));
+            if let Some(asker) = run.and_then(|run| run.asker.as_deref()).filter(|it| is_wanted && it.instance == to) {
+                return Some((key, asker.clone()));
             }
         }
+        None
     }
 }

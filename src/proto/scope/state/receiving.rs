@@ -4,11 +4,10 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use super::count_loss;
+use super::{States, Transfers, count_loss};
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
-use crate::proto::scope::Scope;
-use crate::proto::scope::children::Local;
+use crate::proto::scope::table::Local;
 use crate::proto::transport::state_transfer::{Chunk, Content, Incoming, Missing, Receipt};
 use crate::proto::wire::ScopeMessage;
 use crate::proto::{Dot, Epoch, Identity, InstanceId, Rule, Time};
@@ -25,9 +24,18 @@ pub(super) struct Partial {
 /// By child and sender. After a partition two members may have different states of one epoch, so their chunks are not mixed.
 pub(super) type Partials = BTreeMap<ChildKey, BTreeMap<InstanceId, Partial>>;
 
-impl Scope {
-    /// A member sends a chunk of the state that the run `epoch` had. `life` is the record for which it holds that state.
-    pub(in crate::proto::scope) fn handle_chunk(
+impl States {
+    /// Whether a start has to wait for a silent member, because a state was on its way from there within `state_timeout`.
+    pub(crate) fn awaits_state_from(&self, cx: &Context, key: &ChildKey, member: InstanceId) -> bool {
+        let partial = self.partials.get(key).and_then(|partials| partials.get(&member));
+        partial.is_some_and(|partial| cx.now.since(partial.heard) < cx.membership.stretched(cx.state_timeout))
+            && !cx.rules.lacks(Rule::StateSenderIsAwaited)
+    }
+}
+
+impl Transfers<'_> {
+    /// Handles a chunk of the state that the run `epoch` had. `life` is the version for which the sender holds that state.
+    pub(crate) fn handle_chunk(
         &mut self,
         cx: &mut Context,
         from: Identity,
@@ -40,11 +48,11 @@ impl Scope {
         }
         // Otherwise one of the two has to catch up first, and the sender tries again.
         let is_same_life = |dot: Dot, birth: u64| dot == life || birth == epoch.birth;
-        let is_wanted = self.children.live(&key).is_some_and(|record| is_same_life(record.dot, record.birth));
+        let is_wanted = self.table.live(&key).is_some_and(|record| is_same_life(record.dot, record.birth));
         if is_wanted && self.is_last_run(cx, &key, epoch) {
             self.states.senders.note_chunk(cx.now, from.instance);
             let receipt = self.add_chunk(cx, from.instance, &key, epoch, chunk);
-            cx.send_scoped(from, self.id, ScopeMessage::StateReceipt(key, epoch, receipt));
+            cx.send_scoped(from, self.table.scope(), ScopeMessage::StateReceipt(key, epoch, receipt));
         }
     }
 
@@ -61,7 +69,7 @@ impl Scope {
         partial.heard = cx.now;
         let Some(mut content) = partial.incoming.add(chunk) else { return partial.incoming.receipt() };
         // No run will start that could count it.
-        if content == Content::Missing(Missing::Lost) && self.owner(key).is_none() {
+        if content == Content::Missing(Missing::Lost) && self.table.owner(key).is_none() {
             content = Content::Missing(Missing::Counted);
             count_loss(cx, key, "its node has left, and no other one can run the child");
         }
@@ -77,16 +85,16 @@ impl Scope {
         held.is_none_or(|held| (epoch, is_state) > (held.epoch, matches!(held.content, Content::State(_))))
     }
 
-    /// A member of 0.1.1 sends a whole state. It gives its permission for any reply, and is not told of one that is not wanted.
-    pub(in crate::proto::scope) fn handle_whole_state(
+    /// Handles a whole state from a 0.1.1 node. That node permits the start on any reply, so an idle node sends none.
+    pub(crate) fn handle_whole_state(
         &mut self,
         cx: &mut Context,
         from: Identity,
         (key, epoch): (ChildKey, Epoch),
         state: Bytes,
     ) {
-        let is_same_birth = self.children.live(&key).is_some_and(|record| record.birth == epoch.birth);
-        match self.children.local(&key) {
+        let is_same_birth = self.table.live(&key).is_some_and(|record| record.birth == epoch.birth);
+        match self.table.local(&key) {
             Local::Idle(_) => return,
             Local::Waiting(_) if is_same_birth && self.is_last_run(cx, &key, epoch) => {
                 let chunk = Chunk::Bytes { len: state.len() as u32, offset: 0, bytes: state };
@@ -94,17 +102,10 @@ impl Scope {
             }
             Local::Waiting(_) | Local::Active(_) => {}
         }
-        cx.send_scoped(from, self.id, ScopeMessage::StateHeld(key, epoch));
+        cx.send_scoped(from, self.table.scope(), ScopeMessage::StateHeld(key, epoch));
     }
 
-    /// Whether a start has to wait for a silent member, because a state was on its way from there within `state_timeout`.
-    pub(in crate::proto::scope) fn awaits_state_from(&self, cx: &Context, key: &ChildKey, member: InstanceId) -> bool {
-        let partial = self.states.partials.get(key).and_then(|partials| partials.get(&member));
-        partial.is_some_and(|partial| cx.now.since(partial.heard) < cx.membership.stretched(cx.state_timeout))
-            && !cx.rules.lacks(Rule::StateSenderIsAwaited)
-    }
-
-    /// The child starts now: a state that is still incomplete is lost.
+    /// Records an incomplete state as lost, because the child starts now.
     pub(super) fn give_up_receiving(&mut self, key: &ChildKey) {
         let partials = self.states.partials.remove(key).unwrap_or_default();
         if let Some(epoch) = partials.values().map(|partial| partial.epoch).max() {
@@ -112,7 +113,7 @@ impl Scope {
         }
     }
 
-    /// A member is gone: the states that it has not sent in full are lost, unless another one has them too.
+    /// Records the incomplete states from a member that is down as lost, unless another member sends them too.
     pub(super) fn give_up_receiving_from(&mut self, cx: &Context, member: InstanceId) {
         let all = self.states.partials.iter();
         let lost = all.filter_map(|(key, partials)| Some((key.clone(), partials.get(&member)?.epoch)));

@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::pacing::Stops;
+use super::{States, Transfers};
 use crate::logging::line;
-use crate::proto::context::{Alarm, Context};
+use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::{Ability, ChildKey};
-use crate::proto::scope::Scope;
-use crate::proto::scope::children::{Asker, Local};
+use crate::proto::scope::table::Asker;
 use crate::proto::transport::state_transfer::{Chunk, Content, Outgoing, Receipt, Stage, Window};
+use crate::proto::wire::ScopeMessage;
 use crate::proto::wire::values::for_released;
-use crate::proto::wire::{ScopeMessage, Verdict};
 use crate::proto::{Epoch, InstanceId, Rule, STATE_BYTES_DEFAULT, Time, Wakeup};
 
 /// How often transfers are checked while there are any.
@@ -132,15 +132,15 @@ pub(super) enum Format {
     Whole,
 }
 
-impl Scope {
+impl Transfers<'_> {
     /// Whether both this node and a member have announced that they transfer state in chunks.
     pub(super) fn takes_chunks(&self, member: InstanceId) -> bool {
-        let is_able = |member| self.members.get(&member).is_some_and(|it| it.abilities.has(Ability::StateTransfer));
-        is_able(member) && is_able(self.me)
+        let is_able = |member| self.roster.get(member).is_some_and(|it| it.abilities.has(Ability::StateTransfer));
+        is_able(member) && is_able(self.table.me())
     }
 
     fn format_of(&self, member: InstanceId) -> Option<Format> {
-        let takes_whole = self.members.get(&member)?.abilities.can_inherit();
+        let takes_whole = self.roster.get(member)?.abilities.can_inherit();
         if self.takes_chunks(member) { Some(Format::Chunks) } else { takes_whole.then_some(Format::Whole) }
     }
 
@@ -153,17 +153,12 @@ impl Scope {
 
     /// The epoch under which a state travels. 0.1.1 takes it only as that of the last run in the child's present record.
     fn epoch_in_transit(&self, key: &ChildKey, format: Format) -> Option<Epoch> {
-        let (held, record) = (self.states.held.get(key)?, self.children.live(key)?);
+        let (held, record) = (self.states.held.get(key)?, self.table.live(key)?);
         Some(if format == Format::Chunks { held.epoch } else { Epoch { birth: record.birth, run: record.value.run } })
     }
 
     /// Whether the permission to start a child has to wait for its state. If so, the state is on its way.
-    pub(in crate::proto::scope) fn withholds_for_state(
-        &mut self,
-        cx: &mut Context,
-        key: &ChildKey,
-        asker: &Asker,
-    ) -> bool {
+    pub(crate) fn withholds_for_state(&mut self, cx: &mut Context, key: &ChildKey, asker: &Asker) -> bool {
         self.drop_outdated_state(cx, key);
         let Some(stage) = self.offer_state(cx, key, asker.instance) else { return false };
         if stage != Stage::Sending {
@@ -176,7 +171,7 @@ impl Scope {
         route.outgoing.abandon(key);
         line!(
             SCOPE,
-            [id = key.id().clone(), to = self.shown_name(asker.instance)],
+            [id = key.id().clone(), to = self.roster.display_name(asker.instance)],
             warn!(child = %id, %to, "a state transfer made no progress for state_timeout; check TCP between the nodes")
         );
         false
@@ -206,7 +201,7 @@ impl Scope {
     }
 
     /// Fills the window to a member.
-    fn send_chunks(&mut self, cx: &mut Context, to: InstanceId) {
+    pub(crate) fn send_chunks(&mut self, cx: &mut Context, to: InstanceId) {
         for (key, chunk) in self.states.routes.to(cx, to).outgoing.poll_chunks(cx.now) {
             self.send_chunk(cx, to, &key, chunk);
         }
@@ -215,7 +210,7 @@ impl Scope {
 
     fn send_chunk(&self, cx: &mut Context, to: InstanceId, key: &ChildKey, chunk: Chunk) -> Option<()> {
         let (format, to) = (self.format_of(to)?, cx.membership.identity_of(to)?);
-        let (epoch, life) = (self.epoch_in_transit(key, format)?, self.children.live(key)?.dot);
+        let (epoch, life) = (self.epoch_in_transit(key, format)?, self.table.live(key)?.dot);
         let (key, needs_order) = (key.clone(), chunk.needs_order());
         let message = match (format, chunk) {
             (Format::Chunks, chunk) => ScopeMessage::StateChunk { key, life, epoch, chunk },
@@ -223,60 +218,60 @@ impl Scope {
             (Format::Whole, Chunk::Missing(_)) => return None,
         };
         match needs_order {
-            true => cx.send_on_stream(to, self.id, message),
-            false => cx.send_scoped(to, self.id, message),
+            true => cx.send_on_stream(to, self.table.scope(), message),
+            false => cx.send_scoped(to, self.table.scope(), message),
         }
         Some(())
     }
 
-    /// A member says how much it has of a state. When that is all, it may start the child.
-    pub(in crate::proto::scope) fn handle_receipt(
+    /// Records how much a member has of a state. Returns `None` if the receipt is not for a current transfer. Otherwise returns the
+    /// ask that may now be answered with Free, if there is one; the caller then sends the next chunks.
+    pub(crate) fn handle_receipt(
         &mut self,
         cx: &mut Context,
         from: InstanceId,
         (key, epoch): (&ChildKey, Epoch),
         receipt: Receipt,
-    ) {
+    ) -> Option<Option<Asker>> {
         let is_sent = self.states.routes.get(from).is_some_and(|route| route.outgoing.stage(key).is_some());
         let sent_as = self.format_of(from).and_then(|format| self.epoch_in_transit(key, format));
-        let Some(held) = self.states.held.get_mut(key).filter(|_| is_sent && sent_as == Some(epoch)) else { return };
+        let held = self.states.held.get_mut(key).filter(|_| is_sent && sent_as == Some(epoch))?;
         held.is_known_elsewhere = true;
         let route = self.states.routes.to(cx, from);
-        if route.outgoing.acknowledge(cx.now, key, receipt) {
-            cx.stats.states_handed_over += u64::from(matches!(held.content, Content::State(_)));
-            let waiting = route.waiting.remove(key);
-            if let Some(waiting) = waiting.filter(|_| matches!(self.children.local(key), Local::Idle(_))) {
-                self.answer(cx, key, &waiting.asker, Verdict::Free);
-            }
+        if !route.outgoing.acknowledge(cx.now, key, receipt) {
+            return Some(None);
         }
-        self.send_chunks(cx, from);
-        self.resume_stops(cx, from);
+        cx.stats.states_handed_over += u64::from(matches!(held.content, Content::State(_)));
+        Some(route.waiting.remove(key).filter(|_| self.table.is_idle(key)).map(|waiting| waiting.asker))
     }
 
     pub(super) fn set_transfer_timer(&mut self, cx: &mut Context) {
         let routes = &mut self.states.routes;
         if routes.ticking_since.is_none() && routes.routes.values().any(Route::is_busy) {
             routes.ticking_since = Some(cx.now);
-            cx.set_timer(TICK, Wakeup::Stream, Alarm::Transfers(self.id));
+            cx.set_scope_timer(self.table.scope(), TICK, Wakeup::Stream, ScopeTimer::Transfers);
         }
     }
 
-    /// Sends again what is overdue, and stops the children for which there is room by now.
-    pub(crate) fn check_transfers(&mut self, cx: &mut Context) {
-        let Some(since) = self.states.routes.ticking_since.take() else { return };
+    /// Handles the transfer timer. Returns the members with a busy route, each with the time that its next tick covers.
+    pub(crate) fn take_ticks(&mut self, now: Time) -> Vec<(InstanceId, Duration)> {
+        let Some(since) = self.states.routes.ticking_since.take() else { return Vec::new() };
         let busy = self.states.routes.iter().filter(|(_, route)| route.is_busy());
-        for member in busy.map(|(member, _)| member).collect::<Vec<_>>() {
-            let route = self.states.routes.to(cx, member);
-            route.outgoing.handle_tick(cx.now, cx.now.since(since).min(GAP_MAX), route.timeout(cx));
-            route.stops.expire(cx.now);
-            self.resume_stops(cx, member);
-            self.send_chunks(cx, member);
-        }
+        busy.map(|(member, _)| (member, now.since(since).min(GAP_MAX))).collect()
     }
 
-    /// The connection to a member has ended.
-    pub(in crate::proto::scope) fn retry_transfers(&mut self, member: InstanceId) {
-        if let Some(route) = self.states.routes.routes.get_mut(&member) {
+    /// Expires the overdue chunks and reservations of a route.
+    pub(crate) fn tick(&mut self, cx: &Context, member: InstanceId, elapsed: Duration) {
+        let route = self.states.routes.to(cx, member);
+        route.outgoing.handle_tick(cx.now, elapsed, route.timeout(cx));
+        route.stops.expire(cx.now);
+    }
+}
+
+impl States {
+    /// Arranges for unacknowledged chunks to be sent again, after the connection to a member has ended.
+    pub(crate) fn connection_lost(&mut self, member: InstanceId) {
+        if let Some(route) = self.routes.routes.get_mut(&member) {
             route.outgoing.connection_lost();
         }
     }

@@ -1,0 +1,272 @@
+//! Carries out the commands of users: start, update, terminate, apply, wait, watch and list.
+
+use std::collections::BTreeMap;
+
+use super::compat::restore_arguments;
+use super::delivery::{Delivery, DeliveryState, Notice};
+use super::desired::{Declarations, Writer};
+use super::placement::{Owners, Placement};
+use super::roster::Roster;
+use super::state::States;
+use super::sync::SyncState;
+use super::table::Table;
+use super::waiters::Waiters;
+use crate::error::{StartError, Unavailable, WaitError};
+use crate::proto::context::Context;
+use crate::proto::crdt::ChildKey;
+use crate::proto::{Command, Reply, RequestId, Time};
+use crate::spec::{ChildId, ChildSpec};
+
+mod apply;
+mod call_routing;
+mod listing;
+mod search;
+mod watch;
+
+pub(crate) use listing::Listing;
+use search::{Purpose, Search};
+use watch::Inquiry;
+
+/// See the module.
+#[derive(Debug, Default)]
+pub(crate) struct ApiState {
+    /// The commands that wait for this node to settle, in order of arrival.
+    queued: BTreeMap<RequestId, Command>,
+    searches: BTreeMap<u64, Search>,
+    inquiries: BTreeMap<ChildKey, Inquiry>,
+    /// Until when applies wait for their earlier starts to be delivered.
+    applies_paused_until: Time,
+}
+
+impl ApiState {
+    /// The number of commands that wait for this node to settle.
+    pub(super) fn queued_len(&self) -> usize {
+        self.queued.len()
+    }
+
+    pub(super) fn searches_len(&self) -> usize {
+        self.searches.len()
+    }
+
+    /// Returns the child that a queued command is about.
+    pub(super) fn child_of(&self, request: RequestId) -> Option<&ChildId> {
+        match self.queued.get(&request)? {
+            Command::Start { spec, .. } | Command::Update { spec, .. } => Some(spec.id()),
+            Command::WaitUntilRunning { id, .. } => Some(id),
+            _ => None,
+        }
+    }
+}
+
+/// [`ApiState`] with the parts that it uses. It has no access to the runner: a command changes records, and reconciliation does the rest.
+pub(crate) struct Api<'a> {
+    pub(super) state: &'a mut ApiState,
+    pub(super) declarations: &'a mut Declarations,
+    pub(super) table: &'a mut Table,
+    pub(super) roster: &'a Roster,
+    pub(super) placement: &'a mut Placement,
+    pub(super) sync: &'a SyncState,
+    pub(super) states: &'a mut States,
+    pub(super) waiters: &'a mut Waiters,
+    pub(super) delivery: &'a mut DeliveryState,
+}
+
+impl Api<'_> {
+    fn owners(&self) -> Owners<'_> {
+        self.placement.owners(self.table, self.roster)
+    }
+
+    fn listing(&self) -> Listing<'_> {
+        Listing(self.owners())
+    }
+
+    fn delivery(&mut self) -> Delivery<'_> {
+        Delivery { state: self.delivery, table: self.table, roster: self.roster, waiters: self.waiters }
+    }
+
+    fn writer(&mut self) -> Writer<'_> {
+        let Api { declarations, table, roster, placement, sync, states, waiters, delivery, .. } = self;
+        Writer { declarations, table, roster, placement, sync, states, waiters, delivery }
+    }
+
+    /// Carries out a command, or queues it until this node has settled.
+    pub(crate) fn command(&mut self, cx: &mut Context, request: RequestId, command: Command) {
+        if !self.sync.is_settled() {
+            return self.queue(cx, request, command);
+        }
+        match command {
+            Command::Start { spec, replicated, .. } => match self.owners().misfit(&spec, false) {
+                Some(misfit) => cx.reply(request, Reply::Started(Err(misfit.into()))),
+                None => self.start_child(cx, request, spec, replicated),
+            },
+            Command::Update { spec, replicated, .. } => match self.owners().misfit(&spec, true) {
+                Some(misfit) => cx.reply(request, Reply::Updated(Err(misfit.into()))),
+                None => self.update_child(cx, request, spec, replicated),
+            },
+            Command::Terminate { id, replicated, .. } => {
+                self.terminate_child(cx, request, ChildKey::new(id), replicated)
+            }
+            Command::Apply { set, .. } => self.apply(cx, request, set),
+            Command::WhichChildren { which, .. } => {
+                cx.reply(request, Reply::Children(self.listing().list(cx.now, which)))
+            }
+            Command::Whereis { id, .. } => cx.reply(request, Reply::Whereis(self.listing().locate(&ChildKey::new(id)))),
+            Command::AwaitReady { .. } => cx.reply(request, Reply::Ready),
+            Command::WaitUntilRunning { id, .. } => self.wait_until_running(cx, request, ChildKey::new(id)),
+            Command::Seek { id, not, .. } => self.look_up(cx, request, ChildKey::new(id), not),
+            Command::Watch { id, known, .. } => self.watch(cx, request, &ChildKey::new(id), known),
+            Command::JoinScope(_) | Command::SetKeyring { .. } | Command::Leave { .. } => {
+                debug_assert!(false, "commands of the node do not reach a scope");
+            }
+        }
+    }
+
+    fn queue(&mut self, cx: &mut Context, request: RequestId, command: Command) {
+        if let Some(unavailable) = cx.shut_out() {
+            cx.reply(request, Reply::Unavailable(unavailable));
+        } else if self.state.queued.len() < cx.config.limits.waiting_calls_max {
+            self.state.queued.insert(request, command);
+        } else {
+            cx.stats.refused_limit += 1;
+            cx.reply(request, Reply::Unavailable(Unavailable::Busy));
+        }
+    }
+
+    /// Carries out the queued commands, when this node has settled.
+    pub(super) fn run_queued(&mut self, cx: &mut Context) {
+        for (request, command) in std::mem::take(&mut self.state.queued) {
+            self.command(cx, request, command);
+        }
+    }
+
+    /// Fails the queued commands if the cluster has refused this node for too long.
+    pub(super) fn refuse_queued(&mut self, cx: &mut Context) {
+        let Some(unavailable) = cx.shut_out() else { return };
+        for request in std::mem::take(&mut self.state.queued).into_keys() {
+            cx.reply(request, Reply::Unavailable(unavailable));
+        }
+    }
+
+    /// Drops the reply to a command. A command that changes a child is still carried out.
+    pub(crate) fn cancel(&mut self, request: RequestId) {
+        let applying = self.declarations.sets().applying().values_mut();
+        applying.filter(|it| it.request == Some(request)).for_each(|it| it.request = None);
+        let is_change = |command: &Command| {
+            matches!(
+                command,
+                Command::Start { .. } | Command::Update { .. } | Command::Terminate { .. } | Command::Apply { .. }
+            )
+        };
+        if self.state.queued.get(&request).is_some_and(|command| !is_change(command)) {
+            self.state.queued.remove(&request);
+        }
+        self.state.searches.retain(|_, search| !search.ends_with(request));
+        if let Some(key) = self.waiters.cancel(request) {
+            self.delivery.cancel(&key, request);
+            if !self.waiters.is_watched(&key) {
+                self.state.inquiries.remove(&key);
+            }
+        }
+    }
+
+    /// Fails all commands, because the node has left.
+    pub(super) fn close(&mut self, cx: &mut Context) {
+        let ApiState { queued, searches, .. } = std::mem::take(self.state);
+        let sets = std::mem::take(self.declarations.sets().applying());
+        let searching = searches.into_values().map(|search| search.request());
+        let applying = sets.into_values().filter_map(|applying| applying.request);
+        let all = queued.into_keys().chain(searching).chain(self.waiters.take_all()).chain(applying);
+        self.declarations.sets().take_losers();
+        self.delivery().close(cx);
+        all.for_each(|request| cx.reply(request, Reply::Unavailable(Unavailable::NodeGone)));
+    }
+
+    fn start_child(&mut self, cx: &mut Context, request: RequestId, spec: ChildSpec, replicated: usize) {
+        let key = ChildKey::new(spec.id.clone());
+        let is_new = match self.table.live(&key) {
+            Some(record) if spec.asks_for(&record.value.spec) => Ok(false),
+            Some(record) => Err(StartError::AlreadyStarted { existing: Box::new(record.value.spec.shown()) }),
+            None => self.check_room(cx).map(|()| true),
+        };
+        match is_new {
+            Err(_) => return cx.reply(request, Reply::Started(is_new)),
+            Ok(false) => restore_arguments(cx, &mut self.writer(), &key, &spec),
+            Ok(true) => {
+                let spec = self.roster.desired_spec(spec);
+                self.writer().write(cx, &key, spec);
+            }
+        }
+        // An existing child is sent too, because the node that started it may be the only one that knows of it.
+        self.delivery().send_start(cx, &key, (request, replicated, Reply::Started(is_new)));
+    }
+
+    /// Checks that another child may be started through this node.
+    fn check_room(&self, cx: &mut Context) -> Result<(), StartError> {
+        let max = cx.config.limits.children_max;
+        if cx.draining {
+            Err(StartError::Unavailable(Unavailable::Leaving))
+        } else if self.table.records_len() >= max {
+            cx.stats.refused_limit += 1;
+            Err(StartError::TooManyChildren { max })
+        } else {
+            Ok(())
+        }
+    }
+
+    fn update_child(&mut self, cx: &mut Context, request: RequestId, spec: ChildSpec, replicated: usize) {
+        let key = ChildKey::new(spec.id.clone());
+        let Some(record) = self.table.live(&key) else {
+            return self.search(cx, request, key, Purpose::Update { spec: Box::new(spec), replicated });
+        };
+        let is_changed = !spec.asks_for(&record.value.spec);
+        if is_changed {
+            let spec = self.roster.desired_spec(spec);
+            self.writer().write(cx, &key, spec);
+            self.delivery().publish(cx, &key);
+        }
+        self.delivery().answer_when_replicated(cx, &key, (request, replicated, Reply::Updated(Ok(is_changed))));
+    }
+
+    fn terminate_child(&mut self, cx: &mut Context, request: RequestId, key: ChildKey, replicated: usize) {
+        if self.table.live(&key).is_none() {
+            return self.search(cx, request, key, Purpose::Terminate { replicated });
+        }
+        self.waiters.add(request, &key);
+        self.writer().remove(cx, &key, Some(Notice::Terminated { request, replicated }));
+    }
+
+    fn wait_until_running(&mut self, cx: &mut Context, request: RequestId, key: ChildKey) {
+        if self.table.live(&key).is_none() {
+            return self.search(cx, request, key, Purpose::Wait);
+        }
+        self.waiters.add_for_run(request, &key);
+        // Replicate while the child starts, so that the reply need not wait for that.
+        if !self.delivery().is_replicated(cx, &key) {
+            self.delivery().replicate(cx, &key);
+        }
+        self.answer_waiters(cx, &key);
+        self.waiters.begin_reminders(cx, self.table, &key);
+    }
+
+    /// Answers the commands that wait for a child that has changed.
+    pub(super) fn child_changed(&mut self, cx: &mut Context, key: &ChildKey) {
+        self.answer_waiters(cx, key);
+        self.answer_watchers(cx, key);
+        self.waiters.update_demand(cx, self.table, key);
+    }
+
+    fn answer_waiters(&mut self, cx: &mut Context, key: &ChildKey) {
+        self.answer_lookups(cx, key);
+        if !self.waiters.is_awaited(key) {
+            return;
+        }
+        let result = match self.table.live(key).map(|record| self.listing().locate_version(key, record.dot)) {
+            None => Err(WaitError::NotFound),
+            Some(None) => return,
+            // A user who is told that a child runs may give a command to any other node next.
+            Some(Some(_)) if !self.delivery().is_replicated(cx, key) => return self.delivery().replicate(cx, key),
+            Some(Some(location)) => Ok(location),
+        };
+        self.waiters.answer_running(cx, key, &result);
+    }
+}

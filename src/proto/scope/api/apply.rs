@@ -1,0 +1,240 @@
+//! Applies a set of children: the listed ones are started or updated, and the others under the set's name are terminated.
+//!
+//! Each child is changed as by a command of its own, in short turns with other input in between. `desired::sets` explains how revisions
+//! are ordered. While a 0.1.0 node is in the scope no revision is stored, because that node would list the record as a child.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::Api;
+use crate::error::{ApplyError, StartError, Unavailable};
+use crate::proto::context::{Context, ScopeTimer};
+use crate::proto::crdt::{ChildKey, Desired, Record};
+use crate::proto::scope::compat::restore_arguments;
+use crate::proto::scope::desired::{Applying, Step};
+use crate::proto::{Reply, RequestId, Rule, Wakeup};
+use crate::spec::{ChildSet, ChildSpec, Revision};
+
+#[cfg(test)]
+mod tests;
+
+/// How many children are checked in one turn, which takes a few milliseconds at most.
+const CHECKED_MAX: usize = 4_096;
+/// How many of them are changed in one turn.
+const CHANGED_MAX: usize = 256;
+/// While this many changes are unanswered, no more are made.
+const UNANSWERED_MAX: usize = 4_096;
+/// While this many starts are on their way to their owners, the next turn waits. Starts that only queue up there fall out of the cache.
+const UNDELIVERED_MAX: usize = 512;
+/// The longest such wait, so that distant or silent owners cause little delay.
+const DELIVERY_WAIT: Duration = Duration::from_millis(10);
+/// How long a start that no command has waited for may take to reach all members.
+const SPREAD_WITHIN: Duration = Duration::from_secs(5);
+
+/// Counts the reply to a change of one child.
+fn note_reply(applying: &mut Applying, reply: Reply) {
+    match reply {
+        Reply::Updated(Ok(false)) => applying.applied.unchanged += 1,
+        // An error means that a user has terminated it at that moment.
+        Reply::Updated(_) => applying.applied.updated += 1,
+        Reply::Terminated(_) => applying.applied.terminated += 1,
+        Reply::Started(Err(StartError::TooManyChildren { max })) => applying.stop(ApplyError::TooManyChildren { max }),
+        Reply::Started(Err(StartError::Unavailable(why))) | Reply::Unavailable(why) => applying.stop(why.into()),
+        // A revision or an earlier write has been replicated.
+        _ => {}
+    }
+}
+
+impl Api<'_> {
+    pub(super) fn apply(&mut self, cx: &mut Context, request: RequestId, set: ChildSet) {
+        let mut applying = Applying::new(request, set);
+        if let Some(refusal) = applying.conflict(self.table).or(cx.draining.then_some(Unavailable::Leaving.into())) {
+            return cx.reply(request, Reply::Applied(Err(refusal)));
+        }
+        if !self.writer().follows_lists(cx) || cx.rules.lacks(Rule::AppliedInTurn) {
+            applying.step = Step::Terminate(None);
+        }
+        self.declarations.sets().applying().insert(cx.parts.begin(), applying);
+        self.schedule_apply(cx);
+    }
+
+    pub(crate) fn schedule_apply(&mut self, cx: &mut Context) {
+        self.declarations.sets().schedule(cx, self.table.scope());
+    }
+
+    /// Takes the next turn of each apply.
+    pub(crate) fn continue_applies(&mut self, cx: &mut Context) {
+        for (mark, revision) in self.declarations.sets().take_losers() {
+            self.store_revision(cx, &mark, revision);
+        }
+        for id in self.declarations.sets().applying().keys().copied().collect::<Vec<_>>() {
+            // It can be taken out meanwhile, because no command on a single child looks at applies.
+            let Some(mut applying) = self.declarations.sets().applying().remove(&id) else { continue };
+            self.take_turn(cx, id, &mut applying);
+            if applying.step == Step::Wait && applying.unanswered == 0 {
+                self.end_apply(cx, &mut applying);
+            }
+            match applying.step {
+                Step::Done(until) if until <= cx.now => continue,
+                Step::Start(_) if self.is_paused(cx) => {}
+                Step::Terminate(_) | Step::Start(_) if applying.unanswered < UNANSWERED_MAX => self.schedule_apply(cx),
+                _ => {}
+            }
+            self.declarations.sets().applying().insert(id, applying);
+        }
+    }
+
+    fn end_apply(&mut self, cx: &mut Context, applying: &mut Applying) {
+        let is_spread = applying.refusal.is_some() || applying.applied.started == 0 || self.delivery().is_alone(cx);
+        applying.step = Step::Done(if is_spread { cx.now } else { cx.now + SPREAD_WITHIN });
+        if !is_spread {
+            cx.set_scope_timer(self.table.scope(), SPREAD_WITHIN, Wakeup::Call, ScopeTimer::Apply);
+        }
+        if let Some(request) = applying.request.take() {
+            cx.reply(request, Reply::Applied(applying.refusal.take().map_or(Ok(applying.applied), Err)));
+        }
+    }
+
+    fn take_turn(&mut self, cx: &mut Context, id: u32, applying: &mut Applying) {
+        match applying.step {
+            _ if applying.unanswered >= UNANSWERED_MAX => {}
+            Step::Claim if applying.unanswered == 0 => self.claim_revision(cx, id, applying),
+            Step::Terminate(end) => self.terminate_unlisted(cx, id, applying, end),
+            Step::Start(next) if !self.is_paused(cx) => self.start_listed(cx, id, applying, next),
+            Step::Wait if std::mem::take(&mut applying.is_overtaken) => self.replicate_writes(cx, id, applying),
+            Step::Claim | Step::Start(_) | Step::Wait | Step::Done(_) => {}
+        }
+    }
+
+    /// Makes sure that every settled member has the revision, and that it is still the highest.
+    fn claim_revision(&mut self, cx: &mut Context, id: u32, applying: &mut Applying) {
+        if !self.writer().follows_lists(cx) {
+            // A 0.1.0 node has joined since the command was given.
+            applying.step = Step::Terminate(None);
+            return;
+        }
+        if let Some(refusal) = applying.conflict(self.table) {
+            return applying.stop(refusal);
+        }
+        if self.table.record(&applying.mark).and_then(Record::revision) != Some(applying.set.revision()) {
+            self.store_revision(cx, &applying.mark, applying.set.revision());
+        } else if self.delivery().is_replicated(cx, &applying.mark) {
+            return self.terminate_unlisted(cx, id, applying, None);
+        }
+        applying.unanswered += 1;
+        let request = cx.parts.next(id);
+        self.delivery().answer_when_replicated(cx, &applying.mark, (request, 0, Reply::Ready));
+    }
+
+    fn store_revision(&mut self, cx: &mut Context, mark: &ChildKey, revision: Revision) {
+        let stored = self.table.record(mark).and_then(Record::revision);
+        if self.writer().follows_lists(cx) && stored.is_none_or(|stored| stored.number < revision.number) {
+            self.writer().write_lowest(cx, mark, Desired::revision(revision));
+            self.delivery().publish(cx, mark);
+        }
+    }
+
+    fn terminate_unlisted(&mut self, cx: &mut Context, id: u32, applying: &mut Applying, end: Option<usize>) {
+        let (entries, next) = self.table.page(end, CHECKED_MAX);
+        let unlisted =
+            entries.into_iter().filter(|(key, entry)| entry.live().is_some() && applying.set.lacks(key.id()));
+        let unlisted: Vec<ChildKey> = unlisted.map(|(key, _)| key.clone()).collect();
+        applying.unanswered += unlisted.len();
+        for key in unlisted {
+            let request = cx.parts.next(id);
+            self.terminate_child(cx, request, key, 0);
+        }
+        applying.step = next.map_or(Step::Start(0), |end| Step::Terminate(Some(end)));
+    }
+
+    fn is_paused(&self, cx: &Context) -> bool {
+        self.delivery.batched_len() >= UNDELIVERED_MAX && cx.now < self.state.applies_paused_until
+    }
+
+    fn start_listed(&mut self, cx: &mut Context, id: u32, applying: &mut Applying, mut next: usize) {
+        let (mut new, mut updated) = (Vec::new(), 0);
+        let mut keyed = applying.set.children().iter().skip(next).map(|spec| (ChildKey::new(spec.id().clone()), spec));
+        let first: Vec<_> = keyed.by_ref().take(CHANGED_MAX).collect();
+        self.table.prefetch_desired(first.iter().map(|(key, _)| key));
+        for (key, spec) in first.into_iter().chain(keyed).take(CHECKED_MAX) {
+            if new.len() + updated == CHANGED_MAX {
+                break;
+            }
+            next += 1;
+            match self.table.live(&key).map(|record| spec.asks_for(&record.value.spec)) {
+                None => new.push((key, spec)),
+                Some(true) => {
+                    restore_arguments(cx, &mut self.writer(), &key, spec);
+                    applying.applied.unchanged += 1;
+                }
+                Some(false) => {
+                    updated += 1;
+                    let request = cx.parts.next(id);
+                    self.update_child(cx, request, spec.clone(), 0);
+                }
+            }
+        }
+        applying.unanswered += updated;
+        applying.step = if next < applying.set.children().len() { Step::Start(next) } else { Step::Wait };
+        let mut written = Vec::with_capacity(new.len());
+        let result = self.write_new(cx, new, &mut written);
+        applying.applied.started += written.len();
+        self.delivery().send_batches(cx, written);
+        if let Err(refusal) = result {
+            note_reply(applying, Reply::Started(Err(refusal)));
+        }
+        if self.delivery.batched_len() >= UNDELIVERED_MAX {
+            self.state.applies_paused_until = cx.now + DELIVERY_WAIT;
+            cx.set_scope_timer(self.table.scope(), DELIVERY_WAIT, Wakeup::Call, ScopeTimer::Apply);
+        }
+    }
+
+    /// Writes new children until one is refused. Those of one owner are written consecutively, so that they share a batch and a range
+    /// of serial numbers.
+    fn write_new(
+        &mut self,
+        cx: &mut Context,
+        mut new: Vec<(ChildKey, &ChildSpec)>,
+        written: &mut Vec<ChildKey>,
+    ) -> Result<(), StartError> {
+        new.sort_by_cached_key(|(key, spec)| self.owners().find(key, spec.spec(), self.table.desired().next_dot()));
+        for alike in new.chunk_by(|(_, one), (_, other)| one.is_like(other)) {
+            let mut spec = Arc::new(alike[0].1.to_desired(self.roster.encoding()));
+            self.table.share_spec(&mut spec);
+            for (key, _) in alike {
+                self.check_room(cx)?;
+                self.writer().write(cx, key, spec.clone());
+                written.push(key.clone());
+            }
+        }
+        Ok(())
+    }
+
+    /// Replicates what an overtaken apply has written. The higher revision waits for that.
+    fn replicate_writes(&mut self, cx: &mut Context, id: u32, applying: &mut Applying) {
+        let is_mine = |record: &Record<Desired>| record.dot.writer == self.table.me();
+        let keys = applying.set.children().iter().map(|child| ChildKey::new(child.id().clone()));
+        let written: Vec<_> = keys.filter(|key| self.table.live(key).is_some_and(is_mine)).collect();
+        applying.unanswered += written.len();
+        for key in written {
+            let request = cx.parts.next(id);
+            self.delivery().answer_when_replicated(cx, &key, (request, 0, Reply::Ready));
+        }
+    }
+
+    /// Collects the replies to the changes of single children.
+    pub(crate) fn collect_apply_replies(&mut self, cx: &mut Context) {
+        let all = self.declarations.sets().applying();
+        let replies = cx.parts.take(|id| all.contains_key(&id));
+        if replies.is_empty() {
+            return;
+        }
+        for (id, reply) in replies {
+            if let Some(applying) = all.get_mut(&id) {
+                applying.unanswered -= 1;
+                note_reply(applying, reply);
+            }
+        }
+        self.schedule_apply(cx);
+    }
+}

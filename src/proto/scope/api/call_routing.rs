@@ -1,0 +1,103 @@
+//! Tells the calls on this node which member runs their child, and what has become of a run that replied earlier.
+
+use super::search::Purpose;
+use super::{Api, Listing};
+use crate::error::{Unavailable, Undelivered};
+use crate::proto::context::Context;
+use crate::proto::crdt::{ChildKey, Claim, ClaimState};
+use crate::proto::rpc::{MarkState, RunMark};
+use crate::proto::{Epoch, InstanceId, Reply, RequestId, Rule, Rules};
+use crate::status::NotRunning;
+
+impl Listing<'_> {
+    /// Returns the member that runs a child in another run than `not`, or why none will. Returns `None` if that is not decided yet, or
+    /// the child is not known here.
+    pub(crate) fn host_of(
+        self,
+        key: &ChildKey,
+        not: Option<Epoch>,
+        rules: Rules,
+    ) -> Option<Result<InstanceId, Undelivered>> {
+        let table = self.0.table;
+        let record = table.live(key)?;
+        let claims = || table.claims(key).filter(|(_, claim)| claim.life == record.dot);
+        let runs = claims().filter(|(_, claim)| claim.state == ClaimState::Running && Some(claim.epoch) != not);
+        let Some((instance, run)) = runs.max_by_key(|(_, claim)| claim.epoch) else {
+            let is_unplaced = table.owner(key).is_none() && table.claims(key).next().is_none();
+            let reason = || NotRunning::Unplaced(self.0.unplaced_reason(key, record));
+            return is_unplaced.then(|| Err(Undelivered::NotRunning(reason())));
+        };
+        // A member that has rejoined still has its old run, which will yield to the later one.
+        let is_later = |(other, claim): (InstanceId, &Claim)| {
+            let is_up = matches!(claim.state, ClaimState::Starting | ClaimState::Running | ClaimState::Stopping);
+            is_up && (claim.epoch, other) > (run.epoch, instance)
+        };
+        if claims().any(is_later) && !rules.lacks(Rule::CallsAwaitLaterRun) {
+            return None;
+        }
+        let member = self.0.roster.get(instance)?;
+        Some(match instance == table.me() || member.abilities.takes_calls() {
+            true => Ok(instance),
+            false => Err(Undelivered::NodeTooOld { node: member.record.name.clone() }),
+        })
+    }
+
+    /// Returns the run of a child on this node.
+    pub(crate) fn own_run(self, key: &ChildKey) -> Option<RunMark> {
+        self.0.table.own_run(key).map(|claim| RunMark { life: claim.life, epoch: claim.epoch })
+    }
+
+    /// Returns what is known here about a run that has replied to a caller.
+    pub(crate) fn check_mark(self, key: &ChildKey, run: &RunMark) -> MarkState {
+        match self.0.table.live(key) {
+            // A start-up child has the same version in every cluster that lists it, so only the run number can be foreign.
+            Some(record) if record.dot == run.life && record.birth == 0 && record.value.run < run.epoch.run => {
+                MarkState::Unknown
+            }
+            Some(record) if record.dot == run.life => MarkState::Live(*run),
+            _ if !self.0.table.has_seen(run.life) => MarkState::Unknown,
+            Some(record) if record.birth == run.epoch.birth && record.birth != 0 => {
+                MarkState::Live(RunMark { life: record.dot, ..*run })
+            }
+            _ => MarkState::Over,
+        }
+    }
+
+    /// Whether a member has left or was about to, with no run that a successor could have replaced without asking it.
+    pub(crate) fn has_given_up_runs(self, member: InstanceId) -> bool {
+        let has_runs = || {
+            let owned = self.0.table.owned_by(member);
+            owned.iter().any(|(_, record)| record.value.claim().is_some_and(Claim::is_live))
+        };
+        self.0.roster.get(member).is_none_or(|member| member.record.left || member.record.draining && !has_runs())
+    }
+}
+
+impl Api<'_> {
+    /// Answers when the child runs in another run than `not`, or will not run.
+    pub(super) fn look_up(&mut self, cx: &mut Context, request: RequestId, key: ChildKey, not: Option<Epoch>) {
+        if self.table.live(&key).is_none() {
+            return self.search(cx, request, key, Purpose::Lookup(not));
+        }
+        self.waiters.add_lookup(request, &key, not);
+        self.answer_lookups(cx, &key);
+        self.waiters.begin_reminders(cx, self.table, &key);
+    }
+
+    pub(super) fn answer_lookups(&mut self, cx: &mut Context, key: &ChildKey) {
+        let (listing, rules) = (Listing(self.placement.owners(self.table, self.roster)), cx.rules);
+        self.waiters.answer_lookups(cx, key, |not| match listing.0.table.live(key) {
+            Some(_) => listing.host_of(key, not, rules),
+            None => Some(Err(Undelivered::NotFound)),
+        });
+    }
+
+    /// Fails the lookups of children that will wait for this leaving node to return, so that they don't delay the leave.
+    pub(crate) fn refuse_lookups_of_waiting(&mut self, cx: &mut Context) {
+        let waiting = self.waiters.lookups().filter(|(_, key)| self.owners().is_left_waiting(cx.now, key));
+        for request in waiting.map(|(request, _)| request).collect::<Vec<_>>() {
+            self.cancel(request);
+            cx.reply(request, Reply::Unavailable(Unavailable::NodeGone));
+        }
+    }
+}

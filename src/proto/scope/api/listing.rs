@@ -1,0 +1,135 @@
+//! What users are shown of the children: listings, locations, and why a child is not running.
+
+use std::time::{Duration, SystemTime};
+
+use crate::proto::crdt::{ChildKey, Claim, ClaimState};
+use crate::proto::scope::placement::Owners;
+use crate::proto::scope::table::{Entry, Local};
+use crate::proto::{Dot, Epoch, InstanceId, Page, Time};
+use crate::spec::ChildSpec;
+use crate::status::{ChildInfo, ChildState, Location, NotRunning, Which};
+
+/// Read-only queries about children.
+#[derive(Clone, Copy)]
+pub(crate) struct Listing<'a>(pub(in crate::proto::scope) Owners<'a>);
+
+type MemberClaim<'a> = (InstanceId, &'a Claim);
+
+fn state_of(claim: &Claim) -> ChildState {
+    match claim.state {
+        ClaimState::Starting => ChildState::Starting,
+        ClaimState::Running => ChildState::Running,
+        ClaimState::Stopping => ChildState::Stopping,
+        ClaimState::Backoff => ChildState::Backoff,
+        ClaimState::Declined => ChildState::Pending,
+    }
+}
+
+/// Returns the claim that describes a child best: a running one if there is any, and then the latest run.
+fn best<'a>(claims: impl Iterator<Item = MemberClaim<'a>>) -> Option<MemberClaim<'a>> {
+    claims
+        .filter(|(_, claim)| claim.is_live())
+        .max_by_key(|(instance, claim)| (claim.state == ClaimState::Running, claim.epoch, *instance))
+}
+
+fn prefetch(bytes: &[u8]) {
+    std::hint::black_box(bytes.first().copied());
+}
+
+impl Listing<'_> {
+    /// Returns the children, ordered by id.
+    pub(super) fn list(self, now: Time, which: Which) -> Vec<ChildInfo> {
+        ChildInfo::sorted(self.page(now, which, None, usize::MAX).children)
+    }
+
+    /// Returns the children among up to `max` entries of the table before position `end`.
+    pub(crate) fn page(self, now: Time, which: Which, end: Option<usize>, max: usize) -> Page {
+        let (entries, next) = self.0.table.page(end, max);
+        let mut found = Vec::with_capacity(entries.len());
+        for (key, entry) in entries.into_iter().filter(|(_, entry)| which == Which::Global || entry.runs_here()) {
+            let claims =
+                entry.claims().filter(|(instance, _)| which == Which::Global || *instance == self.0.table.me());
+            found.push((key, entry, best(claims)));
+            // Plain reads overlap, but cloning an `Arc` waits for all earlier reads. Reading first saves a third of the time.
+            prefetch(key.id().as_bytes());
+            prefetch(entry.record().map_or(&[], |record| record.value.spec.kind.as_str().as_bytes()));
+        }
+        let children = found.into_iter().filter_map(|(key, entry, claim)| self.info(now, key, entry, claim)).collect();
+        Page { children, next }
+    }
+
+    /// Like [`page`](Self::page), but returns the specs. Terminated children that are still stopping are left out.
+    pub(crate) fn specs(self, which: Which, end: Option<usize>, max: usize) -> Page<ChildSpec> {
+        let (entries, next) = self.0.table.page(end, max);
+        let listed = entries.into_iter().filter(|(_, entry)| which == Which::Global || entry.runs_here());
+        let specs =
+            listed.filter_map(|(key, it)| Some(ChildSpec::of_desired(key.id().clone(), &it.live()?.value.spec)));
+        Page { children: specs.collect(), next }
+    }
+
+    fn info(self, now: Time, key: &ChildKey, entry: &Entry, claim: Option<MemberClaim<'_>>) -> Option<ChildInfo> {
+        let (record, child) = (entry.live(), entry.child()?);
+        let spec = match (record, child.local()) {
+            (Some(record), _) => &record.value.spec,
+            (None, Local::Active(run)) => &run.spec,
+            (None, Local::Idle(_) | Local::Waiting(_)) => return None,
+        };
+        let state = match (claim, child.owner()) {
+            (Some((_, claim)), _) => state_of(claim),
+            (None, Some(_)) if record.is_some() => {
+                self.0.awaited(now, key).map_or(ChildState::Pending, |(node, _)| ChildState::WaitingForNode(node))
+            }
+            (None, _) => ChildState::Unplaced(self.0.unplaced_reason(key, record?)),
+        };
+        let (node, claim) = claim.unzip();
+        Some(ChildInfo {
+            id: key.id().clone(),
+            kind: spec.kind.clone(),
+            node: node.and_then(|node| self.0.roster.name_of(node)),
+            state,
+            epoch: claim.map_or(Epoch::default(), |claim| claim.epoch),
+            since: claim.and_then(|claim| SystemTime::UNIX_EPOCH.checked_add(Duration::from_millis(claim.since_ms))),
+            restarts: claim.map_or(0, |claim| claim.restarts),
+            last_error: claim.and_then(|claim| claim.last_error.as_ref()).map(|error| error.as_str().into()),
+            stays: spec.stays(),
+        })
+    }
+
+    /// Returns where a child runs.
+    pub(crate) fn locate(self, key: &ChildKey) -> Option<Location> {
+        self.location(best(self.0.table.claims(key))?)
+    }
+
+    /// Returns where this version of a child runs. A run of an earlier version is about to stop, or to be claimed for the new one.
+    pub(super) fn locate_version(self, key: &ChildKey, version: Dot) -> Option<Location> {
+        self.0.table.claims(key).filter(|(_, claim)| claim.life == version).find_map(|claim| self.location(claim))
+    }
+
+    fn location(self, (instance, claim): MemberClaim<'_>) -> Option<Location> {
+        let member = self.0.roster.get(instance).filter(|_| claim.state == ClaimState::Running)?;
+        Some(Location { node: member.record.name.clone(), addr: member.addr, epoch: claim.epoch })
+    }
+
+    /// Returns why a child is not running; `None` if its current version is running, or it is not known here.
+    pub(crate) fn why_not_running(self, now: Time, key: &ChildKey) -> Option<NotRunning> {
+        let Owners { table, roster, .. } = self.0;
+        let record = table.live(key)?;
+        let Some((instance, claim)) = best(table.claims(key)) else {
+            return Some(match (self.0.awaited(now, key), table.owner(key)) {
+                (Some((node, until)), _) => NotRunning::WaitingForNode { node, left: until.since(now) },
+                (None, Some(owner)) => NotRunning::Pending { node: roster.display_name(owner) },
+                (None, None) => NotRunning::Unplaced(self.0.unplaced_reason(key, record)),
+            });
+        };
+        let node = roster.display_name(instance);
+        let last_error = claim.last_error.as_ref().map(|error| error.as_str().into());
+        match claim.state {
+            _ if claim.life != record.dot => Some(NotRunning::Stopping { node }),
+            ClaimState::Running => None,
+            ClaimState::Starting => Some(NotRunning::Starting { node, last_error }),
+            ClaimState::Backoff => Some(NotRunning::Backoff { node, restarts: claim.restarts, last_error }),
+            ClaimState::Stopping => Some(NotRunning::Stopping { node }),
+            ClaimState::Declined => Some(NotRunning::Pending { node }),
+        }
+    }
+}

@@ -1,0 +1,147 @@
+//! Asks other members for a child that this node does not know, before a command is answered with `NotFound`.
+
+use super::Api;
+use crate::error::{TerminateError, Undelivered, UpdateError, WaitError};
+use crate::proto::base::instance_set::Few;
+use crate::proto::context::{Context, ScopeTimer};
+use crate::proto::crdt::{ChildKey, Desired, Record};
+use crate::proto::scope::delivery::Notice;
+use crate::proto::wire::ScopeMessage;
+use crate::proto::{Dot, Epoch, Identity, InstanceId, Reply, RequestId, Time, Wakeup};
+use crate::spec::ChildSpec;
+
+/// How many likely owners are asked in a large cluster, for a command that changes nothing.
+const LIKELY_OWNERS: usize = 3;
+
+/// One search in progress.
+#[derive(Debug)]
+pub(super) struct Search {
+    request: RequestId,
+    key: ChildKey,
+    purpose: Purpose,
+    pending: Few,
+    tries: u32,
+    began: Time,
+}
+
+/// The command that continues if the child is found.
+#[derive(Debug)]
+pub(super) enum Purpose {
+    Terminate { replicated: usize },
+    Update { spec: Box<ChildSpec>, replicated: usize },
+    Wait,
+    Lookup(Option<Epoch>),
+}
+
+impl Purpose {
+    fn is_change(&self) -> bool {
+        matches!(self, Purpose::Terminate { .. } | Purpose::Update { .. })
+    }
+
+    fn not_found(&self) -> Reply {
+        match self {
+            Purpose::Terminate { .. } => Reply::Terminated(Err(TerminateError::NotFound)),
+            Purpose::Update { .. } => Reply::Updated(Err(UpdateError::NotFound)),
+            Purpose::Wait => Reply::Running(Err(WaitError::NotFound)),
+            Purpose::Lookup(_) => Reply::Found(Err(Undelivered::NotFound)),
+        }
+    }
+}
+
+impl Search {
+    pub(super) fn request(&self) -> RequestId {
+        self.request
+    }
+
+    /// Whether cancelling this command ends the search.
+    pub(super) fn ends_with(&self, request: RequestId) -> bool {
+        self.request == request && !self.purpose.is_change()
+    }
+}
+
+impl Api<'_> {
+    /// Begins a search. For a change every settled member is asked, because none may still hold the child after a `NotFound`.
+    pub(super) fn search(&mut self, cx: &mut Context, request: RequestId, key: ChildKey, purpose: Purpose) {
+        let pending: Few = if cx.is_small() {
+            cx.membership.active().keys().copied().collect()
+        } else if purpose.is_change() {
+            self.roster.settled_others().collect()
+        } else {
+            self.owners().likely(&key, LIKELY_OWNERS).into_iter().collect()
+        };
+        cx.stats.finds += u64::from(!pending.is_empty());
+        let token = self.delivery.next_token();
+        self.state.searches.insert(token, Search { request, key, purpose, pending, tries: 0, began: cx.now });
+        self.retry_search(cx, token);
+    }
+
+    /// Asks the members that have not answered.
+    pub(crate) fn retry_search(&mut self, cx: &mut Context, token: u64) {
+        let Some(search) = self.state.searches.get_mut(&token) else { return };
+        search.tries += 1;
+        let silence = self.delivery.silence();
+        search
+            .pending
+            .retain(|it| cx.membership.identity_of(it).is_some() && !silence.is_excused(cx, it, search.began));
+        if search.pending.is_empty() {
+            return self.end_search(cx, token);
+        }
+        let to: Vec<Identity> = search.pending.iter().filter_map(|it| cx.membership.identity_of(it)).collect();
+        silence.note_sent(cx.now, &to);
+        cx.ask_all(to.into_iter(), self.table.scope(), &[ScopeMessage::Find(token, search.key.clone())]);
+        cx.set_scope_timer(self.table.scope(), cx.call_retry(search.tries), Wakeup::Call, ScopeTimer::Search(token));
+    }
+
+    /// Handles a member's answer to a search.
+    pub(crate) fn handle_found(
+        &mut self,
+        cx: &mut Context,
+        (from, token): (InstanceId, u64),
+        key: &ChildKey,
+        record: Option<Record<Desired>>,
+    ) {
+        let Some(search) = self.state.searches.get_mut(&token).filter(|search| search.key == *key) else { return };
+        search.pending.remove(from);
+        let is_last = search.pending.is_empty();
+        if let Some(record) = record {
+            let version = (record.dot, record.birth);
+            self.writer().merge(cx, key, record);
+            if self.table.live(key).is_none() && self.handle_unmerged(cx, from, token, version) {
+                return;
+            }
+        }
+        if self.table.live(key).is_some() || is_last {
+            self.end_search(cx, token);
+        }
+    }
+
+    /// Handles a version that a member holds and this node can't merge. Returns `false` if that member's answer simply counts as "no".
+    fn handle_unmerged(&mut self, cx: &mut Context, from: InstanceId, token: u64, (dot, birth): (Dot, u64)) -> bool {
+        let is_removed = self.table.has_seen(dot);
+        let Some(search) = self.state.searches.get_mut(&token) else { return true };
+        let notice = match search.purpose {
+            Purpose::Wait | Purpose::Lookup(_) if is_removed => return false,
+            // The child is gone only when its removal has reached that member too.
+            _ if is_removed => Notice::Reply(search.request, Box::new(search.purpose.not_found())),
+            Purpose::Terminate { replicated } => Notice::Terminated { request: search.request, replicated },
+            // The open pull will bring it.
+            Purpose::Update { .. } | Purpose::Wait | Purpose::Lookup(_) => return search.pending.insert(from),
+        };
+        let Some(Search { request, key, .. }) = self.state.searches.remove(&token) else { return true };
+        self.waiters.add(request, &key);
+        self.writer().merge_removal(cx, &key, dot, birth);
+        self.delivery().queue_removal(cx, &key, dot, [notice].into());
+        true
+    }
+
+    fn end_search(&mut self, cx: &mut Context, token: u64) {
+        let Some(Search { request, key, purpose, .. }) = self.state.searches.remove(&token) else { return };
+        match purpose {
+            _ if self.table.live(&key).is_none() => cx.reply(request, purpose.not_found()),
+            Purpose::Terminate { replicated } => self.terminate_child(cx, request, key, replicated),
+            Purpose::Update { spec, replicated } => self.update_child(cx, request, *spec, replicated),
+            Purpose::Wait => self.wait_until_running(cx, request, key),
+            Purpose::Lookup(not) => self.look_up(cx, request, key, not),
+        }
+    }
+}

@@ -1,0 +1,123 @@
+//! Watching a child: a command names the status that it knows, and is answered when the status differs.
+//!
+//! The status of a live child follows from its claims. For any other child the settled members are asked: only its last node knows its
+//! outcome, and another member may hold a start that has not arrived here yet.
+
+use super::Api;
+use crate::proto::base::instance_set::Few;
+use crate::proto::context::{Context, ScopeTimer};
+use crate::proto::crdt::ChildKey;
+use crate::proto::scope::delivery::RETRY_DELAY_PER_MESSAGE;
+use crate::proto::wire::{Report, ScopeMessage};
+use crate::proto::{Epoch, Identity, InstanceId, Reply, RequestId, Rule, Time, Wakeup};
+use crate::status::{ChildStatus, Outcome};
+
+/// The question to the members about a watched child that is not live here.
+#[derive(Debug)]
+pub(super) struct Inquiry {
+    token: u64,
+    pending: Few,
+    tries: u32,
+    began: Time,
+    /// The latest completed run that a member has reported.
+    completed: Option<(Epoch, Outcome)>,
+}
+
+impl Api<'_> {
+    pub(super) fn watch(&mut self, cx: &mut Context, request: RequestId, key: &ChildKey, known: Option<ChildStatus>) {
+        if let Some(status) = self.live_status(cx, key).filter(|status| status.is_news_after(known.as_ref())) {
+            return cx.reply(request, Reply::Status(Box::new(status)));
+        }
+        self.waiters.add_watcher(request, key, known);
+        if !self.state.inquiries.contains_key(key) && self.table.live(key).is_none() {
+            self.inquire(cx, key);
+        }
+    }
+
+    /// Answers the watchers of a child that may have changed. Earlier reports about it no longer count.
+    pub(super) fn answer_watchers(&mut self, cx: &mut Context, key: &ChildKey) {
+        if !self.waiters.is_watched(key) {
+            return;
+        }
+        self.state.inquiries.remove(key);
+        if self.table.live(key).is_none() {
+            self.inquire(cx, key);
+        } else if let Some(status) = self.live_status(cx, key) {
+            self.waiters.answer_watchers(cx, key, &status);
+        }
+    }
+
+    /// Returns `None` if the child is not live, or runs on a member whose record has not arrived.
+    fn live_status(&self, cx: &Context, key: &ChildKey) -> Option<ChildStatus> {
+        let running = self.listing().locate_version(key, self.table.live(key)?.dot).map(ChildStatus::Running);
+        running.or_else(|| self.listing().why_not_running(cx.now, key).map(ChildStatus::NotRunning))
+    }
+
+    fn inquire(&mut self, cx: &mut Context, key: &ChildKey) {
+        let is_asked = |instance: &InstanceId| {
+            self.roster.get(*instance).is_some_and(|it| it.abilities.takes_calls())
+                && !cx.rules.lacks(Rule::EndsAreAsked)
+        };
+        let pending = self.roster.settled_others().filter(is_asked).collect();
+        let (token, completed) = (self.delivery.next_token(), self.waiters.outcomes().of(key));
+        self.state.inquiries.insert(key.clone(), Inquiry { token, pending, tries: 0, began: cx.now, completed });
+        self.retry_inquiry(cx, key, token);
+    }
+
+    /// Asks the members that have not answered.
+    pub(crate) fn retry_inquiry(&mut self, cx: &mut Context, key: &ChildKey, token: u64) {
+        let Some(inquiry) = self.state.inquiries.get_mut(key).filter(|inquiry| inquiry.token == token) else { return };
+        inquiry.tries += 1;
+        let silence = self.delivery.silence();
+        inquiry.pending.retain(|instance| !silence.is_excused(cx, instance, inquiry.began));
+        let to: Vec<Identity> = inquiry.pending.iter().filter_map(|it| cx.membership.identity_of(it)).collect();
+        if to.is_empty() {
+            return self.end_inquiry(cx, key);
+        }
+        silence.note_sent(cx.now, &to);
+        cx.ask_all(to.into_iter(), self.table.scope(), &[ScopeMessage::Inquiry(token, key.clone())]);
+        let others = u32::try_from(self.waiters.watched_len()).unwrap_or(u32::MAX);
+        let retry = cx.call_retry(inquiry.tries) + RETRY_DELAY_PER_MESSAGE.saturating_mul(others);
+        cx.set_scope_timer(self.table.scope(), retry, Wakeup::Call, ScopeTimer::Inquiry(key.clone(), token));
+    }
+
+    pub(crate) fn answer_inquiry(&mut self, cx: &mut Context, to: Identity, token: u64, key: ChildKey) {
+        let report = match (self.table.live(&key), self.waiters.outcomes().of(&key)) {
+            (Some(record), _) => Report::Live(record.dot),
+            (None, Some((epoch, outcome))) => Report::Completed(epoch, outcome),
+            (None, None) => Report::Unknown,
+        };
+        cx.send_scoped(to, self.table.scope(), ScopeMessage::Report(token, key, report));
+    }
+
+    pub(crate) fn handle_report(
+        &mut self,
+        cx: &mut Context,
+        (from, token): (InstanceId, u64),
+        key: &ChildKey,
+        report: Report,
+    ) {
+        let Some(inquiry) = self.state.inquiries.get_mut(key).filter(|inquiry| inquiry.token == token) else { return };
+        match report {
+            // That version is on its way here. The member is asked again until it has arrived.
+            Report::Live(version) if !self.table.has_seen(version) => return,
+            Report::Completed(epoch, outcome) if inquiry.completed.as_ref().is_none_or(|(other, _)| *other < epoch) => {
+                inquiry.completed = Some((epoch, outcome));
+            }
+            Report::Live(_) | Report::Completed(..) | Report::Unknown => {}
+        }
+        inquiry.pending.remove(from);
+        if inquiry.pending.is_empty() {
+            self.end_inquiry(cx, key);
+        }
+    }
+
+    fn end_inquiry(&mut self, cx: &mut Context, key: &ChildKey) {
+        let Some(inquiry) = self.state.inquiries.remove(key) else { return };
+        // A start may have arrived in the same packet as the last answer.
+        if self.table.live(key).is_none() {
+            let completed = inquiry.completed.map(|(epoch, outcome)| ChildStatus::Completed { epoch, outcome });
+            self.waiters.answer_watchers(cx, key, &completed.unwrap_or(ChildStatus::Gone));
+        }
+    }
+}

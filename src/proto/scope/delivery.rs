@@ -1,0 +1,112 @@
+//! Sends changes of children to the members that need them, and repeats them until they are acknowledged.
+//!
+//! Delivery writes no records. It answers the commands that wait for a change to be replicated.
+
+use std::time::Duration;
+
+use super::roster::Roster;
+use super::table::Table;
+use super::waiters::Waiters;
+use crate::proto::base::instance_set::Few;
+use crate::proto::context::Context;
+use crate::proto::crdt::{BucketMap, ChildKey};
+use crate::proto::{RequestId, Rule};
+
+mod batches;
+mod losers;
+mod records;
+mod relay;
+mod removals;
+mod seen_removals;
+mod silence;
+
+use batches::Batches;
+use losers::Losers;
+use records::Put;
+pub(crate) use relay::RELAY_FROM_ATTEMPT;
+use removals::Removals;
+pub(crate) use removals::{Notice, Notices};
+pub(crate) use silence::Silence;
+
+/// How much each other message in flight delays a retry. It is about what a member needs to handle one, so a batch is not sent again
+/// while it is still being processed.
+pub(super) const RETRY_DELAY_PER_MESSAGE: Duration = Duration::from_micros(20);
+
+/// See the module.
+#[derive(Debug, Default)]
+pub(crate) struct DeliveryState {
+    puts: BucketMap<ChildKey, Put>,
+    put_tokens: u32,
+    batches: Batches,
+    removals: Removals,
+    losers: Losers,
+    silence: Silence,
+    /// Numbers the requests that `Found` and `Report` messages answer.
+    tokens: u64,
+}
+
+impl DeliveryState {
+    /// The number of starts, updates and removals that are not acknowledged.
+    pub(super) fn len(&self) -> usize {
+        self.puts.len() + self.batches.len() + self.removals.len()
+    }
+
+    /// The number of starts in batches that are not acknowledged.
+    pub(super) fn batched_len(&self) -> usize {
+        self.batches.len()
+    }
+
+    /// Whether the record of a child is being sent by itself.
+    pub(super) fn is_sending(&self, key: &ChildKey) -> bool {
+        self.puts.contains_key(key)
+    }
+
+    pub(super) fn next_token(&mut self) -> u64 {
+        self.tokens += 1;
+        self.tokens
+    }
+
+    pub(super) fn silence(&mut self) -> &mut Silence {
+        &mut self.silence
+    }
+
+    pub(super) fn losers(&mut self) -> &mut Losers {
+        &mut self.losers
+    }
+
+    /// Removes a cancelled command. Its change is still delivered.
+    pub(super) fn cancel(&mut self, key: &ChildKey, request: RequestId) {
+        if let Some(put) = self.puts.get_mut(key) {
+            put.cancel(request);
+        }
+    }
+}
+
+/// [`DeliveryState`] with the parts that it uses.
+pub(crate) struct Delivery<'a> {
+    pub(super) state: &'a mut DeliveryState,
+    pub(super) table: &'a mut Table,
+    pub(super) roster: &'a Roster,
+    pub(super) waiters: &'a mut Waiters,
+}
+
+impl Delivery<'_> {
+    /// Whether a command can be answered without informing any other member.
+    pub(super) fn is_alone(&self, cx: &Context) -> bool {
+        cx.rules.lacks(Rule::CallsKeepOrder) || self.roster.settled_others().next().is_none()
+    }
+
+    /// Returns the other members that must act on a change of a child: its owner, and those that claim it.
+    pub(super) fn affected(&self, key: &ChildKey) -> Few {
+        let mut affected: Few = self.table.foreign_claims(key).map(|(instance, _)| instance).collect();
+        affected.extend(self.table.owner(key).filter(|owner| *owner != self.table.me()));
+        affected
+    }
+
+    /// Drops everything in flight, because the node has left. Events that waited for a removal are emitted now.
+    pub(super) fn close(&mut self, cx: &mut Context) {
+        std::mem::take(&mut self.state.removals).into_events().for_each(|event| cx.event(self.table.scope(), event));
+        self.state.puts = BucketMap::default();
+        self.state.batches = Batches::default();
+    }
+}

@@ -1,0 +1,102 @@
+//! Delivers the starts of one `apply` to their owners in batches. A batch arrives whole or not at all, so one acknowledgement covers
+//! it. If that does not come, each start is sent again by itself.
+
+use std::collections::BTreeMap;
+
+use super::{Delivery, RETRY_DELAY_PER_MESSAGE};
+use crate::proto::context::{Context, ScopeTimer};
+use crate::proto::crdt::{ChildKey, Desired, Record};
+use crate::proto::wire::{FRAME_BYTES_TARGET, ScopeMessage};
+use crate::proto::{Dot, Identity, InstanceId, Rule, Wakeup};
+
+/// The largest size of a record without its id, kind and payload.
+const RECORD_BYTES: usize = 112;
+
+#[derive(Debug)]
+struct Batch {
+    to: InstanceId,
+    versions: Vec<(ChildKey, Dot)>,
+}
+
+/// The batches that are not acknowledged.
+#[derive(Debug, Default)]
+pub(super) struct Batches {
+    /// By the last version in each.
+    sent: BTreeMap<Dot, Batch>,
+    starts: usize,
+}
+
+impl Batches {
+    /// The number of starts in them.
+    pub(super) fn len(&self) -> usize {
+        self.starts
+    }
+
+    fn take(&mut self, last: Dot) -> Option<Batch> {
+        let batch = self.sent.remove(&last)?;
+        self.starts -= batch.versions.len();
+        Some(batch)
+    }
+}
+
+impl Delivery<'_> {
+    /// Sends children that were just written. Consecutive ones with the same owner share a batch.
+    pub(crate) fn send_batches(&mut self, cx: &mut Context, keys: Vec<ChildKey>) {
+        let (mut to, mut puts, mut filled) = (None, Vec::new(), 0);
+        for key in keys {
+            self.publish(cx, &key);
+            if self.table.is_claimed_elsewhere(&key) {
+                self.send_to_affected(cx, &key);
+                continue;
+            }
+            let Some(owner) = self.table.owner(&key).and_then(|owner| cx.membership.identity_of(owner)) else {
+                continue;
+            };
+            let Some(record) = self.table.record(&key).cloned() else { continue };
+            let spec = &record.value.spec;
+            let bytes = RECORD_BYTES + key.id().as_bytes().len() + spec.kind.as_str().len() + spec.payload_bytes();
+            if let Some(to) = to.replace(owner).filter(|to| *to != owner || filled + bytes > FRAME_BYTES_TARGET / 2) {
+                self.send_batch(cx, to, std::mem::take(&mut puts));
+                filled = 0;
+            }
+            filled += bytes;
+            puts.push((key, record));
+        }
+        if let Some(to) = to {
+            self.send_batch(cx, to, puts);
+        }
+    }
+
+    fn send_batch(&mut self, cx: &mut Context, to: Identity, puts: Vec<(ChildKey, Record<Desired>)>) {
+        let versions: Vec<_> = puts.iter().map(|(key, record)| (key.clone(), record.dot)).collect();
+        let Some(&(_, last)) = versions.last() else { return };
+        let messages = puts.into_iter().map(|(key, record)| match record.dot == last {
+            true => ScopeMessage::PutDirect(key, record),
+            false => ScopeMessage::Put(key, record),
+        });
+        cx.outbox.push_parcel(to, self.table.scope(), messages);
+        self.state.silence.note_sent(cx.now, &[to]);
+        let batches = &mut self.state.batches;
+        batches.starts += versions.len();
+        batches.sent.insert(last, Batch { to: to.instance, versions });
+        let backlog = RETRY_DELAY_PER_MESSAGE.saturating_mul(u32::try_from(batches.starts).unwrap_or(u32::MAX));
+        cx.set_scope_timer(self.table.scope(), cx.ask_retry(1) + backlog, Wakeup::Ask, ScopeTimer::Batch(last));
+    }
+
+    /// Records that a member has a version. Returns whether that completes a batch.
+    pub(crate) fn acknowledge_batch(&mut self, from: InstanceId, last: Dot) -> bool {
+        let batches = &mut self.state.batches;
+        batches.sent.get(&last).is_some_and(|batch| batch.to == from) && batches.take(last).is_some()
+    }
+
+    /// Sends the starts of an unacknowledged batch one by one.
+    pub(crate) fn retry_batch(&mut self, cx: &mut Context, last: Dot) {
+        let batch = self.state.batches.take(last).filter(|_| !cx.rules.lacks(Rule::ParcelsAreRepeated));
+        for (key, dot) in batch.into_iter().flat_map(|batch| batch.versions) {
+            if self.table.record(&key).is_some_and(|record| record.dot == dot) && !self.state.is_sending(&key) {
+                cx.stats.directs_retried += 1;
+                self.send_to_affected(cx, &key);
+            }
+        }
+    }
+}

@@ -1,0 +1,267 @@
+//! Delivers the record of a started or updated child: to the members that must act on it, and to every settled member if a command
+//! waits for that.
+
+use super::{Delivery, Notice, RELAY_FROM_ATTEMPT, RETRY_DELAY_PER_MESSAGE};
+use crate::proto::base::instance_set::Few;
+use crate::proto::context::{Context, ScopeTimer};
+use crate::proto::crdt::ChildKey;
+use crate::proto::scope::table::Child;
+use crate::proto::wire::{INLINE_SPEC_BYTES_MAX, ScopeMessage};
+use crate::proto::{Dot, Identity, InstanceId, Reply, RequestId, Time, Wakeup};
+
+/// How often a record is sent if no command waits for it. After that it is left to gossip and anti-entropy.
+const TRIES_MAX: u32 = 12;
+/// Up to this many members are sent a record at once, so that those that must act on it don't wait. More are paced.
+const UNPACED_MAX: usize = 8;
+
+/// The current record of a child, on its way.
+#[derive(Debug)]
+pub(super) struct Put {
+    token: u32,
+    dot: Dot,
+    pending: Few,
+    acked: Few,
+    tries: u32,
+    began: Time,
+    /// Whether every settled member has to get it.
+    is_for_all: bool,
+    waits: Vec<Wait>,
+}
+
+/// A command that is answered when other members have a record.
+#[derive(Debug)]
+struct Wait {
+    request: RequestId,
+    /// How many members must have it in any case.
+    count: usize,
+    /// Whether every settled member must have it, except silent ones.
+    needs_all: bool,
+    reply: Reply,
+}
+
+impl Put {
+    pub(super) fn cancel(&mut self, request: RequestId) {
+        self.waits.retain(|wait| wait.request != request);
+    }
+}
+
+impl Delivery<'_> {
+    /// Sends a start, and answers its command when `count` members have it.
+    pub(crate) fn send_start(
+        &mut self,
+        cx: &mut Context,
+        key: &ChildKey,
+        (request, count, reply): (RequestId, usize, Reply),
+    ) {
+        let mut members = self.affected(key);
+        self.add_witnesses(cx, &mut members, count);
+        self.publish(cx, key);
+        let count = count.min(members.len());
+        let wait = if count == 0 {
+            cx.reply(request, reply);
+            None
+        } else {
+            self.waiters.add(request, key);
+            Some(Wait { request, count, needs_all: false, reply })
+        };
+        self.begin_put(cx, key, members, wait);
+    }
+
+    /// Adds random members until there are `count`.
+    fn add_witnesses(&self, cx: &mut Context, members: &mut Few, count: usize) {
+        if members.len() >= count {
+            return;
+        }
+        for identity in cx.membership.sample(cx.membership.active().len()) {
+            // Nodes of the cluster that are not in the scope store nothing of it.
+            if members.len() < count && self.roster.get(identity.instance).is_some_and(|it| !it.record.left) {
+                members.insert(identity.instance);
+            }
+        }
+    }
+
+    /// Sends the record of a child to the members that must act on it.
+    pub(super) fn send_to_affected(&mut self, cx: &mut Context, key: &ChildKey) {
+        self.begin_put(cx, key, self.affected(key), None);
+    }
+
+    /// Answers a command when every settled member has the record of a child.
+    pub(crate) fn answer_when_replicated(
+        &mut self,
+        cx: &mut Context,
+        key: &ChildKey,
+        (request, count, reply): (RequestId, usize, Reply),
+    ) {
+        if self.is_replicated(cx, key) {
+            return cx.reply(request, reply);
+        }
+        self.waiters.add(request, key);
+        self.send_to_all(cx, key, Some(Wait { request, count, needs_all: true, reply }));
+    }
+
+    /// Whether this node has made sure that every settled member has the record of a child.
+    pub(crate) fn is_replicated(&self, cx: &Context, key: &ChildKey) -> bool {
+        self.table.child(key).is_some_and(Child::is_replicated) || self.is_alone(cx)
+    }
+
+    /// Makes sure that every settled member gets the record of a child.
+    pub(crate) fn replicate(&mut self, cx: &mut Context, key: &ChildKey) {
+        if !self.state.puts.get(key).is_some_and(|put| put.is_for_all) {
+            self.send_to_all(cx, key, None);
+        }
+    }
+
+    fn send_to_all(&mut self, cx: &mut Context, key: &ChildKey, wait: Option<Wait>) {
+        let mut all = self.affected(key);
+        all.extend(self.roster.settled_others());
+        let current = self.table.record(key).map(|record| record.dot);
+        let Some(put) = self.state.puts.get_mut(key).filter(|put| Some(put.dot) == current) else {
+            self.begin_put(cx, key, all, wait);
+            if let Some(put) = self.state.puts.get_mut(key) {
+                put.is_for_all = true;
+            }
+            return;
+        };
+        put.waits.extend(wait);
+        if std::mem::replace(&mut put.is_for_all, true) {
+            return;
+        }
+        all.retain(|instance| !put.acked.contains(instance) && !put.pending.contains(instance));
+        put.pending.extend(all.iter());
+        let to: Vec<Identity> = all.iter().filter_map(|instance| cx.membership.identity_of(instance)).collect();
+        self.send_put(cx, key, &to);
+    }
+
+    /// Publishes a record without waiting for acknowledgements, unless the owner's asks will carry it to every member. A child in a
+    /// group is always published, because others of its group may have to move before it is asked for.
+    pub(crate) fn publish(&self, cx: &mut Context, key: &ChildKey) {
+        let Some(record) = self.table.record(key) else { return };
+        let spec = &record.value.spec;
+        let is_in_asks =
+            self.table.owner(key).is_some() && spec.group().is_none() && spec.payload_bytes() <= INLINE_SPEC_BYTES_MAX;
+        let put = || ScopeMessage::Put(key.clone(), record.clone());
+        if !is_in_asks {
+            cx.send_to_all(self.table.scope(), put());
+        }
+        if !is_in_asks || !cx.is_small() {
+            cx.spread(self.table.scope(), put());
+        }
+    }
+
+    fn begin_put(&mut self, cx: &mut Context, key: &ChildKey, pending: Few, wait: Option<Wait>) {
+        let Some(record) = self.table.record(key).filter(|_| !pending.is_empty()) else {
+            // The members may have gone since the command was given.
+            return self.answer_all(cx, wait);
+        };
+        self.state.put_tokens = self.state.put_tokens.wrapping_add(1);
+        let (token, dot) = (self.state.put_tokens, record.dot);
+        let older = self.state.puts.remove(key);
+        let is_for_all = older.as_ref().is_some_and(|older| older.is_for_all);
+        let waits = wait.into_iter().chain(older.into_iter().flat_map(|older| older.waits)).collect();
+        let put = Put { token, dot, pending, acked: Few::default(), tries: 0, began: cx.now, is_for_all, waits };
+        self.state.puts.insert(key.clone(), put);
+        self.retry_put(cx, key, token);
+    }
+
+    /// Sends a record to the members that have not acknowledged it.
+    pub(crate) fn retry_put(&mut self, cx: &mut Context, key: &ChildKey, token: u32) {
+        let owner = self.table.owner(key).filter(|owner| *owner != self.table.me());
+        let Some(put) = self.state.puts.get_mut(key).filter(|put| put.token == token) else { return };
+        put.tries += 1;
+        put.pending.retain(|instance| cx.membership.identity_of(instance).is_some());
+        if put.tries > 1 {
+            put.pending.extend(owner.filter(|owner| !put.acked.contains(*owner)));
+        }
+        let needed = put.waits.iter().map(|wait| wait.count).max().unwrap_or(0);
+        if put.is_for_all && put.acked.len() >= needed {
+            let before = put.pending.len();
+            put.pending.retain(|instance| !self.state.silence.is_excused(cx, instance, put.began));
+            cx.stats.answers_unconfirmed += (before - put.pending.len()) as u64;
+        }
+        let is_awaited = put.is_for_all || !put.waits.is_empty();
+        if put.pending.is_empty() || (put.tries > TRIES_MAX && !is_awaited) {
+            return self.end_put(cx, key);
+        }
+        let tries = put.tries;
+        let to: Vec<Identity> = put.pending.iter().filter_map(|instance| cx.membership.identity_of(instance)).collect();
+        cx.stats.directs_retried += u64::from(tries > 1);
+        self.send_put(cx, key, &to);
+        if tries >= RELAY_FROM_ATTEMPT {
+            self.relay_put(cx, key, &to, tries == RELAY_FROM_ATTEMPT);
+        }
+        let others = u32::try_from(self.state.puts.len()).unwrap_or(u32::MAX);
+        let retry = cx.call_retry(tries) + RETRY_DELAY_PER_MESSAGE.saturating_mul(others);
+        cx.set_scope_timer(self.table.scope(), retry, Wakeup::Ask, ScopeTimer::Put(key.clone(), token));
+    }
+
+    fn send_put(&mut self, cx: &mut Context, key: &ChildKey, to: &[Identity]) {
+        let Some(record) = self.table.record(key) else { return };
+        let put = ScopeMessage::PutDirect(key.clone(), record.clone());
+        self.state.silence.note_sent(cx.now, to);
+        if to.len() > UNPACED_MAX {
+            cx.ask_all(to.iter().copied(), self.table.scope(), &[put]);
+        } else {
+            cx.outbox.push_to_all(to.iter().copied(), self.table.scope(), put);
+        }
+    }
+
+    fn relay_put(&self, cx: &mut Context, key: &ChildKey, to: &[Identity], is_first: bool) {
+        let Some(record) = self.table.record(key) else { return };
+        let put = [ScopeMessage::PutDirect(key.clone(), record.clone())];
+        for target in to {
+            cx.stats.directs_relayed += self.relay(cx, *target, &put);
+        }
+        if is_first {
+            // A silent owner sends no asks, so until it is declared down only this node would know of the start.
+            let put = ScopeMessage::Put(key.clone(), record.clone());
+            cx.send_to_all(self.table.scope(), put.clone());
+            cx.spread(self.table.scope(), put);
+        }
+    }
+
+    /// Records that a member has this version of a child. An ask for the version proves that too.
+    pub(crate) fn handle_ack(&mut self, cx: &mut Context, from: InstanceId, key: &ChildKey, dot: Dot) {
+        let Some(put) = self.state.puts.get_mut(key).filter(|put| put.dot == dot) else { return };
+        if !put.pending.remove(from) {
+            return;
+        }
+        put.acked.insert(from);
+        // Members that have gone don't count, so the last one that is left completes it.
+        if put.pending.is_empty() {
+            return self.end_put(cx, key);
+        }
+        let acked = put.acked.len();
+        let answered: Vec<Wait> = put.waits.extract_if(.., |wait| !wait.needs_all && acked >= wait.count).collect();
+        self.answer_all(cx, answered);
+    }
+
+    fn end_put(&mut self, cx: &mut Context, key: &ChildKey) {
+        let Some(put) = self.state.puts.remove(key) else { return };
+        if put.is_for_all {
+            self.table.set_replicated(key, true);
+            self.waiters.mark_if_awaited(self.table, key);
+        }
+        self.answer_all(cx, put.waits);
+    }
+
+    fn answer_all(&mut self, cx: &mut Context, waits: impl IntoIterator<Item = Wait>) {
+        waits.into_iter().for_each(|wait| self.waiters.answer(cx, wait.request, wait.reply));
+    }
+
+    /// Call after the record of a child has changed. Commands that waited for the old record now wait for its replacement or removal,
+    /// because some members may have neither.
+    pub(crate) fn record_changed(&mut self, cx: &mut Context, key: &ChildKey) {
+        self.table.set_replicated(key, false);
+        let current = self.table.record(key).map(|record| record.dot);
+        if self.state.puts.get(key).is_none_or(|put| Some(put.dot) == current) {
+            return;
+        }
+        let Some(put) = self.state.puts.remove(key).filter(|put| !put.waits.is_empty()) else { return };
+        if current.is_some() {
+            put.waits.into_iter().for_each(|wait| self.send_to_all(cx, key, Some(Wait { needs_all: true, ..wait })));
+        } else {
+            let notices = put.waits.into_iter().map(|wait| Notice::Reply(wait.request, Box::new(wait.reply)));
+            self.queue_removal(cx, key, put.dot, notices.collect());
+        }
+    }
+}

@@ -1,0 +1,361 @@
+//! Delivers removals to every settled member. Only then is the terminate answered, or the completion of the child reported, so a
+//! later command on any node finds the child gone.
+//!
+//! Removals that are sent together travel as one group, followed by a `Find`. The answer to that acknowledges all of them, and lists the
+//! versions of these children that the member still holds: a terminate also removes a concurrent update or start.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use smallvec::SmallVec;
+
+use super::seen_removals::SeenRemovals;
+use super::{Delivery, RELAY_FROM_ATTEMPT, RETRY_DELAY_PER_MESSAGE};
+use crate::proto::base::instance_set::Few;
+use crate::proto::context::{Context, ScopeTimer};
+use crate::proto::crdt::{ChildKey, Desired, Record};
+use crate::proto::transport::outbox::MESSAGES_BYTES_MAX;
+use crate::proto::wire::{FRAME_BYTES_TARGET, ScopeMessage};
+use crate::proto::{Dot, Identity, InstanceId, Reply, RequestId, Rule, Time, Wakeup};
+use crate::status::Event;
+
+/// The shortest retry delay for a large group. It travels over TCP, so it is lost only if the connection breaks.
+const LARGE_RETRY: Duration = Duration::from_millis(500);
+/// How many conflicting versions one answer lists.
+const CONFLICTS_MAX: usize = 64;
+/// How many further versions one terminate removes. More than that can't all be concurrent with it.
+const FOLLOWED_MAX: u8 = 16;
+
+/// What happens when every member knows of a removal.
+#[derive(Debug)]
+pub(crate) enum Notice {
+    /// A terminate is answered.
+    Terminated {
+        request: RequestId,
+        /// How many members must know of it in any case.
+        replicated: usize,
+    },
+    /// A command that the removal has overtaken is answered.
+    Reply(RequestId, Box<Reply>),
+    /// An event is emitted.
+    Event(Box<Event>),
+}
+
+pub(crate) type Notices = SmallVec<[Notice; 1]>;
+
+/// The removal of one version.
+#[derive(Debug)]
+pub(crate) struct Removal {
+    key: ChildKey,
+    dot: Dot,
+    birth: u64,
+    notices: Notices,
+    /// The version that the command removed first, and the highest logical clock known then. Other members use this version to look
+    /// up what they had written when they first heard of the command.
+    first: (Dot, u64),
+    /// How many further versions the command has removed.
+    followed: u8,
+}
+
+impl Removal {
+    /// Whether a user wants the child gone, in whatever version.
+    fn is_terminate(&self) -> bool {
+        self.notices.iter().any(|notice| matches!(notice, Notice::Terminated { .. }))
+    }
+
+    fn messages(&self) -> impl Iterator<Item = ScopeMessage> {
+        let first = Some(self.first).filter(|(dot, _)| *dot != self.dot);
+        let del = |(dot, birth)| ScopeMessage::Del { key: self.key.clone(), dot, birth, direct: false };
+        first.into_iter().chain([(self.dot, self.birth)]).map(del)
+    }
+}
+
+/// Removals that were sent together.
+#[derive(Debug)]
+struct Group {
+    removals: Vec<Removal>,
+    pending: Few,
+    confirmed: usize,
+    tries: u32,
+    began: Time,
+    is_large: bool,
+}
+
+/// A removal from another member that has found another version of its child here.
+#[derive(Debug)]
+struct Conflict {
+    from: InstanceId,
+    key: ChildKey,
+    removed: Dot,
+    /// This node's writes with a lower serial number were made without knowing of the removal.
+    next: u64,
+}
+
+/// See the module.
+#[derive(Debug, Default)]
+pub(super) struct Removals {
+    /// Those that go out with the next packets.
+    queued: Vec<Removal>,
+    sent: BTreeMap<u64, Group>,
+    /// The number of removals in `sent`.
+    in_flight: u32,
+    conflicts: Vec<Conflict>,
+    seen: SeenRemovals,
+}
+
+impl Removals {
+    /// The number of removals that are not acknowledged.
+    pub(super) fn len(&self) -> usize {
+        self.queued.len() + self.in_flight as usize
+    }
+
+    /// Returns the events that wait for a removal.
+    pub(super) fn into_events(self) -> impl Iterator<Item = Event> {
+        let all = self.queued.into_iter().chain(self.sent.into_values().flat_map(|group| group.removals));
+        all.flat_map(|removal| removal.notices).filter_map(|notice| match notice {
+            Notice::Event(event) => Some(*event),
+            Notice::Terminated { .. } | Notice::Reply(..) => None,
+        })
+    }
+}
+
+impl Delivery<'_> {
+    /// Announces that this node has removed a version of a child, together with the concurrent versions that had lost against it.
+    ///
+    /// In a large cluster the members are informed in turns, so those in `affected` are sent the removal at once.
+    pub(crate) fn announce_removal(
+        &mut self,
+        cx: &mut Context,
+        key: &ChildKey,
+        dot: Dot,
+        affected: &Few,
+        notices: Notices,
+    ) {
+        if !cx.is_small() {
+            let (scope, birth) = (self.table.scope(), self.table.desired().top());
+            let del = ScopeMessage::Del { key: key.clone(), dot, birth, direct: false };
+            let to: Vec<_> = affected.iter().filter_map(|instance| cx.membership.identity_of(instance)).collect();
+            cx.outbox.push_to_all(to.into_iter(), scope, del.clone());
+            cx.spread(scope, del);
+            self.placeholder(key).into_iter().for_each(|put| cx.spread(scope, put));
+        }
+        while let Some(loser) = self.state.losers.first(key).map(|loser| loser.dot) {
+            self.state.losers.forget(key, loser);
+            self.queue_removal(cx, key, loser, Notices::new());
+        }
+        self.queue_removal(cx, key, dot, notices);
+    }
+
+    /// Returns the message with a child's placeholder, which follows its removal.
+    fn placeholder(&self, key: &ChildKey) -> Option<ScopeMessage> {
+        Some(ScopeMessage::Put(key.clone(), self.table.placeholder(key)?.clone()))
+    }
+
+    /// Queues the removal of a version for every member.
+    pub(crate) fn queue_removal(&mut self, cx: &mut Context, key: &ChildKey, dot: Dot, notices: Notices) {
+        let birth = self.table.desired().top();
+        self.requeue_removal(cx, Removal { key: key.clone(), dot, birth, notices, first: (dot, birth), followed: 0 });
+    }
+
+    /// Queues a removal that [`follow_removal`](Self::follow_removal) has returned.
+    pub(crate) fn requeue_removal(&mut self, cx: &mut Context, mut removal: Removal) {
+        if self.is_alone(cx) {
+            self.notify(cx, std::mem::take(&mut removal.notices));
+        }
+        removal.birth = self.table.desired().top();
+        self.state.removals.queued.push(removal);
+    }
+
+    fn notify(&mut self, cx: &mut Context, notices: Notices) {
+        for notice in notices {
+            match notice {
+                Notice::Terminated { request, .. } => self.waiters.answer(cx, request, Reply::Terminated(Ok(()))),
+                Notice::Reply(request, reply) => self.waiters.answer(cx, request, *reply),
+                Notice::Event(event) => cx.event(self.table.scope(), *event),
+            }
+        }
+    }
+
+    /// Sends the queued removals. Call before packets go out.
+    pub(crate) fn send_removals(&mut self, cx: &mut Context) {
+        self.state.removals.conflicts.clear();
+        if self.state.removals.queued.is_empty() {
+            return;
+        }
+        let queued = std::mem::take(&mut self.state.removals.queued);
+        let is_large = queued.iter().map(|removal| self.bytes_max(removal)).sum::<usize>() > 2 * MESSAGES_BYTES_MAX;
+        let room = if is_large { FRAME_BYTES_TARGET / 2 } else { MESSAGES_BYTES_MAX };
+        let (mut group, mut filled) = (Vec::new(), 0);
+        for removal in queued {
+            // The `Find` at the end takes no more than a removal.
+            let needed = self.bytes_max(&removal);
+            if filled + 2 * needed > room && !group.is_empty() {
+                self.send_group(cx, std::mem::take(&mut group), is_large);
+                filled = 0;
+            }
+            filled += needed;
+            group.push(removal);
+        }
+        self.send_group(cx, group, is_large);
+    }
+
+    /// Returns the largest encoded size of a removal.
+    fn bytes_max(&self, removal: &Removal) -> usize {
+        const REMOVAL: usize = 48;
+        const PLACEHOLDER: usize = 112;
+        let id = removal.key.id().as_bytes().len();
+        let messages = if removal.followed > 0 { 2 } else { 1 };
+        messages * (REMOVAL + id) + self.table.placeholder(&removal.key).map_or(0, |_| PLACEHOLDER + id)
+    }
+
+    fn messages_of(&self, removals: &[Removal]) -> Vec<ScopeMessage> {
+        let placeholders = removals.iter().filter_map(|removal| self.placeholder(&removal.key));
+        removals.iter().flat_map(Removal::messages).chain(placeholders).collect()
+    }
+
+    fn send_group(&mut self, cx: &mut Context, removals: Vec<Removal>, is_large: bool) {
+        let token = self.state.next_token();
+        let pending: Few = self.roster.settled_others().collect();
+        if cx.is_small() {
+            let unsettled = cx.membership.active().values().filter(|identity| !pending.contains(identity.instance));
+            let unsettled: Vec<Identity> = unsettled.copied().collect();
+            cx.ask_all(unsettled.into_iter(), self.table.scope(), &self.messages_of(&removals));
+        }
+        self.state.removals.in_flight += removals.len() as u32;
+        let group = Group { removals, pending, confirmed: 0, tries: 0, began: cx.now, is_large };
+        self.state.removals.sent.insert(token, group);
+        self.retry_removals(cx, token);
+    }
+
+    /// Sends a group to the members that have not acknowledged it.
+    pub(crate) fn retry_removals(&mut self, cx: &mut Context, token: u64) {
+        let Some(group) = self.state.removals.sent.get_mut(&token) else { return };
+        group.tries += 1;
+        group.pending.retain(|instance| cx.membership.identity_of(instance).is_some());
+        let replicated = group.removals.iter().flat_map(|removal| &removal.notices).map(|notice| match notice {
+            Notice::Terminated { replicated, .. } => *replicated,
+            Notice::Reply(..) | Notice::Event(_) => 0,
+        });
+        if group.confirmed >= replicated.max().unwrap_or(0) {
+            let before = group.pending.len();
+            group.pending.retain(|instance| !self.state.silence.is_excused(cx, instance, group.began));
+            cx.stats.answers_unconfirmed += (before - group.pending.len()) as u64;
+        }
+        if group.pending.is_empty() {
+            return self.end_group(cx, token);
+        }
+        let to: Vec<Identity> =
+            group.pending.iter().filter_map(|instance| cx.membership.identity_of(instance)).collect();
+        let group = &self.state.removals.sent[&token];
+        let (tries, is_large) = (group.tries, group.is_large);
+        let mut messages = self.messages_of(&group.removals);
+        messages.extend(group.removals.last().map(|last| ScopeMessage::Find(token, last.key.clone())));
+        cx.stats.directs_retried += u64::from(tries > 1);
+        self.state.silence.note_sent(cx.now, &to);
+        if tries >= RELAY_FROM_ATTEMPT && !is_large {
+            for target in &to {
+                cx.stats.directs_relayed += self.relay(cx, *target, &messages);
+            }
+        }
+        cx.ask_all(to.into_iter(), self.table.scope(), &messages);
+        let retry = cx.call_retry(tries).max(if is_large { LARGE_RETRY } else { Duration::ZERO });
+        let retry = retry + RETRY_DELAY_PER_MESSAGE.saturating_mul(self.state.removals.in_flight);
+        cx.set_scope_timer(self.table.scope(), retry, Wakeup::Ask, ScopeTimer::Removals(token));
+    }
+
+    fn end_group(&mut self, cx: &mut Context, token: u64) {
+        let Some(group) = self.state.removals.sent.remove(&token) else { return };
+        self.state.removals.in_flight -= group.removals.len() as u32;
+        group.removals.into_iter().for_each(|removal| self.notify(cx, removal.notices));
+    }
+
+    /// Whether a `Found` with this token is the answer to a group of removals that a member still owes.
+    pub(crate) fn awaits_removal_ack(&self, from: InstanceId, token: u64) -> bool {
+        self.state.removals.sent.get(&token).is_some_and(|group| group.pending.contains(from))
+    }
+
+    /// Decides whether a version that a member still holds of a removed child has to be removed too. If so, returns that removal. The
+    /// caller applies it to the table, and then [queues it](Self::requeue_removal).
+    pub(crate) fn follow_removal(
+        &mut self,
+        cx: &Context,
+        token: u64,
+        key: &ChildKey,
+        held: &Record<Desired>,
+    ) -> Option<Removal> {
+        let group = self.state.removals.sent.get_mut(&token)?;
+        let removal = group.removals.iter_mut().rfind(|it| it.key == *key).filter(|it| it.followed < FOLLOWED_MAX)?;
+        let is_gone = self.table.has_seen(held.dot) && self.table.record(key).is_none_or(|it| it.dot != held.dot);
+        // It was written without knowing of the removal. Its writer reports that in `over`; from others only the clock shows it.
+        let is_concurrent = held.over.is_some() || held.birth <= removal.first.1;
+        let is_own = held.dot.writer == self.table.me();
+        let is_followed = removal.is_terminate() && is_concurrent && !is_own && !cx.rules.lacks(Rule::TerminateFollows);
+        (is_gone || is_followed).then(|| Removal {
+            key: key.clone(),
+            dot: held.dot,
+            notices: std::mem::take(&mut removal.notices),
+            followed: removal.followed + 1,
+            ..*removal
+        })
+    }
+
+    /// Counts a member's answer as the acknowledgement of a group, if it is about the group's last child.
+    pub(crate) fn acknowledge_removals(&mut self, cx: &mut Context, from: InstanceId, token: u64, key: &ChildKey) {
+        let Some(group) = self.state.removals.sent.get_mut(&token) else { return };
+        if group.removals.last().is_some_and(|last| last.key == *key) {
+            group.pending.remove(from);
+            group.confirmed += 1;
+            if group.pending.is_empty() {
+                self.end_group(cx, token);
+            }
+        }
+    }
+
+    /// Records a removal from another member, and whether this node knows of another version of that child.
+    pub(crate) fn note_removal(&mut self, cx: &Context, from: InstanceId, key: ChildKey, dot: Dot) {
+        self.state.losers.forget(&key, dot);
+        // In a large cluster the sender may only be passing it on.
+        let origin = cx.is_small().then_some(from);
+        let removals = &mut self.state.removals;
+        let next = removals.seen.note(cx.now, &key, (origin, dot), self.table.desired().next_dot().n);
+        let has_other = self.table.live(&key).is_some() || self.state.losers.first(&key).is_some();
+        // The first removal of a command determines since when this node knows of it.
+        let is_new = |conflict: &Conflict| conflict.from != from || conflict.key != key;
+        if has_other && removals.conflicts.len() <= CONFLICTS_MAX && removals.conflicts.iter().all(is_new) {
+            removals.conflicts.push(Conflict { from, key, removed: dot, next });
+        }
+    }
+
+    /// Records a removal that this node has learnt from an answer or a pull. The terminate itself may arrive later.
+    pub(crate) fn note_indirect_removal(&mut self, cx: &Context, key: &ChildKey, dot: Dot) {
+        if !cx.rules.lacks(Rule::IndirectRemovalsCount) {
+            self.state.removals.seen.note(cx.now, key, (None, dot), self.table.desired().next_dot().n);
+        }
+    }
+
+    /// Returns the version that a removal has found here. If this node wrote it without knowing of the removal, it is reported as a
+    /// replacement of the removed version.
+    fn conflicting_version(&self, conflict: &Conflict) -> Option<Record<Desired>> {
+        let mut other = self.table.live(&conflict.key).or_else(|| self.state.losers.first(&conflict.key))?.clone();
+        if other.dot.writer == self.table.me() && other.dot.n < conflict.next {
+            other.over.get_or_insert(conflict.removed);
+        }
+        Some(other)
+    }
+
+    /// Answers a `Find`: a search for a child, or the end of a group of removals.
+    pub(crate) fn answer_find(&mut self, cx: &mut Context, from: Identity, token: u64, key: ChildKey) {
+        let conflicts: Vec<_> = self.state.removals.conflicts.extract_if(.., |it| it.from == from.instance).collect();
+        // If there are too many for one answer, the group is not acknowledged, and the rest follow when it is sent again.
+        let is_all = conflicts.len() <= CONFLICTS_MAX;
+        let (last, before): (Vec<_>, Vec<_>) = conflicts.into_iter().partition(|conflict| conflict.key == key);
+        let found = |it: &Conflict| ScopeMessage::Found(token, it.key.clone(), self.conflicting_version(it));
+        let mut answer: Vec<_> = before.iter().take(CONFLICTS_MAX).map(found).collect();
+        if is_all {
+            let held = || self.table.live(&key).cloned();
+            let other = last.first().map_or_else(held, |conflict| self.conflicting_version(conflict));
+            answer.push(ScopeMessage::Found(token, key, other));
+        }
+        self.reply(cx, from, cx.via, &answer);
+    }
+}

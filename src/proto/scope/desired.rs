@@ -1,0 +1,206 @@
+//! The only way in which the record of a child changes: by a write of this node, or by a merge of another node's write.
+//!
+//! After each change, the earlier parts are updated at once and the child is marked as dirty. Nothing here starts or stops a child, so no
+//! merge sees the half-done work of another.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use super::delivery::{Delivery, DeliveryState, Notice};
+use super::placement::Placement;
+use super::roster::Roster;
+use super::state::States;
+use super::sync::SyncState;
+use super::table::Table;
+use super::waiters::Waiters;
+use crate::config::suggest::nearest;
+use crate::logging::line;
+use crate::proto::base::instance_set::Few;
+use crate::proto::context::Context;
+use crate::proto::crdt::{ChildKey, Desired, Record};
+use crate::proto::{Rule, ScopeId};
+use crate::spec::{ChildSpec, Kind, Restart, Spec};
+use crate::status::{Event, Unplaced};
+
+mod id_conflicts;
+mod merge;
+mod sets;
+mod startup;
+#[cfg(test)]
+mod tests;
+
+pub(crate) use sets::{Applying, Sets, Step};
+use startup::StartupList;
+
+/// How many unknown kinds are logged.
+const UNKNOWN_KINDS_MAX: usize = 256;
+
+/// What users declare as a whole: the start-up children of this node, and the sets that are being applied on it.
+#[derive(Debug)]
+pub(crate) struct Declarations {
+    startup: StartupList,
+    sets: Sets,
+    /// The kinds that were logged as unknown to every member.
+    unknown_kinds: BTreeSet<Kind>,
+}
+
+impl Declarations {
+    pub(super) fn new(scope: ScopeId, startup_children: Vec<ChildSpec>) -> Self {
+        let startup = StartupList::new(scope, startup_children);
+        Declarations { startup, sets: Sets::default(), unknown_kinds: BTreeSet::new() }
+    }
+
+    pub(super) fn startup(&self) -> &StartupList {
+        &self.startup
+    }
+
+    pub(super) fn sets(&mut self) -> &mut Sets {
+        &mut self.sets
+    }
+}
+
+/// Changes records, and keeps the parts that depend on them up to date.
+pub(crate) struct Writer<'a> {
+    pub(super) declarations: &'a mut Declarations,
+    pub(super) table: &'a mut Table,
+    pub(super) roster: &'a Roster,
+    pub(super) placement: &'a mut Placement,
+    pub(super) sync: &'a SyncState,
+    pub(super) states: &'a mut States,
+    pub(super) waiters: &'a mut Waiters,
+    pub(super) delivery: &'a mut DeliveryState,
+}
+
+impl Writer<'_> {
+    fn delivery(&mut self) -> Delivery<'_> {
+        Delivery { state: self.delivery, table: self.table, roster: self.roster, waiters: self.waiters }
+    }
+
+    /// Writes a new version of a child. The caller delivers it.
+    pub(super) fn write(&mut self, cx: &mut Context, key: &ChildKey, spec: Arc<Spec>) {
+        let old = self.table.record(key).cloned();
+        if cx.rules.lacks(Rule::BirthIsNoClock) {
+            self.table.replicas().desired.count_from(cx.wall_ms());
+        }
+        self.table.write_desired(key, Desired { spec, run: 0 });
+        self.changed(cx, key, old);
+        // Delivery needs the owner.
+        self.placement.place_groups(self.table, self.roster);
+        self.warn_of_unknown_kind(key);
+    }
+
+    /// Writes a placeholder or the revision of a set, which lose against any concurrent write of a user.
+    pub(super) fn write_lowest(&mut self, cx: &mut Context, key: &ChildKey, value: Desired) {
+        let old = self.table.record(key).cloned();
+        self.table.write_lowest(key, value);
+        self.changed(cx, key, old);
+    }
+
+    /// Writes the same version of a child with its arguments in another encoding, and returns the new record.
+    pub(super) fn write_again(&mut self, cx: &mut Context, key: &ChildKey, spec: Spec) -> Option<Record<Desired>> {
+        let old = self.table.record(key).cloned()?;
+        let record = self.table.write_again(key, Desired { spec: Arc::new(spec), run: old.value.run });
+        self.changed(cx, key, Some(old));
+        Some(record)
+    }
+
+    /// Removes a child everywhere. The notice is given when every settled member knows of that.
+    pub(super) fn remove(&mut self, cx: &mut Context, key: &ChildKey, notice: Option<Notice>) {
+        let affected = if cx.is_small() { Few::default() } else { self.delivery().affected(key) };
+        let Some(record) = self.table.record(key) else { return };
+        let (dot, run) = (record.dot, if record.birth == 0 { record.value.run } else { 0 });
+        if let Some(entry) = self.placeholder_for(cx, key) {
+            self.write_lowest(cx, key, Desired { run, ..Desired::ended(entry) });
+        } else {
+            let old = self.table.remove_desired(key);
+            self.changed(cx, key, old);
+        }
+        self.delivery().announce_removal(cx, key, dot, &affected, notice.into_iter().collect());
+    }
+
+    /// Updates everything that depends on the record of a child, which has replaced `old` or has been removed.
+    fn changed(&mut self, cx: &mut Context, key: &ChildKey, old: Option<Record<Desired>>) {
+        let old = old.as_ref();
+        if let Some(old) = old {
+            self.continue_run_numbers(cx, key, old);
+            self.states.record_changed(self.table, key, old);
+        }
+        self.delivery().record_changed(cx, key);
+        let new = self.table.record(key);
+        self.placement.update_node_wait(key, old, new);
+        self.placement.update_group(key, old, new);
+        if new.is_some_and(|record| !record.is_ended()) {
+            self.waiters.outcomes().forget(cx.rules, key);
+        }
+        // Only start-up children, placeholders and revisions have this clock, so the records of users cost no further lookup.
+        let is_declared = [old, new].into_iter().flatten().any(|record| record.birth == 0);
+        let is_same_spec = old.zip(new).is_some_and(|(old, new)| old.value.spec.is_same(&new.value.spec));
+        let is_removed = new.is_none();
+        if let Some(old) = old {
+            self.note_replaced(cx, key, old);
+        }
+        if is_removed {
+            self.table.set_owner(key, None);
+        } else if !is_same_spec || self.table.has_declines() {
+            self.placement.place(self.table, self.roster, key);
+        }
+        if is_declared {
+            self.table.count_placeholders(key, old);
+            self.note_unlisted(key, old);
+            self.declarations.sets.record_changed(cx, self.table, key, old);
+        }
+        if is_declared || is_removed {
+            self.check_startup_child(cx, key);
+        }
+        self.table.mark(key);
+    }
+
+    /// Two concurrent starts may have the same logical clock. The winner continues the run numbers of the loser, or epochs would fall.
+    /// A temporary child that has had a run counts as done, so it continues only those of the same spec.
+    fn continue_run_numbers(&mut self, cx: &Context, key: &ChildKey, old: &Record<Desired>) {
+        let continues = |new: &Record<Desired>| {
+            new.birth == old.birth
+                && (new.value.spec.restart != Restart::Temporary || new.value.spec.is_same(&old.value.spec))
+        };
+        if old.birth > 0 && !cx.rules.lacks(Rule::WinnerCountsOn) && self.table.record(key).is_some_and(continues) {
+            self.table.raise_run(key, old.value.run);
+        }
+    }
+
+    /// Counts an update from another node, or records that `old` has lost against a concurrent write.
+    fn note_replaced(&mut self, cx: &mut Context, key: &ChildKey, old: &Record<Desired>) {
+        let Some(new) = self.table.record(key) else { return };
+        if new.over == Some(old.dot) {
+            cx.stats.replaced_over += u64::from(new.dot.writer != self.table.me());
+            return;
+        }
+        if old.dot.writer == self.table.me() && !new.value.spec.is_same(&old.value.spec) && !old.is_ended() {
+            let lost = Box::new(old.value.spec.shown());
+            cx.stats.starts_lost += 1;
+            cx.event(self.table.scope(), Event::StartLost { id: key.id().clone(), lost });
+        }
+        self.delivery.losers().note(cx.now, key, old.clone());
+    }
+
+    /// Warns, once per kind, that no member knows the kind of a child that was started here.
+    fn warn_of_unknown_kind(&mut self, key: &ChildKey) {
+        let Some(record) = self.table.record(key).filter(|_| self.table.owner(key).is_none()) else { return };
+        let (kind, logged) = (record.value.spec.kind.clone(), &mut self.declarations.unknown_kinds);
+        if logged.len() < UNKNOWN_KINDS_MAX
+            && !logged.contains(&kind)
+            && self.placement.owners(self.table, self.roster).unplaced_reason(key, record) == Unplaced::UnknownKind
+        {
+            let known = self.roster.iter().flat_map(|(_, member)| &member.record.kinds);
+            let nearest = nearest(kind.as_str(), known.map(|kind| kind.as_str())).map(str::to_owned);
+            line!(
+                SCOPE,
+                [scope = self.table.scope_name(), id = key.id().clone(), kind = kind.clone(), nearest],
+                warn!(
+                    scope = &*scope, child = %id, %kind, nearest,
+                    "no live member knows the kind of a child, so it waits; register the kind where it is to run"
+                )
+            );
+            logged.insert(kind);
+        }
+    }
+}

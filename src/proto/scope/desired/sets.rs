@@ -1,0 +1,150 @@
+//! The sets that are being applied on this node, and how a change of a set's revision record affects them. `api::apply` does the work.
+//!
+//! The revision of a set is stored in a record under the set's name. Before an apply changes anything, every settled member must have that
+//! record. A member that is still applying a lower revision acknowledges it only when all its own writes are replicated. So no write of
+//! a lower revision arrives after the higher one.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::error::ApplyError;
+use crate::proto::context::{Context, ScopeTimer};
+use crate::proto::crdt::{ChildKey, Desired, Record};
+use crate::proto::scope::table::Table;
+use crate::proto::{RequestId, ScopeId, Time, Wakeup};
+use crate::spec::{Applied, ChildSet, Revision};
+
+/// The progress of an apply.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Step {
+    /// Its revision is being sent to every settled member.
+    Claim,
+    /// Children that it does not list are terminated. The entries before this position remain to be checked.
+    Terminate(Option<usize>),
+    /// The listed children from this index on are started or updated.
+    Start(usize),
+    /// It only waits for the replies to its changes.
+    Wait,
+    /// It has been answered. Until this time, other members may not know of all its starts.
+    Done(Time),
+}
+
+/// One apply in progress.
+#[derive(Debug)]
+pub(crate) struct Applying {
+    /// `None` if the command was answered or cancelled.
+    pub(crate) request: Option<RequestId>,
+    pub(crate) set: ChildSet,
+    /// The key of its revision record.
+    pub(crate) mark: ChildKey,
+    pub(crate) step: Step,
+    pub(crate) unanswered: usize,
+    pub(crate) applied: Applied,
+    pub(crate) refusal: Option<ApplyError>,
+    /// Whether another revision has replaced this one, so that its writes have to be replicated now.
+    pub(crate) is_overtaken: bool,
+}
+
+impl Applying {
+    pub(crate) fn new(request: RequestId, set: ChildSet) -> Self {
+        Applying {
+            request: Some(request),
+            mark: ChildKey::new(set.mark().clone()),
+            set,
+            step: Step::Claim,
+            unanswered: 0,
+            applied: Applied::default(),
+            refusal: None,
+            is_overtaken: false,
+        }
+    }
+
+    /// Returns why the stored revision of the set rules this one out.
+    pub(crate) fn conflict(&self, table: &Table) -> Option<ApplyError> {
+        let (stored, mine) = (revision_of(table, &self.mark)?, self.set.revision());
+        match stored.number {
+            higher if higher > mine.number => Some(ApplyError::Outdated { revision: higher }),
+            same if same == mine.number && stored.digest != mine.digest => {
+                Some(ApplyError::SameRevision { revision: same })
+            }
+            _ => None,
+        }
+    }
+
+    /// Makes no further changes.
+    pub(crate) fn stop(&mut self, refusal: ApplyError) {
+        self.refusal.get_or_insert(refusal);
+        self.step = Step::Wait;
+    }
+}
+
+fn revision_of(table: &Table, mark: &ChildKey) -> Option<Revision> {
+    table.record(mark)?.revision()
+}
+
+/// See the module.
+#[derive(Debug, Default)]
+pub(crate) struct Sets {
+    applying: BTreeMap<u32, Applying>,
+    /// Revisions that have lost against lower ones from the other side of a partition. They are written again.
+    losers: Vec<(ChildKey, Revision)>,
+    /// When the next turn is due, or the last one was.
+    next_turn: Time,
+}
+
+impl Sets {
+    /// The applies in progress, by the id of their subcommands.
+    pub(crate) fn applying(&mut self) -> &mut BTreeMap<u32, Applying> {
+        &mut self.applying
+    }
+
+    pub(crate) fn take_losers(&mut self) -> Vec<(ChildKey, Revision)> {
+        std::mem::take(&mut self.losers)
+    }
+
+    /// Schedules the next turn, after any other pending input.
+    pub(crate) fn schedule(&mut self, cx: &mut Context, scope: ScopeId) {
+        // A timer for the present moment would fire before any other input is handled.
+        const SOON: Duration = Duration::from_nanos(1);
+        if std::mem::replace(&mut self.next_turn, cx.now + SOON) <= cx.now {
+            cx.set_scope_timer(scope, SOON, Wakeup::Call, ScopeTimer::Apply);
+        }
+    }
+
+    /// Handles a record that has lost against the stored one. If it is a higher revision, it will be written again.
+    pub(super) fn note_loser(&mut self, cx: &mut Context, table: &Table, key: &ChildKey, loser: &Record<Desired>) {
+        if let Some(stored) = revision_of(table, key)
+            && let Some(loser) = loser.revision().filter(|loser| loser.number > stored.number)
+        {
+            self.losers.push((key.clone(), loser));
+            self.schedule(cx, table.scope());
+        }
+    }
+
+    /// Stops the applies that a new revision record has overtaken.
+    pub(super) fn record_changed(
+        &mut self,
+        cx: &mut Context,
+        table: &Table,
+        key: &ChildKey,
+        old: Option<&Record<Desired>>,
+    ) {
+        old.into_iter().for_each(|old| self.note_loser(cx, table, key, old));
+        let mut is_any = false;
+        for applying in self.applying.values_mut().filter(|it| it.mark == *key && it.step != Step::Claim) {
+            if let Some(refusal) = applying.conflict(table) {
+                applying.stop(refusal);
+                (applying.is_overtaken, is_any) = (true, true);
+            }
+        }
+        if is_any {
+            self.schedule(cx, table.scope());
+        }
+    }
+
+    /// Whether this node must not acknowledge a revision yet, because it is finishing a lower one or has to write a higher one again.
+    pub(crate) fn withholds_ack(&self, key: &ChildKey) -> bool {
+        let is_ending = |it: &Applying| it.mark == *key && it.step == Step::Wait && it.refusal.is_some();
+        self.losers.iter().any(|(mark, _)| mark == key) || self.applying.values().any(is_ending)
+    }
+}

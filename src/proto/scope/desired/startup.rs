@@ -1,0 +1,344 @@
+//! Start-up children follow the lists of the members. A child that any member lists is started if it has no record. A child that no
+//! member lists is removed once all members have the same list. If a user terminates a start-up child, a placeholder keeps it from
+//! being started again.
+//!
+//! The dot of a start-up child comes from a hash of its list entry, so it is one version however many nodes start it. Its logical clock is
+//! 0, so any concurrent write of a user wins. Records that users have written are never changed here.
+//!
+//! While a 0.1.0 node is in the scope, which publishes no list, all nodes behave as it does: a start-up child is started only once.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use super::Writer;
+use crate::logging::line;
+use crate::proto::base::hash::fmix64;
+use crate::proto::context::{Context, ScopeTimer};
+use crate::proto::crdt::{Ability, ChildKey, Desired, EntryName, Record};
+
+use crate::proto::scope::delivery::Notices;
+use crate::proto::scope::table::{RUNS_PER_STARTUP_VERSION, Table};
+use crate::proto::{Dot, InstanceId, Rule, ScopeId, Time, Wakeup};
+use crate::spec::{ChildId, ChildSpec, Restart};
+use crate::status::Event;
+
+/// How long all members must have the same list before it is followed. The children that only a restarting node lists are removed only
+/// if the restart takes longer.
+const AGREED_FOR: Duration = Duration::from_secs(3);
+/// Members check their lists one after another at this interval, so that they don't all publish the same changes.
+const TURN: Duration = Duration::from_millis(200);
+const TURNS_MAX: usize = 20;
+/// How many removed start-up children are remembered by id.
+const REMOVED_MAX: usize = 32;
+
+/// A start-up child that this node lists.
+#[derive(Debug)]
+pub(super) struct Entry {
+    spec: ChildSpec,
+    name: EntryName,
+}
+
+impl Entry {
+    /// The writer of its versions. It is the same on every node that lists the child, unless the arguments contain a map.
+    fn writer(&self) -> InstanceId {
+        InstanceId::new(self.name.plain)
+    }
+
+    /// Whether a record is this entry. It may have another writer, which encoded the same spec differently.
+    pub(super) fn matches(&self, record: &Record<Desired>) -> bool {
+        !record.is_ended() && (record.dot.writer == self.writer() || self.spec.asks_for(&record.value.spec))
+    }
+
+    /// Whether a record is this entry or its placeholder.
+    fn is_satisfied_by(&self, record: &Record<Desired>) -> bool {
+        record.ends(self.name) || self.matches(record)
+    }
+}
+
+/// See the module.
+#[derive(Debug)]
+pub(crate) struct StartupList {
+    pub(super) entries: BTreeMap<ChildKey, Entry>,
+    hash: u64,
+    /// The hash of the list that all members with a list have; 0 if none has one.
+    agreed: Option<u64>,
+    /// Whether a 0.1.0 node was in the scope at the last change of members.
+    was_mixed: bool,
+    /// When a listed child last disappeared without a placeholder.
+    disappeared: Option<Time>,
+    /// The first ids among the children that a later list has removed. 0.1.0 nodes don't start them again.
+    removed: BTreeSet<ChildId>,
+    next_check: Option<Time>,
+    /// How many members check before this node does.
+    turn: u32,
+    /// Whether it was logged that another service uses the same ids.
+    pub(super) is_conflict_logged: bool,
+}
+
+impl StartupList {
+    pub(super) fn new(scope: ScopeId, children: Vec<ChildSpec>) -> Self {
+        let entry =
+            |spec: ChildSpec| (ChildKey::new(spec.id().clone()), Entry { name: EntryName::of(scope, &spec), spec });
+        let entries: BTreeMap<_, _> = children.into_iter().map(entry).collect();
+        let sum = entries.values().fold(0u64, |sum, entry| sum.wrapping_add(fmix64(entry.name.hash())));
+        let hash = if entries.is_empty() { 0 } else { sum.max(1) };
+        StartupList {
+            entries,
+            hash,
+            agreed: Some(hash),
+            was_mixed: false,
+            disappeared: None,
+            removed: BTreeSet::new(),
+            next_check: None,
+            turn: 0,
+            is_conflict_logged: false,
+        }
+    }
+
+    /// The hash that this node publishes; 0 for an empty list.
+    pub(crate) fn hash(&self) -> u64 {
+        self.hash
+    }
+
+    pub(crate) fn writers(&self) -> impl Iterator<Item = InstanceId> {
+        self.entries.values().map(Entry::writer)
+    }
+
+    /// The number of live children that this list would start again after a restart.
+    pub(crate) fn restored_len(&self, table: &Table) -> usize {
+        let is_live = |(key, entry): &(&ChildKey, &Entry)| {
+            table.record(key).is_some_and(|record| record.birth == 0 && entry.matches(record))
+        };
+        self.entries.iter().filter(is_live).count()
+    }
+
+    fn names(&self) -> Vec<(ChildKey, EntryName)> {
+        self.entries.iter().map(|(key, entry)| (key.clone(), entry.name)).collect()
+    }
+}
+
+/// Returns the run number above which the runs of version `n` are numbered. All these versions have one logical clock, so the run
+/// number has to make epochs rise: above those of the replaced version, and of every earlier version of this entry.
+fn first_run(spec: &ChildSpec, n: u64, replaced: Option<&Record<Desired>>) -> u32 {
+    if spec.spec().restart == Restart::Temporary {
+        return 0; // Otherwise it would count as done.
+    }
+    let earlier = u32::try_from((n - 1).saturating_mul(RUNS_PER_STARTUP_VERSION)).unwrap_or(u32::MAX / 2);
+    earlier.max(replaced.filter(|record| record.birth == 0).map_or(0, |record| record.value.run))
+}
+
+impl Writer<'_> {
+    /// Whether a 0.1.0 node is in the scope.
+    fn is_mixed(&self) -> bool {
+        !self.roster.abilities().has(Ability::FollowedLists)
+    }
+
+    /// Whether every member supports placeholders and revision records.
+    pub(crate) fn follows_lists(&self, cx: &Context) -> bool {
+        !self.is_mixed() && !cx.rules.lacks(Rule::ListsAreFollowed)
+    }
+
+    fn was_written(&self, name: EntryName) -> bool {
+        self.table.desired().seen().of(InstanceId::new(name.plain)).is_some()
+    }
+
+    /// Starts the listed children that have no record, when this node settles.
+    pub(crate) fn start_listed(&mut self, cx: &mut Context) {
+        for (key, name) in self.declarations.startup.names() {
+            match self.table.record(&key) {
+                // Either another list has removed it, or a user has terminated it on a 0.1.0 node that this one may not have seen yet.
+                // The next check can tell which.
+                None if self.was_written(name) => {}
+                None => self.write_listed(cx, &key),
+                Some(record) if self.declarations.startup.entries[&key].is_satisfied_by(record) => {}
+                Some(record) if record.is_ended() => self.write_listed(cx, &key),
+                Some(_) => cx.event(self.table.scope(), Event::StartupDiffers { id: key.id().clone() }),
+            }
+        }
+        self.schedule_check(cx);
+    }
+
+    /// Writes a listed child over its current record. Its serial number rises each time, because a removed dot stays removed.
+    fn write_listed(&mut self, cx: &mut Context, key: &ChildKey) {
+        let Some(entry) = self.declarations.startup.entries.get(key) else { return };
+        let (spec, writer) = (self.roster.desired_spec(entry.spec.clone()), entry.writer());
+        if cx.rules.lacks(Rule::StartupIsOneLife) {
+            return self.write(cx, key, spec);
+        }
+        let is_once = self.is_mixed() || cx.rules.lacks(Rule::ListedAgainIsNew);
+        let n = if is_once { 1 } else { self.table.desired().seen().last(writer).saturating_add(1) };
+        let old = self.table.record(key).cloned();
+        let run = first_run(&entry.spec, n, old.as_ref());
+        if self.table.write_fixed(key, Dot { writer, n }, Desired { spec, run }) {
+            self.changed(cx, key, old);
+            self.delivery().publish(cx, key);
+        }
+    }
+
+    /// Compares the lists of the members after they have changed.
+    pub(crate) fn compare_lists(&mut self, cx: &mut Context) {
+        let members = self.roster.iter().filter(|(_, member)| !member.record.left);
+        let mut hashes = members.map(|(_, member)| member.startup_hash).filter(|hash| *hash != 0);
+        let first = hashes.next().unwrap_or(0);
+        let agreed = hashes.all(|hash| hash == first).then_some(first);
+        self.check_reported_conflicts();
+        let (is_mixed, list) = (self.is_mixed(), &mut self.declarations.startup);
+        let before = self.roster.iter().take_while(|(instance, _)| *instance < self.table.me());
+        let before = before.filter(|(_, member)| member.record.settled && member.startup_hash == list.hash);
+        list.turn = before.count().min(TURNS_MAX) as u32;
+        let was_mixed = std::mem::replace(&mut list.was_mixed, is_mixed);
+        if std::mem::replace(&mut list.agreed, agreed) == agreed && was_mixed == is_mixed {
+            return;
+        }
+        if was_mixed && !is_mixed && self.sync.is_settled() {
+            self.write_placeholders(cx);
+        } else if is_mixed {
+            self.warn_of_removed();
+        }
+        self.schedule_check(cx);
+    }
+
+    /// Remembers a start-up child that a list has removed, or forgets one that is back.
+    pub(super) fn note_unlisted(&mut self, key: &ChildKey, old: Option<&Record<Desired>>) {
+        let was_listed = old.is_some_and(|old| old.birth == 0 && !old.is_ended() && old.revision().is_none());
+        let (is_mixed, removed) = (self.is_mixed(), &mut self.declarations.startup.removed);
+        if self.table.record(key).is_some() {
+            removed.remove(key.id());
+        } else if was_listed && !is_mixed {
+            removed.insert(key.id().clone());
+            if removed.len() > REMOVED_MAX {
+                removed.pop_last();
+            }
+        }
+    }
+
+    /// Warns that a 0.1.0 node that has joined will not start removed children again, although it may list them.
+    fn warn_of_removed(&mut self) {
+        let removed: Vec<ChildId> = std::mem::take(&mut self.declarations.startup.removed).into_iter().collect();
+        if !removed.is_empty() {
+            line!(
+                SCOPE,
+                [scope = self.table.scope_name(), removed],
+                warn!(
+                    scope = &*scope,
+                    children = ?removed,
+                    "nodes of version 0.1.0 do not start these children again, which a later list had removed; start them if they are needed"
+                )
+            );
+        }
+    }
+
+    /// Writes placeholders after the last 0.1.0 node has gone. Listed children that are missing by then were terminated by users.
+    fn write_placeholders(&mut self, cx: &mut Context) {
+        for (key, name) in self.declarations.startup.names() {
+            if self.table.record(&key).is_none() && self.was_written(name) {
+                self.write_lowest(cx, &key, Desired::ended(name));
+                self.delivery().publish(cx, &key);
+            }
+        }
+    }
+
+    /// Schedules a check if the changed record of a child disagrees with this node's list.
+    pub(super) fn check_startup_child(&mut self, cx: &mut Context, key: &ChildKey) {
+        let list = &mut self.declarations.startup;
+        match (self.table.record(key), list.entries.get(key)) {
+            (None, None) => return,
+            (None, Some(_)) => list.disappeared = Some(cx.now),
+            (Some(record), _) if record.birth > 0 || record.revision().is_some() => return,
+            (Some(record), Some(entry)) if entry.is_satisfied_by(record) => return,
+            (Some(_), _) => {}
+        }
+        self.schedule_check(cx);
+    }
+
+    /// Whether a user may have terminated a listed child that has disappeared. Its placeholder may have been lost on the way. Also,
+    /// members keep no placeholder while they see a 0.1.0 node, and this node may be the last to learn that one is back.
+    fn may_have_missed_terminate(&self, cx: &Context) -> bool {
+        self.declarations.startup.disappeared.is_some_and(|at| !self.sync.has_synced_after(at))
+            && self.roster.settled_others().next().is_some()
+            && !cx.rules.lacks(Rule::RelistAfterSync)
+    }
+
+    /// Schedules a check for when nothing has changed for a while.
+    fn schedule_check(&mut self, cx: &mut Context) {
+        let list = &mut self.declarations.startup;
+        let after = AGREED_FOR + TURN * list.turn;
+        if self.sync.is_settled() && list.next_check.replace(cx.now + after).is_none() {
+            cx.set_scope_timer(self.table.scope(), after, Wakeup::Settle, ScopeTimer::StartupList);
+        }
+    }
+
+    /// Brings the start-up children in line with the lists. Returns a listed child whose id another service uses, if this node should
+    /// publish that in its member record.
+    pub(crate) fn check_startup_list(&mut self, cx: &mut Context) -> Option<ChildKey> {
+        let due = self.declarations.startup.next_check?;
+        if due > cx.now {
+            cx.set_scope_timer(self.table.scope(), due.since(cx.now), Wakeup::Settle, ScopeTimer::StartupList);
+            return None;
+        }
+        self.declarations.startup.next_check = None;
+        if !self.follows_lists(cx) {
+            self.remove_where(cx, |_, record| record.is_ended());
+            return None;
+        }
+        let is_agreed = self.declarations.startup.agreed == Some(self.declarations.startup.hash);
+        let conflict = if is_agreed { None } else { self.find_conflict() };
+        if is_agreed {
+            self.follow_list(cx);
+        }
+        for (key, _) in self.declarations.startup.names() {
+            match self.table.record(&key) {
+                Some(_) => {}
+                None if self.may_have_missed_terminate(cx) => self.schedule_check(cx),
+                None => self.write_listed(cx, &key),
+            }
+        }
+        conflict
+    }
+
+    /// Removes the start-up children that the agreed list lacks, and replaces those that it has changed.
+    fn follow_list(&mut self, cx: &mut Context) {
+        let ended = self.remove_where(cx, |entry, record| entry.is_none() && record.revision().is_none());
+        let replaced = self.declared_where(|entry, record| entry.is_some_and(|entry| !entry.is_satisfied_by(record)));
+        if ended + replaced.len() > 0 {
+            line!(
+                SCOPE,
+                [scope = self.table.scope_name(), ended, replaced = replaced.len()],
+                info!(scope = &*scope, ended, replaced, "start-up children follow the list")
+            );
+        }
+        replaced.iter().for_each(|key| self.write_listed(cx, key));
+    }
+
+    /// Returns the records with logical clock 0 that match a filter, which also gets this node's entry for each.
+    fn declared_where(&self, filter: impl Fn(Option<&Entry>, &Record<Desired>) -> bool) -> Vec<ChildKey> {
+        let records = self.table.iter().filter_map(|(key, entry)| Some((key, entry.record()?)));
+        let entries = &self.declarations.startup.entries;
+        let matching = records.filter(|(key, record)| record.birth == 0 && filter(entries.get(*key), record));
+        matching.map(|(key, _)| key.clone()).collect()
+    }
+
+    fn remove_where(&mut self, cx: &mut Context, filter: impl Fn(Option<&Entry>, &Record<Desired>) -> bool) -> usize {
+        let keys = self.declared_where(filter);
+        for key in &keys {
+            if let Some(removed) = self.table.remove_desired(key) {
+                let dot = removed.dot;
+                self.changed(cx, key, Some(removed));
+                self.delivery().queue_removal(cx, key, dot, Notices::new());
+            }
+        }
+        keys.len()
+    }
+
+    /// Returns the list entry that needs a placeholder when this child is terminated or completes, or a list would bring it back.
+    pub(super) fn placeholder_for(&self, cx: &Context, key: &ChildKey) -> Option<EntryName> {
+        if !self.follows_lists(cx) || cx.rules.lacks(Rule::EndedHoldsItsPlace) {
+            return None;
+        }
+        let (entry, record) = (self.declarations.startup.entries.get(key), self.table.live(key)?);
+        if record.birth > 0 || entry.is_some_and(|entry| entry.matches(record)) {
+            return entry.map(|entry| entry.name);
+        }
+        Some(EntryName::of(self.table.scope(), &ChildSpec::of_desired(key.id().clone(), &record.value.spec)))
+    }
+}

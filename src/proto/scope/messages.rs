@@ -1,0 +1,215 @@
+//! Routes each message about a scope to its part.
+
+use super::Scope;
+use super::sync::Handled;
+use crate::proto::context::Context;
+use crate::proto::crdt::replica::Span;
+use crate::proto::crdt::{MemberRecord, Owned, OwnedKey, Record};
+use crate::proto::transport::state_transfer::Receipt;
+use crate::proto::wire::{Answer, Ask, Exchange, Fate, ScopeMessage};
+use crate::proto::{Identity, InstanceId, Rule};
+
+impl Scope {
+    /// Handles a message from an active member.
+    ///
+    /// In a large cluster, a change that arrives in a datagram and is new to this node is gossiped on. Otherwise most members would learn
+    /// of it only by a pull.
+    pub(crate) fn handle(&mut self, cx: &mut Context, from: Identity, message: ScopeMessage, is_datagram: bool) {
+        let rumour = if is_datagram && !cx.is_small() { rumour_of(&message) } else { None };
+        let rumour = rumour.map(|rumour| (self.table.root(), rumour));
+        self.delivery.silence().forget(from.instance);
+        self.route(cx, from, message);
+        if let Some((_, rumour)) = rumour.filter(|(before, _)| self.table.root() != *before) {
+            cx.spread(self.id(), rumour);
+        }
+    }
+
+    fn route(&mut self, cx: &mut Context, from: Identity, message: ScopeMessage) {
+        let (sender, via) = (from.instance, cx.via);
+        match message {
+            ScopeMessage::Lead { echo, record, .. } => {
+                record.into_iter().for_each(|record| self.merge_owned(cx, &OwnedKey::member(sender), *record));
+                self.roster.note_echo(sender, echo);
+            }
+            ScopeMessage::Put(key, record) => drop(self.writer().merge(cx, &key, record)),
+            ScopeMessage::PutDirect(key, record) => {
+                let dot = record.dot;
+                if self.writer().merge(cx, &key, record) && !self.declarations.sets().withholds_ack(&key) {
+                    self.delivery().reply(cx, from, via, &[ScopeMessage::Ack(key, dot)]);
+                }
+            }
+            ScopeMessage::Del { key, dot, birth, direct } => {
+                self.writer().merge_removal(cx, &key, dot, birth);
+                if direct {
+                    self.delivery().reply(cx, from, via, &[ScopeMessage::Ack(key.clone(), dot)]);
+                }
+                self.delivery().note_removal(cx, sender, key, dot);
+            }
+            ScopeMessage::Ack(key, dot) => {
+                if self.delivery().acknowledge_batch(sender, dot) {
+                    self.api().schedule_apply(cx);
+                }
+                self.delivery().handle_ack(cx, sender, &key, dot);
+            }
+            ScopeMessage::PutOwned(key, record) => self.merge_owned(cx, &key, record),
+            ScopeMessage::DelOwned(key, dot) => {
+                self.table.merge_owned_removal(cx, &key, dot).iter().for_each(|it| self.owned_removed(cx, &key, it));
+            }
+            ScopeMessage::Ask(ask) => self.handle_ask(cx, sender, &ask),
+            ScopeMessage::Answer(answer) => self.handle_answer(cx, sender, &answer),
+            ScopeMessage::StatusRequest => self.syncer().handle_status_request(cx, from),
+            ScopeMessage::Status(status) => {
+                if self.syncer().handle_status(cx, sender, status) {
+                    self.settle(cx);
+                }
+            }
+            ScopeMessage::Exchange(step) => self.handle_exchange(cx, from, step),
+            ScopeMessage::Find(token, key) => self.delivery().answer_find(cx, from, token, key),
+            ScopeMessage::Found(token, key, record) => match self.delivery().awaits_removal_ack(sender, token) {
+                true => self.writer().handle_removal_ack(cx, (sender, token), &key, record.as_ref()),
+                false => self.api().handle_found(cx, (sender, token), &key, record),
+            },
+            ScopeMessage::State(key, epoch, state) => {
+                self.transfers().handle_whole_state(cx, from, (key, epoch), state)
+            }
+            ScopeMessage::StateHeld(key, epoch) => {
+                self.runner().handle_receipt(cx, sender, (&key, epoch), Receipt::Complete)
+            }
+            ScopeMessage::StateChunk { key, life, epoch, chunk } => {
+                self.transfers().handle_chunk(cx, from, (key, life, epoch), chunk);
+            }
+            ScopeMessage::StateReceipt(key, epoch, receipt) => {
+                self.runner().handle_receipt(cx, sender, (&key, epoch), receipt)
+            }
+            ScopeMessage::Succeed => self.roster.succeed(cx, &mut self.table, sender),
+            // A settled node has seen the absences itself.
+            ScopeMessage::Absent { .. } if self.is_settled() => {}
+            ScopeMessage::Absent { record, ago } => self.placement.merge_absence(cx.now, record, ago),
+            ScopeMessage::Inquiry(token, key) => self.api().answer_inquiry(cx, from, token, key),
+            ScopeMessage::Report(token, key, report) => self.api().handle_report(cx, (sender, token), &key, report),
+            ScopeMessage::Wanted(key, level) => {
+                self.waiters.demand_mut().add_wanted(cx.now, &mut self.table, &key, level)
+            }
+        }
+    }
+
+    /// Returns the message that precedes asks and answers to a member.
+    pub(crate) fn lead(&self, to: InstanceId) -> ScopeMessage {
+        self.roster.lead(&self.table, to)
+    }
+
+    /// Shares the spec of a message from which many deltas will be expanded.
+    pub(crate) fn share_spec(&mut self, message: &mut ScopeMessage) {
+        match message {
+            ScopeMessage::Put(_, record) => self.table.share_spec(&mut record.value.spec),
+            ScopeMessage::Ask(Ask { spec: Some(spec), .. }) => self.table.share_spec(spec),
+            _ => {}
+        }
+    }
+
+    fn handle_ask(&mut self, cx: &mut Context, from: InstanceId, ask: &Ask) {
+        self.writer().merge_ask(cx, ask);
+        self.delivery().handle_ack(cx, from, &ask.key, ask.life);
+        self.reconcile_dirty(cx);
+        self.runner().handle_ask(cx, from, ask);
+    }
+
+    /// Handles the answer of a member whose own members are all known here.
+    pub(crate) fn handle_answer(&mut self, cx: &mut Context, from: InstanceId, answer: &Answer) {
+        if answer.to != self.table.me() {
+            return;
+        }
+        if !cx.rules.lacks(Rule::AnswersCarryLife) {
+            if answer.fate == Fate::Replaced {
+                self.runner().void_free(from, answer);
+                return self.reconcile_dirty(cx);
+            }
+            self.writer().merge_answer(cx, answer);
+        }
+        self.reconcile_dirty(cx);
+        self.runner().handle_verdict(cx, from, answer);
+    }
+
+    fn handle_exchange(&mut self, cx: &mut Context, from: Identity, step: Exchange) {
+        let is_valid = match self.syncer().handle_step(cx, from, step) {
+            Handled::Done { is_valid } => is_valid,
+            Handled::Spans { desired, owned, is_last } => {
+                let is_valid = desired.into_iter().all(|span| self.writer().merge_span(cx, span))
+                    && owned.into_iter().all(|span| self.merge_owned_span(cx, span));
+                if is_valid && is_last {
+                    if self.syncer().finish_pull(cx) {
+                        self.settle(cx);
+                    }
+                    self.syncer().next_pull(cx);
+                } else if is_valid {
+                    self.syncer().continue_pull(cx, from);
+                }
+                is_valid
+            }
+        };
+        self.syncer().end_step(cx, from, is_valid);
+    }
+
+    fn merge_owned(&mut self, cx: &mut Context, key: &OwnedKey, record: Record<Owned>) {
+        if let Some(old) = self.table.merge_owned(cx, key, record) {
+            self.owned_changed(cx, key, old);
+        }
+    }
+
+    /// Returns `false` if the span is invalid.
+    fn merge_owned_span(&mut self, cx: &mut Context, span: Span<OwnedKey, Owned>) -> bool {
+        let Some((removed, written)) = self.table.merge_owned_span(cx, span) else { return false };
+        for (key, record) in removed {
+            match (key.instance() == self.table.me(), key.child(), &record.value) {
+                // The member has only replaced its record.
+                (false, None, _) if self.table.owned(&key).is_some() => {}
+                (false, ..) => self.owned_removed(cx, &key, &record),
+                // The peer has dropped this node's own records, so they are written again.
+                (true, Some(child), _) => self.runner().reassert_claim(cx, child),
+                (true, None, Owned::Member(member)) => {
+                    self.roster.write_me(cx, &mut self.table, MemberRecord::clone(member))
+                }
+                (true, None, Owned::Claim(_)) => {}
+            }
+        }
+        written.into_iter().for_each(|(key, old)| self.owned_changed(cx, &key, old));
+        true
+    }
+
+    /// Handles a merged claim or member record. If its removal arrived first, it has only displaced `old`.
+    fn owned_changed(&mut self, cx: &mut Context, key: &OwnedKey, old: Option<Record<Owned>>) {
+        let Some(record) = self.table.owned(key).cloned() else {
+            return old.iter().for_each(|old| self.owned_removed(cx, key, old));
+        };
+        match (&record.value, key.child()) {
+            (Owned::Member(member), None) => {
+                if self.roster.update(cx, key.instance(), &record) && member.settled {
+                    self.syncer().member_settled(cx, key.instance());
+                }
+            }
+            (Owned::Claim(_), Some(_)) => self.runner().claim_merged(cx, key, &record, old.as_ref()),
+            _ => cx.stats.refused_malformed += 1,
+        }
+    }
+
+    /// Handles a claim or member record that has been removed.
+    pub(super) fn owned_removed(&mut self, cx: &mut Context, key: &OwnedKey, record: &Record<Owned>) {
+        match (&record.value, key.child()) {
+            (Owned::Claim(claim), Some(child)) => self.writer().claim_removed(cx, key, child, claim),
+            _ if key.instance() != self.table.me() => self.remove_member(cx, key.instance()),
+            _ => {}
+        }
+    }
+}
+
+/// Returns the message with which a change is gossiped on.
+fn rumour_of(message: &ScopeMessage) -> Option<ScopeMessage> {
+    match message {
+        ScopeMessage::Put(..) | ScopeMessage::PutOwned(..) | ScopeMessage::DelOwned(..) => Some(message.clone()),
+        ScopeMessage::PutDirect(key, record) => Some(ScopeMessage::Put(key.clone(), record.clone())),
+        ScopeMessage::Del { key, dot, birth, .. } => {
+            Some(ScopeMessage::Del { key: key.clone(), dot: *dot, birth: *birth, direct: false })
+        }
+        _ => None,
+    }
+}

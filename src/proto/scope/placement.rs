@@ -1,0 +1,165 @@
+//! Which member owns each child: the first eligible one in rendezvous order. The result is cached in the table.
+//!
+//! Placement only picks owners and marks children as dirty. It starts and stops nothing.
+
+use std::collections::BTreeSet;
+
+use super::roster::Roster;
+use super::table::{Local, Table};
+use crate::proto::crdt::{ChildKey, ClaimState, Desired, Record};
+use crate::proto::placement::{self as rendezvous, Candidate};
+use crate::proto::{Dot, InstanceId, Rules};
+use crate::spec::Spec;
+use crate::status::Unplaced;
+
+mod groups;
+mod node_wait;
+mod staying;
+
+use groups::Groups;
+use node_wait::NodeWaits;
+
+/// See the module.
+#[derive(Debug)]
+pub(crate) struct Placement {
+    rules: Rules,
+    groups: Groups,
+    node_waits: NodeWaits,
+    /// Children that this node owns and that stay on another member.
+    staying: BTreeSet<ChildKey>,
+}
+
+/// Answers questions about placement without changing it.
+#[derive(Clone, Copy)]
+pub(crate) struct Owners<'a> {
+    pub(super) table: &'a Table,
+    pub(super) roster: &'a Roster,
+    pub(super) placement: &'a Placement,
+}
+
+impl Owners<'_> {
+    /// Computes the owner of a child, ignoring its group.
+    pub(super) fn find(self, key: &ChildKey, spec: &Spec, version: Dot) -> Option<InstanceId> {
+        let decliners = self.table.decliners(key, version);
+        let may_own = |instance| self.roster.is_eligible(instance, spec) && !decliners.contains(instance);
+        if spec.node_wait().is_some() {
+            let all = self.roster.iter().filter(|(_, member)| member.is_candidate());
+            return rendezvous::owner_among(key.hash(), all.map(|(instance, it)| (&it.by_name, instance)), may_own);
+        }
+        self.roster.candidates().into_iter().find_map(|candidates| {
+            rendezvous::owner_among(key.hash(), candidates.iter().map(|(instance, it)| (it, *instance)), may_own)
+        })
+    }
+
+    /// Whether another member may own this version of a child.
+    pub(super) fn has_other_owner(self, key: &ChildKey, spec: &Spec, version: Dot) -> bool {
+        let decliners = self.table.decliners(key, version);
+        self.roster.eligible_others(spec).any(|instance| !decliners.contains(instance))
+    }
+
+    /// Returns the other members that are most likely to own an id, whatever its kind.
+    pub(super) fn likely(self, key: &ChildKey, count: usize) -> Vec<InstanceId> {
+        let mut order = rendezvous::order(key.hash(), self.roster.others().map(|(id, it)| (&it.candidate, id)));
+        order.truncate(count);
+        order
+    }
+
+    /// Explains why a child has no owner.
+    pub(super) fn unplaced_reason(self, key: &ChildKey, record: &Record<Desired>) -> Unplaced {
+        let spec = &record.value.spec;
+        let claims = self.table.claims(key).map(|(_, claim)| claim);
+        let mut declined = claims.filter(|claim| claim.state == ClaimState::Declined && claim.life == record.dot);
+        if let Some(error) = declined.find_map(|claim| claim.last_error.as_ref()) {
+            return Unplaced::Declined(error.as_str().into());
+        }
+        let knowing = self.roster.iter().map(|(_, member)| member).filter(|member| member.knows_kind(spec));
+        let mut selected = knowing.clone().filter(|member| member.is_selected(spec)).peekable();
+        if knowing.count() == 0 {
+            Unplaced::UnknownKind
+        } else if selected.peek().is_none() {
+            Unplaced::NodeSelector
+        } else if selected.all(|member| member.is_leaving()) {
+            Unplaced::Draining
+        } else {
+            Unplaced::NotReady
+        }
+    }
+}
+
+impl Placement {
+    pub(super) fn new(rules: Rules) -> Self {
+        Placement { rules, groups: Groups::default(), node_waits: NodeWaits::default(), staying: BTreeSet::new() }
+    }
+
+    pub(super) fn owners<'a>(&'a self, table: &'a Table, roster: &'a Roster) -> Owners<'a> {
+        Owners { table, roster, placement: self }
+    }
+
+    /// Updates the owner of one child. A child in a group is only queued for [`place_groups`](Self::place_groups).
+    pub(super) fn place(&mut self, table: &mut Table, roster: &Roster, key: &ChildKey) {
+        let Some(record) = table.record(key) else { return };
+        if let Some(group) = record.value.spec.group() {
+            self.groups.mark(key, group);
+            return table.insert_child(key);
+        }
+        let owner = self.owners(table, roster).find(key, &record.value.spec, record.dot);
+        table.insert_child(key);
+        table.set_owner(key, owner);
+    }
+
+    /// Updates the owners after members have changed. This costs one comparison per child and changed member, and a full search only
+    /// for the children whose owner may change.
+    ///
+    /// `has_deferred` says whether this node may own children that it has not taken over yet.
+    pub(super) fn place_all(
+        &mut self,
+        table: &mut Table,
+        roster: &Roster,
+        changed: &BTreeSet<InstanceId>,
+        has_deferred: bool,
+    ) {
+        let present = || changed.iter().filter_map(|instance| roster.get(*instance));
+        let challengers: Vec<&Candidate> =
+            present().filter(|it| it.is_candidate() && !it.is_reserve).map(|it| &it.candidate).collect();
+        // A reserve loses a child to any other member that can run it.
+        let has_reserve = !roster.candidates()[1].is_empty();
+        let is_unchanged = |owner: &InstanceId| {
+            !changed.contains(owner) && !(has_reserve && roster.get(*owner).is_some_and(|member| member.is_reserve))
+        };
+        let has_deferred = has_deferred || present().any(|member| member.record.draining);
+        let (mut deferred, mut unsure) = (Vec::new(), Vec::new());
+        for (key, entry) in table.iter() {
+            let (Some(child), Some(_)) = (entry.child(), entry.record()) else { continue };
+            // The member that runs it may be leaving.
+            if has_deferred && child.owner() == Some(table.me()) && matches!(child.local(), Local::Idle(_)) {
+                deferred.push(key.clone());
+            }
+            // A challenger that has declined the child may beat the owner here. The full search then finds that out.
+            let keeps_it = |owner: InstanceId| {
+                challengers.is_empty()
+                    || roster.get(owner).is_some_and(|owner| {
+                        !challengers.iter().any(|it| rendezvous::beats(key.hash(), it, &owner.candidate))
+                    })
+            };
+            if !child.owner().filter(is_unchanged).is_some_and(keeps_it) {
+                unsure.push(key.clone());
+            }
+        }
+        table.mark_all(deferred);
+        unsure.extend(self.node_waits.unsure(table, roster, changed));
+        for key in unsure {
+            let before = table.owner(&key);
+            self.place(table, roster, &key);
+            if table.owner(&key) != before {
+                table.mark(&key);
+            }
+        }
+        self.groups.mark_all();
+        table.mark_all(std::mem::take(&mut self.staying));
+    }
+
+    /// Whether this node holds a child back or leaves it on another member, so that its claims matter here.
+    pub(super) fn follows(&self, key: &ChildKey) -> bool {
+        self.staying.contains(key) || self.is_held_for_node(key)
+    }
+}

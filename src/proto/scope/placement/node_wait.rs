@@ -1,0 +1,245 @@
+//! Children that wait for their node to come back under its name, and the absent nodes that they wait for.
+//!
+//! The next owner asks for such a child as usual, and receives the state of its last run. When all members have permitted the start, it
+//! holds the child back, and later permits the start to whichever member owns it then: usually the node that came back. So the safety of a
+//! start never depends on what is remembered here.
+//!
+//! Each member records absences by itself, and a joining node gets them with the state of the scope. These children are placed by member
+//! names and not by places, because a name comes back while its place may have gone to another node.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::{Owners, Placement};
+use crate::proto::context::{Context, ScopeTimer};
+use crate::proto::crdt::{ChildKey, Desired, MemberRecord, Record};
+use crate::proto::placement::{self as rendezvous, Candidate};
+use crate::proto::scope::roster::{Member, Roster, by_name};
+use crate::proto::scope::table::{Table, has_run};
+use crate::proto::wire::ScopeMessage;
+use crate::proto::{Identity, InstanceId, Rule, ScopeId, Time, Wakeup};
+use crate::spec::NODE_WAIT_MAX;
+
+/// How many absent nodes are remembered, the latest ones. A child that would wait for another one starts at once.
+const ABSENT_MAX: usize = 256;
+
+/// A settled member that is gone.
+#[derive(Debug)]
+struct Absent {
+    record: Arc<MemberRecord>,
+    candidate: Candidate,
+    /// When it was recorded here, and how long it had been gone by then. That may be longer than this node's clock has run.
+    noted: Time,
+    before: Duration,
+}
+
+impl Absent {
+    fn duration(&self, now: Time) -> Duration {
+        now.since(self.noted) + self.before
+    }
+}
+
+/// The wait of a child that this node holds back.
+#[derive(Clone, Copy, Debug)]
+struct Held {
+    since: Time,
+    until: Time,
+}
+
+/// See the module. Empty unless a child has the option.
+#[derive(Debug, Default)]
+pub(super) struct NodeWaits {
+    /// All children that have the option.
+    children: BTreeSet<ChildKey>,
+    absent: BTreeMap<Arc<str>, Absent>,
+    /// Children that this node owns and holds back.
+    held: BTreeMap<ChildKey, Held>,
+    /// Children that this node owns, whose wait has expired, and that have not started yet.
+    expired: BTreeSet<ChildKey>,
+    next_check: Option<Time>,
+}
+
+impl NodeWaits {
+    fn add_absent(&mut self, now: Time, record: Arc<MemberRecord>, before: Duration) {
+        self.absent.retain(|_, other| other.duration(now) < NODE_WAIT_MAX);
+        self.absent.insert(record.name.clone(), Absent { candidate: by_name(&record), record, noted: now, before });
+        if self.absent.len() > ABSENT_MAX {
+            let oldest = self.absent.iter().max_by_key(|(_, it)| it.duration(now)).map(|(name, _)| name.clone());
+            oldest.into_iter().for_each(|name| drop(self.absent.remove(&name)));
+        }
+    }
+
+    /// Returns the children whose owner may change because these members have.
+    pub(super) fn unsure(&self, table: &Table, roster: &Roster, changed: &BTreeSet<InstanceId>) -> Vec<ChildKey> {
+        let present = changed.iter().filter_map(|instance| roster.get(*instance));
+        let challengers: Vec<&Candidate> = present.filter(|it| it.is_candidate()).map(|it| &it.by_name).collect();
+        let is_unsure = |key: &&ChildKey| {
+            let owner = table.owner(key).filter(|owner| !changed.contains(owner)).and_then(|owner| roster.get(owner));
+            owner.is_none_or(|owner| challengers.iter().any(|it| rendezvous::beats(key.hash(), it, &owner.by_name)))
+        };
+        self.children.iter().filter(is_unsure).cloned().collect()
+    }
+
+    fn check_by(&mut self, cx: &mut Context, scope: ScopeId, until: Time) {
+        if self.next_check.is_none_or(|next| until < next) {
+            self.next_check = Some(until);
+            cx.set_scope_timer(scope, until.since(cx.now), Wakeup::Settle, ScopeTimer::NodeWait);
+        }
+    }
+}
+
+impl<'a> Owners<'a> {
+    /// Returns the node that a child waits for and the end of the wait, given that its last run was on `last`.
+    pub(crate) fn awaited_after(self, now: Time, key: &ChildKey, last: Option<InstanceId>) -> Option<(Arc<str>, Time)> {
+        let waits = &self.placement.node_waits;
+        if waits.children.is_empty() || self.placement.rules.lacks(Rule::NodesAreAwaited) {
+            return None;
+        }
+        let record = self.table.live(key).filter(|record| has_run(record) && !waits.expired.contains(key))?;
+        let spec = &record.value.spec;
+        let wait = spec.node_wait()?;
+        let owner = self.roster.get(self.table.owner(key)?)?;
+        let would_own = |record: &MemberRecord, candidate: &Candidate| {
+            record.abilities().knows_options_of(spec)
+                && record.kinds.binary_search(&spec.kind).is_ok()
+                && spec.selects(&record.labels)
+                && rendezvous::beats(key.hash(), candidate, &owner.by_name)
+        };
+        let absent = |absent: &'a Absent| {
+            let until = Some(absent.noted + wait.saturating_sub(absent.before)).filter(|until| *until > now)?;
+            let is_back = self.roster.has_candidate_named(&absent.record.name);
+            (!is_back && would_own(&absent.record, &absent.candidate)).then_some((&absent.candidate, until))
+        };
+        // The wait includes the time that a node takes to leave.
+        let since = waits.held.get(key).map_or(now, |held| held.since);
+        let leaving = |member: &'a Member| {
+            let until =
+                Some(since + wait).filter(|until| member.record.settled && member.is_leaving() && *until > now)?;
+            would_own(&member.record, &member.by_name).then_some((&member.by_name, until))
+        };
+        let (candidate, until) = match last {
+            Some(last) => match self.roster.get(last) {
+                Some(member) => leaving(member),
+                None => waits.absent.get(&self.roster.display_name(last)).and_then(absent),
+            },
+            // This node joined later, so it assumes that the child ran on its owner.
+            None => {
+                let leaving = self.roster.iter().filter_map(|(_, member)| leaving(member));
+                let all = waits.absent.values().filter_map(absent).chain(leaving);
+                rendezvous::owner(key.hash(), all.map(|awaited| (awaited.0, awaited)))
+            }
+        }?;
+        Some((candidate.name.clone(), until))
+    }
+
+    /// Returns the node that a child without a run waits for, and the end of the wait.
+    pub(crate) fn awaited(self, now: Time, key: &ChildKey) -> Option<(Arc<str>, Time)> {
+        self.awaited_after(now, key, self.table.previous_run(key).map(|previous| previous.node))
+    }
+
+    /// Whether a child has ended on this leaving node, and will wait for it.
+    pub(crate) fn is_left_waiting(self, now: Time, key: &ChildKey) -> bool {
+        self.table.is_idle(key) && self.awaited(now, key).is_some()
+    }
+
+    /// Sends the absent nodes to a joining member, which may come to own children that wait for them.
+    pub(crate) fn send_absences(self, cx: &mut Context, to: Identity) {
+        let is_joining =
+            self.roster.get(to.instance).is_some_and(|it| !it.record.settled && it.abilities.knows_options());
+        if !is_joining || cx.rules.lacks(Rule::AbsencesAreTold) {
+            return;
+        }
+        for absent in self.placement.node_waits.absent.values() {
+            let ago = absent.duration(cx.now);
+            if ago < NODE_WAIT_MAX && !self.roster.has_candidate_named(&absent.record.name) {
+                cx.send_on_stream(to, self.table.scope(), ScopeMessage::Absent { record: absent.record.clone(), ago });
+            }
+        }
+    }
+}
+
+impl Placement {
+    /// Updates the set of children with the option after a record has changed.
+    pub(crate) fn update_node_wait(
+        &mut self,
+        key: &ChildKey,
+        old: Option<&Record<Desired>>,
+        new: Option<&Record<Desired>>,
+    ) {
+        let waits = |record: &Record<Desired>| record.value.spec.node_wait().is_some();
+        if new.is_some_and(waits) {
+            self.node_waits.children.insert(key.clone());
+        } else if old.is_some_and(waits) {
+            self.node_waits.children.remove(key);
+        }
+    }
+
+    /// Records that a member is gone.
+    pub(crate) fn note_absence(&mut self, now: Time, member: Member) {
+        if member.record.settled && !member.is_shadowed && !self.node_waits.children.is_empty() {
+            self.node_waits.add_absent(now, member.record, Duration::ZERO);
+        }
+    }
+
+    /// Records an absence that a settled member reports, unless this node has seen it itself.
+    pub(crate) fn merge_absence(&mut self, now: Time, record: Arc<MemberRecord>, ago: Duration) {
+        if !self.node_waits.absent.contains_key(&record.name) && ago < NODE_WAIT_MAX && !record.is_too_large() {
+            self.node_waits.add_absent(now, record, ago);
+        }
+    }
+
+    /// The number of children that this node holds back.
+    pub(crate) fn held_for_node_len(&self) -> usize {
+        self.node_waits.held.len()
+    }
+
+    /// Whether this node holds a child back until its node returns.
+    pub(crate) fn is_held_for_node(&self, key: &ChildKey) -> bool {
+        self.node_waits.held.contains_key(key)
+    }
+
+    /// Marks the children that are held back, because a change of members may end or extend their wait.
+    pub(crate) fn mark_held_for_node(&self, table: &mut Table) {
+        table.mark_all(self.node_waits.held.keys().cloned());
+    }
+
+    /// Decides whether a child that this node could start is held back for its node. If so, a timer ends the wait.
+    pub(crate) fn update_hold(&mut self, cx: &mut Context, table: &Table, roster: &Roster, key: &ChildKey) {
+        let waits = &self.node_waits;
+        if waits.children.is_empty() && waits.held.is_empty() && waits.expired.is_empty() {
+            return;
+        }
+        // A member that still runs it is asked to stop it anyway, and sends its state.
+        let could_start = table.is_owner(key) && table.run(key).is_none() && !table.is_claimed_elsewhere(key);
+        let awaited = self.owners(table, roster).awaited(cx.now, key).filter(|_| could_start);
+        let waits = &mut self.node_waits;
+        let held = waits.held.remove(key);
+        if let Some((_, until)) = awaited {
+            waits.held.insert(key.clone(), Held { since: held.map_or(cx.now, |held| held.since), until });
+            waits.check_by(cx, table.scope(), until);
+        } else if !could_start {
+            waits.expired.remove(key);
+        } else if held.is_some_and(|held| held.until <= cx.now) {
+            waits.expired.insert(key.clone());
+        }
+    }
+
+    /// Marks the children whose wait has expired. Returns `false` if the timer that fired is outdated.
+    pub(crate) fn expire_node_waits(&mut self, now: Time, table: &mut Table) -> bool {
+        let waits = &mut self.node_waits;
+        if waits.next_check.is_some_and(|next| next > now) {
+            return false;
+        }
+        waits.next_check = None;
+        table.mark_all(waits.held.iter().filter(|(_, held)| held.until <= now).map(|(key, _)| key.clone()));
+        true
+    }
+
+    /// Sets the timer for the next wait that expires.
+    pub(crate) fn set_node_wait_timer(&mut self, cx: &mut Context, scope: ScopeId) {
+        if let Some(next) = self.node_waits.held.values().map(|held| held.until).min() {
+            self.node_waits.check_by(cx, scope, next);
+        }
+    }
+}

@@ -1,0 +1,321 @@
+//! The members of a scope, as described by their member records, and which of them may own children.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use super::table::Table;
+use crate::logging::line;
+use crate::proto::context::Context;
+use crate::proto::crdt::{Abilities, ChildKey, MemberRecord, Owned, OwnedKey, Record};
+use crate::proto::placement::Candidate;
+use crate::proto::wire::ScopeMessage;
+use crate::proto::{Identity, InstanceId, Rule, ScopeId};
+use crate::spec::{ChildSpec, Encoding, Spec};
+use crate::status::{Event, MemberInfo};
+
+mod departures;
+mod member;
+mod succession;
+
+use departures::Departures;
+pub(crate) use member::{Member, by_name, encoding_of, is_staying};
+use succession::Succession;
+
+/// Members that may own children, ordered by instance.
+///
+/// Placement scans this list for every child, which is the most frequent work of a large idle cluster.
+#[derive(Debug, Default)]
+struct Candidates(Vec<(InstanceId, Candidate)>);
+
+impl Candidates {
+    /// Adds, replaces or removes a member. Returns whether the list has changed.
+    fn set(&mut self, instance: InstanceId, candidate: Option<&Candidate>) -> bool {
+        match (self.0.binary_search_by_key(&instance, |(instance, _)| *instance), candidate) {
+            (Ok(index), Some(candidate)) if self.0[index].1 == *candidate => return false,
+            (Ok(index), Some(candidate)) => self.0[index].1.clone_from(candidate),
+            (Ok(index), None) => drop(self.0.remove(index)),
+            (Err(index), Some(candidate)) => self.0.insert(index, (instance, candidate.clone())),
+            (Err(_), None) => return false,
+        }
+        true
+    }
+}
+
+/// See the module.
+#[derive(Debug)]
+pub(crate) struct Roster {
+    scope: ScopeId,
+    me: InstanceId,
+    members: BTreeMap<InstanceId, Member>,
+    /// The members by name. A name has several only during a name conflict.
+    names: BTreeMap<Arc<str>, BTreeSet<InstanceId>>,
+    /// The capabilities that all members have.
+    abilities: Abilities,
+    /// Whether a leaving member is draining only some of its children so far.
+    has_staged_leave: bool,
+    candidates: Candidates,
+    /// Members that own only the children that no candidate can run.
+    reserve: Candidates,
+    succession: Succession,
+    departures: Departures,
+    /// Whether any member has changed since the last [`refresh`](Self::refresh).
+    has_changed: bool,
+    /// Members that may own other children than before.
+    dirty_members: BTreeSet<InstanceId>,
+    /// Names whose holders have changed.
+    dirty_names: BTreeSet<Arc<str>>,
+}
+
+impl Roster {
+    pub(super) fn new(scope: ScopeId, me: InstanceId) -> Self {
+        Roster {
+            scope,
+            me,
+            members: BTreeMap::new(),
+            names: BTreeMap::new(),
+            abilities: Abilities::default(),
+            has_staged_leave: false,
+            candidates: Candidates::default(),
+            reserve: Candidates::default(),
+            succession: Succession::default(),
+            departures: Departures::default(),
+            has_changed: false,
+            dirty_members: BTreeSet::new(),
+            dirty_names: BTreeSet::new(),
+        }
+    }
+
+    pub(crate) fn get(&self, instance: InstanceId) -> Option<&Member> {
+        self.members.get(&instance)
+    }
+
+    /// Returns all members including this node, ordered by instance.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (InstanceId, &Member)> + Clone {
+        self.members.iter().map(|(instance, member)| (*instance, member))
+    }
+
+    pub(super) fn others(&self) -> impl Iterator<Item = (InstanceId, &Member)> {
+        self.iter().filter(|(instance, _)| *instance != self.me)
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.members.len()
+    }
+
+    /// The capabilities that all members have.
+    pub(super) fn abilities(&self) -> Abilities {
+        self.abilities
+    }
+
+    /// The richest encoding of arguments that all members read.
+    pub(super) fn encoding(&self) -> Encoding {
+        encoding_of(self.abilities)
+    }
+
+    /// Returns a spec as it is replicated, in that encoding.
+    pub(super) fn desired_spec(&self, spec: ChildSpec) -> Arc<Spec> {
+        Arc::new(spec.desired(self.encoding()))
+    }
+
+    /// Whether a leaving member is draining only some of its children so far.
+    pub(super) fn has_staged_leave(&self) -> bool {
+        self.has_staged_leave
+    }
+
+    /// The members that may own children, and after them those that own only what the former can't run.
+    pub(super) fn candidates(&self) -> [&[(InstanceId, Candidate)]; 2] {
+        [&self.candidates.0, &self.reserve.0]
+    }
+
+    /// Returns the other members that have the state of the scope, and so accept commands.
+    pub(super) fn settled_others(&self) -> impl Iterator<Item = InstanceId> {
+        self.others().filter(|(_, it)| it.record.settled && !it.record.left).map(|(instance, _)| instance)
+    }
+
+    /// Whether another member has settled and is not leaving.
+    pub(crate) fn has_staying_other(&self) -> bool {
+        self.others().any(|(_, member)| is_staying(&member.record))
+    }
+
+    /// Whether a member has not settled yet and is not leaving.
+    pub(crate) fn is_any_settling(&self) -> bool {
+        self.members.values().any(Member::is_settling)
+    }
+
+    /// Whether a member may own children of this spec.
+    pub(super) fn is_eligible(&self, instance: InstanceId, spec: &Spec) -> bool {
+        self.get(instance).is_some_and(|member| member.is_eligible(spec))
+    }
+
+    /// Whether a member may own this child.
+    pub(super) fn may_own(&self, table: &Table, key: &ChildKey, instance: InstanceId) -> bool {
+        table.record(key).is_some_and(|record| self.is_eligible(instance, &record.value.spec))
+    }
+
+    /// Returns the other members that may own children of this spec, including those that have declined some.
+    pub(super) fn eligible_others(&self, spec: &Spec) -> impl Iterator<Item = InstanceId> {
+        self.others().filter(|(_, member)| member.is_eligible(spec)).map(|(instance, _)| instance)
+    }
+
+    /// Whether a member of this name may own children.
+    pub(super) fn has_candidate_named(&self, name: &str) -> bool {
+        let holders = self.names.get(name).into_iter().flatten();
+        holders.filter_map(|instance| self.get(*instance)).any(Member::is_candidate)
+    }
+
+    pub(super) fn name_of(&self, instance: InstanceId) -> Option<Arc<str>> {
+        self.get(instance).map(|member| member.record.name.clone())
+    }
+
+    /// Describes a member for users.
+    pub(crate) fn info(&self, instance: InstanceId) -> Option<MemberInfo> {
+        self.get(instance).map(|member| member.info(instance))
+    }
+
+    /// Describes all members, ordered by name.
+    pub(crate) fn infos(&self) -> Vec<MemberInfo> {
+        self.names.values().flatten().filter_map(|instance| self.info(*instance)).collect()
+    }
+
+    /// Changes this node's member record, and publishes it.
+    pub(super) fn change_me(&mut self, cx: &mut Context, table: &mut Table, change: impl FnOnce(&mut MemberRecord)) {
+        let Some(member) = self.get(self.me) else { return };
+        let mut record = MemberRecord::clone(&member.record);
+        change(&mut record);
+        self.write_me(cx, table, record);
+    }
+
+    /// Writes this node's member record, and publishes it.
+    pub(super) fn write_me(&mut self, cx: &mut Context, table: &mut Table, record: MemberRecord) {
+        let key = OwnedKey::member(self.me);
+        let record = table.write_owned(&key, Owned::Member(Arc::new(record)));
+        self.update(cx, self.me, &record);
+        cx.publish(self.scope, ScopeMessage::PutOwned(key, record));
+    }
+
+    /// Sends this node's member record to one member.
+    pub(super) fn send_me(&self, cx: &mut Context, table: &Table, to: Identity) {
+        if let Some(record) = table.my_record() {
+            cx.send_scoped(to, self.scope, ScopeMessage::PutOwned(OwnedKey::member(self.me), record.clone()));
+        }
+    }
+
+    /// Returns the message that precedes asks and answers to a member: the serial numbers of both member records, and this node's
+    /// record until the member has echoed its number.
+    pub(super) fn lead(&self, table: &Table, to: InstanceId) -> ScopeMessage {
+        let mine = table.my_record();
+        let version = mine.map_or(0, |record| record.dot.n);
+        let (echo, echoed) = self.get(to).map_or((0, 0), |member| (member.serial, member.echoed));
+        let record = mine.filter(|_| echoed < version).cloned().map(Box::new);
+        ScopeMessage::Lead { version, echo, record }
+    }
+
+    /// Records that a member has this node's record up to this serial number.
+    pub(super) fn note_echo(&mut self, from: InstanceId, echo: u64) {
+        if let Some(member) = self.members.get_mut(&from) {
+            member.echoed = member.echoed.max(echo);
+        }
+    }
+
+    /// Adds or updates a member from its record. Returns `false` if the record is outdated or the member is not active.
+    pub(super) fn update(&mut self, cx: &mut Context, instance: InstanceId, record: &Record<Owned>) -> bool {
+        let Owned::Member(new) = &record.value else { return false };
+        let old = self.get(instance);
+        let identity = if instance == self.me { Some(cx.me()) } else { cx.membership.identity_of(instance) };
+        let Some(identity) = identity.filter(|_| old.is_none_or(|old| old.serial < record.dot.n)) else { return false };
+        let member = Member::new(new, record.dot.n, identity.addr, self.candidate_of(new), old);
+        let reads_deltas = member.abilities.reads_sequels() || cx.rules.lacks(Rule::SequelsOnlyToReaders);
+        if reads_deltas && cx.knows_sequels() {
+            cx.outbox.readers.insert(instance);
+        }
+        if old.is_none() && instance != self.me {
+            cx.event(self.scope, Event::MemberUp(member.info(instance)));
+        }
+        let old = self.members.insert(instance, member).map(|old| old.record);
+        self.succession.update(instance, old.as_deref(), Some(new));
+        let runs_other_children = old.as_ref().is_some_and(|old| old.kinds != new.kinds || old.labels != new.labels);
+        if let Some(old) = old.filter(|old| old.name != new.name) {
+            self.remove_name(instance, &old.name);
+        }
+        self.names.entry(new.name.clone()).or_default().insert(instance);
+        self.dirty_names.insert(new.name.clone());
+        self.member_changed(instance, runs_other_children);
+        true
+    }
+
+    /// Removes a member that is down.
+    pub(super) fn remove(&mut self, cx: &mut Context, instance: InstanceId) -> Option<Member> {
+        let member = self.members.remove(&instance)?;
+        self.succession.update(instance, Some(&member.record), None);
+        cx.event(self.scope, Event::MemberDown(member.info(instance)));
+        self.remove_name(instance, &member.record.name);
+        self.member_changed(instance, false);
+        Some(member)
+    }
+
+    fn remove_name(&mut self, instance: InstanceId, name: &Arc<str>) {
+        let Some(holders) = self.names.get_mut(name) else { return };
+        holders.remove(&instance);
+        if holders.is_empty() {
+            self.names.remove(name);
+        } else {
+            self.dirty_names.insert(name.clone());
+        }
+    }
+
+    /// Updates what is derived from the members. Most changes, such as the arrival of an unsettled member, don't affect placement.
+    fn member_changed(&mut self, instance: InstanceId, affects_placement: bool) {
+        self.has_changed = true;
+        let present = self.members.values().filter(|member| !member.record.left);
+        let abilities = present.fold(Abilities::ALL, |all, member| all.and(member.abilities));
+        if std::mem::replace(&mut self.abilities, abilities).knows_options() != abilities.knows_options() {
+            self.succession.mark_all();
+        }
+        self.has_staged_leave = self.members.values().any(|member| member.leave_stage.is_some());
+        let member = self.members.get(&instance).filter(|member| member.is_candidate());
+        let listed = |is_reserve| member.filter(|it| it.is_reserve == is_reserve).map(|it| &it.candidate);
+        let lists_changed = self.candidates.set(instance, listed(false)) | self.reserve.set(instance, listed(true));
+        if lists_changed || affects_placement {
+            self.dirty_members.insert(instance);
+        }
+    }
+
+    /// Resolves conflicts of names and places after members have changed. Returns the members that may own other children than
+    /// before; `None` if no member has changed.
+    pub(super) fn refresh(&mut self, cx: &mut Context) -> Option<BTreeSet<InstanceId>> {
+        if !self.has_changed {
+            return None;
+        }
+        self.resolve_names(cx);
+        self.resolve_places(cx);
+        self.has_changed = false;
+        Some(std::mem::take(&mut self.dirty_members))
+    }
+
+    /// Of two live members with one name, the one that joined later owns nothing.
+    fn resolve_names(&mut self, cx: &mut Context) {
+        for name in std::mem::take(&mut self.dirty_names) {
+            let holders: Vec<InstanceId> = self.names.get(&name).into_iter().flatten().copied().collect();
+            let joined = |instance: &InstanceId| self.get(*instance).map(|member| member.record.joined);
+            let first = holders.iter().map(|instance| (joined(instance), *instance)).min().map(|(_, first)| first);
+            for instance in holders {
+                let Some(member) = self.members.get_mut(&instance) else { continue };
+                let is_shadowed = first != Some(instance);
+                if std::mem::replace(&mut member.is_shadowed, is_shadowed) == is_shadowed {
+                    continue;
+                }
+                let loser = member.addr;
+                self.member_changed(instance, false);
+                if is_shadowed {
+                    cx.stats.name_conflicts += 1;
+                    line!(
+                        SCOPE,
+                        [name, loser],
+                        warn!(member = %name, addr = %loser, "two live members have one name; rename the one at addr")
+                    );
+                    cx.event(self.scope, Event::NameConflict { name: name.clone(), loser });
+                }
+            }
+        }
+    }
+}

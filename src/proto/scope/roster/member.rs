@@ -1,0 +1,123 @@
+//! One member of a scope: its record, and what is derived from that.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use crate::proto::InstanceId;
+use crate::proto::crdt::{Abilities, Ability, MemberRecord};
+use crate::proto::placement::Candidate;
+use crate::spec::{Encoding, Spec};
+use crate::status::MemberInfo;
+
+/// An active member. Only the [`Roster`](super::Roster) hands out mutable references.
+#[derive(Debug)]
+pub(crate) struct Member {
+    pub(crate) record: Arc<MemberRecord>,
+    pub(crate) addr: SocketAddr,
+    pub(crate) abilities: Abilities,
+    /// The hash of its start-up list; 0 if the list is empty.
+    pub(crate) startup_hash: u64,
+    /// The last stage that it is draining, while later stages have to wait.
+    pub(crate) leave_stage: Option<i8>,
+    /// How placement counts it.
+    pub(crate) candidate: Candidate,
+    /// How placement counts it for children that wait for their node.
+    pub(crate) by_name: Candidate,
+    /// Whether another live member has its name and joined earlier.
+    pub(crate) is_shadowed: bool,
+    /// Whether it waits for a place, and owns only what no other member can run.
+    pub(crate) is_reserve: bool,
+    /// The serial number of its record.
+    pub(super) serial: u64,
+    /// The serial number of this node's record that it is known to have.
+    pub(super) echoed: u64,
+}
+
+/// Returns a member as a placement candidate under its own name, whatever place it has taken.
+pub(crate) fn by_name(record: &MemberRecord) -> Candidate {
+    Candidate::new(record.name.clone(), record.weight)
+}
+
+/// Whether a member has settled and is not leaving.
+pub(crate) fn is_staying(record: &MemberRecord) -> bool {
+    record.settled && !record.draining && !record.left
+}
+
+/// Returns the richest encoding of arguments that a node with these capabilities reads.
+pub(crate) fn encoding_of(abilities: Abilities) -> Encoding {
+    match (abilities.has(Ability::NamedArguments), abilities.has(Ability::ExactValues)) {
+        (true, true) => Encoding::Exact,
+        (true, false) => Encoding::Named,
+        (false, _) => Encoding::Plain,
+    }
+}
+
+impl Member {
+    pub(super) fn new(
+        record: &Arc<MemberRecord>,
+        serial: u64,
+        addr: SocketAddr,
+        candidate: Candidate,
+        old: Option<&Member>,
+    ) -> Self {
+        Member {
+            record: record.clone(),
+            addr,
+            abilities: record.abilities(),
+            startup_hash: record.list(),
+            leave_stage: record.leave_stage(),
+            candidate,
+            by_name: by_name(record),
+            is_shadowed: false,
+            is_reserve: old.map_or(record.place() == Some(""), |old| old.is_reserve),
+            serial,
+            echoed: old.map_or(0, |old| old.echoed),
+        }
+    }
+
+    /// Whether it may own children at all.
+    pub(crate) fn is_candidate(&self) -> bool {
+        is_staying(&self.record) && !self.is_shadowed
+    }
+
+    /// Whether it may own children of this spec.
+    pub(crate) fn is_eligible(&self, spec: &Spec) -> bool {
+        self.is_candidate() && self.knows_kind(spec) && self.is_selected(spec)
+    }
+
+    pub(crate) fn knows_kind(&self, spec: &Spec) -> bool {
+        self.record.kinds.binary_search(&spec.kind).is_ok()
+    }
+
+    /// Whether it matches the node selector of a spec, and supports the spec's options.
+    pub(crate) fn is_selected(&self, spec: &Spec) -> bool {
+        spec.selects(&self.record.labels) && self.abilities.knows_options_of(spec)
+    }
+
+    /// Whether it is draining or has left.
+    pub(crate) fn is_leaving(&self) -> bool {
+        self.record.draining || self.record.left
+    }
+
+    /// Whether it has not settled yet and is not leaving.
+    pub(super) fn is_settling(&self) -> bool {
+        !self.record.settled && !self.is_leaving()
+    }
+
+    pub(super) fn info(&self, instance: InstanceId) -> MemberInfo {
+        let record = &self.record;
+        MemberInfo {
+            name: record.name.clone(),
+            addr: self.addr,
+            instance,
+            weight: record.weight,
+            kinds: record.kinds.clone(),
+            labels: record.labels_of_user().cloned().collect(),
+            version: record.version.clone(),
+            settled: record.settled,
+            draining: record.draining,
+            place: self.candidate.name.clone(),
+            waits_for_place: self.is_reserve,
+        }
+    }
+}

@@ -1,0 +1,291 @@
+//! One move per child in a rolling update: a node of a new version takes the place of an old node, and gets exactly its children.
+//!
+//! A *place* is the name under which placement counts a member: its own, until it takes another member's. A new node that finds members
+//! of another version waits for a place. Meanwhile it is a reserve, and owns only what no other member can run. A member that is about
+//! to leave asks the longest-waiting member of another version to succeed it. That member publishes the place, and owns its children as
+//! soon as the old one drains.
+//!
+//! A member's place is in the reserved label `haulout:place` of its record. Places are not used while a 0.1.0 node is in the scope.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::{Member, Roster, is_staying};
+use crate::logging::line;
+use crate::proto::context::{Context, ScopeTimer};
+use crate::proto::crdt::MemberRecord;
+use crate::proto::placement::Candidate;
+use crate::proto::scope::table::Table;
+use crate::proto::wire::ScopeMessage;
+use crate::proto::{InstanceId, Rule, Time, Wakeup};
+
+/// How long a new node waits for a place. Most orchestrators stop an old process within seconds after the new one is ready.
+const WAIT_MAX: Duration = Duration::from_secs(30);
+/// How often it checks whether it still has a reason to wait.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// How long a member tolerates that another one holds its place. A successor gets the place when its predecessor begins to drain.
+const DISPLACED_MAX: Duration = Duration::from_secs(5);
+/// How long a leaving member searches for a successor. This allows some round trips, since several may ask the same one.
+const SEARCH_MAX: Duration = Duration::from_millis(250);
+/// How long it waits for an answer before it asks again.
+const ASK_INTERVAL: Duration = Duration::from_millis(50);
+
+/// See the module.
+#[derive(Debug, Default)]
+pub(super) struct Succession {
+    /// Members by the place that they have taken. Those that wait for one are under the empty name.
+    takers: BTreeMap<Arc<str>, BTreeSet<InstanceId>>,
+    /// Places whose holder may have changed.
+    dirty: BTreeSet<Arc<str>>,
+    /// Until when this node waits for a place.
+    waits_until: Option<Time>,
+    /// Whether it has restarted that wait because a node of another version joined after it.
+    has_waited_again: bool,
+    /// When this node will pick a free place, if another member holds its own.
+    displaced_until: Option<Time>,
+    /// When this node began to search for a successor, and which member it asked last and when.
+    search: Option<(Time, Option<(InstanceId, Time)>)>,
+}
+
+impl Succession {
+    /// Updates the index after a member has joined, changed or gone.
+    pub(super) fn update(&mut self, instance: InstanceId, old: Option<&MemberRecord>, new: Option<&MemberRecord>) {
+        let [before, now] = [old, new].map(|record| record?.place().map(Arc::<str>::from));
+        if let Some(place) = &before
+            && let Some(takers) = self.takers.get_mut(place)
+        {
+            takers.remove(&instance);
+            if takers.is_empty() {
+                self.takers.remove(place);
+            }
+        }
+        if let Some(place) = &now {
+            self.takers.entry(place.clone()).or_default().insert(instance);
+        }
+        let name = old.or(new).map(|record| record.name.clone());
+        let has_place = before.is_some() || now.is_some();
+        self.dirty.extend([before, now].into_iter().flatten());
+        self.dirty.extend(name.filter(|name| has_place || self.takers.contains_key(name)));
+    }
+
+    /// Marks all places, because the scope has begun or ceased to use them.
+    pub(super) fn mark_all(&mut self) {
+        self.dirty.extend(self.takers.keys().cloned());
+    }
+
+    fn takers(&self, place: &str) -> impl Iterator<Item = InstanceId> + Clone + use<'_> {
+        self.takers.get(place).into_iter().flatten().copied()
+    }
+}
+
+/// Returns the place that a member has taken from another one.
+fn taken_place(record: &MemberRecord) -> Option<Arc<str>> {
+    record.place().filter(|place| !place.is_empty()).map(Arc::from)
+}
+
+impl Member {
+    /// Returns its position in the join order, if it can hold a place.
+    fn holds_since(&self) -> Option<u64> {
+        is_staying(&self.record).then_some(self.record.joined)
+    }
+
+    fn waits_for_place(&self, cx: &Context) -> bool {
+        self.record.place() == Some("") && !cx.rules.lacks(Rule::SuccessorsAreOfAnotherVersion)
+    }
+
+    fn place(&self) -> Arc<str> {
+        taken_place(&self.record).unwrap_or_else(|| self.record.name.clone())
+    }
+}
+
+impl Roster {
+    /// Whether every member supports places.
+    fn uses_places(&self) -> bool {
+        self.abilities.knows_options()
+    }
+
+    fn is_me_reserve(&self) -> bool {
+        self.get(self.me).is_some_and(|me| me.is_reserve)
+    }
+
+    /// Returns a member as a placement candidate, before conflicts between places are resolved.
+    pub(super) fn candidate_of(&self, record: &MemberRecord) -> Candidate {
+        let taken = taken_place(record).filter(|_| self.uses_places());
+        Candidate::new(taken.unwrap_or_else(|| record.name.clone()), record.weight)
+    }
+
+    /// Finds the holder of each changed place. Of two members that name one place, the one that joined later becomes a reserve.
+    pub(super) fn resolve_places(&mut self, cx: &mut Context) {
+        let uses_places = self.uses_places();
+        while let Some(place) = self.succession.dirty.pop_first() {
+            let has_own = |instance: &InstanceId| self.get(*instance).is_some_and(|it| it.record.place().is_none());
+            let named = self.names.get(&place).into_iter().flatten().copied().filter(has_own);
+            let contenders = self.succession.takers(&place).chain(named);
+            let ranked: Vec<_> = contenders.map(|it| (self.get(it).and_then(Member::holds_since), it)).collect();
+            let first = ranked.iter().filter(|(since, _)| since.is_some()).min().map(|(_, first)| *first);
+            for (since, instance) in ranked {
+                let is_later = since.is_some() && first != Some(instance);
+                self.set_reserve(instance, uses_places && (is_later || place.is_empty()));
+            }
+        }
+        if !self.is_me_reserve() {
+            self.succession.displaced_until = None;
+        } else if self.succession.waits_until.is_none() && self.succession.displaced_until.is_none() {
+            self.succession.displaced_until = Some(cx.now + DISPLACED_MAX);
+            cx.set_scope_timer(self.scope, DISPLACED_MAX, Wakeup::Settle, ScopeTimer::Place);
+        }
+    }
+
+    fn set_reserve(&mut self, instance: InstanceId, is_reserve: bool) {
+        let Some(candidate) = self.get(instance).map(|member| self.candidate_of(&member.record)) else { return };
+        let Some(member) = self.members.get_mut(&instance) else { return };
+        if (member.is_reserve, &member.candidate) != (is_reserve, &candidate) {
+            (member.is_reserve, member.candidate) = (is_reserve, candidate);
+            self.member_changed(instance, true);
+        }
+    }
+
+    /// Returns the members whose version differs from this node's.
+    fn of_other_versions(&self) -> impl Iterator<Item = &Member> {
+        let mine = self.get(self.me).map(|me| &me.record.version);
+        self.members.values().filter(move |member| mine.is_some_and(|mine| *mine != member.record.version))
+    }
+
+    /// Whether a member of another version has a place to give.
+    fn has_older(&self) -> bool {
+        self.of_other_versions().any(|member| member.holds_since().is_some() && !member.is_reserve)
+    }
+
+    /// Returns the place that this node takes if it is given none; `None` for its own name. If another member holds that name, that
+    /// member's own name is free, unless a third one holds it, and so on.
+    fn free_place(&self) -> Option<Arc<str>> {
+        let name = self.name_of(self.me)?;
+        let mut place = name.clone();
+        for _ in 0..self.members.len() {
+            let mut takers = self.succession.takers(&place).filter(|instance| *instance != self.me);
+            let holder = takers.find_map(|instance| self.get(instance).filter(|it| it.holds_since().is_some()));
+            let Some(holder) = holder else { break };
+            place = holder.record.name.clone();
+        }
+        (place != name).then_some(place)
+    }
+
+    /// Returns the place that this node publishes when it settles.
+    pub(crate) fn first_place(&mut self, cx: &mut Context, table: &Table) -> Option<Arc<str>> {
+        if !self.uses_places() {
+            return None;
+        }
+        if self.has_older() && !cx.rules.lacks(Rule::PlacesAreTaken) {
+            self.succession.waits_until = Some(cx.now + WAIT_MAX);
+            cx.set_scope_timer(self.scope, CHECK_INTERVAL, Wakeup::Settle, ScopeTimer::Place);
+            line!(
+                SCOPE,
+                [scope = table.scope_name()],
+                info!(scope = &*scope, "waiting for the place of an older node")
+            );
+            return Some("".into());
+        }
+        self.free_place()
+    }
+
+    /// Checks whether this node still has a reason to wait for a place. Returns whether it has taken one.
+    pub(crate) fn check_place(&mut self, cx: &mut Context, table: &mut Table) -> bool {
+        // This timer is left over from the wait, and the predecessor is about to drain.
+        if self.succession.displaced_until.is_some_and(|until| cx.now < until) {
+            return false;
+        }
+        if self.succession.waits_until.is_some() && !self.succession.has_waited_again && self.is_superseded() {
+            (self.succession.waits_until, self.succession.has_waited_again) = (Some(cx.now + WAIT_MAX), true);
+        }
+        let waits = self.succession.waits_until.is_some_and(|until| {
+            cx.now < until && self.uses_places() && self.has_older() && !self.could_run_more(table)
+        });
+        self.succession.displaced_until = None;
+        let takes_place = !waits && (self.is_me_reserve() || self.succession.waits_until.is_some());
+        if waits {
+            cx.set_scope_timer(self.scope, CHECK_INTERVAL, Wakeup::Settle, ScopeTimer::Place);
+        } else if takes_place {
+            self.take_place(cx, table, self.free_place());
+        }
+        takes_place
+    }
+
+    /// Whether a member of another version has settled after this node, as in a rollback.
+    fn is_superseded(&self) -> bool {
+        let Some(me) = self.get(self.me) else { return false };
+        self.of_other_versions().any(|other| other.holds_since().is_some_and(|since| since > me.record.joined))
+    }
+
+    /// Whether a child has no owner, but would have one if this node did not wait. That happens only in groups.
+    fn could_run_more(&self, table: &Table) -> bool {
+        table.unplaced_len() > 0
+            && table.iter().any(|(key, entry)| {
+                entry.child().is_some_and(|child| child.owner().is_none()) && self.may_own(table, key, self.me)
+            })
+    }
+
+    fn take_place(&mut self, cx: &mut Context, table: &mut Table, place: Option<Arc<str>>) {
+        self.succession.waits_until = None;
+        self.change_me(cx, table, |record| {
+            record.set_place(place.as_deref());
+        });
+    }
+
+    /// Handles a leaving member's request that this node take its place.
+    pub(crate) fn succeed(&mut self, cx: &mut Context, table: &mut Table, from: InstanceId) {
+        // Nodes of 0.1.1 ask even while they wait for a place themselves.
+        let has_place = |member: &&Member| member.holds_since().is_some() && !member.waits_for_place(cx);
+        if let Some(place) = self.get(from).filter(has_place).map(Member::place)
+            && self.succession.waits_until.is_some()
+            && !cx.draining
+        {
+            line!(SCOPE, [place], info!(%place, "taking the place of a node that leaves"));
+            self.take_place(cx, table, Some(place));
+        }
+    }
+
+    /// Whether a member of another version has joined and is about to wait for a place. An orchestrator may stop the old node that soon.
+    fn expects_successor(&self) -> bool {
+        self.of_other_versions().any(Member::is_settling)
+    }
+
+    /// Returns the waiting member that should take this node's place.
+    ///
+    /// Members of this node's version come last, because they are probably removed next. Of several other versions, the one that was
+    /// deployed last is meant to stay.
+    fn next_successor(&self, cx: &Context) -> Option<InstanceId> {
+        let mine = &self.get(self.me)?.record.version;
+        let waiting = self.succession.takers("").filter(|instance| *instance != self.me).filter_map(|instance| {
+            let member = self.get(instance)?;
+            Some((member.holds_since()?, instance, &member.record.version))
+        });
+        let newest = waiting.clone().filter(|(.., version)| *version != mine).max().map(|(.., version)| version);
+        let is_suited = |version| match newest {
+            _ if cx.rules.lacks(Rule::SuccessorsAreOfAnotherVersion) => true,
+            Some(newest) => version == newest,
+            None => !self.expects_successor(),
+        };
+        waiting.filter(|(.., version)| is_suited(*version)).min().map(|(_, instance, _)| instance)
+    }
+
+    /// Asks a waiting member to take the place of this node, which is about to leave. Returns whether the node should wait for that.
+    pub(crate) fn find_successor(&mut self, cx: &mut Context) -> bool {
+        let me = self.get(self.me).filter(|me| self.uses_places() && !me.waits_for_place(cx));
+        let Some(mine) = me.map(Member::place) else { return false };
+        // This node's predecessor may name the same place while it drains.
+        let stays = |instance| instance != self.me && self.get(instance).is_some_and(|it| it.holds_since().is_some());
+        let has_successor = self.succession.takers(&mine).any(stays);
+        let (began, asked) = *self.succession.search.get_or_insert((cx.now, None));
+        if has_successor || cx.now.since(began) >= SEARCH_MAX {
+            return false;
+        }
+        let Some(next) = self.next_successor(cx) else { return self.expects_successor() };
+        let is_answer_due = asked.is_some_and(|(to, at)| to == next && cx.now.since(at) < ASK_INTERVAL);
+        if !is_answer_due && let Some(to) = cx.membership.identity_of(next) {
+            cx.send_scoped(to, self.scope, ScopeMessage::Succeed);
+            self.succession.search = Some((began, Some((next, cx.now))));
+        }
+        true
+    }
+}

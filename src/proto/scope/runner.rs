@@ -1,0 +1,138 @@
+//! Starts, stops and restarts the children of this node.
+//!
+//! `reconcile` decides what should happen to a child. A start needs the permission of every member (`asking`, `answering`) and a slot of
+//! the budget (`start_slots`). `supervision` then follows the run until it ends. Nothing here spawns a task: starts and stops are outputs,
+//! and their results come back as `ChildEvent`s.
+
+use super::delivery::{Delivery, DeliveryState};
+use super::desired::{Declarations, Writer};
+use super::placement::{Owners, Placement};
+use super::roster::Roster;
+use super::state::{States, Transfers};
+use super::sync::SyncState;
+use super::table::{Downtimes, Table};
+use super::waiters::Waiters;
+use crate::proto::base::start_budget::Attempt;
+use crate::proto::crdt::ChildKey;
+use crate::proto::{RunId, Runs, Time};
+
+mod answering;
+mod argument_check;
+mod ask_queue;
+mod asking;
+mod claims;
+mod declines;
+mod leaving;
+mod prepare;
+mod progress;
+mod reconcile;
+mod restarts;
+mod start_slots;
+mod supervision;
+#[cfg(test)]
+mod tests;
+
+use argument_check::ArgumentChecks;
+use ask_queue::AskQueue;
+use claims::DelayedClaims;
+use declines::Declines;
+use prepare::Preparations;
+use progress::Progress;
+use start_slots::SlotQueues;
+
+/// See the module.
+#[derive(Debug, Default)]
+pub(crate) struct RunnerState {
+    /// The child of each run id that the runtime may still report on.
+    runs: Runs<ChildKey>,
+    downtimes: Downtimes,
+    /// The number of the last round.
+    rounds: u32,
+    ask_queue: AskQueue,
+    slot_queues: SlotQueues,
+    progress: Progress,
+    argument_checks: ArgumentChecks,
+    preparations: Preparations,
+    delayed_claims: DelayedClaims,
+    declines: Declines,
+    /// The position in the table at which the audit continues.
+    audited: usize,
+}
+
+impl RunnerState {
+    /// Returns the child of a run, if the run belongs to this scope.
+    pub(crate) fn child_of(&self, run: RunId) -> Option<&ChildKey> {
+        self.runs.get(run)
+    }
+
+    /// Since when the child with the longest ongoing downtime has not run.
+    pub(super) fn longest_downtime_since(&self) -> Option<Time> {
+        self.downtimes.longest_since()
+    }
+
+    /// The number of rounds that wait for their turn to ask, and of those that are asking.
+    pub(crate) fn rounds_len(&self) -> (usize, usize) {
+        self.ask_queue.len()
+    }
+
+    /// The number of children that wait for a start slot.
+    pub(crate) fn held_len(&self) -> usize {
+        self.slot_queues.len()
+    }
+
+    /// Since when the oldest of them has waited.
+    pub(super) fn held_since(&self) -> Option<Time> {
+        self.slot_queues.since()
+    }
+
+    /// Whether a child waits for a slot for this kind of attempt.
+    pub(crate) fn has_held(&self, attempt: Attempt) -> bool {
+        self.slot_queues.has(attempt)
+    }
+
+    /// The number of kinds that this node can't start although other members can.
+    pub(super) fn broken_kinds_len(&self) -> usize {
+        self.declines.broken_len()
+    }
+
+    /// Whether this node may own children that it leaves on other members for now.
+    pub(super) fn has_deferred(&self, roster: &Roster) -> bool {
+        roster.has_staged_leave() || self.declines.has_deferred()
+    }
+}
+
+/// [`RunnerState`] with the parts that it uses.
+pub(crate) struct Runner<'a> {
+    pub(super) state: &'a mut RunnerState,
+    pub(super) declarations: &'a mut Declarations,
+    pub(super) table: &'a mut Table,
+    pub(super) roster: &'a Roster,
+    pub(super) placement: &'a mut Placement,
+    pub(super) sync: &'a SyncState,
+    pub(super) states: &'a mut States,
+    pub(super) waiters: &'a mut Waiters,
+    pub(super) delivery: &'a mut DeliveryState,
+}
+
+impl Runner<'_> {
+    fn owners(&self) -> Owners<'_> {
+        self.placement.owners(self.table, self.roster)
+    }
+
+    fn transfers(&mut self) -> Transfers<'_> {
+        Transfers { states: self.states, table: self.table, roster: self.roster, placement: self.placement }
+    }
+
+    fn delivery(&mut self) -> Delivery<'_> {
+        Delivery { state: self.delivery, table: self.table, roster: self.roster, waiters: self.waiters }
+    }
+
+    fn writer(&mut self) -> Writer<'_> {
+        let Runner { declarations, table, roster, placement, sync, states, waiters, delivery, .. } = self;
+        Writer { declarations, table, roster, placement, sync, states, waiters, delivery }
+    }
+
+    fn place(&mut self, key: &ChildKey) {
+        self.placement.place(self.table, self.roster, key);
+    }
+}

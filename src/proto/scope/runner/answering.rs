@@ -1,0 +1,124 @@
+//! Answers asks. A node stops a child only for the member that it too regards as the owner, and answers Free only when the run has
+//! ended and its state has arrived there.
+
+use super::Runner;
+use crate::proto::context::Context;
+use crate::proto::crdt::ChildKey;
+use crate::proto::scope::table::{Asker, Local, Phase};
+use crate::proto::transport::state_transfer::Receipt;
+use crate::proto::wire::{Answer, Ask, Fate, INLINE_SPEC_BYTES_MAX, ScopeMessage, Verdict};
+use crate::proto::{Epoch, InstanceId, Rule};
+use crate::status::reasons::StopReason;
+
+impl Runner<'_> {
+    /// Answers an ask whose version has been merged and reconciled.
+    pub(crate) fn handle_ask(&mut self, cx: &mut Context, from: InstanceId, ask: &Ask) {
+        let Ask { ref key, round, attempt, life: asked, birth, .. } = *ask;
+        let asker = Asker { instance: from, round, attempt, asked, birth, via: cx.via };
+        let verdict = match self.table.local(key) {
+            Local::Idle(_) => Verdict::Free,
+            Local::Waiting(_) if self.table.is_owner(key) => Verdict::Busy,
+            Local::Waiting(_) => {
+                self.stop_waiting(cx, key);
+                Verdict::Free
+            }
+            Local::Active(_) => self.yield_run(cx, key, &asker),
+        };
+        self.answer(cx, key, &asker, verdict);
+    }
+
+    /// Stops a run for a member that asks for the child, if that member is the owner and the run may move now.
+    pub(super) fn yield_run(&mut self, cx: &mut Context, key: &ChildKey, asker: &Asker) -> Verdict {
+        let Some(run) = self.table.run(key) else { return Verdict::Free };
+        let is_owner = self.table.owner(key) == Some(asker.instance);
+        let is_postponed = run.phase() == Phase::Stopping || is_owner && self.waits_for_stage(cx, key);
+        if !is_postponed && is_owner && run.phase() == Phase::Backoff {
+            self.end_run(cx, key);
+            return Verdict::Free;
+        }
+        let stops = !is_postponed && is_owner && self.owners().may_move(key, run, cx.draining);
+        if let Some(run) = self.table.run_mut(key).filter(|_| is_postponed || stops) {
+            run.asker = Some(Box::new(asker.clone()));
+        }
+        let runs_there = self.table.foreign_claims(key).any(|(claimer, _)| claimer == asker.instance);
+        if !stops || !runs_there && self.transfers().defers_stop(cx, key, asker.instance) {
+            return Verdict::Busy;
+        }
+        cx.stats.stops_for_move += 1;
+        let to = self.roster.display_name(asker.instance);
+        let returns = || self.owners().awaited_after(cx.now, key, Some(self.table.me())).is_some();
+        let reason = match (runs_there, cx.draining) {
+            (true, _) => StopReason::Superseded { by: Some(to) },
+            (false, true) => StopReason::Leaving { to: (!returns()).then_some(to) },
+            (false, false) => StopReason::Moved { to },
+        };
+        self.stop_run(cx, key, reason);
+        if cx.rules.lacks(Rule::FreeOnlyWhenStopped) { Verdict::Free } else { Verdict::Busy }
+    }
+
+    /// Sends an answer, with what this node knows of the version that was asked for.
+    pub(super) fn answer(&mut self, cx: &mut Context, key: &ChildKey, asker: &Asker, verdict: Verdict) {
+        let Some(to) = cx.membership.identity_of(asker.instance) else { return };
+        let must_wait = verdict == Verdict::Free && self.transfers().withholds_for_state(cx, key, asker);
+        let verdict = if must_wait { Verdict::Busy } else { verdict };
+        let held = self.table.record(key);
+        let is_same = held.is_some_and(|record| record.dot == asker.asked);
+        let is_over = !is_same && self.table.has_seen(asker.asked);
+        let run = held.filter(|_| is_same).map_or(0, |record| record.value.run);
+        let other = held.filter(|_| is_over);
+        let has_won = other.is_some_and(|other| {
+            other.over == Some(asker.asked) || (other.birth, other.dot) > (asker.birth, asker.asked)
+        });
+        let fate = match is_over {
+            false => Fate::Fine,
+            true if has_won && !cx.rules.lacks(Rule::ReplacedIsNotGone) => Fate::Replaced,
+            true => Fate::Gone(self.table.desired().top()),
+        };
+        match verdict {
+            Verdict::Free => cx.stats.answers_free += 1,
+            Verdict::Busy => cx.stats.answers_busy += 1,
+        }
+        if let Some(other) = other.filter(|other| other.value.spec.payload_bytes() <= INLINE_SPEC_BYTES_MAX).cloned() {
+            self.delivery().reply(cx, to, asker.via, &[ScopeMessage::Put(key.clone(), other)]);
+        }
+        let Asker { round, attempt, asked, .. } = *asker;
+        let answer = Answer { key: key.clone(), to: to.instance, round, attempt, verdict, asked, fate, run };
+        match asker.via {
+            None => cx.send_scoped(to, self.table.scope(), ScopeMessage::Answer(answer)),
+            via => self.delivery().reply(cx, to, via, &[ScopeMessage::Answer(answer)]),
+        }
+    }
+
+    /// Handles a member's receipt for a state. Once it has the whole state, it may start the child.
+    pub(crate) fn handle_receipt(
+        &mut self,
+        cx: &mut Context,
+        from: InstanceId,
+        run: (&ChildKey, Epoch),
+        receipt: Receipt,
+    ) {
+        let Some(waiting) = self.transfers().handle_receipt(cx, from, run, receipt) else { return };
+        if let Some(asker) = waiting {
+            self.answer(cx, run.0, &asker, Verdict::Free);
+        }
+        self.transfers().send_chunks(cx, from);
+        self.resume_stops(cx, from);
+    }
+
+    /// Sends overdue chunks again, and stops the children whose states there is room for by now.
+    pub(crate) fn check_transfers(&mut self, cx: &mut Context) {
+        for (member, elapsed) in self.transfers().take_ticks(cx.now) {
+            self.transfers().tick(cx, member, elapsed);
+            self.resume_stops(cx, member);
+            self.transfers().send_chunks(cx, member);
+        }
+    }
+
+    /// Stops the children that move to a member, as far as the link to it has room for their states.
+    pub(super) fn resume_stops(&mut self, cx: &mut Context, to: InstanceId) {
+        while let Some((key, asker)) = self.transfers().next_stop(cx, to) {
+            let verdict = self.yield_run(cx, &key, &asker);
+            debug_assert!(verdict == Verdict::Busy || cx.rules.lacks(Rule::FreeOnlyWhenStopped));
+        }
+    }
+}

@@ -1,0 +1,379 @@
+//! Ask before start: the owner of a child asks every active member, and starts the child only when all have answered Free.
+//!
+//! New children, moves, failover, drains and the end of a partition all use this one mechanism. Claims are only hints here; safety rests
+//! on the answers.
+
+use std::collections::BTreeSet;
+
+use smallvec::SmallVec;
+
+use super::Runner;
+use crate::proto::base::instance_set::Few;
+use crate::proto::base::round_trip::RoundTrip;
+use crate::proto::context::Context;
+use crate::proto::crdt::{ChildKey, OwnedKey};
+use crate::proto::scope::delivery::RELAY_FROM_ATTEMPT;
+use crate::proto::scope::table::{Round, Slot};
+use crate::proto::wire::{Answer, Ask, INLINE_SPEC_BYTES_MAX, ScopeMessage, Verdict};
+use crate::proto::{Identity, InstanceId, Rule, Site, Time};
+use crate::status::{Event, SilentMember};
+
+/// With more missing answers than this, the claimers are not looked up after each answer. There is nearly always none.
+const CLAIMERS_MAX: usize = 8;
+/// A round that has asked more often is not waiting for a busy member, and no longer counts towards the limit.
+const COUNTED_ATTEMPTS_MAX: u32 = 6;
+
+impl Runner<'_> {
+    /// Begins a new round for a child. The permissions of an earlier round are void.
+    pub(super) fn begin_round(&mut self, cx: &mut Context, key: &ChildKey) {
+        let Some(version) = self.table.record(key).map(|record| record.dot) else { return };
+        self.state.rounds = self.state.rounds.wrapping_add(1);
+        let number = self.state.rounds;
+        let mut round = Round::new(number, version);
+        let mut is_queued = false;
+        if let Some(void) = self.table.round_mut(key) {
+            cx.stats.rounds_voided += 1;
+            is_queued = void.is_queued();
+            round.is_repeated = void.is_repeated || void.attempt > 0;
+            round.is_counted = void.is_counted;
+            round.downtime = std::mem::take(&mut void.downtime);
+            round.slot = match void.slot {
+                Slot::Taken { .. } => Slot::Taken { since: 0 },
+                slot => slot,
+            };
+        }
+        if !self.table.is_claimed_elsewhere(key) {
+            self.state.downtimes.begin(&mut round.downtime, cx.now);
+        }
+        // A round that has a slot must not queue behind rounds that wait for one.
+        let may_ask = round.is_counted || matches!(round.slot, Slot::Taken { .. } | Slot::Reserved);
+        self.table.set_round(key, round);
+        if cx.rules.lacks(Rule::Ask) {
+            self.start_run(cx, key, false);
+        } else if may_ask {
+            if !self.requeue_if_crowded(cx, key) {
+                self.ask(cx, key, number);
+            }
+        } else if !is_queued {
+            self.state.ask_queue.push(key);
+        }
+    }
+
+    /// Voids all permissions, after a pause of the process or a change of this node's identity.
+    pub(crate) fn void_rounds(&mut self, cx: &mut Context) {
+        for key in self.table.waiting() {
+            self.begin_round(cx, &key);
+        }
+    }
+
+    /// Asks a new member in all rounds that have begun to ask.
+    pub(crate) fn member_up(&mut self, cx: &mut Context, member: Identity) {
+        for key in self.table.waiting() {
+            if self.table.round(&key).is_some_and(|round| round.attempt > 0) {
+                self.send_asks(cx, &key, &[member]);
+            }
+        }
+    }
+
+    /// Voids the rounds that lack the Free of a member that is down. That member may have known something that changes the result.
+    pub(crate) fn members_down(&mut self, cx: &mut Context, down: &BTreeSet<InstanceId>) {
+        for key in self.table.waiting() {
+            let Some(round) = self.table.any_round_mut(&key) else { continue };
+            let is_void = down.iter().any(|instance| round.free_until(*instance).is_none());
+            if is_void && !cx.rules.lacks(Rule::DownVoidsRound) {
+                self.begin_round(cx, &key);
+            } else {
+                self.try_to_start(cx, &key, false);
+            }
+        }
+    }
+
+    /// Releases what a round holds.
+    pub(super) fn end_round(&mut self, cx: &mut Context, key: &ChildKey) {
+        self.stop_counting(key);
+        self.return_slot(cx, key);
+    }
+
+    /// Gives up starting a child here.
+    pub(super) fn stop_waiting(&mut self, cx: &mut Context, key: &ChildKey) {
+        self.drop_prepared(cx, key);
+        self.end_round(cx, key);
+        if let Some(mut round) = self.table.take_round(key) {
+            self.end_downtime(cx, key, &mut round.downtime);
+        }
+        self.update_parking(cx, key);
+    }
+
+    /// Asks the members that claim a child that runs here, and that this node owns, until they have stopped it.
+    pub(super) fn challenge(&mut self, cx: &mut Context, key: &ChildKey) {
+        self.state.rounds = self.state.rounds.wrapping_add(1);
+        let number = self.state.rounds;
+        let Some(version) = self.table.record(key).map(|record| record.dot) else { return };
+        if self.table.run(key).is_some_and(|run| !run.is_challenging()) {
+            cx.stats.challenges += 1;
+            self.table.set_challenge(key, Some(Round::new(number, version)));
+            self.ask(cx, key, number);
+        }
+    }
+
+    /// Handles the timer for the next attempt of a round.
+    pub(crate) fn next_attempt(&mut self, cx: &mut Context, key: &ChildKey, number: u32) {
+        let Some(round) = self.table.any_round_mut(key).filter(|round| round.number == number) else { return };
+        round.has_timer = false;
+        if round.slot != Slot::Awaited && !self.requeue_if_crowded(cx, key) {
+            self.ask(cx, key, number);
+        }
+    }
+
+    /// Starts the child if no permission is missing, and otherwise asks for the missing ones.
+    pub(super) fn ask(&mut self, cx: &mut Context, key: &ChildKey, number: u32) {
+        let Some(round) = self.table.any_round_mut(key).filter(|round| round.number == number) else { return };
+        // A member that has been silent is still asked once for this child, because it may answer by now.
+        let may_excuse = round.attempt > 0;
+        let targets = if self.table.round(key).is_some() {
+            if self.try_to_start(cx, key, may_excuse) || self.waits_for_slot(key) || self.park_round(cx, key) {
+                return;
+            }
+            self.choose_targets(cx, key)
+        } else if self.table.is_claimed_elsewhere(key) {
+            self.claimers(cx, key)
+        } else {
+            return self.table.set_challenge(key, None);
+        };
+        if self.waits_for_slot(key) {
+            return;
+        }
+        self.send_asks(cx, key, &targets);
+        let Some(round) = self.table.any_round_mut(key) else { return };
+        round.are_claimers_asked = false;
+        let attempt = round.attempt;
+        let needs_timer = !cx.rules.lacks(Rule::RetryAsks) && !std::mem::replace(&mut round.has_timer, true);
+        if matches!(round.slot, Slot::Taken { since } if attempt > since + COUNTED_ATTEMPTS_MAX) {
+            self.return_slot(cx, key);
+        }
+        if attempt > COUNTED_ATTEMPTS_MAX {
+            self.stop_counting(key);
+        }
+        let retry = cx.ask_retry(attempt).max(self.overload_pause(cx));
+        if needs_timer {
+            cx.set_ask_timer(retry, self.table.scope(), (key.clone(), number));
+        }
+    }
+
+    /// Returns the members whose Free is missing or expires soon. Those that claim the child are asked only when all others have
+    /// answered, so that it is not stopped in vain.
+    fn choose_targets(&mut self, cx: &mut Context, key: &ChildKey) -> Vec<Identity> {
+        let now = cx.now;
+        let Some(round) = self.table.round(key) else { return Vec::new() };
+        let is_missing = |member: &&Identity| round.free_until(member.instance).is_none_or(|until| until <= now);
+        let mut targets: Vec<Identity> = cx.membership.active().values().filter(is_missing).copied().collect();
+        if cx.rules.lacks(Rule::AskAll) {
+            targets.retain(|member| self.roster.may_own(self.table, key, member.instance));
+        }
+        if round.frees_len() == 0 && !round.is_repeated && !self.table.is_claimed_elsewhere(key) {
+            return targets;
+        }
+        let claimers: Few = self.table.foreign_claims(key).map(|(instance, _)| instance).collect();
+        let last: Vec<_> = targets.extract_if(.., |member| claimers.contains(member.instance)).collect();
+        // When many members fail at once, each death voids the rounds. Until that is over, asking the other members again is wasted.
+        if round.is_repeated {
+            let is_silent = |member: &&Identity| cx.silent_for(member.instance).is_some_and(|it| it >= cx.ask_retry(1));
+            let silent: Vec<Identity> = targets.iter().filter(is_silent).copied().collect();
+            if !silent.is_empty() && !self.are_excused(cx, key, silent.iter().map(|member| member.instance)) {
+                return silent;
+            }
+        }
+        // Excused members must not keep the claimers from being asked.
+        let are_next = !last.is_empty()
+            && (targets.is_empty() || self.are_excused(cx, key, targets.iter().map(|member| member.instance)));
+        if are_next && self.may_ask_claimers(cx, key) {
+            targets.extend(last);
+        }
+        // With packet loss or slow members, the first permission would otherwise expire before the last one arrives.
+        let soon = now + cx.config.profile.ask_ttl() / 2;
+        if let Some(round) = self.table.round(key) {
+            let expires_soon = |it: &&Identity| round.free_until(it.instance).is_some_and(|at| at > now && at <= soon);
+            targets.extend(cx.membership.active().values().filter(expires_soon));
+        }
+        targets
+    }
+
+    fn claimers(&self, cx: &Context, key: &ChildKey) -> Vec<Identity> {
+        self.table.foreign_claims(key).filter_map(|(instance, _)| cx.membership.identity_of(instance)).collect()
+    }
+
+    fn send_asks(&mut self, cx: &mut Context, key: &ChildKey, targets: &[Identity]) {
+        let now = cx.now;
+        let Some(record) = self.table.record(key) else { return };
+        let (life, birth, over, run) = (record.dot, record.birth, record.over, record.value.run);
+        let spec = Some(record.value.spec.clone()).filter(|spec| spec.payload_bytes() <= INLINE_SPEC_BYTES_MAX);
+        let Some(round) = self.table.any_round_mut(key) else { return };
+        round.begin_attempt(now);
+        let permitted = if round.attempt >= RELAY_FROM_ATTEMPT { round.permitted(now) } else { SmallVec::new() };
+        let (round, attempt) = (round.number, round.attempt);
+        let ask = |target: Identity| {
+            // The writer of a version has its spec already.
+            let spec = spec.as_ref().filter(|_| target.instance != life.writer).cloned();
+            ScopeMessage::Ask(Ask { key: key.clone(), life, birth, over, spec, round, attempt, run })
+        };
+        for &target in targets {
+            cx.stats.asks_sent += 1;
+            let unanswered_since = *cx.peer(target.instance).unanswered_since.get_or_insert(now);
+            cx.ask(target, self.table.scope(), ask(target));
+            // A member that answers other asks is reachable, and only busy.
+            let is_busy = || now.since(unanswered_since) < cx.ask_retry(1) && !cx.rules.lacks(Rule::BusyAreAskedOnce);
+            let is_silent = || !is_busy() && permitted.binary_search(&target.instance).is_err();
+            if (attempt >= RELAY_FROM_ATTEMPT && is_silent()) || (attempt == 1 && cx.sites.fires(Site::RelayAtOnce)) {
+                cx.stats.asks_relayed += self.delivery().relay(cx, target, &[ask(target)]);
+            }
+        }
+    }
+
+    /// Starts the child if every other active member has permitted it or, with `may_excuse`, is excused. Returns whether it has.
+    pub(super) fn try_to_start(&mut self, cx: &mut Context, key: &ChildKey, may_excuse: bool) -> bool {
+        let active = cx.membership.active();
+        let Some(round) = self.table.round_mut(key) else { return false };
+        if round.frees_len() < active.len() && !may_excuse {
+            return false;
+        }
+        cx.stats.frees_expired += round.expire_frees(cx.now) as u64;
+        let has_slot = round.slot.was_granted();
+        let mut silent: Vec<_> = active.keys().copied().filter(|it| round.free_until(*it).is_none()).collect();
+        if cx.rules.lacks(Rule::AskAll) {
+            silent.retain(|instance| self.roster.may_own(self.table, key, *instance));
+        }
+        if cx.rules.lacks(Rule::ClaimsAreHints) && self.table.is_claimed_elsewhere(key) {
+            return false;
+        }
+        if cx.rules.lacks(Rule::OnlyAnswersCount) && may_excuse {
+            silent.clear();
+        }
+        if !silent.is_empty() && (!may_excuse || !self.are_excused(cx, key, silent.iter().copied())) {
+            return false;
+        }
+        // Reconciliation holds the child back for its node.
+        if self.owners().awaited(cx.now, key).is_some() {
+            self.table.mark(key);
+            return false;
+        }
+        if !has_slot && !cx.budget.may_take() {
+            self.wait_for_slot(cx, key);
+            return false;
+        }
+        self.start_run(cx, key, !silent.is_empty());
+        if !silent.is_empty() {
+            self.report_unconfirmed(cx, key, &silent);
+        }
+        true
+    }
+
+    /// Reports a start without the permission of silent members, which may run a duplicate.
+    fn report_unconfirmed(&self, cx: &mut Context, key: &ChildKey, silent: &[InstanceId]) {
+        let Some(run) = self.table.run(key) else { return };
+        let silent = silent.iter().filter_map(|instance| cx.membership.identity_of(*instance)).map(|member| {
+            let name = self.roster.name_of(member.instance).unwrap_or_else(|| member.addr.to_string().into());
+            SilentMember { name, addr: member.addr, instance: member.instance }
+        });
+        let event = Event::StartedUnconfirmed { id: key.id().clone(), epoch: run.epoch, silent: silent.collect() };
+        cx.stats.starts_without_answer += 1;
+        cx.event(self.table.scope(), event);
+    }
+
+    /// Whether these members have answered nothing for `confirm_timeout`, and neither claim the child nor are sending its state.
+    fn are_excused(&self, cx: &Context, key: &ChildKey, mut members: impl Iterator<Item = InstanceId>) -> bool {
+        let Some(timeout) = cx.config.confirm_timeout else { return false };
+        // Under overload, answers may wait unread for longer than that, on either node.
+        let timeout =
+            if cx.rules.lacks(Rule::LatenessDelaysExcuses) { timeout } else { cx.membership.stretched(timeout) };
+        members.all(|member| {
+            cx.silent_for(member).is_some_and(|silence| silence >= timeout)
+                && !self.table.foreign_claims(key).any(|(claimer, _)| claimer == member)
+                && !self.states.awaits_state_from(cx, key, member)
+        })
+    }
+
+    /// Discards a member's Free, because it holds a version that has replaced the one asked for.
+    pub(crate) fn void_free(&mut self, from: InstanceId, answer: &Answer) {
+        if let Some(round) = self.table.any_round_mut(&answer.key).filter(|round| round.number == answer.round) {
+            round.void_free(from);
+        }
+    }
+
+    /// Handles the verdict of a member whose own members are all known here.
+    pub(crate) fn handle_verdict(&mut self, cx: &mut Context, from: InstanceId, answer: &Answer) {
+        let key = &answer.key;
+        if answer.verdict == Verdict::Busy {
+            if let Some(round) = self.table.round_mut(key) {
+                let _ = self.state.downtimes.end(&mut round.downtime, cx.now);
+                self.state.downtimes.begin(&mut round.downtime, cx.now);
+            }
+        } else if self.add_free(cx, from, answer) {
+            self.void_claim(cx, key, from);
+            let is_claimed = self.table.is_claimed_elsewhere(key);
+            if let Some(round) = self.table.round_mut(key) {
+                if !is_claimed {
+                    self.state.downtimes.begin(&mut round.downtime, cx.now);
+                }
+                if !self.try_to_start(cx, key, false) {
+                    self.ask_claimers_last(cx, key);
+                }
+            } else if !is_claimed {
+                self.table.set_challenge(key, None);
+            }
+        }
+    }
+
+    /// Adds a Free to its round. Returns `false` if the round is over or the answer has expired.
+    fn add_free(&mut self, cx: &mut Context, from: InstanceId, answer: &Answer) -> bool {
+        let is_bound = !cx.rules.lacks(Rule::AnswersBoundToRound);
+        let round = self.table.any_round_mut(&answer.key).filter(|round| !is_bound || round.number == answer.round);
+        let Some(round) = round else { return false };
+        let Some(sent) = round.sent_at(answer.attempt).or((!is_bound).then_some(cx.now)) else { return false };
+        let expires = !cx.rules.lacks(Rule::FreeExpires);
+        let until = if expires { sent + cx.config.profile.ask_ttl() } else { Time::from_nanos(u64::MAX) };
+        let is_late = until <= cx.now;
+        if !is_late || !cx.rules.lacks(Rule::LateAnswersTeach) {
+            cx.round_trip.note(cx.now, sent);
+            if cx.sites.fires(Site::ForgetRtt) {
+                cx.round_trip = RoundTrip::default();
+            }
+        }
+        if is_late {
+            cx.stats.frees_expired += 1;
+        } else {
+            round.add_free(from, until);
+        }
+        !is_late
+    }
+
+    /// Asks the members that claim the child as soon as all others have answered Free. By the next attempt some permission may have
+    /// expired, and in a larger cluster that would happen at every attempt.
+    fn ask_claimers_last(&mut self, cx: &mut Context, key: &ChildKey) {
+        let Some(round) = self.table.any_round_mut(key) else { return };
+        let missing = cx.membership.active().len().saturating_sub(round.frees_len());
+        if missing == 0 || missing > CLAIMERS_MAX || round.are_claimers_asked || round.is_requeued {
+            return;
+        }
+        let claimers = self.claimers(cx, key);
+        if missing == claimers.len() && self.may_ask_claimers(cx, key) {
+            cx.stats.claimers_asked_last += 1;
+            self.send_asks(cx, key, &claimers);
+            if let Some(round) = self.table.any_round_mut(key) {
+                round.are_claimers_asked = true;
+            }
+        }
+    }
+
+    /// Removes the claim of a member that has answered Free.
+    fn void_claim(&mut self, cx: &mut Context, key: &ChildKey, member: InstanceId) {
+        let live = self.table.claim(key, member).filter(|record| record.value.claim().is_some_and(|it| it.is_live()));
+        let Some(dot) = live.map(|record| record.dot).filter(|_| !cx.rules.lacks(Rule::ClaimsAreHints)) else { return };
+        if let Some(round) = self.table.any_round_mut(key) {
+            round.predecessor = Some(member);
+        }
+        let owned = OwnedKey::claim(key, member);
+        if let Some(claim) = self.table.void_claim(&owned, dot).as_ref().and_then(|record| record.value.claim()) {
+            self.writer().claim_removed(cx, &owned, key, claim);
+        }
+    }
+}

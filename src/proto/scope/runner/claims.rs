@@ -1,0 +1,172 @@
+//! Writes and publishes this node's claims, and reacts to those of other members.
+//!
+//! In a small cluster, some claims are published only if they last. Most children are up, or gone, before another node would have read that
+//! they are starting or stopping, and the next record names the one that was skipped. In a large cluster gossip has the same effect.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::Runner;
+use crate::proto::context::{Context, ScopeTimer};
+use crate::proto::crdt::{ChildKey, Claim, ClaimState, Owned, OwnedKey, Record};
+use crate::proto::wire::ScopeMessage;
+use crate::proto::{Dot, Rule, Wakeup};
+
+/// How long a `Starting` claim is delayed: far longer than an empty `init`, and far shorter than anything that depends on claims.
+const START_DELAY: Duration = Duration::from_millis(2);
+/// The same for the `Stopping` claim of a terminated child, for which no successor is waiting.
+const STOP_DELAY: Duration = Duration::from_millis(10);
+/// If this many children stop within that time, their releases are delayed too, and share packets.
+const STOPS_OF_BATCH: usize = 8;
+/// A claim of this age has arrived or is lost. If it arrives later anyway, the next pull removes it.
+const ARRIVED_MS: u64 = 500;
+
+/// The claims that have been written and not published.
+#[derive(Debug, Default)]
+pub(super) struct DelayedClaims {
+    /// `Starting` claims written since packets last went out. The runtime has not started their children yet.
+    fresh: Vec<(ChildKey, Dot)>,
+    /// Earlier ones, with one timer for each list.
+    starts: VecDeque<Vec<(ChildKey, Dot)>>,
+    /// `Stopping` claims and releases, with one timer for all.
+    stops: Vec<(ChildKey, Dot)>,
+    releases: Vec<(ChildKey, Dot)>,
+}
+
+impl Runner<'_> {
+    /// Writes this node's claim on an active child.
+    pub(super) fn write_claim(&mut self, cx: &mut Context, key: &ChildKey, state: ClaimState) {
+        let Some(run) = self.table.run(key) else { return };
+        let claim = Claim {
+            state,
+            life: run.version,
+            epoch: run.epoch,
+            since_ms: cx.wall_ms(),
+            restarts: run.restarts,
+            last_error: run.last_error().map(|error| Arc::new(error.to_string())),
+        };
+        let predecessor = run.predecessor.and_then(|instance| cx.membership.identity_of(instance));
+        let (scope, is_delayed) = (self.table.scope(), self.may_delay(cx, key, state));
+        let owned = OwnedKey::claim(key, self.table.me());
+        let record = self.table.write_owned(&owned, Owned::Claim(claim));
+        if let Some(predecessor) = predecessor.filter(|_| !cx.is_small()) {
+            // It waits for this claim, so it should not depend on gossip.
+            cx.send_scoped(predecessor, scope, ScopeMessage::PutOwned(owned.clone(), record.clone()));
+        }
+        let delayed = &mut self.state.delayed_claims;
+        if !is_delayed {
+            cx.publish(scope, ScopeMessage::PutOwned(owned, record));
+        } else if state == ClaimState::Starting {
+            delayed.fresh.push((key.clone(), record.dot));
+        } else {
+            if delayed.stops.is_empty() {
+                cx.set_scope_timer(scope, STOP_DELAY, Wakeup::Ask, ScopeTimer::StopClaims);
+            }
+            delayed.stops.push((key.clone(), record.dot));
+        }
+        self.waiters.mark_if_awaited(self.table, key);
+    }
+
+    /// Whether the next claim may be skipped. Not while the previous one may be in flight: a member that receives that one last would
+    /// not learn that it is outdated.
+    fn may_delay(&self, cx: &Context, key: &ChildKey, state: ClaimState) -> bool {
+        let previous = || self.table.claim(key, self.table.me()).and_then(|record| record.value.claim());
+        match state {
+            _ if !cx.is_small() => false,
+            ClaimState::Starting => previous().is_none(),
+            ClaimState::Stopping => {
+                self.table.live(key).is_none()
+                    && previous().is_some_and(|claim| cx.wall_ms().saturating_sub(claim.since_ms) >= ARRIVED_MS)
+            }
+            ClaimState::Running | ClaimState::Backoff | ClaimState::Declined => false,
+        }
+    }
+
+    /// Writes the claim on an active child again, for a new version or because a pull has removed it.
+    pub(crate) fn reassert_claim(&mut self, cx: &mut Context, key: &ChildKey) {
+        if let Some(run) = self.table.run(key) {
+            self.write_claim(cx, key, run.phase().claim_state());
+        }
+    }
+
+    /// Removes this node's claim on a child.
+    pub(super) fn release_claim(&mut self, cx: &mut Context, key: &ChildKey) {
+        let Some(removed) = self.table.remove_owned(&OwnedKey::claim(key, self.table.me())) else { return };
+        self.publish_release(cx, key, removed.dot);
+        self.table.mark(key);
+    }
+
+    fn publish_release(&mut self, cx: &mut Context, key: &ChildKey, claim: Dot) {
+        let delayed = &mut self.state.delayed_claims;
+        if delayed.stops.len() >= STOPS_OF_BATCH && self.table.live(key).is_none() {
+            delayed.releases.push((key.clone(), claim));
+        } else {
+            cx.publish(self.table.scope(), ScopeMessage::DelOwned(OwnedKey::claim(key, self.table.me()), claim));
+        }
+    }
+
+    /// Starts the delay of new `Starting` claims. Call when the runtime starts their children, which in a batch is milliseconds after
+    /// the claims were written.
+    pub(crate) fn begin_claim_delay(&mut self, cx: &mut Context) {
+        let delayed = &mut self.state.delayed_claims;
+        if !delayed.fresh.is_empty() {
+            delayed.starts.push_back(std::mem::take(&mut delayed.fresh));
+            cx.set_scope_timer(self.table.scope(), START_DELAY, Wakeup::Ask, ScopeTimer::StartClaims);
+        }
+    }
+
+    /// Publishes the oldest delayed `Starting` claims that are still current.
+    pub(crate) fn publish_start_claims(&mut self, cx: &mut Context) {
+        let claims = self.state.delayed_claims.starts.pop_front().unwrap_or_default();
+        self.publish_current(cx, claims);
+    }
+
+    /// Publishes which terminated children have stopped, and which are still stopping.
+    pub(crate) fn publish_stop_claims(&mut self, cx: &mut Context) {
+        let claims = std::mem::take(&mut self.state.delayed_claims.stops);
+        self.publish_current(cx, claims);
+        for (key, claim) in std::mem::take(&mut self.state.delayed_claims.releases) {
+            self.publish_release(cx, &key, claim);
+        }
+    }
+
+    fn publish_current(&self, cx: &mut Context, claims: Vec<(ChildKey, Dot)>) {
+        let me = self.table.me();
+        for (key, dot) in claims {
+            if let Some(record) = self.table.claim(&key, me).filter(|record| record.dot == dot) {
+                cx.publish(self.table.scope(), ScopeMessage::PutOwned(OwnedKey::claim(&key, me), record.clone()));
+            }
+        }
+    }
+
+    /// Handles a new claim of another member. The child is marked only if the claim can matter to this node.
+    pub(crate) fn claim_merged(
+        &mut self,
+        cx: &Context,
+        key: &OwnedKey,
+        record: &Record<Owned>,
+        old: Option<&Record<Owned>>,
+    ) {
+        let (Some(child), Some(claim)) = (key.child(), record.value.claim()) else { return };
+        // A decline ends a run only if the member had one. Its claim on that may have been skipped, but the decline names it.
+        let had_run = old.and_then(|old| old.value.claim()).map_or(record.over.is_some(), Claim::is_live);
+        if had_run && !claim.is_live() {
+            self.table.set_previous_run(child, claim.life, self.roster.ended_run(cx, key.instance()));
+        }
+        if !self.writer().claim_changed(cx, key, child, claim)
+            && (self.waiters.is_awaited(child)
+                || self.waiters.is_watched(child) && !cx.rules.lacks(Rule::ClaimsWakeWatchers)
+                || self.delivery.is_sending(child)
+                || !self.table.is_idle(child)
+                || self.state.has_deferred(self.roster) && self.table.is_owner(child)
+                || self.placement.follows(child)
+                || self.states.contains(child))
+        {
+            self.table.mark(child);
+        }
+        if claim.state == ClaimState::Running {
+            self.note_running_elsewhere(cx.now, child);
+        }
+    }
+}

@@ -1,0 +1,72 @@
+//! What a leaving node does with its children, stage by stage. The node decides when a stage begins.
+//!
+//! The node publishes in its member record up to which stage it is draining, so that no member asks for the other children yet. There may
+//! be a hundred thousand of them, and their rounds would take all start slots of the new owners. An ask that arrives anyway, from a member
+//! that has not seen the record or runs 0.1.0, is remembered.
+
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use super::Runner;
+use crate::proto::context::Context;
+use crate::proto::crdt::ChildKey;
+use crate::proto::scope::table::{Phase, Run};
+use crate::proto::wire::Verdict;
+use crate::spec::Shutdown;
+use crate::status::reasons::StopReason;
+
+impl Runner<'_> {
+    fn runs_where(&self, filter: impl Fn(&Run) -> bool) -> Vec<ChildKey> {
+        self.table.runs().filter(|(_, run)| filter(run)).map(|(key, _)| key.clone()).collect()
+    }
+
+    /// Whether this node is leaving and keeps a child running until its stage begins. Not if another member runs it too.
+    pub(super) fn waits_for_stage(&self, cx: &Context, key: &ChildKey) -> bool {
+        let is_later = |run: &Run| run.phase() != Phase::Backoff && run.spec.leave_stage() > cx.leave_stage;
+        cx.draining && self.table.run(key).is_some_and(is_later) && !self.table.is_claimed_elsewhere(key)
+    }
+
+    /// Stops the children of the stage that has begun, as far as they have been asked for.
+    pub(crate) fn begin_stage(&mut self, cx: &mut Context) {
+        let is_asked = |run: &Run| run.asker.is_some() && run.phase() != Phase::Stopping;
+        for key in self.runs_where(|run| is_asked(run) && run.spec.leave_stage() <= cx.leave_stage) {
+            let Some(asker) = self.table.run_mut(&key).and_then(|run| run.asker.take()) else { continue };
+            if self.yield_run(cx, &key, &asker) == Verdict::Free {
+                self.answer(cx, &key, &asker, Verdict::Free);
+            }
+        }
+    }
+
+    /// Stops the children of these stages that no other member can run, unless one that can is expected. The next stage waits for them
+    /// too. Returns how many children of these stages are still here.
+    pub(crate) fn finish_stages(
+        &mut self,
+        cx: &mut Context,
+        stages: &RangeInclusive<i8>,
+        expects_member: bool,
+    ) -> usize {
+        let left = self.runs_where(|run| stages.contains(&run.spec.leave_stage()));
+        for key in &left {
+            if !expects_member && self.table.owner(key).is_none() {
+                self.stop_run(cx, key, StopReason::Leaving { to: None });
+            }
+        }
+        left.len()
+    }
+
+    /// Stops all children, the lowest stage first. Returns how long the slowest may take.
+    pub(crate) fn stop_all(&mut self, cx: &mut Context) -> Duration {
+        let mut keys: Vec<_> = self.table.runs().map(|(key, run)| (run.spec.leave_stage(), key.clone())).collect();
+        keys.sort_by_key(|(stage, _)| *stage);
+        let mut longest = Duration::ZERO;
+        for (_, key) in keys {
+            longest = longest.max(match self.table.run(&key).map(|run| run.spec.shutdown) {
+                Some(Shutdown::Timeout(timeout)) => timeout,
+                Some(Shutdown::Brutal) | None => Duration::ZERO,
+                Some(Shutdown::Infinity) => Duration::from_secs(365 * 24 * 3600),
+            });
+            self.stop_run(cx, &key, StopReason::Leaving { to: None });
+        }
+        longest
+    }
+}

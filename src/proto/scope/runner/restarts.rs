@@ -1,0 +1,103 @@
+//! When a child that has failed is started again on this node: at once, or after a backoff.
+
+use std::time::Duration;
+
+use super::Runner;
+use crate::proto::base::start_budget::Attempt;
+use crate::proto::context::{Context, ScopeTimer};
+use crate::proto::crdt::{ChildKey, ClaimState};
+use crate::proto::scope::table::Phase;
+use crate::proto::{Rule, RunId, Wakeup};
+use crate::status::Event;
+use crate::status::reasons::StartReason;
+
+/// How often a backoff is extended while this node catches up after it was declared down.
+const RESYNC_RETRY: Duration = Duration::from_millis(100);
+
+impl Runner<'_> {
+    /// Restarts a child that has exited: at once while that is rare, otherwise after a backoff.
+    pub(super) fn restart(&mut self, cx: &mut Context, key: &ChildKey) {
+        let Some(run) = self.table.run_mut(key) else { return };
+        let (window, max_restarts, started) = (run.spec.max_restart_window, run.spec.max_restarts, run.started);
+        let history = run.history();
+        while history.recent.front().is_some_and(|restart| cx.now.since(*restart) > window) {
+            history.recent.pop_front();
+        }
+        if cx.now.since(started) > window {
+            history.backoffs = 0;
+        }
+        // After a backoff, a child gets one try per backoff until a run has outlasted the window.
+        let is_too_often = history.backoffs > 0 || history.recent.len() >= max_restarts as usize;
+        if self.sync.is_resyncing() || (is_too_often && !cx.rules.lacks(Rule::IntensityIsLimited)) {
+            return self.back_off(cx, key);
+        }
+        history.recent.push_back(cx.now);
+        run.attempt = Attempt::First;
+        self.launch_again(cx, key);
+    }
+
+    /// Handles a failed start: the child backs off, or goes to another member.
+    pub(super) fn retry_start(&mut self, cx: &mut Context, key: &ChildKey, has_dropped_state: bool) {
+        cx.stats.start_failures += 1;
+        // A failure because of unreadable state says nothing about this node or the next start.
+        if has_dropped_state && !self.sync.is_resyncing() {
+            self.table.set_phase(key, Phase::Backoff, &mut cx.budget);
+            self.launch_again(cx, key);
+        } else if !self.decline_if_failing(cx, key) {
+            self.back_off(cx, key);
+        }
+    }
+
+    /// Restarts a child in place, or queues it for a slot.
+    fn launch_again(&mut self, cx: &mut Context, key: &ChildKey) {
+        let Some(run) = self.table.run_mut(key) else { return };
+        let has_slot = match run.attempt {
+            Attempt::First => cx.budget.may_take(),
+            Attempt::Retry => cx.budget.may_retry(!self.state.ask_queue.is_empty()),
+        };
+        if has_slot || self.waiters.demand().is_admitted(key) {
+            run.restarts += 1;
+            cx.stats.restarts += 1;
+            let last_exit = run.history.as_ref().and_then(|history| history.last_exit.clone());
+            return self.launch(
+                cx,
+                key,
+                last_exit.map_or(StartReason::Unknown, |after| StartReason::Restarted { after }),
+            );
+        }
+        if run.phase() != Phase::Backoff {
+            self.table.set_phase(key, Phase::Backoff, &mut cx.budget);
+            self.write_claim(cx, key, ClaimState::Backoff);
+        }
+        self.wait_for_slot(cx, key);
+    }
+
+    fn back_off(&mut self, cx: &mut Context, key: &ChildKey) {
+        let fraction = cx.fraction();
+        let Some(run) = self.table.run_mut(key) else { return };
+        let backoffs = &mut run.history().backoffs;
+        let doubled = cx.config.backoff_min.saturating_mul(1 << (*backoffs).min(20)).min(cx.config.backoff_max);
+        // A jitter of 25 % keeps children that failed together from restarting together.
+        let delay = doubled.mul_f64(0.75 + fraction / 2.0);
+        *backoffs = backoffs.saturating_add(1);
+        run.attempt = if cx.rules.lacks(Rule::RetriesYield) { Attempt::First } else { Attempt::Retry };
+        let timer = ScopeTimer::Backoff(key.clone(), run.id);
+        cx.stats.backoffs += 1;
+        self.table.set_phase(key, Phase::Backoff, &mut cx.budget);
+        cx.event(self.table.scope(), Event::ChildBackoff { id: key.id().clone(), delay });
+        cx.set_scope_timer(self.table.scope(), delay, Wakeup::Backoff, timer);
+        self.write_claim(cx, key, ClaimState::Backoff);
+    }
+
+    /// Restarts a child that is still backing off after the run `of`.
+    pub(crate) fn end_backoff(&mut self, cx: &mut Context, key: &ChildKey, of: RunId) {
+        if !self.table.run(key).is_some_and(|run| run.phase() == Phase::Backoff && run.id == of) {
+            return;
+        }
+        if self.sync.is_resyncing() {
+            cx.set_scope_timer(self.table.scope(), RESYNC_RETRY, Wakeup::Backoff, ScopeTimer::Backoff(key.clone(), of));
+        } else {
+            self.launch_again(cx, key);
+        }
+    }
+}

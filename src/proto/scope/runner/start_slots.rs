@@ -1,0 +1,123 @@
+//! Takes and returns slots of the node's start budget, and queues the children that wait for one.
+
+use std::collections::VecDeque;
+
+use super::Runner;
+use super::ask_queue::shrink;
+use crate::proto::Time;
+use crate::proto::base::start_budget::Attempt;
+use crate::proto::context::Context;
+use crate::proto::crdt::ChildKey;
+use crate::proto::scope::table::Slot;
+
+/// One queue for each kind of [`Attempt`], with the time since which each child has waited.
+#[derive(Debug, Default)]
+pub(super) struct SlotQueues([VecDeque<(Time, ChildKey)>; 2]);
+
+impl SlotQueues {
+    pub(super) fn len(&self) -> usize {
+        self.0.iter().map(VecDeque::len).sum()
+    }
+
+    pub(super) fn has(&self, attempt: Attempt) -> bool {
+        !self.0[attempt as usize].is_empty()
+    }
+
+    pub(super) fn since(&self) -> Option<Time> {
+        self.0.iter().filter_map(VecDeque::front).map(|(since, _)| *since).min()
+    }
+}
+
+impl Runner<'_> {
+    /// Whether the members that run a child may be asked to stop it. That needs a slot, so that the child can then start here at once.
+    pub(super) fn may_ask_claimers(&mut self, cx: &mut Context, key: &ChildKey) -> bool {
+        if self.table.round(key).is_none_or(|round| round.slot.was_granted()) {
+            return true;
+        }
+        let has_slot = cx.budget.may_take();
+        if has_slot {
+            self.take_slot(cx, key);
+        } else {
+            self.wait_for_slot(cx, key);
+        }
+        has_slot
+    }
+
+    fn take_slot(&mut self, cx: &mut Context, key: &ChildKey) {
+        if let Some(round) = self.table.round_mut(key).filter(|round| !matches!(round.slot, Slot::Taken { .. })) {
+            round.slot = Slot::Taken { since: round.attempt };
+            cx.budget.take();
+        }
+    }
+
+    /// Returns the slot of a round that has ended, or whose child is slow to stop where it runs.
+    pub(super) fn return_slot(&mut self, cx: &mut Context, key: &ChildKey) {
+        if let Some(round) = self.table.round_mut(key).filter(|round| matches!(round.slot, Slot::Taken { .. })) {
+            round.slot = Slot::GivenBack;
+            cx.budget.give_back();
+        }
+    }
+
+    /// Queues a round, or a run that is to be restarted, for a slot.
+    pub(super) fn wait_for_slot(&mut self, cx: &mut Context, key: &ChildKey) {
+        let (was_queued, attempt) = if let Some(round) = self.table.round_mut(key) {
+            (std::mem::replace(&mut round.slot, Slot::Awaited) == Slot::Awaited, Attempt::First)
+        } else if let Some(run) = self.table.run_mut(key) {
+            (std::mem::replace(&mut run.is_held, true), run.attempt)
+        } else {
+            return;
+        };
+        if !was_queued {
+            self.state.slot_queues.0[attempt as usize].push_back((cx.now, key.clone()));
+            cx.budget.queue(attempt);
+            cx.stats.starts_held += 1;
+            if self.waiters.demand().follows(key) {
+                self.table.mark(key);
+            }
+        }
+    }
+
+    pub(super) fn waits_for_slot(&self, key: &ChildKey) -> bool {
+        self.table.round(key).is_some_and(|round| round.slot == Slot::Awaited)
+    }
+
+    /// Gives a free slot to the child that has waited longest.
+    pub(crate) fn grant_slot(&mut self, cx: &mut Context, attempt: Attempt) {
+        let queue = &mut self.state.slot_queues.0[attempt as usize];
+        let Some((_, key)) = queue.pop_front() else { return };
+        shrink(queue);
+        cx.budget.grant(attempt);
+        // The child may have been removed and added since, and then waits further back in the queue or not at all.
+        if let Some(round) = self.table.round_mut(&key).filter(|round| round.slot == Slot::Awaited) {
+            round.slot = Slot::Unneeded;
+            let (number, has_asked) = (round.number, round.attempt > 0);
+            if !self.try_to_start(cx, &key, has_asked) {
+                self.take_slot(cx, &key);
+                self.ask(cx, &key, number);
+            }
+        } else if self.table.run(&key).is_some_and(|run| run.is_held) {
+            self.restart_held(cx, &key);
+        }
+        cx.budget.granted();
+    }
+
+    /// Gives a slot of the reserve to the next child that a call is waiting for.
+    pub(crate) fn grant_reserve(&mut self, cx: &mut Context) {
+        let Some(key) = self.waiters.demand_mut().admit_next(cx, self.table) else { return };
+        self.end_round(cx, &key);
+        if let Some(round) = self.table.round_mut(&key) {
+            (round.slot, round.is_requeued) = (Slot::Reserved, false);
+            let number = round.number;
+            self.ask(cx, &key, number);
+        } else {
+            self.restart_held(cx, &key);
+        }
+    }
+
+    fn restart_held(&mut self, cx: &mut Context, key: &ChildKey) {
+        let Some(run) = self.table.run_mut(key) else { return };
+        run.is_held = false;
+        let id = run.id;
+        self.end_backoff(cx, key, id);
+    }
+}

@@ -1,0 +1,277 @@
+//! The life cycle of a run: its start, the events that the runtime reports, its stop and its end.
+
+use std::sync::Arc;
+
+use super::Runner;
+use crate::proto::context::Context;
+use crate::proto::crdt::{ChildKey, ClaimState};
+use crate::proto::scope::delivery::Notice;
+use crate::proto::scope::table::{Downtime, Phase, PreviousRun, Run, RunEnd, has_run};
+use crate::proto::stats::nanos;
+use crate::proto::transport::state_transfer::Missing;
+use crate::proto::wire::Verdict;
+use crate::proto::{ChildEvent, Epoch, Output, Rule, RunId, StartChild, Time};
+use crate::spec::Restart;
+use crate::status::reasons::{StartReason, StopReason};
+use crate::status::{Event, Outcome};
+
+/// After how many consecutive `Ok` returns a permanent child is reported. Once may be a deliberate restart.
+const RETURNS_REPORTED: u32 = 2;
+
+/// Returns the error of a failed start. A child that returns `Ok` from there has none of its own.
+pub(super) fn start_error(error: Option<&Arc<str>>) -> Arc<str> {
+    error.cloned().unwrap_or_else(|| Arc::from("ended before it had started"))
+}
+
+impl Runner<'_> {
+    /// Starts a child for which all members have given permission or, with `is_unconfirmed`, all except silent ones.
+    pub(super) fn start_run(&mut self, cx: &mut Context, key: &ChildKey, is_unconfirmed: bool) {
+        let Some(record) = self.table.record(key) else { return };
+        let epoch = Epoch { birth: record.birth, run: record.value.run };
+        if record.value.spec.restart == Restart::Temporary && epoch.run > 0 {
+            cx.stats.temporaries_ended += 1;
+            self.stop_waiting(cx, key);
+            return self.writer().remove(cx, key, None);
+        }
+        let mut run = Run::new(record.value.spec.clone(), record.dot, epoch, cx.now);
+        self.end_round(cx, key);
+        let reason = self.start_reason(key);
+        if let Some(round) = self.table.round_mut(key) {
+            (run.predecessor, run.downtime) = (round.predecessor, std::mem::take(&mut round.downtime));
+        }
+        self.state.downtimes.begin(&mut run.downtime, cx.now);
+        // A leaving node waits to hear of the run that has its state.
+        run.predecessor = run.predecessor.or_else(|| self.states.source(key));
+        run.may_lack_state = is_unconfirmed;
+        self.table.set_run(key, run);
+        self.launch(cx, key, reason);
+    }
+
+    /// Returns what a child that starts here is told about its previous run.
+    fn start_reason(&self, key: &ChildKey) -> StartReason {
+        let Some(PreviousRun { node, end }) = self.table.previous_run(key) else {
+            let has_run = self.table.record(key).is_some_and(has_run);
+            return if has_run { StartReason::Unknown } else { StartReason::FirstKnown };
+        };
+        let from = || self.roster.display_name(node);
+        match end {
+            RunEnd::Updated => StartReason::Updated,
+            RunEnd::Stopped if node == self.table.me() => StartReason::Restarted { after: Outcome::Stopped },
+            RunEnd::Stopped => StartReason::Moved { from: from() },
+            RunEnd::Crashed | RunEnd::Silent => {
+                StartReason::TakenOver { from: from(), crashed: end == RunEnd::Crashed }
+            }
+        }
+    }
+
+    /// Starts the next run of a child that is active here.
+    pub(super) fn launch(&mut self, cx: &mut Context, key: &ChildKey, reason: StartReason) {
+        let Some(record) = self.table.record(key) else { return };
+        let (version, birth, last) = (record.dot, record.birth, record.value.run);
+        let prepared = self.take_prepared(cx, key, version);
+        let Some(run) = self.table.run_mut(key) else { return };
+        (run.id, run.version, run.started) = (prepared.unwrap_or_else(|| cx.next_run()), version, cx.now);
+        run.history.iter_mut().for_each(|history| history.outlived_run = None);
+        // After concurrent starts with the same logical clock, the winning record may know nothing of this node's runs.
+        let last = if run.epoch.birth == birth { last.max(run.epoch.run) } else { last };
+        let rises = !cx.rules.lacks(Rule::RestartRaisesEpoch) || run.restarts == 0;
+        run.epoch = Epoch { birth, run: last.saturating_add(u32::from(rises)) };
+        let (id, spec, epoch, run) = (key.id().clone(), run.spec.clone(), run.epoch, run.id);
+        let (inherited, state_status) = self.transfers().state_for_run(cx, key, epoch, &reason);
+        self.table.raise_run(key, epoch.run);
+        self.state.runs.insert(run, key.clone());
+        self.table.set_phase(key, Phase::Starting, &mut cx.budget);
+        if self.waiters.demand().is_admitted(key) {
+            // It holds a slot of the reserve instead.
+            cx.budget.started(cx.now, run);
+        }
+        cx.stats.starts += 1;
+        let start = StartChild { scope: self.table.scope(), run, id, spec, epoch, reason, inherited, state_status };
+        cx.outputs.push_back(if prepared.is_some() { Output::PermitChild(start) } else { Output::StartChild(start) });
+        self.write_claim(cx, key, ClaimState::Starting);
+    }
+
+    /// Tells a run to stop, unless it is stopping. One that waits for a restart ends at once.
+    pub(super) fn stop_run(&mut self, cx: &mut Context, key: &ChildKey, reason: StopReason) {
+        self.transfers().note_survivor(cx, key);
+        let Some(run) = self.table.run(key) else { return };
+        match run.phase() {
+            Phase::Stopping => {}
+            Phase::Backoff => self.end_run(cx, key),
+            Phase::Starting | Phase::Running => {
+                cx.outputs.push_back(Output::StopChild { run: run.id, shutdown: run.spec.shutdown, reason });
+                self.table.set_phase(key, Phase::Stopping, &mut cx.budget);
+                self.write_claim(cx, key, ClaimState::Stopping);
+            }
+        }
+    }
+
+    /// Makes a child idle: releases its claim, and permits the start to the member that asked last.
+    pub(super) fn end_run(&mut self, cx: &mut Context, key: &ChildKey) {
+        let was_stopped = self.table.run(key).is_some_and(|run| run.phase() == Phase::Stopping);
+        let Some(mut run) = self.table.take_run(key, &mut cx.budget) else { return };
+        self.release_claim(cx, key);
+        if was_stopped {
+            self.table.set_previous_run(key, run.version, PreviousRun { node: self.table.me(), end: RunEnd::Stopped });
+        }
+        if let Some(lasted) = run.duplicate_since().map(|since| cx.now.since(since)) {
+            cx.stats.duplicates_resolved += 1;
+            cx.stats.duplicate_nanos += nanos(lasted);
+            cx.event(self.table.scope(), Event::DuplicateResolved { id: key.id().clone(), lasted });
+        }
+        self.end_downtime(cx, key, &mut run.downtime);
+        self.reconcile(cx, key);
+        if let Some(asker) = run.asker.filter(|_| self.table.is_idle(key)) {
+            self.answer(cx, key, &asker, Verdict::Free);
+            if self.transfers().note_stopped(key, &run.spec.kind, asker.instance) {
+                self.resume_stops(cx, asker.instance);
+            }
+        }
+    }
+
+    /// Ends the downtime of a child that will not start here. It is counted unless the child was terminated.
+    pub(super) fn end_downtime(&mut self, cx: &mut Context, key: &ChildKey, downtime: &mut Downtime) {
+        let lasted = self.state.downtimes.end(downtime, cx.now);
+        if self.table.live(key).is_some() {
+            cx.stats.orphan_nanos += nanos(lasted);
+        }
+    }
+
+    /// Handles what the runtime reports about a run.
+    pub(crate) fn handle_event(&mut self, cx: &mut Context, run: RunId, event: ChildEvent) {
+        let Some(key) = &self.state.runs.get(run).cloned() else { return };
+        match event {
+            _ if self.end_argument_check(cx, key, run, &event) || self.handle_preparing(cx, key, run, &event) => {}
+            ChildEvent::Readable | ChildEvent::Prepared => {}
+            ChildEvent::Leaves(state) => self.transfers().hold_state(cx, key, state),
+            ChildEvent::StateRefused => self.transfers().hold_missing_state(key, Missing::Lost),
+            ChildEvent::StateUnsaved => self.transfers().hold_missing_state(key, Missing::Unsaved),
+            ChildEvent::UsesState => self.transfers().note_stateful(key),
+            ChildEvent::StateUnreadable(error) => self.transfers().drop_unreadable_state(cx, key, error),
+            ChildEvent::Started => self.run_started(cx, key),
+            ChildEvent::Declined(error) => {
+                self.state.runs.remove(run);
+                self.run_declined(cx, key, error);
+            }
+            ChildEvent::Exited(outcome) => {
+                self.state.runs.remove(run);
+                self.run_exited(cx, key, outcome);
+            }
+        }
+    }
+
+    fn run_started(&mut self, cx: &mut Context, key: &ChildKey) {
+        let Some(run) = self.table.run_mut(key) else { return };
+        // Even if it was told to stop meanwhile, it has run, so the state that it was given is outdated.
+        run.may_lack_state = false;
+        self.states.forget(key);
+        if run.phase() != Phase::Starting {
+            return;
+        }
+        cx.stats.orphan_nanos += nanos(self.state.downtimes.end(&mut run.downtime, cx.now));
+        let (epoch, spec) = (run.epoch, run.spec.clone());
+        run.history.iter_mut().for_each(|history| history.failed_starts = 0);
+        self.table.set_phase(key, Phase::Running, &mut cx.budget);
+        cx.event(self.table.scope(), Event::ChildStarted { id: key.id().clone(), epoch });
+        self.write_claim(cx, key, ClaimState::Running);
+        self.kind_works(cx, &spec.kind);
+        self.table.mark(key);
+    }
+
+    /// Handles a run that could not decode its arguments.
+    fn run_declined(&mut self, cx: &mut Context, key: &ChildKey, error: Arc<str>) {
+        match self.table.run(key).map(Run::phase) {
+            None => {}
+            Some(Phase::Stopping) => self.end_run(cx, key),
+            Some(_) => {
+                super::argument_check::report_unreadable(cx, key, &error);
+                self.decline_run(cx, key, error);
+            }
+        }
+    }
+
+    fn run_exited(&mut self, cx: &mut Context, key: &ChildKey, outcome: Outcome) {
+        let scope = self.table.scope();
+        let Some(run) = self.table.run_mut(key) else { return };
+        let (id, phase, epoch, restart) = (key.id(), run.phase(), run.epoch, run.spec.restart);
+        if let Some(error) = outcome.error() {
+            run.history().last_error = Some(error.clone());
+        }
+        let has_dropped_state = run.history.as_mut().is_some_and(|it| std::mem::take(&mut it.has_dropped_state));
+        let is_done = match restart {
+            _ if cx.rules.lacks(Rule::CompletedIsDone) => false,
+            Restart::Permanent => false,
+            Restart::Transient => outcome == Outcome::Success,
+            Restart::Temporary => true,
+        };
+        if phase != Phase::Stopping {
+            self.state.downtimes.begin(&mut run.downtime, cx.now);
+            if !is_done {
+                run.history().last_exit = Some(outcome.clone());
+            }
+        }
+        if phase == Phase::Starting {
+            cx.event(scope, Event::ChildStartFailed { id: id.clone(), epoch, error: start_error(run.last_error()) });
+        } else {
+            cx.event(scope, Event::ChildExited { id: id.clone(), epoch, outcome: outcome.clone() });
+        }
+        if phase == Phase::Running && restart == Restart::Permanent {
+            // A permanent child that keeps returning `Ok` is probably meant to be transient.
+            let history = run.history();
+            history.successes = if outcome == Outcome::Success { history.successes.saturating_add(1) } else { 0 };
+            if history.successes >= RETURNS_REPORTED && !std::mem::replace(&mut history.is_return_reported, true) {
+                cx.event(scope, Event::PermanentReturned { id: id.clone() });
+            }
+        }
+        match phase {
+            Phase::Stopping if !(is_done && outcome == Outcome::Success) => self.end_run(cx, key),
+            Phase::Starting if restart != Restart::Temporary => self.retry_start(cx, key, has_dropped_state),
+            Phase::Starting | Phase::Running | Phase::Stopping if is_done => self.complete(cx, key, outcome),
+            Phase::Starting | Phase::Running | Phase::Stopping => self.restart(cx, key),
+            Phase::Backoff => debug_assert!(false, "a child that backs off has no run"),
+        }
+    }
+
+    /// Removes a child that is done, so that no node starts it again.
+    fn complete(&mut self, cx: &mut Context, key: &ChildKey, outcome: Outcome) {
+        let Some(run) = self.table.run(key) else { return };
+        if self.table.record(key).is_some_and(|record| record.value.spec.is_same(&run.spec)) {
+            self.waiters.outcomes().note(key, run.epoch, outcome.clone());
+            let event = Event::ChildCompleted { id: key.id().clone(), outcome };
+            self.writer().remove(cx, key, Some(Notice::Event(Box::new(event))));
+        }
+        self.end_run(cx, key);
+    }
+
+    /// Stops the children that another member may have taken over, because this node was declared down at some time after `since`.
+    ///
+    /// Temporary children stay, because no member starts them a second time. So do children for which no other member is eligible. A
+    /// member that had declined a child may have withdrawn that meanwhile.
+    pub(crate) fn stop_taken_over(&mut self, cx: &mut Context, since: Time) {
+        let is_stale = |run: &Run| run.phase() != Phase::Stopping && run.spec.restart != Restart::Temporary;
+        let has_other = |run: &Run| self.roster.eligible_others(&run.spec).next().is_some();
+        let stale = self.table.runs().filter(|(_, run)| is_stale(run) && has_other(run));
+        for key in stale.map(|(key, _)| key.clone()).collect::<Vec<_>>() {
+            if let Some(run) = self.table.run_mut(&key) {
+                let since = since.max(run.started);
+                run.history().duplicate_since.get_or_insert(since);
+            }
+            cx.stats.stops_after_pause += 1;
+            self.stop_run(cx, &key, StopReason::Superseded { by: None });
+        }
+    }
+
+    /// Replaces the local run of a child, because a caller has had a reply from a later one. The next run gets a higher epoch.
+    pub(crate) fn outrun(&mut self, cx: &mut Context, key: &ChildKey, epoch: Epoch) {
+        /// No child is started this often. A caller that says so is wrong, and the numbers must not run out.
+        const RUN_MAX: u32 = u32::MAX / 2;
+        let here = self.table.own_run(key).map(|claim| claim.epoch);
+        let is_behind = here.is_some_and(|here| here.birth == epoch.birth && here.run < epoch.run);
+        let record = self.table.live(key).filter(|record| record.birth == epoch.birth);
+        // A temporary child has only one run, and would end with it.
+        if is_behind && record.is_some_and(|record| record.value.spec.restart != Restart::Temporary) {
+            self.table.raise_run(key, epoch.run.min(RUN_MAX));
+            self.stop_run(cx, key, StopReason::Superseded { by: None });
+        }
+    }
+}

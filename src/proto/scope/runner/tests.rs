@@ -1,0 +1,6 @@
+//! Tests of the runner on a few nodes without sockets.
+
+mod asking;
+mod declines;
+mod reasons;
+mod restarts;

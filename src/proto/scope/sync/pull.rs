@@ -1,0 +1,211 @@
+//! The side of a pull that asks for records.
+
+use super::descent::{LEVEL_MAX, descend, seen_bytes_max};
+use super::{PULL_TIMEOUT, Syncer};
+use crate::proto::context::Context;
+use crate::proto::crdt::comparison::SeenStep;
+use crate::proto::crdt::replica::Value;
+use crate::proto::crdt::trie::{self, Sums};
+use crate::proto::crdt::{Comparison, Key, Replica, Shelf};
+use crate::proto::scope::table::Replicas;
+use crate::proto::wire::{Exchange, FRAME_BYTES_TARGET, Opening, Snap, Step, Turn};
+use crate::proto::{Identity, InstanceId, Rule, Site, Time};
+
+/// The open pull of this node. Pairs hold the values for the children's records and for the members' records.
+#[derive(Debug)]
+pub(super) struct Pull {
+    pub(super) from: InstanceId,
+    pub(super) session: u32,
+    pub(super) progress: Time,
+    /// The top-level sums that were sent with the request, until the snapshot has arrived.
+    first_sums: Option<(Sums, Sums)>,
+    /// The levels at which this node asks for listings.
+    depths: (u8, u8),
+    /// Whether the comparison of seen dots is complete.
+    is_compared: bool,
+    /// Whether the peer had settled when it took the snapshot.
+    is_settled: bool,
+}
+
+impl Pull {
+    pub(super) fn has_snapshot(&self) -> bool {
+        self.first_sums.is_none()
+    }
+}
+
+fn begin<K: Key, V: Value + Clone>(replica: &mut Replica<K, V>, shelf: &impl Shelf<K, V>) -> Opening {
+    let (comparison, seen) = Comparison::begin(replica.seen().clone());
+    replica.begin_pull(comparison);
+    Opening { seen, records: replica.sums_below(shelf, 0, 0) }
+}
+
+/// Takes the peer's snapshot of one replica, and returns the next turn.
+fn take_snapshot<K: Key, V: Value + Clone>(
+    (replica, shelf): (&mut Replica<K, V>, &impl Shelf<K, V>),
+    mut first: Sums,
+    depth: u8,
+    snap: Snap,
+    bytes_max: usize,
+) -> Option<Turn> {
+    replica.open_pull(snap.top);
+    // Records that have changed here since the request were compared by their old sums, and before the rules of an open pull applied.
+    // So they are compared again.
+    for &(level, index, _) in &snap.turn.records.nodes {
+        if level != 1 || !trie::is_node(level, index) {
+            return None;
+        }
+        first.0[index as usize] = replica.sums_below(shelf, 0, 0).0[index as usize];
+    }
+    let again = descend(replica, shelf, depth, &[(0, 0, first)])?;
+    let mut turn = take_turn((replica, shelf), depth, snap.turn, bytes_max)?;
+    turn.records.nodes.extend(again.nodes);
+    turn.records.list.extend(again.list);
+    Some(turn)
+}
+
+/// Answers the peer's turn for one replica.
+fn take_turn<K: Key, V: Value + Clone>(
+    (replica, shelf): (&mut Replica<K, V>, &impl Shelf<K, V>),
+    depth: u8,
+    theirs: Turn,
+    bytes_max: usize,
+) -> Option<Turn> {
+    let seen = replica.compare_seen(theirs.seen, bytes_max)?;
+    let records = descend(replica, shelf, depth, &theirs.records.nodes)?;
+    Some(Turn { seen, records })
+}
+
+/// Returns the level at which to ask for a listing: one below the peer's leaves. This node sends a message in that turn anyway, and
+/// sums are shorter than lists.
+fn listing_depth(leaves: u8) -> u8 {
+    leaves.saturating_add(1).min(LEVEL_MAX)
+}
+
+impl Syncer<'_> {
+    /// Starts the next queued pull, unless one is open.
+    pub(crate) fn next_pull(&mut self, cx: &mut Context) {
+        while self.state.pull.is_none() {
+            let Some(from) = self.state.queue.pop_front() else { return };
+            let Some(identity) = cx.membership.identity_of(from) else { continue };
+            self.state.sessions = self.state.sessions.wrapping_add(1);
+            let session = self.state.sessions;
+            let Replicas { desired, owned, storage } = self.table.replicas();
+            let (desired, owned) = (Box::new(begin(desired, storage)), Box::new(begin(owned, storage)));
+            self.state.last_pull = Some(cx.now);
+            self.state.differing.remove(&from);
+            self.state.pull = Some(Pull {
+                from,
+                session,
+                progress: cx.now,
+                first_sums: Some((desired.records, owned.records)),
+                depths: (0, 0),
+                is_compared: false,
+                is_settled: false,
+            });
+            let members = cx.membership.hash();
+            cx.send_exchange(identity, self.table.scope(), Exchange::Pull { session, members, desired, owned });
+            self.check_within(cx, PULL_TIMEOUT);
+        }
+    }
+
+    pub(super) fn pull_snapshot(
+        &mut self,
+        cx: &mut Context,
+        from: Identity,
+        is_settled: bool,
+        desired: Snap,
+        owned: Snap,
+    ) -> bool {
+        let Some(pull) = &mut self.state.pull else { return true };
+        let Some(mut first) = pull.first_sums.take() else { return false };
+        let replicas = self.table.replicas();
+        if cx.rules.lacks(Rule::CompareAgain) {
+            first.0 = replicas.desired.sums_below(replicas.storage, 0, 0);
+        }
+        (pull.progress, pull.is_settled) = (cx.now, is_settled);
+        pull.depths = (listing_depth(desired.depth), listing_depth(owned.depth));
+        let desired =
+            take_snapshot((replicas.desired, replicas.storage), first.0, pull.depths.0, desired, seen_bytes_max(cx));
+        let owned =
+            take_snapshot((replicas.owned, replicas.storage), first.1, pull.depths.1, owned, seen_bytes_max(cx));
+        self.send_turns(cx, from, desired.zip(owned))
+    }
+
+    pub(super) fn pull_deeper(&mut self, cx: &mut Context, from: Identity, desired: Turn, owned: Turn) -> bool {
+        let Some(pull) = self.state.pull.as_mut().filter(|pull| pull.has_snapshot()) else { return false };
+        pull.progress = cx.now;
+        let replicas = self.table.replicas();
+        let desired = take_turn((replicas.desired, replicas.storage), pull.depths.0, desired, seen_bytes_max(cx));
+        let owned = take_turn((replicas.owned, replicas.storage), pull.depths.1, owned, seen_bytes_max(cx));
+        self.send_turns(cx, from, desired.zip(owned))
+    }
+
+    /// Returns `false` if there are no turns because the peer's step was invalid.
+    fn send_turns(&mut self, cx: &mut Context, to: Identity, turns: Option<(Turn, Turn)>) -> bool {
+        let Some((mut desired, mut owned)) = turns else { return false };
+        if cx.sites.fires(Site::FullExchange) {
+            (desired.records, owned.records) = (Step::everything(), Step::everything());
+        }
+        self.filter_comparison(cx);
+        if let Some(&Pull { session, .. }) = self.state.pull.as_ref() {
+            let (desired, owned) = (Box::new(desired), Box::new(owned));
+            cx.send_exchange(to, self.table.scope(), Exchange::Descend { session, desired, owned });
+        }
+        true
+    }
+
+    /// Takes the last step of the comparison of seen dots. Returns whether it is complete, so that the listing can be merged.
+    pub(super) fn end_comparison(&mut self, cx: &mut Context, down: &[InstanceId], seen: (SeenStep, SeenStep)) -> bool {
+        let replicas = self.table.replicas();
+        // These members went down on the peer after its snapshot. Their records here must stay.
+        replicas.owned.forget_in_pull(down);
+        let is_valid = replicas.desired.compare_seen(seen.0, FRAME_BYTES_TARGET).is_some()
+            && replicas.owned.compare_seen(seen.1, FRAME_BYTES_TARGET).is_some();
+        self.filter_comparison(cx);
+        is_valid && self.state.pull.as_ref().is_some_and(|pull| pull.is_compared)
+    }
+
+    /// Once the peer's seen dots are known, removes those that this node must not adopt.
+    fn filter_comparison(&mut self, cx: &mut Context) {
+        let Some(pull) = self.state.pull.as_mut().filter(|pull| !pull.is_compared) else { return };
+        let me = self.table.me();
+        let replicas = self.table.replicas();
+        let next_dots = [replicas.desired.next_dot(), replicas.owned.next_dot()];
+        let (Some(desired), Some(owned)) = (replicas.desired.comparison(), replicas.owned.comparison()) else { return };
+        if !desired.is_complete() || !owned.is_complete() {
+            return;
+        }
+        pull.is_compared = true;
+        let is_inactive = |writer: &InstanceId| *writer != me && cx.membership.identity_of(*writer).is_none();
+        owned.theirs().writers().into_iter().filter(is_inactive).for_each(|writer| owned.forget(writer));
+        // R7: a peer that has seen more of this instance's writes than it has made must not make the next ones look deleted.
+        let mut forged = Vec::new();
+        for (seen, next) in [desired, owned].into_iter().zip(next_dots) {
+            if seen.theirs().last(me) >= next.n {
+                seen.forget(me);
+                forged.push(next);
+            }
+        }
+        forged.into_iter().for_each(|dot| self.table.refuse_forged(cx, dot));
+    }
+
+    /// Asks for the next chunk after one has been merged.
+    pub(crate) fn continue_pull(&mut self, cx: &mut Context, from: Identity) {
+        if let Some(pull) = &mut self.state.pull {
+            pull.progress = cx.now;
+            cx.send_exchange(from, self.table.scope(), Exchange::More { session: pull.session });
+        }
+    }
+
+    /// Ends the pull after its last chunk has been merged. Returns whether the peer had settled.
+    pub(crate) fn finish_pull(&mut self, cx: &mut Context) -> bool {
+        let Some(pull) = self.state.pull.take() else { return false };
+        let replicas = self.table.replicas();
+        replicas.desired.finish_pull();
+        replicas.owned.finish_pull();
+        cx.stats.pulls_completed += 1;
+        self.state.synced = self.state.synced.max(self.state.last_pull.unwrap_or_default());
+        self.state.resync.remove(&pull.from);
+        pull.is_settled
+    }
+}

@@ -1,0 +1,196 @@
+//! When a node that has joined a scope may own children: after it has pulled the state of a settled member, or when no member has
+//! settled and it has waited long enough.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::{SyncState, Syncer};
+use crate::proto::context::{Context, ScopeTimer};
+use crate::proto::wire::{ScopeMessage, Status};
+use crate::proto::{Identity, InstanceId, Rule, Time, Wakeup};
+use crate::status::Event;
+
+/// How often a waiting node checks again. A lost request costs one more interval.
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+/// How long it takes after a pause to read what has queued up in the sockets. The loop first reads for 50 ms, then in batches of 5 ms.
+const READ_WITHIN: Duration = Duration::from_millis(100);
+/// How much longer a node waits for a seed that has accepted its connection. This covers one lost packet of the handshake. Something
+/// that accepts connections and stays silent for longer is not a seed.
+const JOIN_GRACE: Duration = Duration::from_secs(1);
+/// How often missing members are reported.
+const REPORT_INTERVAL: Duration = Duration::from_secs(60);
+/// How many members that have answered are asked again in a large cluster. The others announce it when they settle.
+const ASKED_AGAIN_MAX: usize = 2;
+/// How many times more members are asked at once for a confirmation, which every node is waiting for.
+const CONFIRMATION_FACTOR: usize = 4;
+
+/// What a node knows while it waits.
+#[derive(Debug)]
+pub(super) struct Settling {
+    /// When the wait began. After a pause, when the messages from before it will have been read.
+    since: Time,
+    /// The last answer of each member, with its time.
+    answers: BTreeMap<InstanceId, (Status, Time)>,
+    /// Set once this node is ready to settle alone. Answers from before this time have to be confirmed.
+    confirming: Option<Time>,
+    /// No node settles alone before this many members have joined the scope.
+    members_min: usize,
+    /// When missing members were last reported.
+    reported: Option<Time>,
+}
+
+impl Settling {
+    pub(super) fn new(now: Time, members_min: usize) -> Self {
+        Settling { since: now, answers: BTreeMap::new(), confirming: None, members_min, reported: None }
+    }
+
+    pub(super) fn forget(&mut self, instance: InstanceId) {
+        self.answers.remove(&instance);
+    }
+
+    fn members_missing(&self) -> usize {
+        let others = self.answers.values().filter(|(status, _)| *status != Status::Absent).count();
+        self.members_min.saturating_sub(others + 1)
+    }
+
+    /// Records an answer. Returns whether it is the first to say that its sender has settled. A late earlier answer does not undo that.
+    fn note(&mut self, now: Time, instance: InstanceId, status: Status) -> bool {
+        let was_settled = self.answers.get(&instance).is_some_and(|(before, _)| *before == Status::Settled);
+        let status = if was_settled && status == Status::Unsettled { Status::Settled } else { status };
+        self.answers.insert(instance, (status, now));
+        status == Status::Settled && !was_settled
+    }
+
+    /// Whether a member has answered, recently enough if a confirmation is needed.
+    fn has_answered(&self, instance: InstanceId) -> bool {
+        self.answers.get(&instance).is_some_and(|(_, at)| self.confirming.is_none_or(|since| *at >= since))
+    }
+
+    /// Whether this node has waited long enough, has been admitted, and has an answer from every member.
+    fn has_waited(&self, cx: &Context) -> bool {
+        let active = cx.membership.active();
+        // A name lookup that took long restarts the wait.
+        let since = cx.entry.found_since().filter(|found| *found > self.since + CHECK_INTERVAL).unwrap_or(self.since);
+        let has_waited = cx.entry.is_unknown() && active.is_empty()
+            || cx.config.settle_timeout.is_some_and(|timeout| cx.now >= since + timeout);
+        let may_hear = cx.now < since + cx.config.settle_timeout.unwrap_or_default() + JOIN_GRACE;
+        let is_admitted =
+            cx.entry.standing(cx.now, !active.is_empty()).is_let_in() || cx.rules.lacks(Rule::ShutOutWaits);
+        is_admitted && has_waited && self.answers.len() == active.len() && !(may_hear && cx.links.is_joining())
+    }
+}
+
+impl SyncState {
+    /// Since when this node has waited to settle.
+    pub(crate) fn settling_since(&self) -> Option<Time> {
+        self.settling.as_ref().map(|settling| settling.since)
+    }
+
+    fn status(&self) -> ScopeMessage {
+        ScopeMessage::Status(if self.is_settled() { Status::Settled } else { Status::Unsettled })
+    }
+}
+
+impl Syncer<'_> {
+    pub(crate) fn begin_settling(&self, cx: &mut Context) {
+        // A node without seeds and members need not wait for the first check.
+        let is_alone = cx.entry.is_unknown() && cx.membership.active().is_empty();
+        self.ask_for_status(cx, if is_alone { Duration::ZERO } else { CHECK_INTERVAL });
+    }
+
+    /// Restarts the wait after a pause of the process. What arrives now may be old, and its sender may have settled since.
+    pub(crate) fn restart_settling(&mut self, now: Time) {
+        if let Some(settling) = &mut self.state.settling {
+            (settling.since, settling.confirming) = (now + READ_WITHIN, None);
+        }
+    }
+
+    /// Asks members whether they have settled, and sets the timer for the next check.
+    fn ask_for_status(&self, cx: &mut Context, check_after: Duration) {
+        let Some(settling) = &self.state.settling else { return };
+        let asked_max = 2 * cx.fanout.max();
+        let mut asked = cx.membership.sample(if cx.is_small() { asked_max } else { ASKED_AGAIN_MAX });
+        // Members that have not answered come first, because no node can settle alone without all answers.
+        let has_answered = |member: &Identity| settling.has_answered(member.instance);
+        let unanswered: Vec<Identity> =
+            cx.membership.active().values().filter(|it| !has_answered(it)).copied().collect();
+        let asked_max = asked_max * if settling.confirming.is_some() { CONFIRMATION_FACTOR } else { 1 };
+        let first = (cx.fraction() * unanswered.len() as f64) as usize;
+        asked.retain(has_answered);
+        asked.extend(unanswered.iter().cycle().skip(first).take(asked_max.min(unanswered.len())));
+        cx.outbox.push_to_all(asked.into_iter(), self.table.scope(), ScopeMessage::StatusRequest);
+        cx.set_scope_timer(self.table.scope(), check_after, Wakeup::Settle, ScopeTimer::Settle);
+    }
+
+    /// Asks a new member for its status. In a large cluster, where all members may be new, each sends its own instead, which halves
+    /// the number of messages.
+    pub(crate) fn exchange_status(&self, cx: &mut Context, member: Identity) {
+        if !cx.is_small() {
+            cx.send_scoped(member, self.table.scope(), self.state.status());
+        } else if !self.state.is_settled() {
+            cx.send_scoped(member, self.table.scope(), ScopeMessage::StatusRequest);
+        }
+    }
+
+    /// Handles a member record that says that its member has settled.
+    pub(crate) fn member_settled(&mut self, cx: &mut Context, instance: InstanceId) {
+        let Some(settling) = &mut self.state.settling else { return };
+        if !cx.is_small() && settling.note(cx.now, instance, Status::Settled) {
+            self.pull_soon(cx, instance);
+        }
+    }
+
+    /// Records a member's status, and pulls from it if it has settled. Returns whether this node settles now.
+    pub(crate) fn handle_status(&mut self, cx: &mut Context, from: InstanceId, status: Status) -> bool {
+        // The same packet may have declared it down.
+        let settling = self.state.settling.as_mut().filter(|_| cx.membership.identity_of(from).is_some());
+        let Some(settling) = settling else { return false };
+        settling.note(cx.now, from, status);
+        if status == Status::Settled {
+            self.pull_soon(cx, from);
+        }
+        status == Status::Settled && cx.rules.lacks(Rule::SettleByExchange)
+    }
+
+    /// Answers a request for this node's status. Only unsettled nodes ask, so the request is also an answer.
+    pub(crate) fn handle_status_request(&mut self, cx: &mut Context, from: Identity) {
+        cx.send_scoped(from, self.table.scope(), self.state.status());
+        if let Some(settling) = &mut self.state.settling {
+            settling.note(cx.now, from.instance, Status::Unsettled);
+        }
+    }
+
+    /// Returns whether this node settles now, without the state of another member. Otherwise it asks again.
+    pub(crate) fn check_settling(&mut self, cx: &mut Context) -> bool {
+        let Some(settling) = &mut self.state.settling else { return false };
+        if let Some((&settled, _)) = settling.answers.iter().find(|(_, answer)| answer.0 == Status::Settled) {
+            self.pull_soon(cx, settled);
+        } else if settling.has_waited(cx) {
+            let missing = if cx.rules.lacks(Rule::MembersAreAwaited) { 0 } else { settling.members_missing() };
+            if missing == 0 {
+                // A member that answered a while ago may have settled since. In a small cluster each was asked at the last check.
+                let asked = if cx.is_small() { cx.now - CHECK_INTERVAL } else { cx.now };
+                settling.confirming.get_or_insert(asked.max(settling.since));
+                if cx.membership.active().keys().all(|&instance| settling.has_answered(instance)) {
+                    cx.stats.settled_alone += 1;
+                    return true;
+                }
+            } else if settling.reported.is_none_or(|reported| cx.now.since(reported) >= REPORT_INTERVAL) {
+                settling.reported = Some(cx.now);
+                cx.event(self.table.scope(), Event::MembersMissing { missing });
+            }
+        }
+        self.ask_for_status(cx, CHECK_INTERVAL);
+        false
+    }
+
+    /// Ends the wait. Returns `false` if this node had settled before.
+    pub(crate) fn end_settling(&mut self, cx: &Context) -> bool {
+        let was_settling = self.state.settling.take().is_some();
+        if was_settling && !cx.is_small() {
+            // The other settled members need not be pulled from any more.
+            self.state.queue.clear();
+        }
+        was_settling
+    }
+}

@@ -1,0 +1,267 @@
+//! The table of a scope: its replicated records, and what this node does with each child.
+//!
+//! Everything about one child is in one entry, because code that needs one part of it usually needs the others next. The table sends
+//! nothing and decides nothing. A change only marks the child as dirty, and `Scope::reconcile_dirty` acts on it later.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use crate::proto::base::instance_set::Few;
+use crate::proto::crdt::{ChildKey, Claim, ClaimState, Desired, Owned, OwnedKey, Record, Replica, Shelf};
+use crate::proto::{Dot, InstanceId, Rules, ScopeId};
+use crate::spec::Spec;
+
+mod children;
+mod claims;
+mod downtime;
+mod local;
+mod replication;
+mod round;
+mod specs;
+mod storage;
+#[cfg(test)]
+mod tests;
+
+use children::Counts;
+pub(crate) use children::{Activity, Child};
+pub(crate) use downtime::{Downtime, Downtimes};
+pub(crate) use local::{Asker, Local, Phase, PreviousRun, Run, RunEnd};
+pub(crate) use replication::Replicas;
+pub(crate) use round::{Round, Slot};
+pub(crate) use storage::Entry;
+use storage::Storage;
+
+/// The distance between the first run numbers of two versions of a start-up child.
+pub(super) const RUNS_PER_STARTUP_VERSION: u64 = 1 << 16;
+
+/// From this many dirty children on, they are reconciled in arrival order. That is their order in memory, and the resulting claims
+/// then extend a single range of serial numbers.
+const BATCH_MIN: usize = 32;
+
+/// See the module.
+#[derive(Debug)]
+pub(crate) struct Table {
+    scope: ScopeId,
+    scope_name: Arc<str>,
+    me: InstanceId,
+    /// The children that users have asked for.
+    desired: Replica<ChildKey, Desired>,
+    /// Member records and claims. Each is written only by the member that it describes.
+    owned: Replica<OwnedKey, Owned>,
+    storage: Storage,
+    counts: Counts,
+    /// The claims whose state is `Declined`.
+    declined: BTreeSet<OwnedKey>,
+    dirty: Vec<ChildKey>,
+    /// How many records were refused because another process wrote them under this node's instance id.
+    forged: u32,
+}
+
+/// Whether a run is known of this version of a child, or of the one that it replaces.
+pub(super) fn has_run(record: &Record<Desired>) -> bool {
+    let is_numbered_from_0 = record.birth > 0;
+    record.value.run > 0
+        && (is_numbered_from_0 || !u64::from(record.value.run).is_multiple_of(RUNS_PER_STARTUP_VERSION))
+}
+
+impl Table {
+    pub(super) fn new(scope: ScopeId, scope_name: Arc<str>, me: InstanceId, rules: Rules) -> Self {
+        Table {
+            scope,
+            scope_name,
+            me,
+            desired: Replica::new(me, rules),
+            owned: Replica::new(me, rules),
+            storage: Storage::default(),
+            counts: Counts::default(),
+            declined: BTreeSet::new(),
+            dirty: Vec::new(),
+            forged: 0,
+        }
+    }
+
+    pub(crate) fn scope(&self) -> ScopeId {
+        self.scope
+    }
+
+    pub(super) fn scope_name(&self) -> Arc<str> {
+        self.scope_name.clone()
+    }
+
+    /// This node's instance id.
+    pub(super) fn me(&self) -> InstanceId {
+        self.me
+    }
+
+    /// Returns a child's record, which may be a placeholder.
+    pub(crate) fn record(&self, key: &ChildKey) -> Option<&Record<Desired>> {
+        self.storage.entries.get(key)?.record.as_ref()
+    }
+
+    /// Returns the record of a child that is meant to run.
+    pub(super) fn live(&self, key: &ChildKey) -> Option<&Record<Desired>> {
+        self.storage.entries.get(key)?.live()
+    }
+
+    /// Returns the placeholder that keeps a terminated start-up child from being started again. Costs nothing while there are none.
+    pub(super) fn placeholder(&self, key: &ChildKey) -> Option<&Record<Desired>> {
+        if self.counts.placeholders == 0 {
+            return None;
+        }
+        self.record(key).filter(|record| record.is_ended())
+    }
+
+    /// Updates the count of placeholders after a record has replaced `displaced`.
+    pub(super) fn count_placeholders(&mut self, key: &ChildKey, displaced: Option<&Record<Desired>>) {
+        self.counts.placeholders += usize::from(self.record(key).is_some_and(Record::is_ended));
+        self.counts.placeholders -= usize::from(displaced.is_some_and(Record::is_ended));
+    }
+
+    /// Raises the highest known run number of a child. Each node keeps its own; this is not a write to the record.
+    pub(super) fn raise_run(&mut self, key: &ChildKey, run: u32) {
+        if let Some(record) = self.storage.entries.get_mut(key).and_then(|entry| entry.record.as_mut()) {
+            record.value.run = record.value.run.max(run);
+        }
+    }
+
+    /// Replaces a spec by the copy that equal children share, so that a batch does not look it up for each child.
+    pub(crate) fn share_spec(&mut self, spec: &mut Arc<Spec>) {
+        self.storage.specs.share(spec);
+    }
+
+    /// The number of child records, including placeholders.
+    pub(crate) fn records_len(&self) -> usize {
+        self.storage.records
+    }
+
+    /// The number of children that are meant to run.
+    pub(super) fn live_len(&self) -> usize {
+        self.storage.records - self.counts.placeholders
+    }
+
+    /// The number of member records and claims.
+    pub(super) fn owned_len(&self) -> usize {
+        Shelf::<OwnedKey, Owned>::len(&self.storage)
+    }
+
+    /// Returns a member record or a claim.
+    pub(super) fn owned(&self, key: &OwnedKey) -> Option<&Record<Owned>> {
+        Shelf::<OwnedKey, Owned>::get(&self.storage, key)
+    }
+
+    /// Returns this node's member record.
+    pub(super) fn my_record(&self) -> Option<&Record<Owned>> {
+        self.owned(&OwnedKey::member(self.me))
+    }
+
+    /// Returns the member record and all claims of an instance. Walks the whole table.
+    pub(super) fn owned_by(&self, instance: InstanceId) -> Vec<(OwnedKey, Record<Owned>)> {
+        let keys = Shelf::<OwnedKey, Owned>::written_by(&self.storage, |writer| writer == instance);
+        keys.into_iter().filter_map(|key| self.owned(&key).cloned().map(|record| (key, record))).collect()
+    }
+
+    /// Returns the record of a member's claim on a child.
+    pub(super) fn claim(&self, key: &ChildKey, instance: InstanceId) -> Option<&Record<Owned>> {
+        self.storage.entries.get(key)?.claims.of(instance)
+    }
+
+    /// Returns all claims on a child, ordered by member.
+    pub(super) fn claims(&self, key: &ChildKey) -> impl Iterator<Item = (InstanceId, &Claim)> + use<'_> {
+        self.storage.entries.get(key).into_iter().flat_map(Entry::claims)
+    }
+
+    /// Returns the live claims of other members on a child.
+    pub(super) fn foreign_claims(&self, key: &ChildKey) -> impl Iterator<Item = (InstanceId, &Claim)> + use<'_> {
+        self.claims(key).filter(|(instance, claim)| *instance != self.me && claim.is_live())
+    }
+
+    /// Whether another member has a live claim on a child.
+    pub(super) fn is_claimed_elsewhere(&self, key: &ChildKey) -> bool {
+        self.foreign_claims(key).next().is_some()
+    }
+
+    /// Returns another member on which a child is starting or running.
+    pub(super) fn up_elsewhere(&self, key: &ChildKey) -> Option<InstanceId> {
+        self.foreign_claims(key).find(|(_, claim)| is_up(claim)).map(|(instance, _)| instance)
+    }
+
+    /// Returns this node's claim on a child that is starting or running here.
+    pub(super) fn own_run(&self, key: &ChildKey) -> Option<&Claim> {
+        self.claim(key, self.me)?.value.claim().filter(|claim| is_up(claim))
+    }
+
+    /// Whether any member has declined any child.
+    pub(super) fn has_declines(&self) -> bool {
+        !self.declined.is_empty()
+    }
+
+    /// Records whether a claim is `Declined`. Returns whether it was before.
+    pub(super) fn set_declined(&mut self, key: &OwnedKey, is_declined: bool) -> bool {
+        if is_declined { !self.declined.insert(key.clone()) } else { self.declined.remove(key) }
+    }
+
+    /// Returns the members that have declined this version of a child. Costs nothing while no child is declined.
+    pub(super) fn decliners(&self, key: &ChildKey, version: Dot) -> Few {
+        if self.declined.is_empty() {
+            return Few::default();
+        }
+        self.claims(key)
+            .filter(|(_, claim)| claim.state == ClaimState::Declined && claim.life == version)
+            .map(|(instance, _)| instance)
+            .collect()
+    }
+
+    /// The number of entries.
+    pub(super) fn len(&self) -> usize {
+        self.storage.entries.len()
+    }
+
+    /// Returns all entries in memory order, which depends only on the history of the table.
+    pub(super) fn iter(&self) -> impl Iterator<Item = (&ChildKey, &Entry)> {
+        self.storage.entries.entries()
+    }
+
+    /// Returns the entries from position `first` on.
+    pub(super) fn iter_from(&self, first: usize) -> impl Iterator<Item = (&ChildKey, &Entry)> {
+        self.storage.entries.entries_from(first)
+    }
+
+    /// Returns up to `max` entries before position `end`, and the `end` of the next page.
+    ///
+    /// Pages go from the last entry to the first. A removal moves the last entry into the gap, so no entry is missed.
+    pub(super) fn page(&self, end: Option<usize>, max: usize) -> (Vec<(&ChildKey, &Entry)>, Option<usize>) {
+        let end = end.unwrap_or(usize::MAX).min(self.len());
+        let first = end.saturating_sub(max);
+        (self.iter_from(first).take(end - first).collect(), Some(first).filter(|&first| first > 0))
+    }
+
+    /// Marks a child to be reconciled at the end of this input.
+    pub(super) fn mark(&mut self, key: &ChildKey) {
+        self.dirty.push(key.clone());
+    }
+
+    /// Marks several children.
+    pub(super) fn mark_all(&mut self, keys: impl IntoIterator<Item = ChildKey>) {
+        self.dirty.extend(keys);
+    }
+
+    pub(super) fn has_dirty(&self) -> bool {
+        !self.dirty.is_empty()
+    }
+
+    /// Arranges for [`pop_dirty`](Self::pop_dirty) to return a batch in arrival order.
+    pub(super) fn order_dirty(&mut self) {
+        if self.dirty.len() >= BATCH_MIN {
+            self.dirty.reverse();
+        }
+    }
+
+    pub(super) fn pop_dirty(&mut self) -> Option<ChildKey> {
+        self.dirty.pop()
+    }
+}
+
+/// Whether a claim says that the child is starting or running.
+pub(super) fn is_up(claim: &Claim) -> bool {
+    matches!(claim.state, ClaimState::Starting | ClaimState::Running)
+}

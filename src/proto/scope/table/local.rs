@@ -1,0 +1,205 @@
+//! The local state of one child: idle, waiting for permission to start, or active.
+//!
+//! Only the [`Table`](super::Table) changes the state or the phase, because it counts them.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use super::{Downtime, Round};
+use crate::proto::base::start_budget::{Attempt, Budget};
+use crate::proto::crdt::ClaimState;
+use crate::proto::{Dot, Epoch, Identity, InstanceId, RunId, Time};
+use crate::spec::Spec;
+use crate::status::Outcome;
+
+/// The last run of a child that is known to have ended, on any node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct PreviousRun {
+    pub(crate) node: InstanceId,
+    pub(crate) end: RunEnd,
+}
+
+/// How a run ended, as far as other nodes can tell.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum RunEnd {
+    /// Its node stopped or declined it.
+    Stopped,
+    /// Its node stopped it, and the child has a new version.
+    Updated,
+    /// The process of its node ended.
+    Crashed,
+    /// Its node stopped responding.
+    Silent,
+}
+
+/// What this node does with a child.
+#[derive(Debug)]
+pub(crate) enum Local {
+    /// Nothing. The previous run fits into the space that the other variants need anyway.
+    Idle(Option<PreviousRun>),
+    /// It asks the other members for permission to start the child.
+    Waiting(Box<Round>),
+    /// It starts, runs or stops the child, or waits to restart it.
+    Active(Box<Run>),
+}
+
+/// The phase of a run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Phase {
+    Starting,
+    Running,
+    Stopping,
+    Backoff,
+}
+
+impl Phase {
+    /// The state that this node claims during the phase.
+    pub(crate) fn claim_state(self) -> ClaimState {
+        match self {
+            Phase::Starting => ClaimState::Starting,
+            Phase::Running => ClaimState::Running,
+            Phase::Stopping => ClaimState::Stopping,
+            Phase::Backoff => ClaimState::Backoff,
+        }
+    }
+}
+
+/// A member that has asked for permission to start a child, with what is needed to answer it later.
+#[derive(Clone, Debug)]
+pub(crate) struct Asker {
+    pub(crate) instance: InstanceId,
+    pub(crate) round: u32,
+    pub(crate) attempt: u32,
+    /// The version that it wants to start.
+    pub(crate) asked: Dot,
+    pub(crate) birth: u64,
+    /// The member that relayed the ask.
+    pub(crate) via: Option<Identity>,
+}
+
+/// The current run of a child on this node. It is reused across restarts.
+#[derive(Debug)]
+pub(crate) struct Run {
+    pub(crate) id: RunId,
+    phase: Phase,
+    pub(crate) spec: Arc<Spec>,
+    pub(crate) version: Dot,
+    pub(crate) epoch: Epoch,
+    pub(crate) started: Time,
+    pub(crate) restarts: u32,
+    /// `None` for most runs.
+    pub(crate) history: Option<Box<History>>,
+    /// The member that is answered when the run has ended.
+    pub(crate) asker: Option<Box<Asker>>,
+    /// The member that ran the child before.
+    pub(crate) predecessor: Option<InstanceId>,
+    /// Lasts until this run is up.
+    pub(crate) downtime: Downtime,
+    /// Whether it waits for a start slot.
+    pub(crate) is_held: bool,
+    /// How the budget counts its current or next start.
+    pub(crate) attempt: Attempt,
+    /// Whether the child was terminated or updated, so that no later run may get this one's state.
+    pub(crate) discards_state: bool,
+    /// Whether a node that could not be asked may have had a state for it. Cleared when a run is up.
+    pub(crate) may_lack_state: bool,
+}
+
+/// The failures, restarts and duplicates of a child while it is on this node.
+#[derive(Debug, Default)]
+pub(crate) struct History {
+    pub(crate) last_error: Option<Arc<str>>,
+    /// The times of its immediate restarts within the restart window.
+    pub(crate) recent: VecDeque<Time>,
+    /// Consecutive backoffs.
+    pub(crate) backoffs: u32,
+    /// Consecutive failed starts.
+    pub(crate) failed_starts: u32,
+    /// Whether the current start is failing because of a state that has been dropped since.
+    pub(crate) has_dropped_state: bool,
+    /// The number of a later run that ended while this one continued.
+    pub(crate) outlived_run: Option<u32>,
+    /// The outcome of the last run that ended without being told to stop.
+    pub(crate) last_exit: Option<Outcome>,
+    /// Consecutive runs that returned `Ok`.
+    pub(crate) successes: u32,
+    /// Whether it was reported that a permanent child keeps returning `Ok`.
+    pub(crate) is_return_reported: bool,
+    /// Since when a run on another node may have existed beside this one.
+    pub(crate) duplicate_since: Option<Time>,
+    /// The round in which other members that claim the child are asked to stop it.
+    challenge: Option<Box<Round>>,
+}
+
+impl Run {
+    /// Returns a run that has not been launched. Until then its phase is `Backoff`.
+    pub(crate) fn new(spec: Arc<Spec>, version: Dot, epoch: Epoch, now: Time) -> Self {
+        Run {
+            id: RunId(0),
+            phase: Phase::Backoff,
+            spec,
+            version,
+            epoch,
+            started: now,
+            restarts: 0,
+            history: None,
+            asker: None,
+            predecessor: None,
+            downtime: Downtime::default(),
+            is_held: false,
+            attempt: Attempt::First,
+            discards_state: false,
+            may_lack_state: false,
+        }
+    }
+
+    pub(crate) fn phase(&self) -> Phase {
+        self.phase
+    }
+
+    /// Whether other members that claim the child are being asked to stop it.
+    pub(crate) fn is_challenging(&self) -> bool {
+        self.history.as_ref().is_some_and(|history| history.challenge.is_some())
+    }
+
+    pub(super) fn challenge_mut(&mut self) -> Option<&mut Round> {
+        self.history.as_mut()?.challenge.as_deref_mut()
+    }
+
+    pub(super) fn set_challenge(&mut self, challenge: Option<Box<Round>>) {
+        if challenge.is_some() || self.is_challenging() {
+            self.history().challenge = challenge;
+        }
+    }
+
+    /// Changes the phase. A starting run holds a slot of the budget, and a stopping run ends its challenge.
+    pub(super) fn set_phase(&mut self, budget: &mut Budget, phase: Phase) {
+        if phase == Phase::Stopping {
+            self.set_challenge(None);
+        }
+        let was_starting = std::mem::replace(&mut self.phase, phase) == Phase::Starting;
+        match (was_starting, phase == Phase::Starting) {
+            (false, true) => budget.start(self.started, self.id, self.attempt),
+            (true, false) => budget.started(self.started, self.id),
+            (true, true) | (false, false) => {}
+        }
+    }
+
+    /// Returns the history, and allocates it on first use.
+    pub(crate) fn history(&mut self) -> &mut History {
+        self.history.get_or_insert_default()
+    }
+
+    pub(crate) fn last_error(&self) -> Option<&Arc<str>> {
+        self.history.as_ref()?.last_error.as_ref()
+    }
+
+    /// Whether its last start failed and it waits for the next one.
+    pub(crate) fn is_failing(&self) -> bool {
+        self.phase == Phase::Backoff && self.history.as_ref().is_some_and(|history| history.failed_starts > 0)
+    }
+
+    pub(crate) fn duplicate_since(&self) -> Option<Time> {
+        self.history.as_ref()?.duplicate_since
+    }
+}

@@ -1,0 +1,124 @@
+use super::children::STABLE_LISTED_MAX;
+use super::*;
+use crate::proto::Epoch;
+use crate::proto::crdt::Key;
+use crate::spec::{ChildId, ChildSpec};
+
+fn key(n: usize) -> ChildKey {
+    ChildKey::new(ChildId::new(format!("child-{n}")).unwrap())
+}
+
+fn table() -> Table {
+    Table::new(ScopeId::of("scope"), "scope".into(), InstanceId::new(1), Rules::default())
+}
+
+fn claim() -> Owned {
+    let (life, epoch) = (Dot { writer: InstanceId::new(1), n: 1 }, Epoch::default());
+    Owned::Claim(Claim { state: ClaimState::Running, life, epoch, since_ms: 0, restarts: 0, last_error: None })
+}
+
+/// Goal: a million children of which this node runs none cost what is promised, 250 bytes each. Method: what lies in
+/// the map; beside it a child has 14 bytes in the buckets and a few in the tries.
+#[test]
+fn an_entry_is_small() {
+    let bytes = size_of::<(ChildKey, Entry)>();
+    assert!(bytes <= 216, "{bytes} bytes");
+}
+
+/// Goal: children that are in no stable state are listed once each and forgotten when they are stable or gone, however
+/// they came and went in between; what is counted is what a walk finds. Method: one stays, one is stable again, one goes
+/// and comes back, one goes.
+#[test]
+fn the_unstable_are_listed_once() {
+    let mut table = table();
+    let wait = |table: &mut Table, n| {
+        let round = Round::new(1, Dot { writer: InstanceId::new(1), n: 1 });
+        table.insert_child(&key(n));
+        table.set_round(&key(n), round);
+    };
+    let rest = |table: &mut Table, n| {
+        assert!(table.take_round(&key(n)).is_some());
+    };
+    for n in [0, 0, 1, 2, 3] {
+        wait(&mut table, n);
+    }
+    rest(&mut table, 1);
+    table.remove_child(&key(2));
+    wait(&mut table, 2);
+    table.remove_child(&key(3));
+    assert_eq!((table.unstable_len(), table.count(Activity::Waiting)), (2, 2));
+    assert_eq!(table.unstable(), [key(0), key(2)]);
+    assert!(table.are_counts_right(None));
+    rest(&mut table, 0);
+    rest(&mut table, 2);
+    assert_eq!(table.unstable(), []);
+    assert_eq!((table.unstable_len(), table.counts.listed.len()), (0, 0));
+    assert!(table.are_counts_right(None));
+}
+
+/// Goal: a bulk leaves no list of all its children behind, and takes none off it that still waits.
+#[test]
+fn the_stable_do_not_pile_up() {
+    let mut table = table();
+    for n in 0..3 * STABLE_LISTED_MAX {
+        table.insert_child(&key(n));
+        table.set_round(&key(n), Round::new(1, Dot { writer: InstanceId::new(1), n: 1 }));
+        assert!(n == 0 || table.take_round(&key(n)).is_some());
+    }
+    assert!(table.counts.listed.len() < 2 * STABLE_LISTED_MAX);
+    assert_eq!(table.unstable(), [key(0)]);
+}
+
+/// Goal: children without an owner are counted while they are desired. Method: an owner comes, changes and goes, and the
+/// child after it.
+#[test]
+fn children_without_an_owner_are_counted() {
+    let mut table = table();
+    let value = Desired { spec: Arc::new(ChildSpec::raw("id", "kind", "").unwrap().spec().clone()), run: 0 };
+    table.write_desired(&key(1), value);
+    table.insert_child(&key(1));
+    for (owner, unplaced) in [(None, 1), (Some(1), 0), (Some(2), 0), (None, 1), (Some(1), 0)] {
+        table.set_owner(&key(1), owner.map(InstanceId::new));
+        assert_eq!(table.unplaced_len(), unplaced, "{owner:?}");
+        assert!(table.are_counts_right(None));
+    }
+    table.set_owner(&key(1), None);
+    assert!(table.remove_desired(&key(1)).is_some());
+    table.remove_child(&key(1));
+    assert_eq!(table.unplaced_len(), 0);
+    assert!(table.are_counts_right(None));
+}
+
+/// Goal: what members own is in the order of its keys, as the exchange needs it, although it is kept in two places.
+/// Method: 300 claims and 40 member records; every walk from every key is the sorted rest, and what is summed up of a
+/// span, or of all, is what a walk finds there.
+#[test]
+fn claims_and_members_are_walked_in_one_order() {
+    let mut storage = Storage::default();
+    let claims = (0..300).map(|n| OwnedKey::claim(&key(n % 200), InstanceId::new(n as u64 / 200 + 1)));
+    let mut keys: Vec<OwnedKey> = claims.chain((1..41).map(|n| OwnedKey::member(InstanceId::new(n)))).collect();
+    for key in &keys {
+        Replica::new(key.instance(), Rules::default()).write(&mut storage, key.clone(), claim());
+    }
+    keys.sort();
+    for from in 0..keys.len() {
+        let walked = Shelf::<OwnedKey, Owned>::from(&storage, keys[from].clone());
+        assert!(walked.map(|(key, _)| key).eq(keys[from..].iter().cloned()), "from {from}");
+    }
+    let sorted = |mut dots: Vec<(u64, Dot)>| {
+        dots.sort_unstable();
+        dots
+    };
+    let walked = Shelf::<OwnedKey, Owned>::iter(&storage);
+    let all = sorted(walked.map(|(key, record)| (key.position(), record.dot)).collect());
+    assert_eq!(sorted(Shelf::<OwnedKey, Owned>::dots(&storage).collect()), all);
+    for (first, last) in (0..all.len()).map(|first| (first, (first + 25).min(all.len() - 1))) {
+        let span = (all[first].0, all[last].0);
+        let inside = all.iter().filter(|(position, _)| (span.0..=span.1).contains(position));
+        let found = Shelf::<OwnedKey, Owned>::dots_within(&storage, span).collect();
+        assert_eq!(sorted(found), inside.copied().collect::<Vec<_>>());
+    }
+    assert_eq!(Shelf::<OwnedKey, Owned>::len(&storage), keys.len());
+    keys.iter().for_each(|key| assert!(Shelf::<OwnedKey, Owned>::remove(&mut storage, key).is_some()));
+    assert_eq!((Shelf::<OwnedKey, Owned>::len(&storage), storage.entries.len()), (0, 0));
+}

@@ -1,0 +1,75 @@
+//! Routes each timer of a scope to its part, and does the periodic work.
+
+use super::Scope;
+use crate::proto::context::{Context, ScopeTimer};
+
+impl Scope {
+    pub(crate) fn handle_timer(&mut self, cx: &mut Context, timer: ScopeTimer) {
+        match timer {
+            ScopeTimer::Place => {
+                if self.roster.check_place(cx, &mut self.table) {
+                    self.reconcile_dirty(cx);
+                }
+            }
+            ScopeTimer::NodeWait => {
+                if self.placement.expire_node_waits(cx.now, &mut self.table) {
+                    self.reconcile_dirty(cx);
+                    self.placement.set_node_wait_timer(cx, self.table.scope());
+                }
+            }
+            ScopeTimer::Sync => self.syncer().check(cx),
+            ScopeTimer::Settle => {
+                self.api().refuse_queued(cx);
+                if self.syncer().check_settling(cx) {
+                    self.settle(cx);
+                }
+            }
+            ScopeTimer::Reminder(key) => self.waiters.remind(cx, &mut self.table, &self.roster, &key),
+            ScopeTimer::Reserve(key) => self.waiters.demand_mut().expire_reserve(cx, &key),
+            ScopeTimer::Put(key, token) => self.delivery().retry_put(cx, &key, token),
+            ScopeTimer::Batch(last) => self.delivery().retry_batch(cx, last),
+            ScopeTimer::Removals(token) => self.delivery().retry_removals(cx, token),
+            ScopeTimer::StartupList => {
+                if let Some(key) = self.writer().check_startup_list(cx) {
+                    self.roster.change_me(cx, &mut self.table, |record| record.add_contested(key.hash()));
+                }
+            }
+            ScopeTimer::Downgrade => {
+                let (downgrade, mut writer) = self.downgrade();
+                downgrade.rewrite_all(cx, &mut writer);
+            }
+            ScopeTimer::Ask(rounds) => {
+                rounds.iter().for_each(|(key, round)| self.runner().next_attempt(cx, key, *round))
+            }
+            ScopeTimer::AskTick => self.runner().end_ask_tick(cx),
+            ScopeTimer::Backoff(key, run) => self.runner().end_backoff(cx, &key, run),
+            ScopeTimer::StartClaims => self.runner().publish_start_claims(cx),
+            ScopeTimer::StopClaims => self.runner().publish_stop_claims(cx),
+            ScopeTimer::Progress => self.runner().report_progress(cx),
+            ScopeTimer::Transfers => self.runner().check_transfers(cx),
+            ScopeTimer::Search(token) => self.api().retry_search(cx, token),
+            ScopeTimer::Inquiry(key, token) => self.api().retry_inquiry(cx, &key, token),
+            ScopeTimer::Apply => self.api().continue_applies(cx),
+        }
+    }
+
+    /// The work of each `sync_interval`: reconciles all unstable children, audits some of the others, and expires what is outdated.
+    pub(crate) fn sync(&mut self, cx: &mut Context) {
+        let unstable = self.table.unstable();
+        self.table.mark_all(unstable);
+        let (downgrade, mut writer) = self.downgrade();
+        downgrade.rewrite_some(cx, &mut writer);
+        self.waiters.demand_mut().expire(cx.now);
+        self.transfers().drop_outdated_states(cx);
+        self.runner().continue_trials();
+        self.reconcile_dirty(cx);
+        self.runner().audit(cx);
+        self.reconcile_dirty(cx);
+        self.syncer().check(cx);
+    }
+
+    /// Forgets writers that are long dead.
+    pub(crate) fn prune(&mut self, cx: &mut Context) {
+        self.table.prune(cx, self.declarations.startup().writers());
+    }
+}

@@ -1,0 +1,181 @@
+//! The commands that wait for something to happen to a child. Other parts answer them through here, so a cancelled one gets no reply.
+
+use std::collections::BTreeMap;
+
+use super::table::Table;
+use crate::error::{Undelivered, WaitError};
+use crate::proto::context::Context;
+use crate::proto::crdt::{BucketMap, ChildKey};
+use crate::proto::{Epoch, InstanceId, Reply, RequestId};
+use crate::status::{ChildStatus, Location};
+
+mod demand;
+mod outcomes;
+
+use demand::Demand;
+use outcomes::Outcomes;
+
+/// See the module.
+#[derive(Debug, Default)]
+pub(crate) struct Waiters {
+    /// Every waiting command, with its child.
+    commands: BTreeMap<RequestId, ChildKey>,
+    /// The commands that wait for a child to run.
+    for_run: BucketMap<ChildKey, Vec<RequestId>>,
+    /// Those of them that look up where calls go, each with the run that has refused them.
+    lookups: BTreeMap<RequestId, Option<Epoch>>,
+    /// The commands that watch a child, each with the status that it knows.
+    watchers: BTreeMap<ChildKey, BTreeMap<RequestId, Option<ChildStatus>>>,
+    outcomes: Outcomes,
+    demand: Demand,
+}
+
+impl Waiters {
+    /// Registers a command that will be answered later.
+    pub(super) fn add(&mut self, request: RequestId, key: &ChildKey) {
+        self.commands.insert(request, key.clone());
+    }
+
+    /// Answers a registered command, unless it was cancelled.
+    pub(super) fn answer(&mut self, cx: &mut Context, request: RequestId, reply: Reply) {
+        if self.commands.remove(&request).is_some() {
+            cx.reply(request, reply);
+        }
+    }
+
+    pub(super) fn child_of(&self, request: RequestId) -> Option<&ChildKey> {
+        self.commands.get(&request)
+    }
+
+    /// Removes a command. Returns its child if it was registered.
+    pub(super) fn cancel(&mut self, request: RequestId) -> Option<ChildKey> {
+        self.lookups.remove(&request);
+        let key = self.commands.remove(&request)?;
+        if let Some(requests) = self.for_run.get_mut(&key) {
+            requests.retain(|waiting| *waiting != request);
+            if requests.is_empty() {
+                self.for_run.remove(&key);
+            }
+        }
+        self.remove_watcher(&key, request);
+        Some(key)
+    }
+
+    /// Removes all commands, and returns them.
+    pub(super) fn take_all(&mut self) -> impl Iterator<Item = RequestId> + use<> {
+        self.for_run = BucketMap::default();
+        self.watchers.clear();
+        std::mem::take(&mut self.commands).into_keys()
+    }
+
+    /// Marks a child as dirty if anything waits for it.
+    pub(super) fn mark_if_awaited(&self, table: &mut Table, key: &ChildKey) {
+        if self.is_awaited(key) || self.is_watched(key) || self.demand.follows(key) {
+            table.mark(key);
+        }
+    }
+
+    /// Marks all children that a command waits for or watches.
+    pub(super) fn mark_all(&self, table: &mut Table) {
+        table.mark_all(self.for_run.keys().chain(self.watchers.keys()).cloned());
+    }
+
+    /// Registers a command that waits for a child to run.
+    pub(super) fn add_for_run(&mut self, request: RequestId, key: &ChildKey) {
+        self.for_run.get_or_insert_with(key, Vec::new).push(request);
+        self.add(request, key);
+    }
+
+    /// Whether a command waits for this child to run.
+    pub(super) fn is_awaited(&self, key: &ChildKey) -> bool {
+        self.for_run.contains_key(key)
+    }
+
+    /// Answers the commands that wait for a child to run, except lookups.
+    pub(super) fn answer_running(&mut self, cx: &mut Context, key: &ChildKey, result: &Result<Location, WaitError>) {
+        let waiting = self.for_run.remove(key).unwrap_or_default().into_iter();
+        let (lookups, others): (Vec<_>, Vec<_>) = waiting.partition(|request| self.lookups.contains_key(request));
+        others.into_iter().for_each(|request| self.answer(cx, request, Reply::Running(result.clone())));
+        if !lookups.is_empty() {
+            self.for_run.insert(key.clone(), lookups);
+        }
+    }
+
+    /// Registers a lookup of the member that runs a child, in another run than `not`.
+    pub(super) fn add_lookup(&mut self, request: RequestId, key: &ChildKey, not: Option<Epoch>) {
+        self.lookups.insert(request, not);
+        self.add_for_run(request, key);
+    }
+
+    /// Returns all lookups with their children.
+    pub(super) fn lookups(&self) -> impl Iterator<Item = (RequestId, &ChildKey)> {
+        self.lookups.keys().filter_map(|request| Some((*request, self.child_of(*request)?)))
+    }
+
+    /// Answers the lookups of a child for which `find` has a result.
+    pub(super) fn answer_lookups(
+        &mut self,
+        cx: &mut Context,
+        key: &ChildKey,
+        find: impl Fn(Option<Epoch>) -> Option<Result<InstanceId, Undelivered>>,
+    ) {
+        if self.lookups.is_empty() {
+            return;
+        }
+        let Some(mut waiting) = self.for_run.remove(key) else { return };
+        waiting.retain(|request| {
+            let Some(found) = self.lookups.get(request).and_then(|not| find(*not)) else { return true };
+            self.lookups.remove(request);
+            self.answer(cx, *request, Reply::Found(found));
+            false
+        });
+        if !waiting.is_empty() {
+            self.for_run.insert(key.clone(), waiting);
+        }
+    }
+
+    /// Registers a command that waits for the status of a child to differ from `known`.
+    pub(super) fn add_watcher(&mut self, request: RequestId, key: &ChildKey, known: Option<ChildStatus>) {
+        self.add(request, key);
+        self.watchers.entry(key.clone()).or_default().insert(request, known);
+    }
+
+    pub(super) fn is_watched(&self, key: &ChildKey) -> bool {
+        self.watchers.contains_key(key)
+    }
+
+    /// The number of watched children.
+    pub(super) fn watched_len(&self) -> usize {
+        self.watchers.len()
+    }
+
+    /// Answers the watchers of a child to which this status is new.
+    pub(super) fn answer_watchers(&mut self, cx: &mut Context, key: &ChildKey, status: &ChildStatus) {
+        let watchers = self.watchers.get(key).into_iter().flatten();
+        let due = watchers.filter(|(_, known)| status.is_news_after(known.as_ref())).map(|(request, _)| *request);
+        for request in due.collect::<Vec<_>>() {
+            self.remove_watcher(key, request);
+            self.answer(cx, request, Reply::Status(Box::new(status.clone())));
+        }
+    }
+
+    fn remove_watcher(&mut self, key: &ChildKey, request: RequestId) {
+        let Some(watchers) = self.watchers.get_mut(key) else { return };
+        watchers.remove(&request);
+        if watchers.is_empty() {
+            self.watchers.remove(key);
+        }
+    }
+
+    pub(super) fn outcomes(&mut self) -> &mut Outcomes {
+        &mut self.outcomes
+    }
+
+    pub(crate) fn demand(&self) -> &Demand {
+        &self.demand
+    }
+
+    pub(super) fn demand_mut(&mut self) -> &mut Demand {
+        &mut self.demand
+    }
+}

@@ -1,0 +1,204 @@
+//! Children that a call is waiting for start from the reserve of the budget, ahead of the queue.
+//!
+//! Without that, children whose `init` calls a sibling can hold every start slot while the sibling waits for one. The caller's node
+//! reminds the child's node for as long as the call waits. A child has a *level*: 1 if any call waits for it, and one more than the
+//! caller's if the call comes from an `init`. Higher levels may use more of the reserve, so a chain of calls always makes progress.
+//!
+//! A slot of the reserve neither permits a start nor shortens a backoff. The child is asked for like any other.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use super::Waiters;
+use crate::proto::base::instance_set::Few;
+use crate::proto::base::start_budget::{LEVELS, SLOW_START};
+use crate::proto::context::{Context, ScopeTimer};
+use crate::proto::crdt::{Ability, ChildKey};
+use crate::proto::scope::roster::Roster;
+use crate::proto::scope::table::{Phase, Slot, Table};
+use crate::proto::wire::ScopeMessage;
+use crate::proto::{InstanceId, Rule, Time, Wakeup};
+
+/// The delay before the first reminder: most children that are called while they start are up by then.
+const REMINDER_PAUSE_MIN: Duration = Duration::from_millis(5);
+/// Each pause is four times the one before, up to this.
+const REMINDER_PAUSE_MAX: Duration = Duration::from_secs(1);
+/// How long a reminder counts: the next two may be lost.
+const WANTED_FOR: Duration = Duration::from_millis(3_500);
+/// How many children that an `init` has called are remembered. Further ones are at level 1.
+const DEPENDENCIES_MAX: usize = 65_536;
+
+/// A level, and until when it applies.
+#[derive(Clone, Copy, Debug)]
+struct Level {
+    level: u8,
+    until: Time,
+}
+
+/// The next reminder about a child that callers on this node wait for.
+#[derive(Clone, Copy, Debug)]
+struct Reminder {
+    due: Time,
+    pause: Duration,
+    /// The owner of the child when the reminders began.
+    owner: Option<InstanceId>,
+}
+
+/// See the module. Empty unless calls wait.
+#[derive(Debug, Default)]
+pub(crate) struct Demand {
+    /// Children that an `init` on this node has called.
+    dependencies: BTreeMap<ChildKey, Level>,
+    reminders: BTreeMap<ChildKey, Reminder>,
+    /// Children that callers on any node wait for, and since when.
+    wanted: BTreeMap<ChildKey, (Level, Time)>,
+    /// Those of them that need a slot, and some that no longer do: the highest level first, then the oldest.
+    blocked: BTreeSet<(Reverse<u8>, Time, ChildKey)>,
+    /// Children that hold a slot of the reserve.
+    admitted: BTreeMap<ChildKey, Level>,
+}
+
+impl Demand {
+    /// Whether a child holds a slot of the reserve.
+    pub(crate) fn is_admitted(&self, key: &ChildKey) -> bool {
+        self.admitted.contains_key(key)
+    }
+
+    /// Whether a change in the local state of a child matters here.
+    pub(crate) fn follows(&self, key: &ChildKey) -> bool {
+        self.wanted.contains_key(key) || self.is_admitted(key)
+    }
+
+    /// Drops what has expired.
+    pub(crate) fn expire(&mut self, now: Time) {
+        self.dependencies.retain(|_, dependency| dependency.until > now);
+        self.wanted.retain(|_, (wanted, _)| wanted.until > now);
+        self.blocked.retain(|(_, _, key)| self.wanted.contains_key(key));
+    }
+
+    /// Returns the level of the children that the `init` of this one calls.
+    pub(crate) fn level_below(&self, key: &ChildKey) -> u8 {
+        (self.admitted.get(key).map_or(1, |admitted| admitted.level) + 1).min(LEVELS)
+    }
+
+    /// Records that a call waits for a child. This node may not know yet that it is the owner.
+    pub(crate) fn add_wanted(&mut self, now: Time, table: &mut Table, key: &ChildKey, level: u8) {
+        if table.live(key).is_none() {
+            return;
+        }
+        let known = self.wanted.get(key).filter(|(known, _)| known.until > now);
+        let (before, since) = known.map_or((1, now), |(known, since)| (known.level, *since));
+        let wanted = Level { level: level.clamp(before, LEVELS), until: now + WANTED_FOR };
+        self.wanted.insert(key.clone(), (wanted, since));
+        table.mark(key);
+    }
+
+    /// Returns at which level and since when a child is wanted, if only the budget delays it.
+    fn needs_reserve(&self, now: Time, table: &Table, key: &ChildKey) -> Option<(u8, Time)> {
+        let (wanted, since) = self.wanted.get(key).filter(|(wanted, _)| wanted.until > now)?;
+        let is_queued = table.round(key).is_some_and(|round| round.is_queued() || round.slot == Slot::Awaited);
+        let is_held = table.run(key).is_some_and(|run| run.is_held && run.phase() == Phase::Backoff);
+        ((is_queued || is_held) && !self.is_admitted(key)).then_some((wanted.level, *since))
+    }
+
+    /// Returns the level of the child that is next in line for the reserve, and since when it is wanted.
+    pub(crate) fn next_for_reserve(&self) -> Option<(Reverse<u8>, Time)> {
+        self.blocked.first().map(|(level, since, _)| (*level, *since))
+    }
+
+    /// Gives that child a slot of the reserve and returns it, if it still needs one.
+    pub(crate) fn admit_next(&mut self, cx: &mut Context, table: &Table) -> Option<ChildKey> {
+        let (_, _, key) = self.blocked.pop_first()?;
+        let (level, _) = self.needs_reserve(cx.now, table, &key)?;
+        cx.budget.take_reserve();
+        cx.stats.starts_from_reserve += 1;
+        cx.set_scope_timer(table.scope(), SLOW_START, Wakeup::Ask, ScopeTimer::Reserve(key.clone()));
+        self.admitted.insert(key.clone(), Level { level, until: cx.now + SLOW_START });
+        Some(key)
+    }
+
+    /// Takes the slot of the reserve from a slow start, as happens with any other slot.
+    pub(crate) fn expire_reserve(&mut self, cx: &mut Context, key: &ChildKey) {
+        if self.admitted.get(key).is_some_and(|admitted| admitted.until <= cx.now) {
+            self.admitted.remove(key);
+            cx.budget.give_reserve_back();
+        }
+    }
+}
+
+impl Waiters {
+    /// Records that an `init` on this node calls a child. The child may be running now, and be lost before it replies.
+    pub(crate) fn add_dependency(&mut self, cx: &mut Context, table: &Table, key: &ChildKey, level: u8) {
+        let known = self.demand.dependencies.get(key).filter(|known| known.until > cx.now).map(|known| known.level);
+        if known.is_none() && self.demand.dependencies.len() >= DEPENDENCIES_MAX {
+            cx.stats.refused_limit += 1;
+            return;
+        }
+        let dependency = Level { level: level.max(known.unwrap_or(0)), until: cx.now + cx.config.start_timeout };
+        self.demand.dependencies.insert(key.clone(), dependency);
+        if known.is_none_or(|known| known < level) {
+            self.begin_reminders(cx, table, key);
+        }
+    }
+
+    /// Returns the level at which this node wants a child; `None` if no call waits for it. `wait_until_running` counts only in an
+    /// `init`, because elsewhere it is the usual end of a batch start.
+    fn level_of(&self, cx: &Context, key: &ChildKey) -> Option<u8> {
+        let waiters = self.for_run.get(key)?;
+        let is_called = || waiters.iter().any(|request| self.lookups.contains_key(request));
+        match self.demand.dependencies.get(key).filter(|dependency| dependency.until > cx.now) {
+            Some(dependency) if !cx.rules.lacks(Rule::DependenciesGoFirst) => Some(dependency.level),
+            _ => is_called().then_some(1),
+        }
+    }
+
+    /// Schedules the first reminder, if a call on this node waits for a child.
+    pub(crate) fn begin_reminders(&mut self, cx: &mut Context, table: &Table, key: &ChildKey) {
+        let is_soon = self.demand.reminders.get(key).is_some_and(|next| next.due <= cx.now + REMINDER_PAUSE_MIN);
+        if !is_soon && self.level_of(cx, key).is_some() && !cx.rules.lacks(Rule::CalledChildrenStart) {
+            self.remind_after(cx, table, key, REMINDER_PAUSE_MIN);
+        }
+    }
+
+    fn remind_after(&mut self, cx: &mut Context, table: &Table, key: &ChildKey, pause: Duration) {
+        self.demand.reminders.insert(key.clone(), Reminder { due: cx.now + pause, pause, owner: table.owner(key) });
+        cx.set_scope_timer(table.scope(), pause, Wakeup::Call, ScopeTimer::Reminder(key.clone()));
+    }
+
+    /// Tells the owner of a child, and any node that holds it between two runs, that a call still waits.
+    pub(crate) fn remind(&mut self, cx: &mut Context, table: &mut Table, roster: &Roster, key: &ChildKey) {
+        let Some(reminder) = self.demand.reminders.get(key).copied().filter(|it| it.due <= cx.now) else { return };
+        self.demand.reminders.remove(key);
+        let Some(level) = self.level_of(cx, key) else { return };
+        let holders = table.claims(key).filter(|(_, claim)| claim.is_live()).map(|(instance, _)| instance);
+        let hosts: Few = holders.chain(table.owner(key)).collect();
+        for host in hosts.iter() {
+            let has_reserve = roster.get(host).is_some_and(|it| it.abilities.has(Ability::StartReserve));
+            if host == table.me() {
+                self.demand.add_wanted(cx.now, table, key, level);
+            } else if let Some(to) = cx.membership.identity_of(host).filter(|_| has_reserve) {
+                cx.send_scoped(to, table.scope(), ScopeMessage::Wanted(key.clone(), level));
+            }
+        }
+        self.remind_after(cx, table, key, (reminder.pause * 4).min(REMINDER_PAUSE_MAX));
+    }
+
+    /// Updates the demand for a child that has changed: it may have another owner, need a slot, or be done with its slot.
+    pub(crate) fn update_demand(&mut self, cx: &mut Context, table: &Table, key: &ChildKey) {
+        if self.demand.reminders.get(key).is_some_and(|reminder| reminder.owner != table.owner(key)) {
+            self.begin_reminders(cx, table, key);
+        }
+        if !self.demand.follows(key) {
+            return;
+        }
+        let is_asking = table.round(key).is_some_and(|round| round.slot == Slot::Reserved);
+        let is_starting = table.run(key).is_some_and(|run| run.phase() == Phase::Starting);
+        if !is_asking && !is_starting && self.demand.admitted.remove(key).is_some() {
+            cx.budget.give_reserve_back();
+        }
+        if let Some((level, since)) = self.demand.needs_reserve(cx.now, table, key) {
+            self.demand.blocked.insert((Reverse(level), since, key.clone()));
+        }
+    }
+}

@@ -1,0 +1,64 @@
+//! The outcomes of children that completed on this node, for watchers. They are not replicated.
+
+use std::collections::BTreeMap;
+
+use crate::proto::crdt::ChildKey;
+use crate::proto::{Epoch, Rule, Rules};
+use crate::status::Outcome;
+
+/// How many outcomes are kept, the latest ones. That is a few megabytes, and what a node can complete in half a second.
+const OUTCOMES_MAX: usize = 16_384;
+
+/// See the module.
+#[derive(Debug, Default)]
+pub(crate) struct Outcomes {
+    /// Each with its number in `order`.
+    kept: BTreeMap<ChildKey, (u64, Epoch, Outcome)>,
+    order: BTreeMap<u64, ChildKey>,
+}
+
+impl Outcomes {
+    pub(crate) fn note(&mut self, key: &ChildKey, epoch: Epoch, outcome: Outcome) {
+        let number = self.order.last_key_value().map_or(0, |(last, _)| last + 1);
+        self.order.insert(number, key.clone());
+        if let Some((earlier, ..)) = self.kept.insert(key.clone(), (number, epoch, outcome)) {
+            self.order.remove(&earlier);
+        }
+        if self.order.len() > OUTCOMES_MAX
+            && let Some((_, oldest)) = self.order.pop_first()
+        {
+            self.kept.remove(&oldest);
+        }
+    }
+
+    /// Drops the outcome of a child that has a newer version.
+    pub(crate) fn forget(&mut self, rules: Rules, key: &ChildKey) {
+        if !rules.lacks(Rule::NewLifeEndsOutcome)
+            && let Some((number, ..)) = self.kept.remove(key)
+        {
+            self.order.remove(&number);
+        }
+    }
+
+    pub(crate) fn of(&self, key: &ChildKey) -> Option<(Epoch, Outcome)> {
+        self.kept.get(key).map(|(_, epoch, outcome)| (*epoch, outcome.clone()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::spec::ChildId;
+
+    /// Goal: a node that completes children for ever keeps only the latest outcomes. Method: one too many, and the first child twice.
+    #[test]
+    fn the_oldest_outcome_makes_room() {
+        let key = |number: usize| ChildKey::new(ChildId::new(number.to_string()).unwrap());
+        let mut outcomes = Outcomes::default();
+        for number in (0..OUTCOMES_MAX).chain([0, OUTCOMES_MAX]) {
+            outcomes.note(&key(number), Epoch::default(), Outcome::Success);
+        }
+        assert_eq!([0, 1, 2].map(|number| outcomes.of(&key(number)).is_some()), [true, false, true]);
+        assert_eq!([outcomes.kept.len(), outcomes.order.len()], [OUTCOMES_MAX; 2]);
+    }
+}
