@@ -93,6 +93,10 @@ impl Table {
         self.me
     }
 
+    pub(super) fn entry(&self, key: &ChildKey) -> Option<&Entry> {
+        self.storage.entries.get(key)
+    }
+
     /// Returns a child's record, which may be a placeholder.
     pub(crate) fn record(&self, key: &ChildKey) -> Option<&Record<Desired>> {
         self.storage.entries.get(key)?.record.as_ref()

@@ -5,7 +5,7 @@
 
 use super::{Owners, Placement};
 use crate::proto::crdt::{ChildKey, Claim};
-use crate::proto::scope::table::{Phase, Run, is_up};
+use crate::proto::scope::table::{Phase, Run, Table, is_up};
 use crate::proto::{Dot, InstanceId, Rule};
 use crate::spec::{Restart, Spec};
 
@@ -57,8 +57,8 @@ impl Owners<'_> {
 
 impl Placement {
     /// Remembers that a child stays elsewhere, so that it is reconciled again when members or its claims change.
-    pub(crate) fn note_staying(&mut self, key: &ChildKey, spec: &Spec) {
-        if spec.stays() {
+    pub(crate) fn note_staying(&mut self, table: &Table, key: &ChildKey) {
+        if table.record(key).is_some_and(|record| record.value.spec.stays()) {
             self.staying.insert(key.clone());
         }
     }

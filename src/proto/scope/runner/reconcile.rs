@@ -1,7 +1,6 @@
 //! Decides what should happen to a child, given its record, its owner, the claims on it and its local state. The audit checks
 //! periodically that no such decision was missed.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use super::Runner;
@@ -11,7 +10,7 @@ use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, Claim, ClaimState, Desired, Record};
 use crate::proto::scope::table::{Child, Local, Phase};
 use crate::proto::{Dot, InstanceId, Rule};
-use crate::spec::{Restart, Spec};
+use crate::spec::Restart;
 use crate::status::reasons::StopReason;
 
 /// How many children one audit checks. At the default interval it passes 100,000 children in under two hours, and adds little to the
@@ -20,96 +19,141 @@ const AUDIT_CHILDREN_MAX: usize = 80;
 /// Placement costs one score per child and member, so beyond 10 members the audit checks fewer children.
 const AUDIT_SCORES_MAX: usize = 800;
 
+/// What should happen to a child on this node.
+#[derive(Debug)]
+enum Action {
+    /// Nothing, until something changes.
+    Wait,
+    /// It has no record and no run, so its entry goes.
+    Forget,
+    /// It should not start here.
+    Yield(Yield),
+    /// It is idle and should start here, unless its kind fails on this node.
+    TakeOver,
+    /// Its round is for an outdated version.
+    RestartRound,
+    Stop(StopReason),
+    /// Its run has the right spec, and continues under this new version.
+    Adopt(Dot),
+    /// Its run continues, unless a duplicate on another member wins.
+    Run,
+}
+
+/// Why a child should not start here.
+#[derive(Debug, PartialEq, Eq)]
+enum Yield {
+    NotOwner,
+    Unplaced,
+    WaitsForNode,
+    StaysElsewhere,
+}
+
 impl Runner<'_> {
+    /// Decides what should happen to a child. This is the only place that does, and it changes nothing.
+    fn decide(&self, cx: &Context, key: &ChildKey, child: &Child, record: Option<&Record<Desired>>) -> Action {
+        let (record, run) = match (record, child.local()) {
+            (None, Local::Active(_)) => return Action::Stop(StopReason::Terminated),
+            (None, Local::Idle(_) | Local::Waiting(_)) => return Action::Forget,
+            _ if !self.sync.is_settled() => return Action::Wait,
+            (Some(record), Local::Active(run)) => (record, Some(run)),
+            (Some(record), _) => (record, None),
+        };
+        let (spec, is_owner) = (&record.value.spec, child.owner() == Some(self.table.me()));
+        match (run, child.local()) {
+            (Some(run), _) if !spec.is_same(&run.spec) && !cx.rules.lacks(Rule::UpdateEndsRun) => {
+                Action::Stop(if record.is_ended() { StopReason::Terminated } else { StopReason::Updated })
+            }
+            (Some(run), _) if run.phase() == Phase::Stopping => Action::Wait,
+            (Some(_), _) if !is_owner && cx.rules.lacks(Rule::StopOnlyWhenAsked) => {
+                Action::Stop(StopReason::Superseded { by: None })
+            }
+            (Some(run), _) if run.version != record.dot => Action::Adopt(record.dot),
+            (Some(_), _) => Action::Run,
+            // It is reconciled again when the check has ended.
+            (_, Local::Idle(_)) if self.state.argument_checks.contains(key) => Action::Wait,
+            _ if child.owner().is_none() => Action::Yield(Yield::Unplaced),
+            _ if !is_owner => Action::Yield(Yield::NotOwner),
+            _ if self.placement.is_held_for_node(key) => Action::Yield(Yield::WaitsForNode),
+            _ if self.owners().stays_elsewhere(key, spec, record.dot) => Action::Yield(Yield::StaysElsewhere),
+            (_, Local::Waiting(round)) if round.version != record.dot => Action::RestartRound,
+            (_, Local::Waiting(_)) => Action::Wait,
+            _ => Action::TakeOver,
+        }
+    }
+
     /// Brings the local state of a child in line with its record and its owner.
     pub(crate) fn reconcile(&mut self, cx: &mut Context, key: &ChildKey) {
         self.transfers().drop_outdated_state(cx, key);
         self.update_parking(cx, key);
         self.placement.update_hold(cx, self.table, self.roster, key);
-        let version = self.table.record(key).map(|record| (record.dot, record.value.spec.clone()));
-        let is_held = self.placement.is_held_for_node(key);
-        let Some(child) = self.table.child(key) else { return };
-        if !self.sync.is_settled() && version.is_some() {
+        let Some((child, record)) = self.table.entry(key).and_then(|it| Some((it.child()?, it.record()))) else {
             return;
+        };
+        let (action, is_idle) = (self.decide(cx, key, child, record), matches!(child.local(), Local::Idle(_)));
+        if let Some(version) = record.map(|record| record.dot).filter(|_| is_idle && self.sync.is_settled()) {
+            self.withdraw_stale_decline(cx, key, Some(version));
+            self.drop_prepared_unless_for(cx, key, version);
         }
-        let (is_owner, is_unplaced) = (child.owner() == Some(self.table.me()), child.owner().is_none());
-        match (child.local(), version) {
-            (Local::Idle(_), None) => {
+        match action {
+            Action::Wait => {}
+            Action::Forget if is_idle => {
                 self.drop_prepared(cx, key);
                 self.table.remove_child(key);
                 self.placement.forget_staying(key);
                 self.withdraw_stale_decline(cx, key, None);
             }
-            (Local::Idle(_), Some((dot, spec))) => {
-                self.withdraw_stale_decline(cx, key, Some(dot));
-                self.drop_prepared_unless_for(cx, key, dot);
-                if self.state.argument_checks.contains(key) {
-                    // It is reconciled again when the check has ended.
-                } else if is_owner && !is_held && !self.lets_stay(key, &spec, dot) {
-                    match self.course(cx, key, &spec, dot) {
-                        Course::Take => self.take_over(cx, key, dot, &spec),
-                        Course::Defer => {}
-                        Course::Decline => self.decline_untried(cx, key),
-                    }
-                } else {
-                    self.drop_prepared(cx, key);
-                    if is_unplaced {
-                        self.withdraw_last_decline(cx, key);
-                    }
-                }
-            }
-            (Local::Waiting(_), None) => {
+            Action::Forget => {
                 self.stop_waiting(cx, key);
                 self.table.remove_child(key);
             }
-            (Local::Waiting(round), Some((dot, spec))) => {
-                let is_current = round.version == dot;
-                if !is_owner || is_held || self.lets_stay(key, &spec, dot) {
-                    self.stop_waiting(cx, key);
-                } else if !is_current {
-                    self.begin_round(cx, key);
+            Action::Yield(reason) => {
+                if reason == Yield::StaysElsewhere {
+                    self.placement.note_staying(self.table, key);
+                }
+                if is_idle {
+                    self.drop_prepared(cx, key)
+                } else {
+                    self.stop_waiting(cx, key)
+                }
+                if is_idle && reason == Yield::Unplaced {
+                    self.withdraw_last_decline(cx, key);
                 }
             }
-            (Local::Active(_), version) => self.reconcile_run(cx, key, version, is_owner),
+            Action::TakeOver => self.take_over_or_decline(cx, key),
+            Action::RestartRound => self.begin_round(cx, key),
+            Action::Stop(reason) => self.stop_run(cx, key, reason),
+            Action::Adopt(version) => {
+                self.table
+                    .run_mut(key)
+                    .into_iter()
+                    .for_each(|run| (run.version, run.discards_state) = (version, false));
+                self.reassert_claim(cx, key);
+                self.table.mark(key);
+            }
+            Action::Run => self.resolve_duplicate(cx, key),
         }
     }
 
-    fn lets_stay(&mut self, key: &ChildKey, spec: &Spec, version: Dot) -> bool {
-        let stays = self.owners().stays_elsewhere(key, spec, version);
-        if stays {
-            self.placement.note_staying(key, spec);
+    fn take_over_or_decline(&mut self, cx: &mut Context, key: &ChildKey) {
+        let Some((version, spec)) = self.table.record(key).map(|it| (it.dot, it.value.spec.clone())) else { return };
+        match self.course(cx, key, &spec, version) {
+            Course::Take => self.take_over(cx, key, version, &spec),
+            Course::Defer => {}
+            Course::Decline => self.decline_untried(cx, key),
         }
-        stays
-    }
-
-    fn reconcile_run(&mut self, cx: &mut Context, key: &ChildKey, version: Option<(Dot, Arc<Spec>)>, is_owner: bool) {
-        let Some(run) = self.table.run_mut(key) else { return };
-        let is_replaced = |spec: &Arc<Spec>| !spec.is_same(&run.spec) && !cx.rules.lacks(Rule::UpdateEndsRun);
-        let Some((dot, _)) = version.filter(|(_, spec)| !is_replaced(spec)) else {
-            let is_live = self.table.live(key).is_some();
-            return self.stop_run(cx, key, if is_live { StopReason::Updated } else { StopReason::Terminated });
-        };
-        if run.phase() == Phase::Stopping {
-            return;
-        }
-        if !is_owner && cx.rules.lacks(Rule::StopOnlyWhenAsked) {
-            return self.stop_run(cx, key, StopReason::Superseded { by: None });
-        }
-        if run.version != dot {
-            (run.version, run.discards_state) = (dot, false);
-            self.reassert_claim(cx, key);
-            return self.table.mark(key);
-        }
-        self.resolve_duplicate(cx, key, is_owner);
     }
 
     /// Decides which run stays if another member claims a child that runs here.
-    fn resolve_duplicate(&mut self, cx: &mut Context, key: &ChildKey, is_owner: bool) {
+    fn resolve_duplicate(&mut self, cx: &mut Context, key: &ChildKey) {
         let since_ms = self.table.foreign_claims(key).map(|(_, claim)| claim.since_ms).min();
-        let Some(run) = self.table.run_mut(key) else { return };
         let Some(since_ms) = since_ms else {
-            return run.history.iter_mut().for_each(|history| history.duplicate_since = None);
+            if let Some(history) = self.table.run_mut(key).and_then(|run| run.history.as_mut()) {
+                history.duplicate_since = None;
+            }
+            return;
         };
+        let is_owner = self.table.is_owner(key);
+        let Some(run) = self.table.run_mut(key) else { return };
         if run.duplicate_since().is_none() {
             cx.stats.claim_conflicts += u64::from(is_owner);
             let ago = Duration::from_millis(cx.wall_ms().saturating_sub(since_ms));
@@ -141,7 +185,7 @@ impl Runner<'_> {
         let (mut wrong, mut checked) = (Vec::new(), 0);
         for (key, entry) in self.table.iter_from(self.state.audited).take(count) {
             checked += 1;
-            if entry.child().is_some_and(|child| !self.is_right(key, child, entry.record())) {
+            if entry.child().is_some_and(|child| !self.is_right(cx, key, child, entry.record())) {
                 wrong.push(key.clone());
             }
         }
@@ -160,25 +204,22 @@ impl Runner<'_> {
         }
     }
 
-    fn is_right(&self, key: &ChildKey, child: &Child, record: Option<&Record<Desired>>) -> bool {
-        let Some(record) = record else {
-            return matches!(child.local(), Local::Active(run) if run.phase() == Phase::Stopping);
-        };
-        let (spec, owners) = (&record.value.spec, self.owners());
-        let is_owner = child.owner() == Some(self.table.me());
-        let stays_elsewhere = || owners.stays_elsewhere(key, spec, record.dot);
-        let is_placed = owners.is_spread(key, spec) || child.owner() == owners.find(key, spec, record.dot);
+    /// Whether a child has the right owner, and reconciling it would change nothing.
+    fn is_right(&self, cx: &Context, key: &ChildKey, child: &Child, record: Option<&Record<Desired>>) -> bool {
+        let is_placed = record.is_none_or(|record| {
+            let (spec, owners) = (&record.value.spec, self.owners());
+            owners.is_spread(key, spec) || child.owner() == owners.find(key, spec, record.dot)
+        });
         is_placed
-            && match child.local() {
-                Local::Idle(_) if self.is_taking_over(key) => true,
-                Local::Idle(_) => {
-                    let is_deferred = || self.table.is_claimed_elsewhere(key) && self.may_defer(spec);
-                    !is_owner || self.placement.is_held_for_node(key) || stays_elsewhere() || is_deferred()
+            && match self.decide(cx, key, child, record) {
+                Action::Wait | Action::Run => true,
+                Action::Yield(_) => matches!(child.local(), Local::Idle(_)),
+                Action::Stop(_) => matches!(child.local(), Local::Active(run) if run.phase() == Phase::Stopping),
+                Action::TakeOver => {
+                    let may_defer = record.is_some_and(|record| self.may_defer(&record.value.spec));
+                    self.is_taking_over(key) || may_defer && self.table.is_claimed_elsewhere(key)
                 }
-                Local::Waiting(_) => is_owner && !stays_elsewhere(),
-                Local::Active(run) => {
-                    run.phase() == Phase::Stopping || (run.version == record.dot && run.spec.is_same(spec))
-                }
+                Action::Forget | Action::RestartRound | Action::Adopt(_) => false,
             }
     }
 
