@@ -12,6 +12,7 @@ use crate::proto::context::Context;
 use crate::proto::crdt::{BucketMap, ChildKey};
 use crate::proto::{RequestId, Rule};
 
+mod acks;
 mod batches;
 mod losers;
 mod records;
@@ -20,6 +21,7 @@ mod removals;
 mod seen_removals;
 mod silence;
 
+pub(crate) use acks::Acks;
 use batches::Batches;
 use losers::Losers;
 use records::Put;
@@ -30,7 +32,7 @@ pub(crate) use silence::Silence;
 
 /// How much each other message in flight delays a retry. It is about what a member needs to handle one, so a batch is not sent again
 /// while it is still being processed.
-pub(super) const RETRY_DELAY_PER_MESSAGE: Duration = Duration::from_micros(20);
+const RETRY_DELAY_PER_MESSAGE: Duration = Duration::from_micros(20);
 
 /// See the module.
 #[derive(Debug, Default)]

@@ -1,13 +1,15 @@
 //! Asks other members for a child that this node does not know, before a command is answered with `NotFound`.
 
+use std::time::Duration;
+
 use super::Api;
 use crate::error::{TerminateError, Undelivered, UpdateError, WaitError};
 use crate::proto::base::instance_set::Few;
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::{ChildKey, Desired, Record};
-use crate::proto::scope::delivery::Notice;
+use crate::proto::scope::delivery::{Acks, Notice};
 use crate::proto::wire::ScopeMessage;
-use crate::proto::{Dot, Epoch, Identity, InstanceId, Reply, RequestId, Time, Wakeup};
+use crate::proto::{Dot, Epoch, InstanceId, Reply, RequestId, Wakeup};
 use crate::spec::ChildSpec;
 
 /// How many likely owners are asked in a large cluster, for a command that changes nothing.
@@ -19,9 +21,7 @@ pub(super) struct Search {
     request: RequestId,
     key: ChildKey,
     purpose: Purpose,
-    pending: Few,
-    tries: u32,
-    began: Time,
+    acks: Acks,
 }
 
 /// The command that continues if the child is found.
@@ -71,25 +71,21 @@ impl Api<'_> {
         };
         cx.stats.finds += u64::from(!pending.is_empty());
         let token = self.delivery.next_token();
-        self.state.searches.insert(token, Search { request, key, purpose, pending, tries: 0, began: cx.now });
+        self.state.searches.insert(token, Search { request, key, purpose, acks: Acks::new(cx.now, pending) });
         self.retry_search(cx, token);
     }
 
     /// Asks the members that have not answered.
     pub(crate) fn retry_search(&mut self, cx: &mut Context, token: u64) {
         let Some(search) = self.state.searches.get_mut(&token) else { return };
-        search.tries += 1;
-        let silence = self.delivery.silence();
-        search
-            .pending
-            .retain(|it| cx.membership.identity_of(it).is_some() && !silence.is_excused(cx, it, search.began));
-        if search.pending.is_empty() {
+        search.acks.prune(cx, self.delivery.silence(), true);
+        if search.acks.is_complete() {
             return self.end_search(cx, token);
         }
-        let to: Vec<Identity> = search.pending.iter().filter_map(|it| cx.membership.identity_of(it)).collect();
-        silence.note_sent(cx.now, &to);
+        let to = search.acks.next_try(cx, self.delivery.silence());
         cx.ask_all(to.into_iter(), self.table.scope(), &[ScopeMessage::Find(token, search.key.clone())]);
-        cx.set_scope_timer(self.table.scope(), cx.call_retry(search.tries), Wakeup::Call, ScopeTimer::Search(token));
+        let retry = search.acks.retry_delay(cx, Duration::ZERO, 0);
+        cx.set_scope_timer(self.table.scope(), retry, Wakeup::Call, ScopeTimer::Search(token));
     }
 
     /// Handles a member's answer to a search.
@@ -101,8 +97,8 @@ impl Api<'_> {
         record: Option<Record<Desired>>,
     ) {
         let Some(search) = self.state.searches.get_mut(&token).filter(|search| search.key == *key) else { return };
-        search.pending.remove(from);
-        let is_last = search.pending.is_empty();
+        search.acks.receive(from);
+        let is_last = search.acks.is_complete();
         if let Some(record) = record {
             let version = (record.dot, record.birth);
             self.writer().merge(cx, key, record);
@@ -125,7 +121,10 @@ impl Api<'_> {
             _ if is_removed => Notice::Reply(search.request, Box::new(search.purpose.not_found())),
             Purpose::Terminate { replicated } => Notice::Terminated { request: search.request, replicated },
             // The open pull will bring it.
-            Purpose::Update { .. } | Purpose::Wait | Purpose::Lookup(_) => return search.pending.insert(from),
+            Purpose::Update { .. } | Purpose::Wait | Purpose::Lookup(_) => {
+                search.acks.reject(from);
+                return true;
+            }
         };
         let Some(Search { request, key, .. }) = self.state.searches.remove(&token) else { return true };
         self.waiters.add(request, &key);

@@ -3,22 +3,21 @@
 //! The status of a live child follows from its claims. For any other child the settled members are asked: only its last node knows its
 //! outcome, and another member may hold a start that has not arrived here yet.
 
+use std::time::Duration;
+
 use super::Api;
-use crate::proto::base::instance_set::Few;
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::ChildKey;
-use crate::proto::scope::delivery::RETRY_DELAY_PER_MESSAGE;
+use crate::proto::scope::delivery::Acks;
 use crate::proto::wire::{Report, ScopeMessage};
-use crate::proto::{Epoch, Identity, InstanceId, Reply, RequestId, Rule, Time, Wakeup};
+use crate::proto::{Epoch, Identity, InstanceId, Reply, RequestId, Rule, Wakeup};
 use crate::status::{ChildStatus, Outcome};
 
 /// The question to the members about a watched child that is not live here.
 #[derive(Debug)]
 pub(super) struct Inquiry {
     token: u64,
-    pending: Few,
-    tries: u32,
-    began: Time,
+    acks: Acks,
     /// The latest completed run that a member has reported.
     completed: Option<(Epoch, Outcome)>,
 }
@@ -60,24 +59,20 @@ impl Api<'_> {
         };
         let pending = self.roster.settled_others().filter(is_asked).collect();
         let (token, completed) = (self.delivery.next_token(), self.waiters.outcomes().of(key));
-        self.state.inquiries.insert(key.clone(), Inquiry { token, pending, tries: 0, began: cx.now, completed });
+        self.state.inquiries.insert(key.clone(), Inquiry { token, acks: Acks::new(cx.now, pending), completed });
         self.retry_inquiry(cx, key, token);
     }
 
     /// Asks the members that have not answered.
     pub(crate) fn retry_inquiry(&mut self, cx: &mut Context, key: &ChildKey, token: u64) {
         let Some(inquiry) = self.state.inquiries.get_mut(key).filter(|inquiry| inquiry.token == token) else { return };
-        inquiry.tries += 1;
-        let silence = self.delivery.silence();
-        inquiry.pending.retain(|instance| !silence.is_excused(cx, instance, inquiry.began));
-        let to: Vec<Identity> = inquiry.pending.iter().filter_map(|it| cx.membership.identity_of(it)).collect();
-        if to.is_empty() {
+        inquiry.acks.prune(cx, self.delivery.silence(), true);
+        if inquiry.acks.is_complete() {
             return self.end_inquiry(cx, key);
         }
-        silence.note_sent(cx.now, &to);
+        let to = inquiry.acks.next_try(cx, self.delivery.silence());
         cx.ask_all(to.into_iter(), self.table.scope(), &[ScopeMessage::Inquiry(token, key.clone())]);
-        let others = u32::try_from(self.waiters.watched_len()).unwrap_or(u32::MAX);
-        let retry = cx.call_retry(inquiry.tries) + RETRY_DELAY_PER_MESSAGE.saturating_mul(others);
+        let retry = inquiry.acks.retry_delay(cx, Duration::ZERO, self.waiters.watched_len());
         cx.set_scope_timer(self.table.scope(), retry, Wakeup::Call, ScopeTimer::Inquiry(key.clone(), token));
     }
 
@@ -106,8 +101,8 @@ impl Api<'_> {
             }
             Report::Live(_) | Report::Completed(..) | Report::Unknown => {}
         }
-        inquiry.pending.remove(from);
-        if inquiry.pending.is_empty() {
+        inquiry.acks.receive(from);
+        if inquiry.acks.is_complete() {
             self.end_inquiry(cx, key);
         }
     }

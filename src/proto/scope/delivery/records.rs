@@ -1,13 +1,15 @@
 //! Delivers the record of a started or updated child: to the members that must act on it, and to every settled member if a command
 //! waits for that.
 
-use super::{Delivery, Notice, RELAY_FROM_ATTEMPT, RETRY_DELAY_PER_MESSAGE};
+use std::time::Duration;
+
+use super::{Acks, Delivery, Notice, RELAY_FROM_ATTEMPT};
 use crate::proto::base::instance_set::Few;
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::table::Child;
 use crate::proto::wire::{INLINE_SPEC_BYTES_MAX, ScopeMessage};
-use crate::proto::{Dot, Identity, InstanceId, Reply, RequestId, Time, Wakeup};
+use crate::proto::{Dot, Identity, InstanceId, Reply, RequestId, Wakeup};
 
 /// How often a record is sent if no command waits for it. After that it is left to gossip and anti-entropy.
 const TRIES_MAX: u32 = 12;
@@ -19,10 +21,7 @@ const UNPACED_MAX: usize = 8;
 pub(super) struct Put {
     token: u32,
     dot: Dot,
-    pending: Few,
-    acked: Few,
-    tries: u32,
-    began: Time,
+    acks: Acks,
     /// Whether every settled member has to get it.
     is_for_all: bool,
     waits: Vec<Wait>,
@@ -126,9 +125,9 @@ impl Delivery<'_> {
         if std::mem::replace(&mut put.is_for_all, true) {
             return;
         }
-        all.retain(|instance| !put.acked.contains(instance) && !put.pending.contains(instance));
-        put.pending.extend(all.iter());
-        let to: Vec<Identity> = all.iter().filter_map(|instance| cx.membership.identity_of(instance)).collect();
+        let new = all.iter().filter(|member| put.acks.expect(*member));
+        let to: Vec<Identity> = new.filter_map(|member| cx.membership.identity_of(member)).collect();
+        self.state.silence.note_sent(cx.now, &to);
         self.send_put(cx, key, &to);
     }
 
@@ -158,7 +157,7 @@ impl Delivery<'_> {
         let older = self.state.puts.remove(key);
         let is_for_all = older.as_ref().is_some_and(|older| older.is_for_all);
         let waits = wait.into_iter().chain(older.into_iter().flat_map(|older| older.waits)).collect();
-        let put = Put { token, dot, pending, acked: Few::default(), tries: 0, began: cx.now, is_for_all, waits };
+        let put = Put { token, dot, acks: Acks::new(cx.now, pending), is_for_all, waits };
         self.state.puts.insert(key.clone(), put);
         self.retry_put(cx, key, token);
     }
@@ -166,38 +165,30 @@ impl Delivery<'_> {
     /// Sends a record to the members that have not acknowledged it.
     pub(crate) fn retry_put(&mut self, cx: &mut Context, key: &ChildKey, token: u32) {
         let owner = self.table.owner(key).filter(|owner| *owner != self.table.me());
+        let in_flight = self.state.puts.len();
         let Some(put) = self.state.puts.get_mut(key).filter(|put| put.token == token) else { return };
-        put.tries += 1;
-        put.pending.retain(|instance| cx.membership.identity_of(instance).is_some());
-        if put.tries > 1 {
-            put.pending.extend(owner.filter(|owner| !put.acked.contains(*owner)));
+        if let Some(owner) = owner.filter(|_| put.acks.tries() > 0) {
+            put.acks.expect(owner);
         }
-        let needed = put.waits.iter().map(|wait| wait.count).max().unwrap_or(0);
-        if put.is_for_all && put.acked.len() >= needed {
-            let before = put.pending.len();
-            put.pending.retain(|instance| !self.state.silence.is_excused(cx, instance, put.began));
-            cx.stats.answers_unconfirmed += (before - put.pending.len()) as u64;
-        }
+        let may_excuse = put.is_for_all && put.waits.iter().all(|wait| put.acks.received() >= wait.count);
+        cx.stats.answers_unconfirmed += put.acks.prune(cx, &self.state.silence, may_excuse);
         let is_awaited = put.is_for_all || !put.waits.is_empty();
-        if put.pending.is_empty() || (put.tries > TRIES_MAX && !is_awaited) {
+        if put.acks.is_complete() || (put.acks.tries() >= TRIES_MAX && !is_awaited) {
             return self.end_put(cx, key);
         }
-        let tries = put.tries;
-        let to: Vec<Identity> = put.pending.iter().filter_map(|instance| cx.membership.identity_of(instance)).collect();
+        let to = put.acks.next_try(cx, &mut self.state.silence);
+        let (tries, retry) = (put.acks.tries(), put.acks.retry_delay(cx, Duration::ZERO, in_flight));
         cx.stats.directs_retried += u64::from(tries > 1);
         self.send_put(cx, key, &to);
         if tries >= RELAY_FROM_ATTEMPT {
             self.relay_put(cx, key, &to, tries == RELAY_FROM_ATTEMPT);
         }
-        let others = u32::try_from(self.state.puts.len()).unwrap_or(u32::MAX);
-        let retry = cx.call_retry(tries) + RETRY_DELAY_PER_MESSAGE.saturating_mul(others);
         cx.set_scope_timer(self.table.scope(), retry, Wakeup::Ask, ScopeTimer::Put(key.clone(), token));
     }
 
-    fn send_put(&mut self, cx: &mut Context, key: &ChildKey, to: &[Identity]) {
+    fn send_put(&self, cx: &mut Context, key: &ChildKey, to: &[Identity]) {
         let Some(record) = self.table.record(key) else { return };
         let put = ScopeMessage::PutDirect(key.clone(), record.clone());
-        self.state.silence.note_sent(cx.now, to);
         if to.len() > UNPACED_MAX {
             cx.ask_all(to.iter().copied(), self.table.scope(), &[put]);
         } else {
@@ -222,15 +213,14 @@ impl Delivery<'_> {
     /// Records that a member has this version of a child. An ask for the version proves that too.
     pub(crate) fn handle_ack(&mut self, cx: &mut Context, from: InstanceId, key: &ChildKey, dot: Dot) {
         let Some(put) = self.state.puts.get_mut(key).filter(|put| put.dot == dot) else { return };
-        if !put.pending.remove(from) {
+        if !put.acks.receive(from) {
             return;
         }
-        put.acked.insert(from);
         // Members that have gone don't count, so the last one that is left completes it.
-        if put.pending.is_empty() {
+        if put.acks.is_complete() {
             return self.end_put(cx, key);
         }
-        let acked = put.acked.len();
+        let acked = put.acks.received();
         let answered: Vec<Wait> = put.waits.extract_if(.., |wait| !wait.needs_all && acked >= wait.count).collect();
         self.answer_all(cx, answered);
     }

@@ -10,13 +10,13 @@ use std::time::Duration;
 use smallvec::SmallVec;
 
 use super::seen_removals::SeenRemovals;
-use super::{Delivery, RELAY_FROM_ATTEMPT, RETRY_DELAY_PER_MESSAGE};
+use super::{Acks, Delivery, RELAY_FROM_ATTEMPT};
 use crate::proto::base::instance_set::Few;
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::{ChildKey, Desired, Record};
 use crate::proto::transport::outbox::MESSAGES_BYTES_MAX;
 use crate::proto::wire::{FRAME_BYTES_TARGET, ScopeMessage};
-use crate::proto::{Dot, Identity, InstanceId, Reply, RequestId, Rule, Time, Wakeup};
+use crate::proto::{Dot, Identity, InstanceId, Reply, RequestId, Rule, Wakeup};
 use crate::status::Event;
 
 /// The shortest retry delay for a large group. It travels over TCP, so it is lost only if the connection breaks.
@@ -74,10 +74,7 @@ impl Removal {
 #[derive(Debug)]
 struct Group {
     removals: Vec<Removal>,
-    pending: Few,
-    confirmed: usize,
-    tries: u32,
-    began: Time,
+    acks: Acks,
     is_large: bool,
 }
 
@@ -98,7 +95,7 @@ pub(super) struct Removals {
     queued: Vec<Removal>,
     sent: BTreeMap<u64, Group>,
     /// The number of removals in `sent`.
-    in_flight: u32,
+    in_flight: usize,
     conflicts: Vec<Conflict>,
     seen: SeenRemovals,
 }
@@ -106,7 +103,7 @@ pub(super) struct Removals {
 impl Removals {
     /// The number of removals that are not acknowledged.
     pub(super) fn len(&self) -> usize {
-        self.queued.len() + self.in_flight as usize
+        self.queued.len() + self.in_flight
     }
 
     /// Returns the events that wait for a removal.
@@ -221,8 +218,8 @@ impl Delivery<'_> {
             let unsettled: Vec<Identity> = unsettled.copied().collect();
             cx.ask_all(unsettled.into_iter(), self.table.scope(), &self.messages_of(&removals));
         }
-        self.state.removals.in_flight += removals.len() as u32;
-        let group = Group { removals, pending, confirmed: 0, tries: 0, began: cx.now, is_large };
+        self.state.removals.in_flight += removals.len();
+        let group = Group { removals, acks: Acks::new(cx.now, pending), is_large };
         self.state.removals.sent.insert(token, group);
         self.retry_removals(cx, token);
     }
@@ -230,48 +227,40 @@ impl Delivery<'_> {
     /// Sends a group to the members that have not acknowledged it.
     pub(crate) fn retry_removals(&mut self, cx: &mut Context, token: u64) {
         let Some(group) = self.state.removals.sent.get_mut(&token) else { return };
-        group.tries += 1;
-        group.pending.retain(|instance| cx.membership.identity_of(instance).is_some());
-        let replicated = group.removals.iter().flat_map(|removal| &removal.notices).map(|notice| match notice {
-            Notice::Terminated { replicated, .. } => *replicated,
-            Notice::Reply(..) | Notice::Event(_) => 0,
-        });
-        if group.confirmed >= replicated.max().unwrap_or(0) {
-            let before = group.pending.len();
-            group.pending.retain(|instance| !self.state.silence.is_excused(cx, instance, group.began));
-            cx.stats.answers_unconfirmed += (before - group.pending.len()) as u64;
-        }
-        if group.pending.is_empty() {
+        let is_replicated = |notice: &Notice| match notice {
+            Notice::Terminated { replicated, .. } => group.acks.received() >= *replicated,
+            Notice::Reply(..) | Notice::Event(_) => true,
+        };
+        let may_excuse = group.removals.iter().flat_map(|removal| &removal.notices).all(is_replicated);
+        cx.stats.answers_unconfirmed += group.acks.prune(cx, &self.state.silence, may_excuse);
+        if group.acks.is_complete() {
             return self.end_group(cx, token);
         }
-        let to: Vec<Identity> =
-            group.pending.iter().filter_map(|instance| cx.membership.identity_of(instance)).collect();
-        let group = &self.state.removals.sent[&token];
-        let (tries, is_large) = (group.tries, group.is_large);
-        let mut messages = self.messages_of(&group.removals);
-        messages.extend(group.removals.last().map(|last| ScopeMessage::Find(token, last.key.clone())));
-        cx.stats.directs_retried += u64::from(tries > 1);
-        self.state.silence.note_sent(cx.now, &to);
-        if tries >= RELAY_FROM_ATTEMPT && !is_large {
+        let to = group.acks.next_try(cx, &mut self.state.silence);
+        let Group { removals, acks, is_large } = &self.state.removals.sent[&token];
+        let mut messages = self.messages_of(removals);
+        messages.extend(removals.last().map(|last| ScopeMessage::Find(token, last.key.clone())));
+        cx.stats.directs_retried += u64::from(acks.tries() > 1);
+        if acks.tries() >= RELAY_FROM_ATTEMPT && !is_large {
             for target in &to {
                 cx.stats.directs_relayed += self.relay(cx, *target, &messages);
             }
         }
         cx.ask_all(to.into_iter(), self.table.scope(), &messages);
-        let retry = cx.call_retry(tries).max(if is_large { LARGE_RETRY } else { Duration::ZERO });
-        let retry = retry + RETRY_DELAY_PER_MESSAGE.saturating_mul(self.state.removals.in_flight);
+        let min = if *is_large { LARGE_RETRY } else { Duration::ZERO };
+        let retry = acks.retry_delay(cx, min, self.state.removals.in_flight);
         cx.set_scope_timer(self.table.scope(), retry, Wakeup::Ask, ScopeTimer::Removals(token));
     }
 
     fn end_group(&mut self, cx: &mut Context, token: u64) {
         let Some(group) = self.state.removals.sent.remove(&token) else { return };
-        self.state.removals.in_flight -= group.removals.len() as u32;
+        self.state.removals.in_flight -= group.removals.len();
         group.removals.into_iter().for_each(|removal| self.notify(cx, removal.notices));
     }
 
     /// Whether a `Found` with this token is the answer to a group of removals that a member still owes.
     pub(crate) fn awaits_removal_ack(&self, from: InstanceId, token: u64) -> bool {
-        self.state.removals.sent.get(&token).is_some_and(|group| group.pending.contains(from))
+        self.state.removals.sent.get(&token).is_some_and(|group| group.acks.is_pending(from))
     }
 
     /// Decides whether a version that a member still holds of a removed child has to be removed too. If so, returns that removal. The
@@ -302,12 +291,9 @@ impl Delivery<'_> {
     /// Counts a member's answer as the acknowledgement of a group, if it is about the group's last child.
     pub(crate) fn acknowledge_removals(&mut self, cx: &mut Context, from: InstanceId, token: u64, key: &ChildKey) {
         let Some(group) = self.state.removals.sent.get_mut(&token) else { return };
-        if group.removals.last().is_some_and(|last| last.key == *key) {
-            group.pending.remove(from);
-            group.confirmed += 1;
-            if group.pending.is_empty() {
-                self.end_group(cx, token);
-            }
+        let is_last = group.removals.last().is_some_and(|last| last.key == *key);
+        if is_last && group.acks.receive(from) && group.acks.is_complete() {
+            self.end_group(cx, token);
         }
     }
 

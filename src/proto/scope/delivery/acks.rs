@@ -1,0 +1,79 @@
+//! Tracks which members still have to acknowledge a request. Records, removals, searches and inquiries all retry through this.
+
+use std::time::Duration;
+
+use super::{RETRY_DELAY_PER_MESSAGE, Silence};
+use crate::proto::base::instance_set::Few;
+use crate::proto::context::Context;
+use crate::proto::{Identity, InstanceId, Time};
+
+/// The acknowledgements of one request.
+#[derive(Debug)]
+pub(crate) struct Acks {
+    pending: Few,
+    received: Few,
+    tries: u32,
+    began: Time,
+}
+
+impl Acks {
+    pub(crate) fn new(now: Time, pending: Few) -> Self {
+        Acks { pending, received: Few::default(), tries: 0, began: now }
+    }
+
+    /// Records an acknowledgement. Returns whether it was pending.
+    pub(crate) fn receive(&mut self, from: InstanceId) -> bool {
+        self.pending.remove(from) && self.received.insert(from)
+    }
+
+    /// Waits for a further member, unless it has acknowledged. Returns whether it is new.
+    pub(crate) fn expect(&mut self, member: InstanceId) -> bool {
+        !self.received.contains(member) && self.pending.insert(member)
+    }
+
+    /// Waits for a member again, because its answer has turned out not to count.
+    pub(crate) fn reject(&mut self, member: InstanceId) {
+        self.received.remove(member);
+        self.pending.insert(member);
+    }
+
+    pub(crate) fn is_pending(&self, member: InstanceId) -> bool {
+        self.pending.contains(member)
+    }
+
+    pub(crate) fn is_complete(&self) -> bool {
+        self.pending.is_empty()
+    }
+
+    /// The number of members that have acknowledged.
+    pub(crate) fn received(&self) -> usize {
+        self.received.len()
+    }
+
+    /// How often the request has been sent.
+    pub(crate) fn tries(&self) -> u32 {
+        self.tries
+    }
+
+    /// Stops waiting for members that are down and, with `may_excuse`, for silent ones. Returns how many were excused.
+    pub(crate) fn prune(&mut self, cx: &Context, silence: &Silence, may_excuse: bool) -> u64 {
+        self.pending.retain(|member| cx.membership.identity_of(member).is_some());
+        let before = self.pending.len();
+        self.pending.retain(|member| !may_excuse || !silence.is_excused(cx, member, self.began));
+        (before - self.pending.len()) as u64
+    }
+
+    /// Counts another try, and returns the members to send it to.
+    pub(crate) fn next_try(&mut self, cx: &Context, silence: &mut Silence) -> Vec<Identity> {
+        self.tries += 1;
+        let to: Vec<Identity> = self.pending.iter().filter_map(|member| cx.membership.identity_of(member)).collect();
+        silence.note_sent(cx.now, &to);
+        to
+    }
+
+    /// Returns the delay until the next try: at least `min`, and longer with `in_flight` other requests.
+    pub(crate) fn retry_delay(&self, cx: &Context, min: Duration, in_flight: usize) -> Duration {
+        let backlog = RETRY_DELAY_PER_MESSAGE.saturating_mul(u32::try_from(in_flight).unwrap_or(u32::MAX));
+        cx.call_retry(self.tries).max(min) + backlog
+    }
+}
