@@ -8,6 +8,7 @@ pub(crate) mod log_throttle;
 pub(crate) mod rate_limit;
 pub(crate) mod round_trip;
 pub(crate) mod run_table;
+pub(crate) mod silence;
 pub(crate) mod start_budget;
 pub(crate) mod subcommands;
 pub(crate) mod time;

@@ -13,6 +13,7 @@ use super::admission::Admission;
 use super::base::fanout::Fanout;
 use super::base::log_throttle::Throttle;
 use super::base::round_trip::RoundTrip;
+use super::base::silence::Silence;
 use super::base::start_budget::Budget;
 use super::base::subcommands::Parts;
 use super::base::timer::Timers;
@@ -176,8 +177,6 @@ pub(crate) enum Notice {
 /// What this node tracks about a member, apart from its membership.
 #[derive(Debug, Default)]
 pub(crate) struct Peer {
-    /// Since when it has left all Asks unanswered.
-    pub(crate) unanswered_since: Option<Time>,
     /// When this node last answered its request for the member table.
     pub(crate) table_sent: Option<Time>,
     /// When this node last requested its table.
@@ -218,6 +217,8 @@ pub(crate) struct Context {
     pub(crate) stats: Stats,
     notices: Throttle<Notice>,
     pub(crate) peers: BTreeMap<InstanceId, Peer>,
+    /// The members that have left all asks unanswered.
+    pub(crate) unanswered: Silence,
     pub(crate) budget: Budget,
     pub(crate) round_trip: RoundTrip,
     runs: u64,
@@ -280,6 +281,7 @@ impl Context {
             stats: Stats::default(),
             notices: Throttle::new(NOTICE_INTERVAL, NOTICES_MAX),
             peers: BTreeMap::new(),
+            unanswered: Silence::default(),
             budget: Budget::new(config.limits.starting_max),
             round_trip: RoundTrip::default(),
             runs: 0,
@@ -368,9 +370,15 @@ impl Context {
         self.set_timer(after, reason, Alarm::Scope(scope, timer));
     }
 
-    /// Returns for how long a member has been asked without answering anything.
-    pub(crate) fn silent_for(&self, member: InstanceId) -> Option<Duration> {
-        Some(self.now.since(self.peers.get(&member)?.unanswered_since?))
+    /// Returns how long to wait for a member. Under overload that is longer than usual, because its answer may wait unread on either node.
+    pub(crate) fn patience(&self, usual: Duration) -> Duration {
+        if self.rules.lacks(Rule::LatenessDelaysExcuses) { usual } else { self.membership.stretched(usual) }
+    }
+
+    /// Whether a member has been silent for `confirm_timeout`, so that starts and commands go ahead without it.
+    pub(crate) fn is_silent(&self, silence: &Silence, member: InstanceId) -> bool {
+        let lasted = silence.of(self.now, member).zip(self.config.confirm_timeout);
+        lasted.is_some_and(|(lasted, timeout)| lasted >= self.patience(timeout))
     }
 
     pub(crate) fn event(&mut self, scope: ScopeId, event: Event) {

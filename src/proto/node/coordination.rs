@@ -155,6 +155,7 @@ impl Node {
             Change::Up(identity) => {
                 line!(MEMBERSHIP, [identity], info!(member = ?identity, "member up"));
                 self.cx.peers.insert(identity.instance, Peer { up_since: self.cx.now, ..Peer::default() });
+                self.cx.unanswered.forget(identity.instance);
                 self.members_down(down);
                 self.scopes.values_mut().for_each(|scope| scope.member_up(&mut self.cx, identity));
                 scopes::send_roots(&mut self.cx, &self.scopes, identity);
@@ -200,6 +201,7 @@ impl Node {
         cx.gossip.forget_heard();
         for &member in down.iter() {
             cx.peers.remove(&member);
+            cx.unanswered.forget(member);
             cx.outbox.readers.remove(&member);
             self.auth.forget(member);
             if cx.serves_calls {

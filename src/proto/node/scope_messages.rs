@@ -37,7 +37,7 @@ impl Inbox<'_> {
             return;
         };
         if let ScopeMessage::Answer(answer) = &message {
-            cx.peer(sender.instance).unanswered_since = None;
+            cx.unanswered.forget(sender.instance);
             let Some(members) = envelope.members else {
                 cx.stats.refused_malformed += 1;
                 return;

@@ -8,6 +8,7 @@ use super::roster::Roster;
 use super::table::Table;
 use super::waiters::Waiters;
 use crate::proto::base::instance_set::Few;
+use crate::proto::base::silence::Silence;
 use crate::proto::context::Context;
 use crate::proto::crdt::{BucketMap, ChildKey};
 use crate::proto::{RequestId, Rule};
@@ -19,7 +20,6 @@ mod records;
 mod relay;
 mod removals;
 mod seen_removals;
-mod silence;
 
 pub(crate) use acks::Acks;
 use batches::Batches;
@@ -28,7 +28,6 @@ use records::Put;
 pub(crate) use relay::RELAY_FROM_ATTEMPT;
 use removals::Removals;
 pub(crate) use removals::{Notice, Notices};
-pub(crate) use silence::Silence;
 
 /// How much each other message in flight delays a retry. It is about what a member needs to handle one, so a batch is not sent again
 /// while it is still being processed.

@@ -212,7 +212,7 @@ pub enum Rule {
     EndsAreAsked,
     /// The outcome of a child is forgotten when it is started again.
     NewLifeEndsOutcome,
-    /// Under overload, a start waits longer for members that have not answered.
+    /// Under overload, starts and commands wait longer for members that have not answered.
     LatenessDelaysExcuses,
     /// Under overload, fewer start rounds run at once, and they retry less often the more there are.
     LatenessThinsAsks,

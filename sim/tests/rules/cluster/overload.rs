@@ -128,3 +128,30 @@ fn gets_its_children_back(rules: Rules, seed: u64) -> Promise {
     let is_kept = back == share && asks <= 40 * share as u64;
     if is_kept { Ok(()) } else { Err(format!("seed {seed}: it has {back} of {share} after {asks} questions")) }
 }
+
+/// Goal: an overloaded node does not confirm a terminate before the others have it. Method: the node has been late for a while, and its
+/// removal is delayed for longer than `confirm_timeout`, as in the queue of a socket.
+#[test]
+fn an_overloaded_node_waits_longer_before_it_confirms_a_terminate() {
+    needs(Rule::LatenessDelaysExcuses, |rules| {
+        let names = ["a", "b"];
+        let (mut cluster, id) = (cluster(rules, &names), ids_owned(&names, "b", 1).remove(0));
+        run_child(&mut cluster, A, spec(&id, ""));
+        cluster.slow(A, Some(Range::millis(200, 200)));
+        cluster.run_for(secs(5));
+        let removed = id.clone();
+        cluster.on_packet(move |packet| {
+            if says(packet, |message| removes(message, &removed)) { Treatment::Hold } else { Treatment::Pass }
+        });
+        let terminate = cluster.terminate(A, &id);
+        cluster.run_for(secs(3));
+        cluster.no_hook();
+        cluster.slow(A, None);
+        accepted(&mut cluster, terminate);
+        is_gone(&mut cluster, &id)?;
+        match cluster.stats(A).answers_unconfirmed {
+            0 => Ok(()),
+            _ => Err(format!("the terminate of {id} was confirmed without b")),
+        }
+    });
+}

@@ -2,10 +2,14 @@
 
 use std::time::Duration;
 
-use super::{RETRY_DELAY_PER_MESSAGE, Silence};
+use super::RETRY_DELAY_PER_MESSAGE;
 use crate::proto::base::instance_set::Few;
+use crate::proto::base::silence::Silence;
 use crate::proto::context::Context;
 use crate::proto::{Identity, InstanceId, Time};
+
+/// A member that is not silent and still has not acknowledged after this long has reached one of its own limits.
+const ACKNOWLEDGED_WITHIN: Duration = Duration::from_secs(5);
 
 /// The acknowledgements of one request.
 #[derive(Debug)]
@@ -59,7 +63,12 @@ impl Acks {
     pub(crate) fn prune(&mut self, cx: &Context, silence: &Silence, may_excuse: bool) -> u64 {
         self.pending.retain(|member| cx.membership.identity_of(member).is_some());
         let before = self.pending.len();
-        self.pending.retain(|member| !may_excuse || !silence.is_excused(cx, member, self.began));
+        if may_excuse {
+            let is_overdue = cx.now.since(self.began) >= cx.patience(ACKNOWLEDGED_WITHIN);
+            let is_excused =
+                |member| cx.is_silent(silence, member) || is_overdue && silence.of(cx.now, member).is_none();
+            self.pending.retain(|member| !is_excused(member));
+        }
         (before - self.pending.len()) as u64
     }
 
@@ -67,7 +76,7 @@ impl Acks {
     pub(crate) fn next_try(&mut self, cx: &Context, silence: &mut Silence) -> Vec<Identity> {
         self.tries += 1;
         let to: Vec<Identity> = self.pending.iter().filter_map(|member| cx.membership.identity_of(member)).collect();
-        silence.note_sent(cx.now, &to);
+        to.iter().for_each(|member| _ = silence.note_sent(cx.now, member.instance));
         to
     }
 

@@ -75,7 +75,7 @@ impl Delivery<'_> {
             false => ScopeMessage::Put(key, record),
         });
         cx.outbox.push_parcel(to, self.table.scope(), messages);
-        self.state.silence.note_sent(cx.now, &[to]);
+        self.state.silence.note_sent(cx.now, to.instance);
         let batches = &mut self.state.batches;
         batches.starts += versions.len();
         batches.sent.insert(last, Batch { to: to.instance, versions });

@@ -127,7 +127,7 @@ impl Delivery<'_> {
         }
         let new = all.iter().filter(|member| put.acks.expect(*member));
         let to: Vec<Identity> = new.filter_map(|member| cx.membership.identity_of(member)).collect();
-        self.state.silence.note_sent(cx.now, &to);
+        to.iter().for_each(|member| _ = self.state.silence.note_sent(cx.now, member.instance));
         self.send_put(cx, key, &to);
     }
 

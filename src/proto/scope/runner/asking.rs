@@ -177,7 +177,8 @@ impl Runner<'_> {
         let last: Vec<_> = targets.extract_if(.., |member| claimers.contains(member.instance)).collect();
         // When many members fail at once, each death voids the rounds. Until that is over, asking the other members again is wasted.
         if round.is_repeated {
-            let is_silent = |member: &&Identity| cx.silent_for(member.instance).is_some_and(|it| it >= cx.ask_retry(1));
+            let is_silent =
+                |member: &&Identity| cx.unanswered.of(now, member.instance).is_some_and(|it| it >= cx.ask_retry(1));
             let silent: Vec<Identity> = targets.iter().filter(is_silent).copied().collect();
             if !silent.is_empty() && !self.are_excused(cx, key, silent.iter().map(|member| member.instance)) {
                 return silent;
@@ -218,10 +219,10 @@ impl Runner<'_> {
         };
         for &target in targets {
             cx.stats.asks_sent += 1;
-            let unanswered_since = *cx.peer(target.instance).unanswered_since.get_or_insert(now);
+            let silent_for = cx.unanswered.note_sent(now, target.instance);
             cx.ask(target, self.table.scope(), ask(target));
             // A member that answers other asks is reachable, and only busy.
-            let is_busy = || now.since(unanswered_since) < cx.ask_retry(1) && !cx.rules.lacks(Rule::BusyAreAskedOnce);
+            let is_busy = || silent_for < cx.ask_retry(1) && !cx.rules.lacks(Rule::BusyAreAskedOnce);
             let is_silent = || !is_busy() && permitted.binary_search(&target.instance).is_err();
             if (attempt >= RELAY_FROM_ATTEMPT && is_silent()) || (attempt == 1 && cx.sites.fires(Site::RelayAtOnce)) {
                 cx.stats.asks_relayed += self.delivery().relay(cx, target, &[ask(target)]);
@@ -281,12 +282,8 @@ impl Runner<'_> {
 
     /// Whether these members have answered nothing for `confirm_timeout`, and neither claim the child nor are sending its state.
     fn are_excused(&self, cx: &Context, key: &ChildKey, mut members: impl Iterator<Item = InstanceId>) -> bool {
-        let Some(timeout) = cx.config.confirm_timeout else { return false };
-        // Under overload, answers may wait unread for longer than that, on either node.
-        let timeout =
-            if cx.rules.lacks(Rule::LatenessDelaysExcuses) { timeout } else { cx.membership.stretched(timeout) };
         members.all(|member| {
-            cx.silent_for(member).is_some_and(|silence| silence >= timeout)
+            cx.is_silent(&cx.unanswered, member)
                 && !self.table.foreign_claims(key).any(|(claimer, _)| claimer == member)
                 && !self.states.awaits_state_from(cx, key, member)
         })
