@@ -39,8 +39,8 @@ use super::rpc::{Dispatcher, Upgrade};
 use crate::config::Config;
 use crate::error::WaitError;
 use crate::logging::line;
-use crate::proto::transport::packet::DATAGRAM_BYTES_MAX;
 use crate::proto::{ChildEvent, ConnId, Reply, RunId, ScopeId, Stats, Time};
+use crate::runtime::net::datagrams::Datagrams;
 use crate::status::Event;
 
 /// A wake-up this late means that the process was paused or starved. The sockets are then read before timers fire, because they may hold
@@ -49,9 +49,6 @@ const LATE: Duration = Duration::from_millis(50);
 
 /// How long connections may take to send their queues after the node has left.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// The read buffer for datagrams: one byte more than the largest valid one, so that a longer one is cheaply refused by its length.
-const READ_BYTES: usize = DATAGRAM_BYTES_MAX + 1;
 
 /// The scopes that the node has joined.
 type Scopes = BTreeMap<ScopeId, ScopeParts>;
@@ -63,8 +60,7 @@ struct Driver {
     clock: Clock,
     lag: LoopLag,
     config: Config,
-    datagrams: UdpSocket,
-    scratch: Vec<u8>,
+    datagrams: Datagrams,
     connections: Connections,
     dispatcher: Arc<Dispatcher>,
     /// Connections that are being passed to the dispatcher.
@@ -123,8 +119,7 @@ impl Driver {
             lag,
             seeds,
             config,
-            datagrams,
-            scratch: vec![0; READ_BYTES],
+            datagrams: Datagrams::new(datagrams),
             connections,
             dispatcher,
             upgrades: BTreeMap::new(),
@@ -206,7 +201,7 @@ impl Driver {
             Some((run, event)) = inputs.reports.recv() => Wakeup::Report(run, event),
             Some(inbound) = inputs.inbox.recv() => Wakeup::Inbound(inbound),
             _ = &mut inputs.user_runtime, if !self.exit.runtime_gone => Wakeup::RuntimeGone,
-            _ = self.datagrams.readable() => Wakeup::Other,
+            () = self.datagrams.ready() => Wakeup::Other,
             () = self.observers.log_progress() => Wakeup::Other,
             () = inputs.timer.rung(), if !is_due => Wakeup::Timer,
             // Not `Timer`: the loop has not waited, so the I/O driver has not run.

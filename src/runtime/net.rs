@@ -1,6 +1,7 @@
 //! Sockets, TCP connections, name lookups and keys.
 
 pub(crate) mod connections;
+pub(crate) mod datagrams;
 pub(crate) mod framed;
 pub(crate) mod frames;
 pub(crate) mod keyring;

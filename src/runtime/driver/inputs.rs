@@ -1,6 +1,5 @@
 //! The inputs of the protocol loop: datagrams, frames, requests from handles and reports from children.
 
-use std::io;
 use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot};
@@ -96,26 +95,9 @@ impl Driver {
         }
     }
 
-    /// Reads waiting datagrams, with one system call each: `recvmmsg` would need unsafe code. Kernel drops are not counted, because they
-    /// are reported only in a control message that std does not read, and in a file that takes a millisecond to read.
     fn take_datagrams(&mut self) -> usize {
-        let began = self.clock.now();
-        for taken in 0..BATCH_MAX {
-            let now = self.clock.now();
-            if now.since(began) >= BATCH_TIME_MAX {
-                return taken;
-            }
-            match self.datagrams.try_recv_from(&mut self.scratch) {
-                Ok((length, from)) => {
-                    line!(NET, [from, length], trace!(%from, length, "datagram received"));
-                    self.node.write().handle_datagram(now, from, &self.scratch[..length]);
-                }
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => return taken,
-                // An earlier datagram could not be delivered. The socket is still usable.
-                Err(error) => line!(NET, [error = error.to_string()], trace!(%error, "receiving a datagram failed")),
-            }
-        }
-        BATCH_MAX
+        let handle = |now, from, bytes: &[u8]| self.node.write().handle_datagram(now, from, bytes);
+        self.datagrams.take((BATCH_MAX, BATCH_TIME_MAX), || self.clock.now(), handle)
     }
 
     pub(super) fn on_request(&mut self, now: Time, request: LoopRequest) {

@@ -26,7 +26,7 @@ impl Driver {
                 idle = false;
                 let (to, length) = (transmit.to, transmit.bytes.len());
                 line!(NET, [to, length], trace!(%to, length, "datagram sent"));
-                if let Err(error) = self.datagrams.try_send_to(transmit.bytes, to) {
+                if let Err(error) = self.datagrams.send(transmit.bytes, to) {
                     line!(NET, [to, error = error.to_string()], trace!(%to, %error, "a datagram could not be sent"));
                     self.counted.datagrams_unsent += 1;
                 }
