@@ -346,7 +346,7 @@ impl ChildContext {
     ///
     /// The state is available from the beginning of `init`, and every call returns the same one. If this run ends before its `init` has
     /// returned, the next run gets the same state. But if this run fails and no call of this method could decode the state, it is discarded
-    /// with a warning and the child restarts without it.
+    /// with a warning and the child restarts without it. If the run handles the error and continues, nothing is logged or counted.
     ///
     /// # Errors
     /// [`StateError::Deserialize`] if the state cannot be deserialized as `S`. The type may change between versions of the service in the

@@ -315,3 +315,20 @@ fn a_state_reaches_a_node_that_takes_back_its_decline() {
     cluster.expect(secs(15), "it has moved", |cluster| runs_on(cluster, &id, B));
     assert_eq!((inherited(&cluster).pop(), cluster.total_stats().states_lost), (Some(Some(0)), 0));
 }
+
+/// Goal: each state that a paused node could not pass on is counted as lost. Method: its children are taken over during the pause. It
+/// then stops its old runs, and gets the states of their replacements.
+#[test]
+fn states_from_before_a_pause_are_counted_as_lost() {
+    let names = ["a", "b", "c"];
+    let mut cluster = cluster(Rules::default(), &names);
+    cluster.children().hand_over();
+    let ids = ids_owned(&names, "a", 100);
+    ids.iter().for_each(|id| run_child(&mut cluster, A, spec(id, "")));
+    cluster.pause(A);
+    cluster.run_for(secs(10));
+    cluster.resume(A);
+    cluster.run_for(secs(30));
+    assert!(ids.iter().all(|id| runs_on(&cluster, id, A)));
+    assert_eq!([A, B, C].map(|node| cluster.stats(node).states_lost), [100, 0, 0]);
+}

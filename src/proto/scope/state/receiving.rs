@@ -61,6 +61,8 @@ impl Transfers<'_> {
             return Receipt::Complete;
         }
         self.count_run(key, epoch);
+        // A state from before a pause of this node is replaced by that of a later run, which has not had it.
+        self.drop_outdated_state(cx, key);
         let new = || Partial { epoch, incoming: Incoming::default(), heard: cx.now };
         let partial = self.states.partials.entry(key.clone()).or_default().entry(from).or_insert_with(new);
         if partial.epoch != epoch {
