@@ -13,9 +13,9 @@ use tokio::task::coop::consume_budget;
 
 use super::dispatcher::Dispatcher;
 use super::request::{self, Request};
-use crate::proto::Time;
 use crate::proto::rpc::{Back, Ended, RunMark, Taken, Target};
 use crate::proto::wire::values::for_released;
+use crate::proto::{Command, Time};
 use crate::runtime::child::context::ChildContext;
 
 /// How long a child may take one request after the other before it yields. tokio's budget counts operations, and 128 slow requests would
@@ -87,7 +87,11 @@ impl Inbox {
     async fn open(&self) -> Option<InboxReader> {
         let to = Target::new(self.ctx.scope_id(), self.ctx.id().clone());
         let (scope, id) = (to.scope(), to.id().clone());
-        let run = self.dispatcher.read(move |node| node.own_run(scope, &id)).await??;
+        let Some(run) = self.dispatcher.read(move |node| node.own_run(scope, &id)).await? else {
+            // The node has decided to stop this run. The reply comes after the stop signal, so the child then finds its stop reason.
+            let _ = self.dispatcher.command(Command::AwaitReady { scope }, None).await;
+            return None;
+        };
         // If this has outlived its run, the node may have the next one by now.
         self.ctx.open_inbox(to, run).filter(|reader| reader.run.epoch == self.ctx.epoch())
     }
