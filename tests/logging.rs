@@ -329,3 +329,16 @@ async fn every_line_has_a_documented_target() {
     let targets = TARGETS.lock().unwrap().clone();
     assert_eq!(targets, documented.collect::<BTreeSet<_>>());
 }
+
+/// Goal: an abort at the shutdown timeout is not silent. Method: a child that never ends is terminated.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_child_that_does_not_stop_in_time_is_warned_of() {
+    let lines = lines();
+    let node = Node::builder(Config { bind: ([127, 0, 0, 1], 0).into(), ..Config::default() }).start().await.unwrap();
+    let supervisor = node.scope("abort").kind_fn("deaf", |_, _| std::future::pending()).join().await.unwrap();
+    let shutdown = haulout::Shutdown::Timeout(Duration::from_millis(10));
+    supervisor.start_child(ChildSpec::raw("deaf-child", "deaf", "").unwrap().shutdown(shutdown)).await.unwrap();
+    supervisor.wait_until_running("deaf-child", LONG).await.unwrap();
+    supervisor.terminate_child("deaf-child").await.unwrap();
+    logged(&lines, &["WARN", "did not stop in time", "child=deaf-child"]).await;
+}

@@ -261,6 +261,7 @@ impl Tasks {
 
     /// Aborts the runs that have missed their deadline to start or to stop.
     pub(crate) fn handle_timeout(&mut self, now: Time) {
+        let mut not_stopped = Vec::new();
         while let Some((deadline, run)) = self.deadlines.first().copied()
             && deadline <= now
         {
@@ -273,11 +274,21 @@ impl Tasks {
                 [id = overdue.ctx.id().clone(), stop_level],
                 debug!(child = %id, ?stop_level, "a run missed its deadline and is aborted")
             );
+            if stop_level == StopLevel::Abort {
+                not_stopped.push(overdue.ctx.id().clone());
+            }
             // A run that was already stopping keeps its reason.
             overdue
                 .ctx
                 .raise(stop_level, StopNotice { reason: StopReason::StartTimeout, abort_at: Some(deadline) })
                 .wake();
+        }
+        if let Some(id) = not_stopped.first() {
+            line!(
+                SCOPE,
+                [id, children = not_stopped.len()],
+                warn!(child = %id, children, "child did not stop in time and is aborted; let it end sooner, or raise its shutdown timeout")
+            );
         }
     }
 }
