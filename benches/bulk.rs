@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use haulout::proto::{
-    Birth, ChildEvent, ChildSet, Command, ConnId, InstanceId, Node, Output, Reply, RequestId, Rules, ScopeId,
+    ChildEvent, ChildSet, Command, ConnId, InstanceId, Node, NodeParams, Output, Reply, RequestId, Rules, ScopeId,
     ScopeSetup, StreamEvent, Time,
 };
 use haulout::{ChildSpec, Config, Kind, Profile};
@@ -65,7 +65,7 @@ impl Trio {
                 settle_timeout: Some(Duration::from_millis(100)),
                 ..Config::default()
             };
-            let birth = Birth {
+            let birth = NodeParams {
                 addr: Trio::addr(node),
                 instance: InstanceId::new(node as u64 + 1),
                 seed: [node as u8; 32],

@@ -83,10 +83,10 @@ fn record(number: usize, spec: &Arc<Spec>) -> (ChildKey, Record<Desired>) {
 fn merge(times: usize) {
     let spec = spec();
     let mut replica = Replica::new(InstanceId::new(1), Rules::default());
-    let mut shelf = BucketMap::default();
+    let mut store = BucketMap::default();
     for number in 0..times {
         let (key, record) = record(number, &spec);
-        black_box(replica.put(&mut shelf, key, record));
+        black_box(replica.put(&mut store, key, record));
     }
 }
 
@@ -94,11 +94,11 @@ fn merge(times: usize) {
 fn merge_known(times: usize) {
     let spec = spec();
     let mut replica = Replica::new(InstanceId::new(1), Rules::default());
-    let mut shelf = BucketMap::default();
+    let mut store = BucketMap::default();
     let records: Vec<_> = (0..1_000).map(|number| record(number, &spec)).collect();
     for number in 0..times + records.len() {
         let (key, record) = records[number % records.len()].clone();
-        black_box(replica.put(&mut shelf, key, record));
+        black_box(replica.put(&mut store, key, record));
     }
 }
 

@@ -30,9 +30,9 @@ pub use crate::spec::{ChildSet, Revision};
 pub use admission::Lookup;
 pub use base::fanout::Fanout;
 pub use base::ids::{Dot, Epoch, Identity, InstanceId, ScopeId};
-pub use base::run_table::Runs;
+pub use base::run_table::RunTable;
 pub use base::time::Time;
-pub use context::Birth;
+pub use context::NodeParams;
 pub use io::*;
 pub use node::{Node, Size, Unknown};
 #[cfg(feature = "simulation")]

@@ -25,7 +25,7 @@ use crate::error::SpecError;
 
 pub(crate) use argument_forms::{Encoding, Forms};
 pub use group::GROUP_CHILDREN_MAX;
-pub(crate) use group::misfit;
+pub(crate) use group::group_conflict;
 pub(crate) use keep_state::KEEP_STATE;
 pub use node_wait::NODE_WAIT_MAX;
 pub use set::{Applied, ChildSet, Revision};
@@ -112,7 +112,7 @@ impl ChildId {
 
     /// A fast equality check: whether both ids are short and equal, or share one allocation. May return `false` for equal long ids.
     #[inline]
-    pub(crate) fn is_plainly(&self, other: &ChildId) -> bool {
+    pub(crate) fn is_trivially_equal(&self, other: &ChildId) -> bool {
         match (&self.0, &other.0) {
             (IdBytes::Short(short), IdBytes::Short(other)) => short.bytes == other.bytes,
             (IdBytes::Long(bytes), IdBytes::Long(other)) => Arc::ptr_eq(bytes, other),

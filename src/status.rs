@@ -396,7 +396,7 @@ pub enum Standing {
 
 impl Standing {
     /// Whether both statuses are the same, ignoring which seed they came from.
-    pub(crate) fn says_the_same(&self, other: &Standing) -> bool {
+    pub(crate) fn is_equivalent(&self, other: &Standing) -> bool {
         match (self, other) {
             (Standing::Refused { reason, .. }, Standing::Refused { reason: other, .. }) => reason == other,
             (Standing::Unheard { .. }, Standing::Unheard { .. }) => true,

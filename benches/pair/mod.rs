@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use haulout::proto::{
-    Birth, Command, ConnId, InstanceId, Node, Output, RequestId, Rules, ScopeSetup, StreamEvent, Time,
+    Command, ConnId, InstanceId, Node, NodeParams, Output, RequestId, Rules, ScopeSetup, StreamEvent, Time,
 };
 use haulout::{Config, Kind, Security};
 
@@ -41,7 +41,7 @@ impl Pair {
                 settle_timeout: Some(Duration::from_millis(100)),
                 ..Config::default()
             };
-            let birth = Birth {
+            let birth = NodeParams {
                 addr: addr(number),
                 instance: InstanceId::new(number as u64 + 1),
                 seed: [number as u8; 32],

@@ -58,41 +58,41 @@ struct Pull {
 #[derive(Clone)]
 struct Site {
     replica: Replica<ChildKey, Desired>,
-    shelf: BucketMap<ChildKey, Record<Desired>>,
+    store: BucketMap<ChildKey, Record<Desired>>,
     pull: Option<Pull>,
 }
 
 impl Site {
     fn new(instance: u64) -> Self {
         let replica = Replica::new(InstanceId::new(instance), Rules::default());
-        Site { replica, shelf: BucketMap::default(), pull: None }
+        Site { replica, store: BucketMap::default(), pull: None }
     }
 
     fn receive(&mut self, update: &Update) {
         match update {
             Update::Put(key, record) => {
-                let is_held = self.shelf.get(key).is_some_and(|held| held.dot == record.dot);
-                let merge = self.replica.put(&mut self.shelf, key.clone(), record.clone());
+                let is_held = self.store.get(key).is_some_and(|held| held.dot == record.dot);
+                let merge = self.replica.put(&mut self.store, key.clone(), record.clone());
                 assert!(
                     !is_held || matches!(merge, Merge::Known | Merge::Ignored),
                     "a record that is already held was merged as new: {merge:?}"
                 );
             }
             Update::Del(key, dot, birth) => {
-                self.replica.delete(&mut self.shelf, key, *dot, *birth);
+                self.replica.delete(&mut self.store, key, *dot, *birth);
                 assert!(self.replica.seen().contains(*dot), "a removal is remembered");
-                assert!(self.shelf.get(key).is_none_or(|held| held.dot != *dot), "what was removed is gone");
+                assert!(self.store.get(key).is_none_or(|held| held.dot != *dot), "what was removed is gone");
             }
         }
     }
 
     fn knows_removed(&self, dot: Dot) -> bool {
-        self.replica.seen().contains(dot) && !self.shelf.iter().any(|(_, held)| held.dot == dot)
+        self.replica.seen().contains(dot) && !self.store.iter().any(|(_, held)| held.dot == dot)
     }
 
     /// Returns the root, highest logical clock and records. Two replicas must have equal roots exactly if their contents are equal.
     fn summary(&self) -> (u64, u64, BTreeMap<ChildKey, Dot>) {
-        let records = self.shelf.iter().map(|(key, record)| (key.clone(), record.dot)).collect();
+        let records = self.store.iter().map(|(key, record)| (key.clone(), record.dot)).collect();
         (self.replica.root(), self.replica.top(), records)
     }
 }
@@ -155,8 +155,8 @@ impl World {
         let key = ChildKey::new(ChildId::new([number % 8]).expect("an id"));
         let spec = ChildSpec::raw("x", "kind", Vec::new()).expect("a spec");
         let value = Desired { spec: Arc::new(spec.spec().clone()), run: 0 };
-        let Site { replica, shelf, .. } = &mut self.all[at];
-        let record = replica.write(shelf, key.clone(), value).clone();
+        let Site { replica, store, .. } = &mut self.all[at];
+        let record = replica.write(store, key.clone(), value).clone();
         let rank = (record.birth, record.dot);
         let greatest = self.greatest.entry(key.clone()).or_insert(rank);
         *greatest = rank.max(*greatest);
@@ -166,8 +166,8 @@ impl World {
 
     fn remove(&mut self, at: usize, number: u8) {
         let key = ChildKey::new(ChildId::new([number % 8]).expect("an id"));
-        let Site { replica, shelf, .. } = &mut self.all[at];
-        let Some(record) = replica.remove(shelf, &key) else { return };
+        let Site { replica, store, .. } = &mut self.all[at];
+        let Some(record) = replica.remove(store, &key) else { return };
         self.removed.insert(record.dot);
         self.updates.push(Update::Del(key.clone(), record.dot, replica.top()));
         self.uncertain.insert(key);
@@ -176,14 +176,14 @@ impl World {
     /// Checks that two new writes, two removals, or a write and its removal commute. A write and the removal of another write to the
     /// same key need not commute: an exchange decides whether the write survives.
     fn receive_two(&mut self, at: usize, updates: &[Update; 2]) {
-        let Site { replica, shelf, .. } = &self.all[at];
+        let Site { replica, store, .. } = &self.all[at];
         let is_new = |record: &Record<Desired>| !replica.seen().contains(record.dot);
         let commutes = match updates {
             [Update::Put(_, one), Update::Put(_, other)] => is_new(one) && is_new(other),
             [Update::Del(..), Update::Del(..)] => true,
             [Update::Put(key, record), Update::Del(other, dot, _)]
             | [Update::Del(other, dot, _), Update::Put(key, record)] => {
-                key != other || record.dot == *dot && shelf.get(key).is_none()
+                key != other || record.dot == *dot && store.get(key).is_none()
             }
         };
         let mut other = self.all[at].clone();
@@ -222,10 +222,10 @@ impl World {
             lines -= 1;
             lines > 0
         };
-        let span = source.replica.list(&source.shelf, next..=u64::MAX, |dot| seen.contains(dot), weigh);
+        let span = source.replica.list(&source.store, next..=u64::MAX, |dot| seen.contains(dot), weigh);
         let last = span.positions.1;
         let one = &mut self.all[at];
-        assert!(one.replica.take_span(&mut one.shelf, span).is_some(), "a valid span is accepted");
+        assert!(one.replica.take_span(&mut one.store, span).is_some(), "a valid span is accepted");
         match last.checked_add(1) {
             Some(next) => one.pull = Some(Pull { from, seen, next }),
             None => {
@@ -255,7 +255,7 @@ impl World {
 
     fn check(&self) {
         for one in &self.all {
-            for (key, record) in one.shelf.iter() {
+            for (key, record) in one.store.iter() {
                 assert!(one.replica.seen().contains(record.dot), "{key:?} is held and was not seen");
                 assert!(record.birth <= one.replica.top(), "{key:?} has a logical clock above the highest");
             }
@@ -276,11 +276,11 @@ impl World {
         let summary = self.all[0].summary();
         for one in &self.all {
             assert_eq!(one.summary(), summary, "all replicas are equal");
-            for (key, record) in one.shelf.iter() {
+            for (key, record) in one.store.iter() {
                 assert!(!self.removed.contains(&record.dot), "{key:?} came back");
             }
             for (key, greatest) in self.greatest.iter().filter(|(key, _)| !self.uncertain.contains(key)) {
-                let held = one.shelf.get(key).map(|record| (record.birth, record.dot));
+                let held = one.store.get(key).map(|record| (record.birth, record.dot));
                 assert_eq!(held, Some(*greatest), "{key:?} is lost");
             }
         }

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use haulout::proto::transport::packet::DATAGRAM_BYTES_MAX;
 use haulout::proto::{
-    Birth, ChildEvent, Command, ConnId, Identity, Node, Output, RequestId, RunId, ScopeId, ScopeSetup, StreamEvent,
-    Time,
+    ChildEvent, Command, ConnId, Identity, Node, NodeParams, Output, RequestId, RunId, ScopeId, ScopeSetup,
+    StreamEvent, Time,
 };
 use haulout::{ChildId, ChildSpec, Config, Key, Kind, Limits, Outcome, Security, Which};
 
@@ -121,7 +121,7 @@ impl SingleNode {
         };
         let seeds = vec![identity(1).addr.to_string()];
         let config = Config { name: Some("n0".into()), bind: addr, seeds, security, limits, ..Config::default() };
-        let birth = Birth {
+        let birth = NodeParams {
             addr,
             instance,
             seed: [7; 32],

@@ -127,11 +127,11 @@ pub(crate) fn bare(text: &str) -> &str {
 
 /// Parses a key. The error says what the string is instead and how to correct it.
 pub(crate) fn read(text: &str) -> Result<Key, String> {
-    text.parse().map_err(|error: KeyError| other_form(text).map_or_else(|| error.to_string(), str::to_owned))
+    text.parse().map_err(|error: KeyError| encoding_error(text).map_or_else(|| error.to_string(), str::to_owned))
 }
 
 /// Returns a specific error message if `text` is 32 bytes in another encoding than standard base64.
-pub(crate) fn other_form(text: &str) -> Option<&'static str> {
+pub(crate) fn encoding_error(text: &str) -> Option<&'static str> {
     let text = bare(text);
     let is_key = |text: &str| Base64UrlUnpadded::decode(text, &mut [0; BYTES]).is_ok_and(|bytes| bytes.len() == BYTES);
     if text.len() == 2 * BYTES && text.bytes().all(|byte| byte.is_ascii_hexdigit()) {

@@ -6,8 +6,8 @@
 //! | file | item | version | purpose |
 //! |---|---|---|---|
 //! | `admission.rs` | `calls_back`, `Steps::present`, `Steps::gone` | 0.1.0 | drives the [`greeting`] |
-//! | `crdt/capabilities.rs` | `CAN`, `Ability::LABELLED`, `Abilities::V0_1_1` | 0.1.1 | one label per capability instead of a bit set |
-//! | `crdt/capabilities.rs` | `Abilities::knows_options` | 0.1.0 | keeps children with options away from it |
+//! | `crdt/capabilities.rs` | `CAN`, `Capability::LABELLED`, `Capabilities::V0_1_1` | 0.1.1 | one label per capability instead of a bit set |
+//! | `crdt/capabilities.rs` | `Capabilities::knows_options` | 0.1.0 | keeps children with options away from it |
 //! | `crdt/placeholders.rs` | `EntryName::plain` | 0.1.0 | identifies a start-up child without field names |
 //! | `wire.rs` | `ScopeMessage::State`, `ScopeMessage::StateHeld` | 0.1.1 | a state in one message |
 //! | `wire/refusal_hint.rs` | the `None` of `is_settled` | 0.1.0 | hints of five bytes |

@@ -11,19 +11,19 @@ use smallvec::SmallVec;
 
 use super::admission::Admission;
 use super::base::fanout::Fanout;
-use super::base::log_throttle::Throttle;
+use super::base::log_throttle::LogThrottle;
 use super::base::round_trip::RoundTrip;
 use super::base::silence::Silence;
-use super::base::start_budget::Budget;
-use super::base::subcommands::Parts;
+use super::base::start_budget::StartBudget;
+use super::base::subcommands::Subcommands;
 use super::base::timer::Timers;
-use super::crdt::{Abilities, ChildKey};
+use super::crdt::{Capabilities, ChildKey};
 use super::membership::Membership;
 use super::simulation::Sites;
 use super::transport::links::{Ended, IDLE_TIMEOUT, Links};
 use super::transport::outbox::{Gossip, Outbox};
 use super::transport::packet::{Codec, Sender};
-use super::transport::request_pacing::{Questions, TURN};
+use super::transport::request_pacing::{RequestPacer, TURN};
 use super::transport::transmits::Transmits;
 use super::wire::{Exchange, Message, ScopeMessage, encode_sender};
 use super::{
@@ -48,7 +48,7 @@ pub(crate) const NOTICES_MAX: usize = 256;
 
 /// The parameters of a node that are not in its [`Config`].
 #[derive(Clone, Debug)]
-pub struct Birth {
+pub struct NodeParams {
     /// The advertised address.
     pub addr: SocketAddr,
     /// This instance of the node: random, never used before.
@@ -67,7 +67,7 @@ pub struct Birth {
 
 /// The purpose of a timer. Timers are never cancelled: each handler checks whether there is still something to do.
 #[derive(Clone, Debug)]
-pub(crate) enum Alarm {
+pub(crate) enum Timer {
     /// A timer of a scope.
     Scope(ScopeId, ScopeTimer),
     /// Ask the next members.
@@ -149,16 +149,16 @@ pub(crate) enum ScopeTimer {
     Apply,
 }
 
-impl Alarm {
+impl Timer {
     /// Whether firing early is harmless. It is not for the end of a backoff or a search, whose duration is promised, or for a timer whose
     /// owner remembers that it is set.
     fn may_be_early(&self) -> bool {
         matches!(
             self,
-            Alarm::Scope(_, ScopeTimer::Ask(_) | ScopeTimer::Put(..) | ScopeTimer::Settle)
-                | Alarm::Sync
-                | Alarm::Gossip
-                | Alarm::Sweep
+            Timer::Scope(_, ScopeTimer::Ask(_) | ScopeTimer::Put(..) | ScopeTimer::Settle)
+                | Timer::Sync
+                | Timer::Gossip
+                | Timer::Sweep
         )
     }
 }
@@ -197,7 +197,7 @@ pub(crate) struct Context {
     pub(crate) fanout: Fanout,
     pub(crate) rng: ChaCha8Rng,
     pub(crate) membership: Membership,
-    pub(crate) entry: Admission,
+    pub(crate) admission: Admission,
     /// The join status that was last reported.
     pub(crate) standing: Standing,
     /// Since when the cluster has not admitted this node.
@@ -207,22 +207,22 @@ pub(crate) struct Context {
     sweep_set: bool,
     pub(crate) transmits: Transmits,
     pub(crate) outbox: Outbox,
-    pub(crate) questions: Questions,
+    pub(crate) questions: RequestPacer,
     pub(crate) gossip: Gossip,
     gossip_set: bool,
     /// When a rumour was last dropped because the gossip queue was full.
     pub(crate) gossip_full: Option<Time>,
     pub(crate) outputs: VecDeque<Output>,
-    pub(crate) timers: Timers<Alarm>,
+    pub(crate) timers: Timers<Timer>,
     pub(crate) stats: Stats,
-    notices: Throttle<Notice>,
+    notices: LogThrottle<Notice>,
     pub(crate) peers: BTreeMap<InstanceId, Peer>,
     /// The members that have left all asks unanswered.
     pub(crate) unanswered: Silence,
-    pub(crate) budget: Budget,
+    pub(crate) budget: StartBudget,
     pub(crate) round_trip: RoundTrip,
     runs: u64,
-    pub(crate) parts: Parts,
+    pub(crate) subcommands: Subcommands,
     /// The relaying member, while relayed messages are handled.
     pub(crate) via: Option<Identity>,
     pub(crate) draining: bool,
@@ -239,7 +239,7 @@ pub(crate) struct Context {
 }
 
 impl Context {
-    pub(crate) fn new(config: &Config, birth: &Birth, now: Time) -> Result<Context, ConfigError> {
+    pub(crate) fn new(config: &Config, birth: &NodeParams, now: Time) -> Result<Context, ConfigError> {
         let me = Identity { addr: birth.addr, bump: 0, instance: birth.instance };
         let name: Arc<str> = config.name.clone().unwrap_or_else(|| birth.addr.to_string()).into();
         let mut rng = ChaCha8Rng::from_seed(birth.seed);
@@ -264,7 +264,7 @@ impl Context {
             fanout: birth.fanout,
             rng,
             membership: Membership::new(me, config, birth.rules, swim_seed, now),
-            entry: Admission::new(now, config).advertising(birth.addr, birth.rules),
+            admission: Admission::new(now, config).advertising(birth.addr, birth.rules),
             standing: Standing::Looking,
             shut_out_since: None,
             codec,
@@ -272,20 +272,20 @@ impl Context {
             sweep_set: false,
             transmits: Transmits::default(),
             outbox: Outbox::default(),
-            questions: Questions::new(birth.instance, birth.fanout),
+            questions: RequestPacer::new(birth.instance, birth.fanout),
             gossip: Gossip::default(),
             gossip_set: false,
             gossip_full: None,
             outputs: VecDeque::new(),
             timers: Timers::default(),
             stats: Stats::default(),
-            notices: Throttle::new(NOTICE_INTERVAL, NOTICES_MAX),
+            notices: LogThrottle::new(NOTICE_INTERVAL, NOTICES_MAX),
             peers: BTreeMap::new(),
             unanswered: Silence::default(),
-            budget: Budget::new(config.limits.starting_max),
+            budget: StartBudget::new(config.limits.starting_max),
             round_trip: RoundTrip::default(),
             runs: 0,
-            parts: Default::default(),
+            subcommands: Default::default(),
             via: None,
             draining: false,
             leave_stage: i8::MAX,
@@ -351,23 +351,23 @@ impl Context {
         self.membership.active().len() <= self.fanout.max()
     }
 
-    pub(crate) fn set_timer(&mut self, after: Duration, reason: Wakeup, alarm: Alarm) {
+    pub(crate) fn set_timer(&mut self, after: Duration, reason: Wakeup, alarm: Timer) {
         /// A timer that another timer sets fires in a later input. Otherwise a chain of timers could starve all other inputs.
         const LATER: Duration = Duration::from_nanos(1);
-        let after = self.sites.ring_after(after, alarm.may_be_early());
+        let after = self.sites.timer_delay(after, alarm.may_be_early());
         self.timers.set(self.now + after.max(LATER), reason, alarm);
     }
 
     /// Schedules the retry of a start round. The rounds of a batch share one timer.
     pub(crate) fn set_ask_timer(&mut self, after: Duration, scope: ScopeId, round: (ChildKey, u32)) {
         match self.timers.last_mut(self.now + after, Wakeup::Ask) {
-            Some(Alarm::Scope(of, ScopeTimer::Ask(rounds))) if *of == scope => rounds.push(round),
+            Some(Timer::Scope(of, ScopeTimer::Ask(rounds))) if *of == scope => rounds.push(round),
             _ => self.set_scope_timer(scope, after, Wakeup::Ask, ScopeTimer::Ask([round].into())),
         }
     }
 
     pub(crate) fn set_scope_timer(&mut self, scope: ScopeId, after: Duration, reason: Wakeup, timer: ScopeTimer) {
-        self.set_timer(after, reason, Alarm::Scope(scope, timer));
+        self.set_timer(after, reason, Timer::Scope(scope, timer));
     }
 
     /// Returns how long to wait for a member. Under overload that is longer than usual, because its answer may wait unread on either node.
@@ -401,8 +401,8 @@ impl Context {
     }
 
     pub(crate) fn reply(&mut self, request: RequestId, reply: Reply) {
-        if request.is_part() {
-            return self.parts.answer(request, reply);
+        if request.is_subcommand() {
+            return self.subcommands.answer(request, reply);
         }
         self.outputs.push_back(Output::Reply { request, reply });
     }
@@ -449,7 +449,7 @@ impl Context {
     /// Schedules the next turn of paced questions, if any are waiting.
     pub(crate) fn schedule_questions(&mut self) {
         if self.questions.needs_turn() {
-            self.set_timer(TURN, Wakeup::Ask, Alarm::Questions);
+            self.set_timer(TURN, Wakeup::Ask, Timer::Questions);
         }
     }
 
@@ -525,14 +525,14 @@ impl Context {
 
     /// Schedules a [`sweep`](Self::sweep) if any connection may need one.
     pub(crate) fn schedule_sweep(&mut self) {
-        if !self.sweep_set && !self.links.is_at_rest() {
+        if !self.sweep_set && !self.links.is_quiescent() {
             self.set_sweep_timer();
         }
     }
 
     fn set_sweep_timer(&mut self) {
         if !std::mem::replace(&mut self.sweep_set, true) {
-            self.set_timer(SWEEP_INTERVAL, Wakeup::Stream, Alarm::Sweep);
+            self.set_timer(SWEEP_INTERVAL, Wakeup::Stream, Timer::Sweep);
         }
     }
 
@@ -547,7 +547,7 @@ impl Context {
     pub(crate) fn schedule_gossip(&mut self) {
         self.gossip_set = !self.gossip.is_empty() && self.size() > 1;
         if self.gossip_set {
-            self.set_timer(self.config.profile.gossip_interval(), Wakeup::Gossip, Alarm::Gossip);
+            self.set_timer(self.config.profile.gossip_interval(), Wakeup::Gossip, Timer::Gossip);
         }
     }
 
@@ -564,7 +564,7 @@ impl Context {
             }
         } else if !self.gossip_set {
             self.gossip_set = true;
-            self.set_timer(self.config.profile.gossip_interval(), Wakeup::Gossip, Alarm::Gossip);
+            self.set_timer(self.config.profile.gossip_interval(), Wakeup::Gossip, Timer::Gossip);
         }
     }
 
@@ -576,24 +576,24 @@ impl Context {
 
     /// Returns the retry delay for a command of the user. It is capped, because commands add little load compared with Asks, and the
     /// overload may end at any moment.
-    pub(crate) fn call_retry(&self, attempt: u32) -> Duration {
+    pub(crate) fn command_retry(&self, attempt: u32) -> Duration {
         const CALL_RETRY_MAX: Duration = Duration::from_secs(6);
         self.ask_retry(attempt).min(CALL_RETRY_MAX)
     }
 
     /// Whether this node writes and reads deltas. Only a node that simulates 0.1.0 does not.
-    pub(crate) fn knows_sequels(&self) -> bool {
+    pub(crate) fn supports_deltas(&self) -> bool {
         !self.rules.lacks(Rule::ListsAreFollowed)
     }
 
     /// Returns the capabilities of this node: all of them, unless it simulates 0.1.0 or 0.1.1.
-    pub(crate) fn abilities(&self) -> Abilities {
+    pub(crate) fn capabilities(&self) -> Capabilities {
         if self.rules.lacks(Rule::ListsAreFollowed) {
-            Abilities::default()
+            Capabilities::default()
         } else if self.rules.lacks(Rule::StateIsChunked) {
-            Abilities::V0_1_1
+            Capabilities::V0_1_1
         } else {
-            Abilities::ALL
+            Capabilities::ALL
         }
     }
 

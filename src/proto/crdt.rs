@@ -19,11 +19,11 @@ pub mod seen;
 pub mod trie;
 
 pub use bucket_map::{BucketMap, Key};
-pub use capabilities::{Abilities, Ability};
+pub use capabilities::{Capabilities, Capability};
 pub use comparison::Comparison;
 pub use placeholders::EntryName;
 pub use ranges::Ranges;
 pub use records::{ChildKey, Claim, ClaimState, Desired, MemberRecord, Owned, OwnedKey};
-pub use replica::{Merge, Record, Replica, Shelf};
+pub use replica::{Merge, Record, RecordStore, Replica};
 pub use seen::Seen;
 pub use trie::SumTrie;

@@ -11,7 +11,7 @@ use crate::error::{
     ApplyError, JoinScopeError, LeaveError, SetKeyringError, StartError, TerminateError, Undelivered, UpdateError,
     WaitError,
 };
-use crate::proto::rpc::Seals;
+use crate::proto::rpc::Ciphers;
 use crate::proto::{Epoch, InstanceId, ScopeId};
 use crate::spec::{Applied, ChildId, ChildSet, ChildSpec, Kind, Shutdown, Spec};
 use crate::status::reasons::{StartReason, StateStatus, StopReason};
@@ -354,9 +354,9 @@ pub enum Output {
         /// The node or client at the other end.
         peer: InstanceId,
         /// The peer's capabilities.
-        abilities: super::crdt::Abilities,
+        capabilities: super::crdt::Capabilities,
         /// The ciphers for its frames.
-        seals: Seals,
+        ciphers: Ciphers,
         /// The scope, if the other end is a client.
         client_of: Option<ScopeId>,
     },

@@ -248,7 +248,7 @@ impl Membership {
     }
 
     /// Returns a summary of the members that this node knows, with up to `recent_max` of the newest, the latest first.
-    pub(crate) fn told(&self, recent_max: usize) -> Members {
+    pub(crate) fn summary(&self, recent_max: usize) -> Members {
         let recent = self.recent.iter().rev().take(recent_max).map(|(_, who)| *who).collect();
         Members { active: self.hash(), gone: self.sets.gone(), recent }
     }

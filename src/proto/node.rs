@@ -12,7 +12,7 @@ use super::admission::member_tables::MemberTables;
 use super::admission::status::{self, StatusReporter};
 use super::admission::udp_check::UdpResponder;
 use super::compat::pending_joins::PendingJoins;
-use super::context::{Alarm, Birth, Context};
+use super::context::{Context, NodeParams, Timer};
 use super::crdt::ChildKey;
 use super::detector::crashes::CrashDetector;
 use super::detector::death_reports::DeathVerifier;
@@ -103,15 +103,15 @@ impl Node {
     ///
     /// # Errors
     /// Returns everything that is wrong with `config`.
-    pub fn new(config: &Config, birth: Birth, now: Time) -> Result<Node, ConfigError> {
+    pub fn new(config: &Config, birth: NodeParams, now: Time) -> Result<Node, ConfigError> {
         config.check()?;
         let mut cx = Context::new(config, &birth, now)?;
         // The jitter keeps nodes that start together from staying in lockstep.
         let jitter = config.sync_interval.mul_f64(0.5 + cx.fraction() / 2.0);
-        cx.set_timer(jitter, Wakeup::Sync, Alarm::Sync);
-        cx.set_timer(PRUNE_INTERVAL, Wakeup::Sync, Alarm::Prune);
+        cx.set_timer(jitter, Wakeup::Sync, Timer::Sync);
+        cx.set_timer(PRUNE_INTERVAL, Wakeup::Sync, Timer::Prune);
         let jitter = config.profile.pulse_period().mul_f64(cx.fraction());
-        cx.set_timer(jitter, Wakeup::Membership, Alarm::Heartbeat);
+        cx.set_timer(jitter, Wakeup::Membership, Timer::Heartbeat);
         Ok(Node {
             auth: Auth::new(&cx),
             packer: Packer::default(),
@@ -200,7 +200,7 @@ impl Node {
     /// Handles the resolved addresses of one seed, given by its index in the configuration.
     pub fn handle_seed(&mut self, now: Time, seed: usize, lookup: Lookup) {
         self.before_input(now);
-        self.cx.entry.note_lookup(seed, lookup);
+        self.cx.admission.note_lookup(seed, lookup);
         self.joiner.handle_resolved(&mut self.cx);
         self.after_input();
     }
@@ -208,7 +208,7 @@ impl Node {
     /// Handles the resolved addresses of all seeds at once.
     pub fn handle_seeds(&mut self, now: Time, addrs: &[SocketAddr]) {
         self.before_input(now);
-        self.cx.entry.note_all_lookups(addrs);
+        self.cx.admission.note_all_lookups(addrs);
         self.joiner.handle_resolved(&mut self.cx);
         self.after_input();
     }

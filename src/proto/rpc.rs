@@ -22,15 +22,15 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::crdt::Abilities;
+use super::crdt::Capabilities;
 use super::{ConnId, Epoch, InstanceId, Rules, Time};
 use crate::error::{CallError, Unavailable, Undelivered};
 use connections::{Connection, Connections, LocalMessage};
 pub use draining::LINGER;
-pub use encryption::{Hearing, Seals, Sending};
+pub use encryption::{Ciphers, Decryptor, Encryptor};
 pub use framing::{Incoming, MESSAGE_BYTES_MAX, Malformed};
 use inboxes::Inboxes;
-pub use inboxes::{Back, Taken};
+pub use inboxes::{ReplyAddress, Taken};
 use lanes::Lanes;
 pub use messages::{Answer, CallNo, Ended, MarkState, Question, Request, RequestName, Returned, RunMark, Target};
 use relays::Relays;
@@ -191,8 +191,8 @@ impl<C, W> Calls<C, W> {
     }
 
     /// Reports that a lookup has timed out. It is repeated if calls are still waiting.
-    pub fn sought_in_vain(&mut self, now: Time, to: &Target) {
-        self.lanes.sought_in_vain(now, to, &mut self.conns, &mut self.outputs);
+    pub fn lookup_timed_out(&mut self, now: Time, to: &Target) {
+        self.lanes.lookup_timed_out(now, to, &mut self.conns, &mut self.outputs);
     }
 
     /// Notes that a node is being dialled although no call requested it. [`opened`](Self::opened) or [`unreachable`](Self::unreachable)
@@ -202,23 +202,23 @@ impl<C, W> Calls<C, W> {
     }
 
     /// Registers a connection that this node has dialled.
-    pub fn opened(&mut self, now: Time, host: InstanceId, conn: ConnId, abilities: Abilities) {
-        self.open(conn, host, abilities);
+    pub fn opened(&mut self, now: Time, host: InstanceId, conn: ConnId, capabilities: Capabilities) {
+        self.open(conn, host, capabilities);
         self.lanes.opened(now, host, conn, &mut self.conns, &mut self.outputs);
         self.settle(now, &unsure);
     }
 
     /// Registers a connection from another node.
-    pub fn accepted(&mut self, conn: ConnId, caller: InstanceId, abilities: Abilities) {
-        self.open(conn, caller, abilities);
+    pub fn accepted(&mut self, conn: ConnId, caller: InstanceId, capabilities: Capabilities) {
+        self.open(conn, caller, capabilities);
         if self.is_draining {
             self.conns.answer(conn, Answer::Bye);
         }
     }
 
     /// Registers a connection from a client, whose requests are relayed.
-    pub fn accepted_client(&mut self, now: Time, conn: ConnId, client: InstanceId, abilities: Abilities) {
-        self.accepted(conn, client, abilities);
+    pub fn accepted_client(&mut self, now: Time, conn: ConnId, client: InstanceId, capabilities: Capabilities) {
+        self.accepted(conn, client, capabilities);
         self.relays.add(now, conn);
     }
 
@@ -228,8 +228,8 @@ impl<C, W> Calls<C, W> {
         self.settle(now, &unsure);
     }
 
-    fn open(&mut self, conn: ConnId, peer: InstanceId, abilities: Abilities) {
-        self.conns.open.insert(conn, Connection::new(peer, abilities));
+    fn open(&mut self, conn: ConnId, peer: InstanceId, capabilities: Capabilities) {
+        self.conns.open.insert(conn, Connection::new(peer, capabilities));
     }
 
     /// Reports that dialling a node has failed.
@@ -266,7 +266,7 @@ impl<C, W> Calls<C, W> {
         match question {
             // A peer that has only a dropped key must not be able to stay by keeping the connection busy.
             Question::Ask { call, .. } if is_draining => {
-                return self.conns.answer(conn, Answer::Returned { call, why: Returned::Behindhand });
+                return self.conns.answer(conn, Answer::Returned { call, why: Returned::AfterReturned });
             }
             Question::Anew => return self.close_abandoned(conn),
             Question::Ping => return self.conns.answer(conn, Answer::Pong),
@@ -366,14 +366,14 @@ impl<C, W> Calls<C, W> {
 
     /// Reports that a run has dropped a request unread. If the run takes another one, the request ends with `how`. Otherwise see
     /// [`close_inbox`](Self::close_inbox).
-    pub fn leave_unread(&mut self, now: Time, to: &Target, back: Back, how: Ended) {
+    pub fn leave_unread(&mut self, now: Time, to: &Target, back: ReplyAddress, how: Ended) {
         self.inboxes.leave_unread(to, back, how, &mut self.conns);
         self.settle(now, &unsure);
     }
 
     /// Sends a run's reply, or ends a request without one.
-    pub fn reply(&mut self, now: Time, to: Back, reply: Result<Bytes, Ended>) {
-        let Back { conn, call, run } = to;
+    pub fn reply(&mut self, now: Time, to: ReplyAddress, reply: Result<Bytes, Ended>) {
+        let ReplyAddress { conn, call, run } = to;
         self.conns.answer(
             conn,
             match reply {

@@ -170,7 +170,7 @@ impl Scope {
             left: false,
         };
         let declarations = Declarations::new(id, setup.children);
-        if !record.add_abilities(cx.abilities(), declarations.startup().hash()) {
+        if !record.add_capabilities(cx.capabilities(), declarations.startup().hash()) {
             line!(
                 SCOPE,
                 [scope = id],
@@ -213,7 +213,7 @@ impl Scope {
             return;
         }
         line!(SCOPE, [id = self.id()], info!(scope = ?id, "settled"));
-        cx.entry.note_settled();
+        cx.admission.note_settled();
         let joined = self.table.owned_replica().top() + 1;
         let place = self.roster.first_place(cx, &self.table);
         self.roster.change_me(cx, &mut self.table, |record| {

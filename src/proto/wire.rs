@@ -16,13 +16,13 @@ use serde::de::{SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use smallvec::SmallVec;
 
-use self::delta::SEQUEL_TAG;
-pub use self::delta::Sequel;
+use self::delta::DELTA_TAG;
+pub use self::delta::Delta;
 use self::state_chunks::{Chunk, Receipt};
 use super::crdt::comparison::SeenStep;
 use super::crdt::replica::{Record, Span};
 use super::crdt::trie::{ARITY, Sums};
-use super::crdt::{Abilities, ChildKey, Desired, MemberRecord, Owned, OwnedKey};
+use super::crdt::{Capabilities, ChildKey, Desired, MemberRecord, Owned, OwnedKey};
 use super::{Dot, Epoch, Identity, InstanceId, ScopeId};
 use crate::spec::Spec;
 use crate::status::Outcome;
@@ -106,11 +106,11 @@ pub enum Message {
     /// Follows the answer to that Hello: whether the sender has settled in a scope.
     Settled(bool),
     /// A delta: the previous message, for another child. Sent only to members that can read it.
-    Sequel(Sequel),
+    Delta(Delta),
     /// The sender's capabilities, in the handshake of a connection for calls. It follows the Welcome, and is in the dialler's next frame.
-    Abilities(Abilities),
+    Capabilities(Capabilities),
     /// The sender's connection for calls is silent. The receiver returns this token if it is serving the connection. Sent only to members
-    /// with `Ability::CallChecks`.
+    /// with `Capability::CallChecks`.
     CheckCalls(u64),
     /// The answer to `CheckCalls`: the sender is serving every connection that it has accepted from the receiver.
     CallsServed(u64),
@@ -347,7 +347,7 @@ pub enum ScopeMessage {
         /// The child.
         key: ChildKey,
         /// The child's record at the sender.
-        life: Dot,
+        version: Dot,
         /// The last run that had the state.
         epoch: Epoch,
         /// The chunk.
@@ -374,7 +374,7 @@ pub struct Ask {
     /// The child.
     pub key: ChildKey,
     /// The version to start.
-    pub life: Dot,
+    pub version: Dot,
     /// The logical clock of that version.
     pub birth: u64,
     /// The version that it replaced.
@@ -604,9 +604,9 @@ pub(crate) fn encode(bytes: &mut Vec<u8>, message: &Message) {
     append(bytes, message);
 }
 
-/// Appends a [`Message::Sequel`] to `bytes` without constructing the message.
-pub(crate) fn encode_sequel(bytes: &mut Vec<u8>, sequel: &Sequel) {
-    append(bytes, &(SEQUEL_TAG, sequel));
+/// Appends a [`Message::Delta`] to `bytes` without constructing the message.
+pub(crate) fn encode_delta(bytes: &mut Vec<u8>, delta: &Delta) {
+    append(bytes, &(DELTA_TAG, delta));
 }
 
 fn append(bytes: &mut Vec<u8>, message: &impl Serialize) {

@@ -187,12 +187,12 @@ impl ChildSpec {
     }
 
     /// Whether this spec is equivalent to the one in the desired state.
-    pub(crate) fn asks_for(&self, desired: &Spec) -> bool {
+    pub(crate) fn is_equivalent_to(&self, desired: &Spec) -> bool {
         are_same(&self.spec, || self.forms(), desired)
     }
 
     /// Whether this spec is byte-for-byte equal to `other`, apart from the id.
-    pub(crate) fn is_like(&self, other: &ChildSpec) -> bool {
+    pub(crate) fn equals_except_id(&self, other: &ChildSpec) -> bool {
         self.names == other.names && self.spec == other.spec
     }
 
@@ -285,7 +285,7 @@ mod tests {
         let desired = spec(both(b"plain", b"named"));
         let shown = ChildSpec::of_desired(ChildId::new("id").unwrap(), &desired);
         assert_eq!(shown.spec().args, b"plain"[..]);
-        assert!(shown.asks_for(&desired) && shown.asks_for(&spec("plain")));
+        assert!(shown.is_equivalent_to(&desired) && shown.is_equivalent_to(&spec("plain")));
         assert_eq!(shown.clone().desired(Encoding::Exact), desired);
         assert_eq!(shown.desired(Encoding::Plain), spec("plain"));
 

@@ -10,12 +10,12 @@ use crate::error::SpecError;
 pub const GROUP_CHILDREN_MAX: usize = 256;
 
 /// Returns the first child in a list that conflicts with the earlier children of its group, and the error.
-pub(crate) fn misfit(children: &[ChildSpec]) -> Option<(&ChildId, SpecError)> {
+pub(crate) fn group_conflict(children: &[ChildSpec]) -> Option<(&ChildId, SpecError)> {
     let mut groups: BTreeMap<&str, (&Spec, usize)> = BTreeMap::new();
     children.iter().find_map(|child| {
         let (first, count) = groups.entry(child.spec.group()?).or_insert((&child.spec, 0));
         *count += 1;
-        Some((&child.id, child.spec.misfit(first, *count - 1)?))
+        Some((&child.id, child.spec.group_conflict(first, *count - 1)?))
     })
 }
 
@@ -28,7 +28,7 @@ impl Spec {
     }
 
     /// Returns the error if this spec cannot join its group, which has `count` children beginning with `first`.
-    pub(crate) fn misfit(&self, first: &Spec, count: usize) -> Option<SpecError> {
+    pub(crate) fn group_conflict(&self, first: &Spec, count: usize) -> Option<SpecError> {
         let group = self.group()?.into();
         if !self.fits(first) {
             return Some(SpecError::GroupDiffers { group, kind: first.kind.clone() });
@@ -120,12 +120,12 @@ mod tests {
     fn lists_are_checked() {
         let named = |n: usize| ChildSpec::raw(n.to_string(), "kind", "").unwrap().in_group("a").unwrap();
         let mut list: Vec<_> = (0..=GROUP_CHILDREN_MAX).map(named).collect();
-        assert_eq!(misfit(&list), Some((&list[256].id, SpecError::GroupFull { group: "a".into() })));
+        assert_eq!(group_conflict(&list), Some((&list[256].id, SpecError::GroupFull { group: "a".into() })));
         list[256] = list[256].clone().in_group("b").unwrap();
-        assert_eq!(misfit(&list), None);
+        assert_eq!(group_conflict(&list), None);
         list[1] = ChildSpec::raw("1", "other", "").unwrap().in_group("a").unwrap();
         let differs = SpecError::GroupDiffers { group: "a".into(), kind: list[0].spec.kind.clone() };
-        assert_eq!(misfit(&list), Some((&list[1].id, differs)));
+        assert_eq!(group_conflict(&list), Some((&list[1].id, differs)));
     }
 
     /// Goal: the length of a group name is validated, and the name counts as a label.

@@ -5,7 +5,7 @@ use std::fmt;
 use twox_hash::XxHash3_64;
 
 use super::sort::order_by_id;
-use super::{ChildId, ChildSpec, NAME_BYTES_MAX, misfit};
+use super::{ChildId, ChildSpec, NAME_BYTES_MAX, group_conflict};
 use crate::error::ApplyError;
 
 /// Separates the set name from the rest of a child's id.
@@ -48,7 +48,7 @@ impl ChildSet {
         if let Some(other) = children.iter().find(|child| !is_under(&mark, &child.id)) {
             return Err(ApplyError::OutsideOfSet { id: other.id.clone(), set: name.into() });
         }
-        if let Some((id, reason)) = misfit(&children) {
+        if let Some((id, reason)) = group_conflict(&children) {
             return Err(ApplyError::Group { id: id.clone(), reason });
         }
         let mut scratch = Vec::new();

@@ -28,7 +28,7 @@ pub enum ChildStatus {
 
 impl ChildStatus {
     /// Whether a watcher that last saw `known` must be notified. A shrinking wait time or a forgotten outcome does not count as a change.
-    pub(crate) fn is_news_after(&self, known: Option<&ChildStatus>) -> bool {
+    pub(crate) fn is_change_from(&self, known: Option<&ChildStatus>) -> bool {
         match (known, self) {
             (Some(ChildStatus::Completed { .. }), ChildStatus::Gone) => false,
             (

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use haulout::proto::{Birth, InstanceId, Node, Rule};
+use haulout::proto::{InstanceId, Node, NodeParams, Rule};
 use haulout::{ChildSpec, Config, Standing};
 
 use super::options::address;
@@ -210,7 +210,7 @@ impl Cluster {
         let ahead = slot.options.clock_ahead.unwrap_or(drawn);
         let clock = Clock::new(self.now, ahead, slot.options.drift_ppm);
         let wall_ms = WALL_MS_AT_ZERO.saturating_add_signed(slot.options.wall_offset_ms);
-        let birth = Birth {
+        let birth = NodeParams {
             addr: slot.addr,
             instance,
             seed: slot.births.seed(),

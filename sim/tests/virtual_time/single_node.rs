@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use haulout::proto::{
-    Birth, ChildEvent, Command, ConnId, InstanceId, Node, Output, Reply, RequestId, RunId, ScopeId, ScopeSetup,
+    ChildEvent, Command, ConnId, InstanceId, Node, NodeParams, Output, Reply, RequestId, RunId, ScopeId, ScopeSetup,
     StreamEvent, Time,
 };
 use haulout::{ChildState, Config, Event, Kind, Outcome, RefusalReason, Security, Which};
@@ -39,7 +39,7 @@ impl Lone {
     pub(crate) fn of(config: Config) -> Self {
         let addr = SocketAddr::from(([10, 9, 9, 9], 7946));
         let config = Config { bind: addr, ..config };
-        let birth = Birth {
+        let birth = NodeParams {
             addr,
             instance: InstanceId::new(99),
             seed: [7; 32],

@@ -6,7 +6,7 @@ use rand_core::Rng;
 
 use super::{ASK_AGAIN, SeedReply, udp_check};
 use crate::proto::compat::greeting_packets;
-use crate::proto::context::{Alarm, Context};
+use crate::proto::context::{Context, Timer};
 use crate::proto::transport::auth::Auth;
 use crate::proto::transport::handshake::Acceptance;
 use crate::proto::wire::{TableEntry, TableState};
@@ -37,38 +37,38 @@ impl Joiner {
 
     /// Visits a few of the seed addresses at which no member is known.
     fn visit_seeds(&mut self, cx: &mut Context) {
-        cx.membership.set_seeds(cx.entry.found());
+        cx.membership.set_seeds(cx.admission.found());
         let active = cx.membership.active();
         let is_missing = |addr: &SocketAddr| {
             !active.values().any(|member| member.addr == *addr)
-                && !cx.entry.leads_to(*addr, |instance| active.contains_key(&instance))
+                && !cx.admission.leads_to(*addr, |instance| active.contains_key(&instance))
         };
-        if !cx.entry.due().any(|addr| is_missing(&addr)) {
+        if !cx.admission.due().any(|addr| is_missing(&addr)) {
             return;
         }
-        let missing = cx.entry.addrs().into_iter().filter(is_missing).collect();
-        for addr in cx.entry.choose(cx.now, missing, |bound| (cx.rng.next_u64() % bound as u64) as usize) {
+        let missing = cx.admission.addrs().into_iter().filter(is_missing).collect();
+        for addr in cx.admission.choose(cx.now, missing, |bound| (cx.rng.next_u64() % bound as u64) as usize) {
             self.visit(cx, addr);
         }
     }
 
     fn visit(&mut self, cx: &mut Context, addr: SocketAddr) {
         let conn = cx.links.examine(cx.now, addr, &mut cx.outputs, &mut cx.stats);
-        cx.entry.begin(cx.now, addr, conn, cx.rng.next_u64());
+        cx.admission.begin(cx.now, addr, conn, cx.rng.next_u64());
         cx.schedule_sweep();
         self.set_timer(cx);
     }
 
     fn set_timer(&mut self, cx: &mut Context) {
         if !std::mem::replace(&mut self.is_timer_set, true) {
-            cx.set_timer(ASK_AGAIN, Wakeup::Membership, Alarm::Visit);
+            cx.set_timer(ASK_AGAIN, Wakeup::Membership, Timer::Visit);
         }
     }
 
     pub(crate) fn handle_timer(&mut self, cx: &mut Context) {
         self.is_timer_set = false;
         self.advance(cx);
-        if cx.entry.is_visiting(cx.now) {
+        if cx.admission.is_visiting(cx.now) {
             self.set_timer(cx);
         }
     }
@@ -78,7 +78,7 @@ impl Joiner {
         if cx.membership.has_left() {
             return;
         }
-        let steps = cx.entry.steps(cx.now, cx.size() > 1, cx.rules);
+        let steps = cx.admission.steps(cx.now, cx.size() > 1, cx.rules);
         steps.ask.into_iter().for_each(|(addr, number)| udp_check::ask(cx, addr, number));
         if let Some(gone) = steps.gone {
             // This node reported that identity as down to get a greeting, and needs a new one to join.
@@ -115,7 +115,7 @@ impl Joiner {
             if !calls_back {
                 let is_other = |entry: &&TableEntry| entry.state == TableState::Alive && entry.identity.addr != me.addr;
                 let members = acceptance.table.iter().filter(is_other).map(|entry| entry.identity).collect();
-                cx.entry.note_members(who, members, &mut |bound| (cx.rng.next_u64() % bound as u64) as usize);
+                cx.admission.note_members(who, members, &mut |bound| (cx.rng.next_u64() % bound as u64) as usize);
             }
             SeedReply::Accepts { who, is_settled, calls_back }
         };
@@ -124,14 +124,14 @@ impl Joiner {
 
     /// Handles the end of a connection. If a visit was still using it, the seed has not replied.
     pub(crate) fn handle_closed(&mut self, cx: &mut Context, conn: ConnId) {
-        if cx.entry.number_of(conn).is_some() {
+        if cx.admission.number_of(conn).is_some() {
             self.handle_reply(cx, conn, SeedReply::Nothing);
         }
     }
 
     /// Ends the visit on a connection with this reply.
     pub(crate) fn handle_reply(&mut self, cx: &mut Context, conn: ConnId, reply: SeedReply) {
-        cx.entry.note_reply(cx.now, conn, reply);
+        cx.admission.note_reply(cx.now, conn, reply);
         self.advance(cx);
     }
 }

@@ -1,6 +1,6 @@
 //! Whether the sender of a packet counts as a member. Unknown senders become members; those that were declared down are told so.
 
-use crate::proto::base::rate_limit::Allowance;
+use crate::proto::base::rate_limit::TokenBucket;
 use crate::proto::compat::greeting_packets;
 use crate::proto::context::Context;
 use crate::proto::membership::Presence;
@@ -13,12 +13,12 @@ const YOU_ARE_DOWN_PER_SECOND_MAX: usize = 20;
 /// Admits senders as members.
 #[derive(Debug)]
 pub(crate) struct MemberGate {
-    you_are_down: Allowance,
+    you_are_down: TokenBucket,
 }
 
 impl MemberGate {
     pub(crate) fn new(now: Time) -> Self {
-        MemberGate { you_are_down: Allowance::per_second(YOU_ARE_DOWN_PER_SECOND_MAX, now) }
+        MemberGate { you_are_down: TokenBucket::per_second(YOU_ARE_DOWN_PER_SECOND_MAX, now) }
     }
 
     /// Returns whether a sender is an active member, after adding it if it is new and there is room.

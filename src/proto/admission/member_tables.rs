@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::proto::base::rate_limit::Allowance;
+use crate::proto::base::rate_limit::TokenBucket;
 use crate::proto::context::Context;
 use crate::proto::wire::{Answer, Message, TableEntry};
 use crate::proto::{Identity, ScopeId, Time};
@@ -32,7 +32,7 @@ pub(crate) struct MemberSet {
 pub(crate) struct MemberTables {
     by_set: BTreeMap<SetHash, Waiting>,
     count: usize,
-    requests: Allowance,
+    requests: TokenBucket,
 }
 
 #[derive(Debug)]
@@ -43,7 +43,11 @@ struct Waiting {
 
 impl MemberTables {
     pub(crate) fn new(now: Time) -> Self {
-        MemberTables { by_set: BTreeMap::new(), count: 0, requests: Allowance::per_second(TABLES_PER_SECOND_MAX, now) }
+        MemberTables {
+            by_set: BTreeMap::new(),
+            count: 0,
+            requests: TokenBucket::per_second(TABLES_PER_SECOND_MAX, now),
+        }
     }
 
     /// Compares the members that `from` knows with those of this node, and exchanges tables if they differ.

@@ -28,7 +28,7 @@ impl StatusReporter {
     /// Recomputes the status, and reports it if it has changed.
     pub(crate) fn update(&mut self, cx: &mut Context) {
         // The fast path: this runs after every input.
-        if cx.standing == Standing::Member && cx.entry.has_settled() && cx.size() > 1 {
+        if cx.standing == Standing::Member && cx.admission.has_settled() && cx.size() > 1 {
             return;
         }
         let standing = current(cx);
@@ -104,9 +104,9 @@ impl StatusReporter {
 
 /// Returns the join status at this moment.
 pub(crate) fn current(cx: &Context) -> Standing {
-    let standing = cx.entry.standing(cx.now, cx.size() > 1);
+    let standing = cx.admission.standing(cx.now, cx.size() > 1);
     // Seeds answer in any order. The same reason from another seed is not a change.
-    if standing.says_the_same(&cx.standing) { cx.standing.clone() } else { standing }
+    if standing.is_equivalent(&cx.standing) { cx.standing.clone() } else { standing }
 }
 
 /// Reports that a node has refused this one. The attempt repeats about every second, so reports are throttled.

@@ -5,7 +5,7 @@
 
 use std::net::SocketAddr;
 
-use crate::proto::base::rate_limit::Allowance;
+use crate::proto::base::rate_limit::TokenBucket;
 use crate::proto::context::Context;
 use crate::proto::transport::packet::Packet;
 use crate::proto::wire::{Message, encode, encode_sender};
@@ -19,12 +19,12 @@ const PADDING: [u8; 32] = [0; 32];
 /// Answers the checks of others, at a limited rate.
 #[derive(Debug)]
 pub(crate) struct UdpResponder {
-    answers: Allowance,
+    answers: TokenBucket,
 }
 
 impl UdpResponder {
     pub(crate) fn new(now: Time) -> Self {
-        UdpResponder { answers: Allowance::per_second(PER_SECOND_MAX, now) }
+        UdpResponder { answers: TokenBucket::per_second(PER_SECOND_MAX, now) }
     }
 
     /// Answers to the source address with as many bytes as the question has. That tests this size without amplifying.

@@ -6,9 +6,9 @@ use crate::proto::InstanceId;
 
 /// A small sorted set of instances. It uses binary search, so large sets work too.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Few(SmallVec<[InstanceId; 2]>);
+pub(crate) struct InstanceSet(SmallVec<[InstanceId; 2]>);
 
-impl Few {
+impl InstanceSet {
     /// Adds an instance. Returns whether it was new.
     pub(crate) fn insert(&mut self, instance: InstanceId) -> bool {
         let place = self.0.binary_search(&instance);
@@ -48,7 +48,7 @@ impl Few {
     }
 }
 
-impl Extend<InstanceId> for Few {
+impl Extend<InstanceId> for InstanceSet {
     fn extend<I: IntoIterator<Item = InstanceId>>(&mut self, instances: I) {
         for instance in instances {
             self.insert(instance);
@@ -56,9 +56,9 @@ impl Extend<InstanceId> for Few {
     }
 }
 
-impl FromIterator<InstanceId> for Few {
+impl FromIterator<InstanceId> for InstanceSet {
     fn from_iter<I: IntoIterator<Item = InstanceId>>(instances: I) -> Self {
-        let mut few = Few(instances.into_iter().collect());
+        let mut few = InstanceSet(instances.into_iter().collect());
         few.0.sort_unstable();
         few.0.dedup();
         few

@@ -7,7 +7,7 @@ use crate::proto::Time;
 
 /// Tracks when each cause was last reported.
 #[derive(Debug)]
-pub(crate) struct Throttle<C> {
+pub(crate) struct LogThrottle<C> {
     /// How often a recurring cause is reported.
     interval: Duration,
     /// The most causes that are tracked. Further causes are not reported.
@@ -16,9 +16,9 @@ pub(crate) struct Throttle<C> {
     reported: BTreeMap<C, (Time, u64)>,
 }
 
-impl<C: Ord> Throttle<C> {
+impl<C: Ord> LogThrottle<C> {
     pub(crate) fn new(interval: Duration, causes_max: usize) -> Self {
-        Throttle { interval, causes_max, reported: BTreeMap::new() }
+        LogThrottle { interval, causes_max, reported: BTreeMap::new() }
     }
 
     /// Records an occurrence. If a report is due, returns the number of occurrences since the last report, including this one.
@@ -54,7 +54,7 @@ mod tests {
     /// minute, another once.
     #[test]
     fn each_cause_is_reported_at_once_and_then_once_per_interval() {
-        let mut throttle = Throttle::new(Duration::from_secs(60), 9);
+        let mut throttle = LogThrottle::new(Duration::from_secs(60), 9);
         assert_eq!(throttle.note(at(0), "forged"), Some(1));
         for _ in 0..1_000 {
             assert_eq!(throttle.note(at(59), "forged"), None);
@@ -69,7 +69,7 @@ mod tests {
     #[test]
     fn causes_are_bounded() {
         const MAX: u64 = 256;
-        let mut throttle = Throttle::new(Duration::from_secs(3_600), MAX as usize);
+        let mut throttle = LogThrottle::new(Duration::from_secs(3_600), MAX as usize);
         for cause in 0..2 * MAX {
             assert_eq!(throttle.note(at(0), cause).is_some(), cause < MAX);
         }

@@ -8,16 +8,16 @@ const REFILL: Duration = Duration::from_secs(1);
 
 /// A token bucket.
 #[derive(Clone, Debug)]
-pub(crate) struct Allowance {
+pub(crate) struct TokenBucket {
     max: usize,
     left: usize,
     filled: Time,
 }
 
-impl Allowance {
+impl TokenBucket {
     /// Creates a full bucket that holds `max` tokens and gains `max` per second.
     pub(crate) fn per_second(max: usize, now: Time) -> Self {
-        Allowance { max, left: max, filled: now }
+        TokenBucket { max, left: max, filled: now }
     }
 
     /// Returns the number of tokens available now.
@@ -53,7 +53,7 @@ mod tests {
     #[test]
     fn burst_and_sustained_rate_are_limited() {
         const MAX: usize = 1_024;
-        let mut allowance = Allowance::per_second(MAX, Time::ZERO);
+        let mut allowance = TokenBucket::per_second(MAX, Time::ZERO);
         allowance.take(MAX);
         assert_eq!(allowance.left(Time::ZERO), 0);
         assert!(!allowance.allows(Time::ZERO));

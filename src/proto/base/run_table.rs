@@ -6,18 +6,18 @@ use crate::proto::RunId;
 
 /// A map from runs to values. Removed entries leave empty rows, which are compacted when they are more than half of all rows.
 #[derive(Debug)]
-pub struct Runs<T> {
+pub struct RunTable<T> {
     rows: Vec<(RunId, Option<T>)>,
     len: usize,
 }
 
-impl<T> Default for Runs<T> {
+impl<T> Default for RunTable<T> {
     fn default() -> Self {
-        Runs { rows: Vec::new(), len: 0 }
+        RunTable { rows: Vec::new(), len: 0 }
     }
 }
 
-impl<T> Runs<T> {
+impl<T> RunTable<T> {
     /// The number of empty rows that is not worth compacting.
     const EMPTY_MIN: usize = 32;
 
@@ -94,7 +94,7 @@ mod tests {
     /// updates, first growing and then shrinking, compared with a `BTreeMap`.
     #[test]
     fn runs_are_an_ordered_map_without_many_gaps() {
-        let (mut runs, mut model) = (Runs::default(), BTreeMap::new());
+        let (mut runs, mut model) = (RunTable::default(), BTreeMap::new());
         for step in 0..20_000u64 {
             let random = mix(step);
             let any = RunId(mix(random) % (step + 1));
@@ -113,7 +113,7 @@ mod tests {
                 *model.get_mut(&any).unwrap() += 1;
             }
             assert_eq!(runs.len(), model.len());
-            assert!(runs.rows.len() <= 2 * runs.len() + Runs::<u64>::EMPTY_MIN);
+            assert!(runs.rows.len() <= 2 * runs.len() + RunTable::<u64>::EMPTY_MIN);
         }
         assert!(runs.values().eq(model.values()));
     }

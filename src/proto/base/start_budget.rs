@@ -28,7 +28,7 @@ pub(crate) enum Attempt {
 
 /// The slots for children that are starting here, or that are being stopped elsewhere in order to start here.
 #[derive(Debug)]
-pub(crate) struct Budget {
+pub(crate) struct StartBudget {
     max: usize,
     taken: usize,
     /// The starts that hold a slot, oldest first.
@@ -45,7 +45,7 @@ pub(crate) struct Budget {
     reserved: usize,
 }
 
-impl Budget {
+impl StartBudget {
     /// Start rounds allowed per free slot. Most children then start as soon as they are permitted. A child that has to wait for a slot must
     /// keep asking, because permissions expire.
     const ROUNDS_PER_SLOT: usize = 8;
@@ -54,7 +54,7 @@ impl Budget {
 
     pub(crate) fn new(max: usize) -> Self {
         let (starts, retries) = Default::default();
-        Budget { max, taken: 0, starts, retries, queued: 0, retries_queued: 0, is_granting: false, reserved: 0 }
+        StartBudget { max, taken: 0, starts, retries, queued: 0, retries_queued: 0, is_granting: false, reserved: 0 }
     }
 
     /// Returns the total number of slots.
@@ -210,7 +210,7 @@ mod tests {
     use super::*;
 
     /// Grants slots until none is left, and returns how many went to retries.
-    fn retries_granted(budget: &mut Budget) -> usize {
+    fn retries_granted(budget: &mut StartBudget) -> usize {
         while let Some(attempt) = budget.next_turn(false) {
             budget.grant(attempt);
             budget.start(Time::ZERO, RunId(budget.taken() as u64), attempt);
@@ -225,7 +225,7 @@ mod tests {
     fn retries_get_a_share_of_the_slots() {
         for (max, alone, contested) in [(256, 192, 64), (4, 3, 1), (2, 1, 0), (1, 1, 0)] {
             for (first_attempts, expected) in [(0, alone), (1_000, contested)] {
-                let mut budget = Budget::new(max);
+                let mut budget = StartBudget::new(max);
                 (0..1_000).for_each(|_| budget.queue(Attempt::Retry));
                 (0..first_attempts).for_each(|_| budget.queue(Attempt::First));
                 assert_eq!(retries_granted(&mut budget), expected, "{max} slots, {first_attempts} first attempts");
@@ -236,7 +236,7 @@ mod tests {
     /// Goal: retries that hang do not block other retries for ever. Method: they hold their whole share, and slots are free.
     #[test]
     fn a_slow_retry_gives_its_share_up() {
-        let mut budget = Budget::new(4);
+        let mut budget = StartBudget::new(4);
         (0..4).for_each(|_| budget.queue(Attempt::Retry));
         retries_granted(&mut budget);
         assert_eq!((budget.expire(Time::ZERO), budget.next_turn(false)), (Some(Time::ZERO + SLOW_START), None));
@@ -247,7 +247,7 @@ mod tests {
     #[test]
     fn each_level_adds_to_the_reserve_up_to_the_last() {
         for (max, sizes) in [(256, [64, 128, 512, 512]), (1, [8, 16, 64, 64])] {
-            let mut budget = Budget::new(max);
+            let mut budget = StartBudget::new(max);
             let filled = [1, 2, LEVELS, u8::MAX].map(|level| {
                 while budget.has_reserve(level) {
                     budget.take_reserve();

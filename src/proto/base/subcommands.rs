@@ -11,7 +11,7 @@ const PARENTS_MAX: u32 = 1 << 30;
 
 /// Allocates request ids for subcommands and collects their replies.
 #[derive(Debug, Default)]
-pub(crate) struct Parts {
+pub(crate) struct Subcommands {
     parents: u32,
     made: u32,
     answered: Vec<(RequestId, Reply)>,
@@ -19,7 +19,7 @@ pub(crate) struct Parts {
 
 impl RequestId {
     /// Whether this request is a subcommand.
-    pub(crate) fn is_part(self) -> bool {
+    pub(crate) fn is_subcommand(self) -> bool {
         self.0 >> 62 == 1
     }
 
@@ -29,7 +29,7 @@ impl RequestId {
     }
 }
 
-impl Parts {
+impl Subcommands {
     /// Allocates the number of a new parent command.
     pub(crate) fn begin(&mut self) -> u32 {
         self.parents = (self.parents + 1) % PARENTS_MAX;
@@ -64,14 +64,17 @@ mod tests {
     /// Goal: subcommands can be distinguished from users' commands, and each maps back to its parent.
     #[test]
     fn subcommands_map_back_to_their_parent() {
-        let mut parts = Parts::default();
-        let commands = [parts.begin(), parts.begin()];
-        let requests = commands.map(|command| parts.next(command));
-        assert!(requests.iter().all(|subcommand| subcommand.is_part()));
-        assert!(![0, 1_000_000, u64::MAX].into_iter().any(|user| RequestId(user).is_part()));
-        requests.into_iter().for_each(|subcommand| parts.answer(subcommand, Reply::Ready));
-        assert_eq!(parts.take(|command| command == commands[1]).len(), 1);
-        assert_eq!(parts.take(|command| command == commands[1]).len(), 0);
-        assert_eq!(parts.take(|_| true).into_iter().map(|(command, _)| command).collect::<Vec<_>>(), [commands[0]]);
+        let mut subcommands = Subcommands::default();
+        let commands = [subcommands.begin(), subcommands.begin()];
+        let requests = commands.map(|command| subcommands.next(command));
+        assert!(requests.iter().all(|subcommand| subcommand.is_subcommand()));
+        assert!(![0, 1_000_000, u64::MAX].into_iter().any(|user| RequestId(user).is_subcommand()));
+        requests.into_iter().for_each(|subcommand| subcommands.answer(subcommand, Reply::Ready));
+        assert_eq!(subcommands.take(|command| command == commands[1]).len(), 1);
+        assert_eq!(subcommands.take(|command| command == commands[1]).len(), 0);
+        assert_eq!(
+            subcommands.take(|_| true).into_iter().map(|(command, _)| command).collect::<Vec<_>>(),
+            [commands[0]]
+        );
     }
 }

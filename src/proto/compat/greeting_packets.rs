@@ -9,7 +9,9 @@ use crate::proto::{Identity, Rule};
 /// Whether this node accepts no members because it is waiting for a greeting. Behind a firewall that only lets answers in, it would
 /// receive from some members and not from others.
 pub(crate) fn defers_membership(cx: &Context) -> bool {
-    cx.entry.defers_membership(cx.now) && cx.membership.active().is_empty() && !cx.rules.lacks(Rule::GreetedBeforeJoin)
+    cx.admission.defers_membership(cx.now)
+        && cx.membership.active().is_empty()
+        && !cx.rules.lacks(Rule::GreetedBeforeJoin)
 }
 
 /// Joins a member and leaves it in the same frame. The member greets this node or, on a repeat, tells it that it is down. Either way it
@@ -19,7 +21,7 @@ pub(crate) fn present_to(cx: &mut Context, host: Identity) {
     let mut frame = cx.frame();
     cx.stats.encode(&mut frame, &Message::Table(vec![gone]));
     cx.send_frame(host, frame);
-    cx.entry.note_gone(gone.identity);
+    cx.admission.note_gone(gone.identity);
 }
 
 /// Returns whether a datagram is the awaited greeting, after which this node may join.
@@ -32,5 +34,5 @@ pub(crate) fn take_greeting(cx: &mut Context, packet: &Packet<'_>) -> bool {
         Ok((Message::Examine(_) | Message::Examined(..) | Message::Challenge(_) | Message::Proof(_), _))
     );
     let sender = packet.from.or_else(|| Membership::sender_of(packet.swim));
-    !is_answer && sender.is_some_and(|sender| cx.entry.take_greeting(cx.now, sender))
+    !is_answer && sender.is_some_and(|sender| cx.admission.take_greeting(cx.now, sender))
 }

@@ -10,7 +10,7 @@ use rand_core::Rng;
 
 use crate::logging::line;
 use crate::proto::admission::{ASK_AGAIN, udp_check};
-use crate::proto::context::{Alarm, Context, Notice};
+use crate::proto::context::{Context, Notice, Timer};
 use crate::proto::transport::handshake::Request;
 use crate::proto::{ConnId, Rule, Time, Wakeup};
 
@@ -80,6 +80,6 @@ impl PendingJoins {
 impl Pending {
     fn ask(&self, cx: &mut Context) {
         udp_check::ask(cx, self.request.sender.addr, self.number);
-        cx.set_timer(ASK_AGAIN, Wakeup::Stream, Alarm::PendingJoin(self.request.conn));
+        cx.set_timer(ASK_AGAIN, Wakeup::Stream, Timer::PendingJoin(self.request.conn));
     }
 }

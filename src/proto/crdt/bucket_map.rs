@@ -15,7 +15,7 @@ pub trait Key: Ord + Clone {
     /// Returns a lower bound for all keys at this position.
     fn first_at(position: u64) -> Self;
     /// A fast check for equality. It may return `false` for equal keys.
-    fn is_plainly(&self, other: &Self) -> bool {
+    fn is_trivially_equal(&self, other: &Self) -> bool {
         self == other
     }
 }
@@ -210,7 +210,7 @@ impl<K: Key, V> BucketMap<K, V> {
     #[inline]
     fn find(&self, key: &K) -> Option<usize> {
         let found = self.found.load(Relaxed) as usize;
-        if self.entries.get(found).is_some_and(|(last, _)| last.is_plainly(key)) {
+        if self.entries.get(found).is_some_and(|(last, _)| last.is_trivially_equal(key)) {
             return Some(found);
         }
         if self.entries.is_empty() { None } else { self.find_other(key, found) }

@@ -27,7 +27,7 @@ const LEAVES: &str = "haulout:leaves";
 
 /// A feature that older versions lack. Add new variants at the end, because their order is part of the wire format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Ability {
+pub enum Capability {
     /// Reads arguments that include field names.
     NamedArguments,
     /// Keeps start-up children in line with the members' lists.
@@ -42,51 +42,51 @@ pub enum Ability {
     StartReserve,
 }
 
-impl Ability {
+impl Capability {
     /// The newest capability.
-    const LAST: Ability = Ability::StartReserve;
+    const LAST: Capability = Capability::StartReserve;
     /// The capabilities of 0.1.1 with their label values, which must never change.
-    const LABELLED: [(Ability, &str); 2] =
-        [(Ability::NamedArguments, "named-arguments"), (Ability::FollowedLists, "followed-lists")];
+    const LABELLED: [(Capability, &str); 2] =
+        [(Capability::NamedArguments, "named-arguments"), (Capability::FollowedLists, "followed-lists")];
 }
 
 /// A set of capabilities. A handshake carries it as a bit set, in which unknown bits are ignored.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Abilities(u32);
+pub struct Capabilities(u32);
 
-impl Abilities {
+impl Capabilities {
     /// All capabilities of this version.
-    pub const ALL: Abilities = Abilities((2 << Ability::LAST as u8) - 1);
+    pub const ALL: Capabilities = Capabilities((2 << Capability::LAST as u8) - 1);
     /// The capabilities of 0.1.1.
-    pub const V0_1_1: Abilities = Abilities((1 << Ability::LABELLED.len()) - 1);
+    pub const V0_1_1: Capabilities = Capabilities((1 << Capability::LABELLED.len()) - 1);
 
     /// Whether the set contains a capability.
-    pub const fn has(self, ability: Ability) -> bool {
-        self.0 & (1 << ability as u8) != 0
+    pub const fn has(self, capability: Capability) -> bool {
+        self.0 & (1 << capability as u8) != 0
     }
 
     /// Returns the intersection of two sets.
     #[must_use]
-    pub const fn and(self, other: Abilities) -> Abilities {
-        Abilities(self.0 & other.0)
+    pub const fn and(self, other: Capabilities) -> Capabilities {
+        Capabilities(self.0 & other.0)
     }
 
     /// Whether the member understands child options in a node selector. This has no label of its own, because it came in the same version
     /// as `FollowedLists` and the number of labels is limited.
     pub const fn knows_options(self) -> bool {
-        self.has(Ability::FollowedLists)
+        self.has(Capability::FollowedLists)
     }
 
     /// Whether the member can run a child with the options of this spec. Always `false` for an option that this version does not know.
     pub(crate) fn knows_options_of(self, spec: &Spec) -> bool {
-        let knows = |option| option == KEEP_STATE && self.has(Ability::StateTransfer);
+        let knows = |option| option == KEEP_STATE && self.has(Capability::StateTransfer);
         !spec.has_options() || self.knows_options() && spec.shared_options().all(knows)
     }
 
     /// Returns the set without this capability.
     #[must_use]
-    pub const fn without(self, ability: Ability) -> Abilities {
-        Abilities(self.0 & !(1 << ability as u8))
+    pub const fn without(self, capability: Capability) -> Capabilities {
+        Capabilities(self.0 & !(1 << capability as u8))
     }
 }
 
@@ -104,32 +104,33 @@ impl MemberRecord {
 
     /// Announces this node's capabilities and the hash of its start-up children. Returns whether all labels fit. For any that don't, other
     /// members treat the node like 0.1.0.
-    pub fn add_abilities(&mut self, mut abilities: Abilities, list: u64) -> bool {
-        let wanted = abilities;
-        if abilities.has(Ability::FollowedLists) && list != 0 && !self.add_reserved(LIST, &format!("{list:016x}")) {
-            abilities = abilities.without(Ability::FollowedLists);
+    pub fn add_capabilities(&mut self, mut capabilities: Capabilities, list: u64) -> bool {
+        let wanted = capabilities;
+        if capabilities.has(Capability::FollowedLists) && list != 0 && !self.add_reserved(LIST, &format!("{list:016x}"))
+        {
+            capabilities = capabilities.without(Capability::FollowedLists);
         }
-        for (_, value) in Ability::LABELLED.into_iter().filter(|(ability, _)| abilities.has(*ability)) {
+        for (_, value) in Capability::LABELLED.into_iter().filter(|(capability, _)| capabilities.has(*capability)) {
             self.add_reserved(CAN, value);
         }
         // The later capabilities build on those of 0.1.1.
-        let later = abilities.0 >> Ability::LABELLED.len();
-        if later != 0 && self.abilities() == Abilities::V0_1_1 {
+        let later = capabilities.0 >> Capability::LABELLED.len();
+        if later != 0 && self.capabilities() == Capabilities::V0_1_1 {
             self.add_reserved(FEATURES, &format!("{later:x}"));
         }
-        self.abilities() == wanted
+        self.capabilities() == wanted
     }
 
     /// Returns the member's capabilities.
-    pub fn abilities(&self) -> Abilities {
+    pub fn capabilities(&self) -> Capabilities {
         let has_label = |value: &str| self.labels.iter().any(|label| label.0 == CAN && label.1 == value);
-        let labelled = Ability::LABELLED.into_iter().filter(|(_, value)| has_label(value));
+        let labelled = Capability::LABELLED.into_iter().filter(|(_, value)| has_label(value));
         // A later version may have more bits than fit here. The last digits hold the known ones.
         let features = self.labels.iter().find(|(name, _)| name == FEATURES);
         let digits = features.and_then(|(_, value)| value.get(value.len().saturating_sub(7)..));
         let later = digits.and_then(|digits| u32::from_str_radix(digits, 16).ok()).unwrap_or(0);
-        let later = later << Ability::LABELLED.len();
-        Abilities(labelled.fold(later, |all, (ability, _)| all | 1 << ability as u8)).and(Abilities::ALL)
+        let later = later << Capability::LABELLED.len();
+        Capabilities(labelled.fold(later, |all, (capability, _)| all | 1 << capability as u8)).and(Capabilities::ALL)
     }
 
     /// Returns the hash of the member's start-up children, or 0 if it has none.
@@ -194,8 +195,8 @@ mod tests {
     fn capabilities_are_labels_that_users_do_not_see() {
         let mut record = member_record();
         record.labels = vec![("zone".into(), "b".into())];
-        record.add_abilities(Abilities::ALL, 7);
-        assert_eq!((record.abilities(), record.list()), (Abilities::ALL, 7));
+        record.add_capabilities(Capabilities::ALL, 7);
+        assert_eq!((record.capabilities(), record.list()), (Capabilities::ALL, 7));
         assert_eq!(record.labels_of_user().count(), 1);
         assert!(!record.is_too_large());
 
@@ -205,12 +206,12 @@ mod tests {
         }
 
         record.labels = (0..LABELS_MAX).map(|n| (n.to_string(), String::new())).collect();
-        record.add_abilities(Abilities::ALL, 7);
-        assert_eq!((record.abilities(), record.labels.len()), (Abilities::default(), LABELS_MAX));
+        record.add_capabilities(Capabilities::ALL, 7);
+        assert_eq!((record.capabilities(), record.labels.len()), (Capabilities::default(), LABELS_MAX));
         // A node that can't announce its list does not claim to follow lists.
         record.labels.pop();
-        record.add_abilities(Abilities::ALL.without(Ability::NamedArguments), 7);
-        assert_eq!((record.abilities(), record.list()), (Abilities::default(), 7));
+        record.add_capabilities(Capabilities::ALL.without(Capability::NamedArguments), 7);
+        assert_eq!((record.capabilities(), record.list()), (Capabilities::default(), 7));
     }
 
     /// Goal: capabilities after 0.1.1 share one label, and a later version can add more. Method: room for all but that label; then a value
@@ -219,12 +220,14 @@ mod tests {
     fn later_capabilities_share_one_label() {
         let mut record = member_record();
         record.labels = (2..LABELS_MAX).map(|n| (n.to_string(), String::new())).collect();
-        assert!(!record.add_abilities(Abilities::ALL, 0));
-        assert_eq!(record.abilities(), Abilities::V0_1_1);
+        assert!(!record.add_capabilities(Capabilities::ALL, 0));
+        assert_eq!(record.capabilities(), Capabilities::V0_1_1);
 
         record.labels[0] = (FEATURES.into(), "ffffffffffffffffffffffffffffff".into());
-        assert_eq!(record.abilities(), Abilities::ALL);
+        assert_eq!(record.capabilities(), Capabilities::ALL);
         record.labels[0].1 = "1".into();
-        assert!(record.abilities().has(Ability::StateTransfer) && !record.abilities().has(Ability::ExactValues));
+        assert!(
+            record.capabilities().has(Capability::StateTransfer) && !record.capabilities().has(Capability::ExactValues)
+        );
     }
 }

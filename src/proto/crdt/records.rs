@@ -57,8 +57,8 @@ impl Key for ChildKey {
     }
 
     #[inline]
-    fn is_plainly(&self, other: &Self) -> bool {
-        self.id.is_plainly(&other.id)
+    fn is_trivially_equal(&self, other: &Self) -> bool {
+        self.id.is_trivially_equal(&other.id)
     }
 }
 
@@ -214,7 +214,7 @@ pub struct Claim {
     /// What the child is doing.
     pub state: ClaimState,
     /// The version that runs.
-    pub life: Dot,
+    pub version: Dot,
     /// The epoch of the run.
     pub epoch: Epoch,
     /// When this state began, in milliseconds since the Unix epoch on the member's clock. Used only for display.

@@ -23,7 +23,7 @@ pub trait Value {
 }
 
 /// The storage for the records of a replica. It is passed in, so that two replicas can keep all data about a child in one entry.
-pub trait Shelf<K: Key, V> {
+pub trait RecordStore<K: Key, V> {
     /// Returns the number of records.
     fn len(&self) -> usize;
 
@@ -72,7 +72,7 @@ pub trait Shelf<K: Key, V> {
     }
 }
 
-impl<K: Key, V> Shelf<K, V> for BucketMap<K, Record<V>> {
+impl<K: Key, V> RecordStore<K, V> for BucketMap<K, Record<V>> {
     fn len(&self) -> usize {
         BucketMap::len(self)
     }
@@ -161,7 +161,7 @@ struct OpenPull {
     top: Option<u64>,
 }
 
-/// The metadata of a replicated map, and the rules for changing its records. The records themselves are in a [`Shelf`].
+/// The metadata of a replicated map, and the rules for changing its records. The records themselves are in a [`RecordStore`].
 #[derive(Clone, Debug)]
 pub struct Replica<K, V> {
     me: InstanceId,
@@ -188,10 +188,10 @@ fn is_preferred<V>(held: &Record<V>, other: &Record<V>, rules: Rules) -> bool {
 }
 
 fn within<'a, K: Key + 'a, V: 'a>(
-    shelf: &'a impl Shelf<K, V>,
+    store: &'a impl RecordStore<K, V>,
     (first, last): (u64, u64),
 ) -> impl Iterator<Item = (K, &'a Record<V>)> {
-    shelf.from(K::first_at(first)).take_while(move |(key, _)| key.position() <= last)
+    store.from(K::first_at(first)).take_while(move |(key, _)| key.position() <= last)
 }
 
 impl<K: Key, V: Value + Clone> Replica<K, V> {
@@ -250,67 +250,67 @@ impl<K: Key, V: Value + Clone> Replica<K, V> {
     }
 
     /// R1, R1': writes a new record, replacing any existing one.
-    pub fn write<'a>(&mut self, shelf: &'a mut impl Shelf<K, V>, key: K, value: V) -> &'a Record<V> {
+    pub fn write<'a>(&mut self, store: &'a mut impl RecordStore<K, V>, key: K, value: V) -> &'a Record<V> {
         self.top += 1;
         let birth = if self.rules.lacks(Rule::BirthAboveTop) { self.next } else { self.top };
-        self.write_own(shelf, key, birth, value)
+        self.write_own(store, key, birth, value)
     }
 
     /// Like [`write`](Self::write), but with logical clock 0, so that concurrent writes with any other clock win.
-    pub fn write_lowest<'a>(&mut self, shelf: &'a mut impl Shelf<K, V>, key: K, value: V) -> &'a Record<V> {
-        self.write_own(shelf, key, 0, value)
+    pub fn write_lowest<'a>(&mut self, store: &'a mut impl RecordStore<K, V>, key: K, value: V) -> &'a Record<V> {
+        self.write_own(store, key, 0, value)
     }
 
     /// R1'': rewrites a record in another encoding. It keeps its logical clock, so that a concurrent update wins.
-    pub fn write_again<'a>(&mut self, shelf: &'a mut impl Shelf<K, V>, key: K, value: V) -> &'a Record<V> {
-        let birth = shelf.get(&key).map_or(self.top, |held| held.birth);
-        self.write_own(shelf, key, birth, value)
+    pub fn write_again<'a>(&mut self, store: &'a mut impl RecordStore<K, V>, key: K, value: V) -> &'a Record<V> {
+        let birth = store.get(&key).map_or(self.top, |held| held.birth);
+        self.write_own(store, key, birth, value)
     }
 
-    fn write_own<'a>(&mut self, shelf: &'a mut impl Shelf<K, V>, key: K, birth: u64, value: V) -> &'a Record<V> {
+    fn write_own<'a>(&mut self, store: &'a mut impl RecordStore<K, V>, key: K, birth: u64, value: V) -> &'a Record<V> {
         let dot = self.next_dot();
         self.next += 1;
         self.seen.insert(dot);
-        self.replace(shelf, key, dot, birth, value)
+        self.replace(store, key, dot, birth, value)
     }
 
     /// Writes a record with a predetermined dot, replacing any existing one, unless that dot was seen before. Returns whether it was
     /// written.
-    pub fn write_fixed(&mut self, shelf: &mut impl Shelf<K, V>, key: K, dot: Dot, value: V) -> bool {
+    pub fn write_fixed(&mut self, store: &mut impl RecordStore<K, V>, key: K, dot: Dot, value: V) -> bool {
         let is_new = self.seen.insert(dot);
         if is_new {
-            self.replace(shelf, key, dot, 0, value);
+            self.replace(store, key, dot, 0, value);
         }
         is_new
     }
 
     fn replace<'a>(
         &mut self,
-        shelf: &'a mut impl Shelf<K, V>,
+        store: &'a mut impl RecordStore<K, V>,
         key: K,
         dot: Dot,
         birth: u64,
         value: V,
     ) -> &'a Record<V> {
-        let replaced = shelf.get(&key).map(|old| old.dot);
+        let replaced = store.get(&key).map(|old| old.dot);
         let over = replaced.filter(|_| !self.rules.lacks(Rule::OverReplaced));
         let record = Record { dot, birth, over, value };
-        let Some(replaced) = replaced else { return self.insert(shelf, key, record) };
+        let Some(replaced) = replaced else { return self.insert(store, key, record) };
         self.trie.add(key.position(), hash(key.position(), dot).wrapping_sub(hash(key.position(), replaced)));
-        shelf.put(key, record)
+        store.put(key, record)
     }
 
     /// R2: removes a record. Its dot stays seen.
-    pub fn remove(&mut self, shelf: &mut impl Shelf<K, V>, key: &K) -> Option<Record<V>> {
-        self.take(shelf, key)
+    pub fn remove(&mut self, store: &mut impl RecordStore<K, V>, key: &K) -> Option<Record<V>> {
+        self.take(store, key)
     }
 
     /// R3: merges a record from another node.
-    pub fn put(&mut self, shelf: &mut impl Shelf<K, V>, key: K, record: Record<V>) -> Merge<V> {
+    pub fn put(&mut self, store: &mut impl RecordStore<K, V>, key: K, record: Record<V>) -> Merge<V> {
         if self.is_left_to_pull(record.dot) {
             return Merge::Ignored;
         }
-        self.merge(shelf, key, record)
+        self.merge(store, key, record)
     }
 
     fn is_left_to_pull(&self, dot: Dot) -> bool {
@@ -320,24 +320,24 @@ impl<K: Key, V: Value + Clone> Replica<K, V> {
     }
 
     /// R4: applies a removal from another node. The removal is remembered even if the record never arrived here.
-    pub fn delete(&mut self, shelf: &mut impl Shelf<K, V>, key: &K, dot: Dot, birth: u64) -> Option<Record<V>> {
-        if !self.rules.lacks(Rule::RememberUnheld) || shelf.get(key).is_some() {
+    pub fn delete(&mut self, store: &mut impl RecordStore<K, V>, key: &K, dot: Dot, birth: u64) -> Option<Record<V>> {
+        if !self.rules.lacks(Rule::RememberUnheld) || store.get(key).is_some() {
             self.seen.insert(dot);
         }
         self.note_top(birth);
-        self.take_if(shelf, key, dot)
+        self.take_if(store, key, dot)
     }
 
     /// R4 for a key with a single writer, whose serial numbers order all its records. Also removes an earlier record, because the writer
     /// may have replaced it without telling anyone.
-    pub fn delete_until(&mut self, shelf: &mut impl Shelf<K, V>, key: &K, dot: Dot) -> Option<Record<V>> {
-        let held = shelf.get(key).map(|record| record.dot);
+    pub fn delete_until(&mut self, store: &mut impl RecordStore<K, V>, key: &K, dot: Dot) -> Option<Record<V>> {
+        let held = store.get(key).map(|record| record.dot);
         let earlier = held.filter(|held| held.writer == dot.writer && held.n < dot.n);
-        let removed = earlier.and_then(|held| self.take_if(shelf, key, held));
-        self.delete(shelf, key, dot, 0).or(removed)
+        let removed = earlier.and_then(|held| self.take_if(store, key, held));
+        self.delete(store, key, dot, 0).or(removed)
     }
 
-    fn merge(&mut self, shelf: &mut impl Shelf<K, V>, key: K, record: Record<V>) -> Merge<V> {
+    fn merge(&mut self, store: &mut impl RecordStore<K, V>, key: K, record: Record<V>) -> Merge<V> {
         if let Some(over) = record.over {
             self.seen.insert(over);
         }
@@ -346,16 +346,16 @@ impl<K: Key, V: Value + Clone> Replica<K, V> {
             self.rules.lacks(Rule::SeenAsRanges) && record.dot.n <= self.seen.last(record.dot.writer);
         let is_known = !self.seen.insert(record.dot) && !self.rules.lacks(Rule::RemovedStaysRemoved);
         let is_known = is_known || is_below_maximum;
-        let Some(held) = shelf.get_mut(&key) else {
+        let Some(held) = store.get_mut(&key) else {
             if is_known {
                 return Merge::Known;
             }
-            self.insert(shelf, key, record);
+            self.insert(store, key, record);
             return Merge::Won(None);
         };
         match (is_known, record.over == Some(held.dot)) {
             (true, false) => Merge::Known,
-            (true, true) => Merge::Won(self.take(shelf, &key)),
+            (true, true) => Merge::Won(self.take(store, &key)),
             (false, false) if is_preferred(held, &record, self.rules) => Merge::Lost,
             (false, _) => {
                 let added = hash(key.position(), record.dot);
@@ -376,34 +376,34 @@ impl<K: Key, V: Value + Clone> Replica<K, V> {
         self.top = self.top.max(birth.min(CLOCK_MAX));
     }
 
-    fn insert<'a>(&mut self, shelf: &'a mut impl Shelf<K, V>, key: K, record: Record<V>) -> &'a Record<V> {
+    fn insert<'a>(&mut self, store: &'a mut impl RecordStore<K, V>, key: K, record: Record<V>) -> &'a Record<V> {
         self.trie.add(key.position(), hash(key.position(), record.dot));
-        if self.trie.is_crowded(shelf.len() + 1) {
-            let records = shelf.dots().chain([(key.position(), record.dot)]);
+        if self.trie.is_crowded(store.len() + 1) {
+            let records = store.dots().chain([(key.position(), record.dot)]);
             self.trie.grow(records.map(|(position, dot)| (position, hash(position, dot))));
         }
-        shelf.put(key, record)
+        store.put(key, record)
     }
 
-    fn take(&mut self, shelf: &mut impl Shelf<K, V>, key: &K) -> Option<Record<V>> {
-        let record = shelf.remove(key)?;
+    fn take(&mut self, store: &mut impl RecordStore<K, V>, key: &K) -> Option<Record<V>> {
+        let record = store.remove(key)?;
         self.trie.remove(key.position(), hash(key.position(), record.dot));
-        self.trie.shrink(shelf.len());
+        self.trie.shrink(store.len());
         Some(record)
     }
 
-    fn take_if(&mut self, shelf: &mut impl Shelf<K, V>, key: &K, dot: Dot) -> Option<Record<V>> {
-        if shelf.get(key)?.dot == dot { self.take(shelf, key) } else { None }
+    fn take_if(&mut self, store: &mut impl RecordStore<K, V>, key: &K, dot: Dot) -> Option<Record<V>> {
+        if store.get(key)?.dot == dot { self.take(store, key) } else { None }
     }
 
     /// Drops the records and seen dots of the writers that match the predicate. Returns the dropped records.
     pub fn forget_writers(
         &mut self,
-        shelf: &mut impl Shelf<K, V>,
+        store: &mut impl RecordStore<K, V>,
         gone: impl Fn(InstanceId) -> bool,
     ) -> Vec<(K, Record<V>)> {
-        let keys = shelf.written_by(&gone);
-        let dropped = keys.into_iter().filter_map(|key| self.take(shelf, &key).map(|record| (key, record))).collect();
+        let keys = store.written_by(&gone);
+        let dropped = keys.into_iter().filter_map(|key| self.take(store, &key).map(|record| (key, record))).collect();
         // An open pull may know a writer that this replica does not know yet.
         if let Some(pull) = &mut self.pull {
             let known = [self.seen.writers(), pull.seen.theirs().writers()].concat();
@@ -421,14 +421,14 @@ impl<K: Key, V: Value + Clone> Replica<K, V> {
     }
 
     /// Returns the sums of the 16 children of a trie node.
-    pub fn sums_below(&self, shelf: &impl Shelf<K, V>, level: u8, index: u32) -> Sums {
+    pub fn sums_below(&self, store: &impl RecordStore<K, V>, level: u8, index: u32) -> Sums {
         let below = usize::from(level) + 1;
         let first = index as usize * trie::ARITY;
         if let Some(sums) = self.trie.level(below) {
             return Sums(std::array::from_fn(|branch| sums[first + branch]));
         }
         let mut sums = Sums::default();
-        for (position, dot) in shelf.dots_within(trie::span(level, index)) {
+        for (position, dot) in store.dots_within(trie::span(level, index)) {
             let sum = &mut sums.0[trie::index_at(below, position) - first];
             *sum = sum.wrapping_add(hash(position, dot));
         }
@@ -439,7 +439,7 @@ impl<K: Key, V: Value + Clone> Replica<K, V> {
     /// early when `weigh` returns `false`.
     pub fn list(
         &self,
-        shelf: &impl Shelf<K, V>,
+        store: &impl RecordStore<K, V>,
         positions: RangeInclusive<u64>,
         theirs: impl Fn(Dot) -> bool,
         mut weigh: impl FnMut(Option<&V>) -> bool,
@@ -447,7 +447,7 @@ impl<K: Key, V: Value + Clone> Replica<K, V> {
         let mut span: Span<K, V> =
             Span { positions: (*positions.start(), *positions.end()), listed: vec![], bodies: vec![] };
         let mut enough = false;
-        for (key, record) in within(shelf, span.positions) {
+        for (key, record) in within(store, span.positions) {
             if enough && span.listed.last().is_some_and(|(last, ..)| last.position() != key.position()) {
                 span.positions.1 = span.listed.last().map_or(span.positions.1, |(last, ..)| last.position());
                 break;
@@ -495,7 +495,7 @@ impl<K: Key, V: Value + Clone> Replica<K, V> {
     #[allow(clippy::type_complexity, reason = "two lists, each used once")]
     pub fn take_span(
         &mut self,
-        shelf: &mut impl Shelf<K, V>,
+        store: &mut impl RecordStore<K, V>,
         span: Span<K, V>,
     ) -> Option<(Vec<(K, Record<V>)>, Vec<(K, Option<Record<V>>)>)> {
         let pull = self.pull.as_ref()?;
@@ -509,26 +509,26 @@ impl<K: Key, V: Value + Clone> Replica<K, V> {
         }
         let mut listed: Vec<(&K, Dot)> = span.listed.iter().map(|(key, dot, _)| (key, *dot)).collect();
         listed.sort_unstable();
-        let gone: Vec<K> = within(shelf, span.positions)
+        let gone: Vec<K> = within(store, span.positions)
             .filter(|(key, record)| {
                 listed.binary_search(&(key, record.dot)).is_err() && pull.seen.theirs().contains(record.dot)
             })
             .filter(|_| !self.rules.lacks(Rule::ExchangeRemoves))
             .map(|(key, _)| key)
             .collect();
-        let dropped = gone.into_iter().filter_map(|key| self.take(shelf, &key).map(|record| (key, record))).collect();
+        let dropped = gone.into_iter().filter_map(|key| self.take(store, &key).map(|record| (key, record))).collect();
         let mut changed = Vec::new();
         for (key, record) in span.bodies {
             let inside = (span.positions.0..=span.positions.1).contains(&key.position());
             if inside
                 && !self.is_forged(record.dot)
-                && let Merge::Won(displaced) = self.merge(shelf, key.clone(), record)
+                && let Merge::Won(displaced) = self.merge(store, key.clone(), record)
             {
                 changed.push((key, displaced));
             }
         }
         for (key, dot, note) in span.listed {
-            if let Some(held) = shelf.get_mut(&key).filter(|held| held.dot == dot) {
+            if let Some(held) = store.get_mut(&key).filter(|held| held.dot == dot) {
                 held.value.absorb(note);
             }
         }

@@ -8,7 +8,7 @@ use rand_core::Rng;
 
 use super::watchers::watchers_of;
 use crate::logging::line;
-use crate::proto::context::{Alarm, Context};
+use crate::proto::context::{Context, Timer};
 use crate::proto::wire::Message;
 use crate::proto::{ConnId, Identity, Output, Rule, StreamEvent, Time, Wakeup};
 
@@ -75,7 +75,7 @@ impl CrashDetector {
         dial(cx, &mut check);
         self.checks.insert(number, check);
         cx.send_datagram(suspect.addr, &Message::Probe(number));
-        cx.set_timer(interval, Wakeup::Membership, Alarm::CrashCheck(number));
+        cx.set_timer(interval, Wakeup::Membership, Timer::CrashCheck(number));
         Some(number)
     }
 
@@ -131,7 +131,7 @@ impl CrashDetector {
         if check.needs_probe() {
             cx.send_datagram(check.suspect.addr, &Message::Probe(number));
         }
-        cx.set_timer(check.next.since(now), Wakeup::Membership, Alarm::CrashCheck(number));
+        cx.set_timer(check.next.since(now), Wakeup::Membership, Timer::CrashCheck(number));
         ask_witnesses(cx, check, number);
         self.evaluate(cx, number)
     }

@@ -6,7 +6,7 @@ use rand_core::Rng;
 use super::crashes::{PROBES, probe_timeout};
 use super::silence::{LATE_AFTER, SilenceDetector};
 use crate::logging::line;
-use crate::proto::context::{Alarm, Context};
+use crate::proto::context::{Context, Timer};
 use crate::proto::wire::Message;
 use crate::proto::{ConnId, Identity, InstanceId, Output, StreamEvent, Wakeup};
 
@@ -115,5 +115,5 @@ impl DeathVerifier {
 
 fn probe(cx: &mut Context, report: &DeathReport) {
     cx.send_datagram(report.member.addr, &Message::Probe(report.number));
-    cx.set_timer(report.timeout, Wakeup::Membership, Alarm::DeathReport(report.member.instance));
+    cx.set_timer(report.timeout, Wakeup::Membership, Timer::DeathReport(report.member.instance));
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use rand_core::Rng;
 
 use super::watchers::{WATCHERS, first_by_rendezvous};
-use crate::proto::context::{Alarm, Context};
+use crate::proto::context::{Context, Timer};
 use crate::proto::membership::Suspect;
 use crate::proto::wire::Message;
 use crate::proto::{Identity, InstanceId, Rule, Time, Wakeup};
@@ -68,7 +68,7 @@ impl SilenceDetector {
     /// Begins to track a member that does not answer. Returns the number for its probes.
     fn begin(&mut self, cx: &mut Context, member: Identity) -> u64 {
         let period = cx.config.profile.question_period();
-        cx.set_timer(period, Wakeup::Membership, Alarm::Suspicion(member.instance));
+        cx.set_timer(period, Wakeup::Membership, Timer::Suspicion(member.instance));
         let number = cx.rng.next_u64();
         self.suspicions.insert(Suspicion::new(member, number, cx.now, period));
         number
@@ -118,7 +118,7 @@ impl SilenceDetector {
     /// Sets the timer for the next question to a member, if it is still tracked.
     pub(crate) fn schedule(&mut self, cx: &mut Context, instance: InstanceId) {
         if self.suspicions.get(instance).is_some() {
-            cx.set_timer(answer_timeout(cx), Wakeup::Membership, Alarm::Suspicion(instance));
+            cx.set_timer(answer_timeout(cx), Wakeup::Membership, Timer::Suspicion(instance));
         }
     }
 

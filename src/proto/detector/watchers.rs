@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use crate::proto::base::hash::fmix64;
-use crate::proto::context::{Alarm, Context};
+use crate::proto::context::{Context, Timer};
 use crate::proto::membership::Membership;
 use crate::proto::transport::links::Ended;
 use crate::proto::transport::packet::Packet;
@@ -54,7 +54,7 @@ impl Watchers {
         let at = cx.now + after;
         if self.next_choice.is_none_or(|planned| at < planned) {
             self.next_choice = Some(at);
-            cx.set_timer(after, Wakeup::Stream, Alarm::Watch);
+            cx.set_timer(after, Wakeup::Stream, Timer::Watch);
         }
     }
 
@@ -103,7 +103,7 @@ impl Watchers {
 
     /// Sends a heartbeat to the next watcher, round robin.
     pub(crate) fn send_heartbeat(&self, cx: &mut Context) {
-        cx.set_timer(heartbeat_period(cx), Wakeup::Membership, Alarm::Heartbeat);
+        cx.set_timer(heartbeat_period(cx), Wakeup::Membership, Timer::Heartbeat);
         if !cx.membership.is_muted(cx.now)
             && let Some(turn) = (cx.stats.pulses_sent as usize).checked_rem(self.chosen.len())
         {

@@ -6,7 +6,7 @@ use foca::Timer;
 
 use super::{Membership, Tick};
 use crate::logging::line;
-use crate::proto::base::rate_limit::Allowance;
+use crate::proto::base::rate_limit::TokenBucket;
 use crate::proto::{Identity, Stats, Time};
 
 /// New members per second. Enough for up to a thousand nodes that start or heal at once; in larger clusters the rest is gossiped again and
@@ -20,14 +20,14 @@ const WARN_INTERVAL: Duration = Duration::from_secs(3_600);
 #[derive(Debug)]
 pub(super) struct Capacity {
     max: usize,
-    newcomers: Allowance,
+    newcomers: TokenBucket,
     /// When the node last warned that down members are forgotten early, and that newcomers are refused.
     warned: [Option<Time>; 2],
 }
 
 impl Capacity {
     pub(super) fn new(max: usize, now: Time) -> Self {
-        Capacity { max, newcomers: Allowance::per_second(NEWCOMERS_PER_SECOND_MAX, now), warned: [None; 2] }
+        Capacity { max, newcomers: TokenBucket::per_second(NEWCOMERS_PER_SECOND_MAX, now), warned: [None; 2] }
     }
 
     /// Counts new members against the rate limit.

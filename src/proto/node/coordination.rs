@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use super::scope_messages::Inbox;
 use super::{Node, pauses, scopes, unreachable};
 use crate::logging::line;
-use crate::proto::context::{Alarm, Peer};
+use crate::proto::context::{Peer, Timer};
 use crate::proto::detector::watchers;
 use crate::proto::membership::Change;
 use crate::proto::transport::handshake::Request;
@@ -35,7 +35,7 @@ impl Node {
         let cx = &mut self.cx;
         self.scopes.values_mut().for_each(|scope| scope.reconcile_dirty(cx));
         self.slots.grant(cx, &mut self.scopes);
-        if cx.parts.is_any_answered() {
+        if cx.subcommands.is_any_answered() {
             self.scopes.values_mut().for_each(|scope| scope.api().collect_apply_replies(cx));
         }
         self.status.update(cx);
@@ -62,7 +62,7 @@ impl Node {
         // Earlier observations are stale, and no member had a chance to be heard.
         cx.membership.handle_pause(now);
         if !cx.rules.lacks(Rule::PauseRestartsWait) {
-            cx.entry.restart(now);
+            cx.admission.restart(now);
         }
         if !cx.rules.lacks(Rule::PauseEndsLooks) {
             self.crashes.cancel_all(cx);
@@ -89,7 +89,7 @@ impl Node {
     /// Runs the periodic reconciliation and anti-entropy.
     pub(super) fn sync(&mut self) {
         let cx = &mut self.cx;
-        cx.set_timer(cx.config.sync_interval, Wakeup::Sync, Alarm::Sync);
+        cx.set_timer(cx.config.sync_interval, Wakeup::Sync, Timer::Sync);
         for scope in self.scopes.values_mut() {
             scope.sync(cx);
         }
@@ -198,7 +198,7 @@ impl Node {
             return;
         }
         let cx = &mut self.cx;
-        cx.gossip.forget_heard();
+        cx.gossip.clear_seen();
         for &member in down.iter() {
             cx.peers.remove(&member);
             cx.unanswered.forget(member);

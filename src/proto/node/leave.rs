@@ -13,7 +13,7 @@ use stages::Stages;
 use super::scopes::{self, Scopes};
 use crate::error::LeaveError;
 use crate::logging::line;
-use crate::proto::context::{Alarm, Context};
+use crate::proto::context::{Context, Timer};
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::Scope;
 use crate::proto::wire::{Message, Roots, TableEntry, TableState};
@@ -255,7 +255,7 @@ impl Leaving {
         let for_children = CHECK_INTERVAL_PER_CHILD.saturating_mul(children);
         let after = for_children.max(for_states).min(self.deadline.since(cx.now)).max(CHECK_INTERVAL);
         self.next_check = Some(cx.now + after);
-        cx.set_timer(after, Wakeup::Call, Alarm::Leave);
+        cx.set_timer(after, Wakeup::Call, Timer::Leave);
     }
 
     /// Whether children that only this node knows may still find another node: one is settling in their scope, or may be about to.

@@ -40,20 +40,20 @@ pub struct Size {
     /// The limit, or `None` if that follows from other limits.
     pub max: Option<usize>,
     /// Whether it is empty while the node is idle.
-    pub rests_empty: bool,
+    pub is_empty_when_idle: bool,
 }
 
 impl Size {
     fn limited(name: &'static str, len: usize, max: usize) -> Self {
-        Size { name, len, max: Some(max), rests_empty: false }
+        Size { name, len, max: Some(max), is_empty_when_idle: false }
     }
 
     fn counted(name: &'static str, len: usize) -> Self {
-        Size { name, len, max: None, rests_empty: false }
+        Size { name, len, max: None, is_empty_when_idle: false }
     }
 
     fn transient(name: &'static str, len: usize) -> Self {
-        Size { name, len, max: None, rests_empty: true }
+        Size { name, len, max: None, is_empty_when_idle: true }
     }
 }
 

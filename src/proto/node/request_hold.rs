@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::pauses::pause_min;
-use crate::proto::context::{Alarm, Context};
+use crate::proto::context::{Context, Timer};
 use crate::proto::wire::Message;
 use crate::proto::{Identity, InstanceId, Rule, Time, Wakeup};
 
@@ -61,7 +61,7 @@ impl RequestHold {
         for member in members {
             cx.send_datagram(member.addr, &Message::Probe(number));
         }
-        cx.set_timer(cx.config.profile.question_period(), Wakeup::Membership, Alarm::Hold(number));
+        cx.set_timer(cx.config.profile.question_period(), Wakeup::Membership, Timer::Hold(number));
     }
 
     /// Handles an echo. Returns whether it answers one of these probes.

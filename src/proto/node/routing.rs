@@ -8,7 +8,7 @@ use crate::proto::admission::member_tables::{self, MemberSet};
 use crate::proto::admission::{SeedReply, status};
 use crate::proto::compat::greeting_packets;
 use crate::proto::compat::pending_joins::PendingJoins;
-use crate::proto::context::{Alarm, Context};
+use crate::proto::context::{Context, Timer};
 use crate::proto::detector::silence;
 use crate::proto::membership::{Presence, RECENT_MAX};
 use crate::proto::scope::Scope;
@@ -17,7 +17,7 @@ use crate::proto::transport::handshake::{self, Handshake, Request, Response};
 use crate::proto::transport::links::Expect;
 use crate::proto::transport::packer;
 use crate::proto::transport::packet::{Binding, Packet, Refused};
-use crate::proto::wire::delta::SEQUEL_TAG;
+use crate::proto::wire::delta::DELTA_TAG;
 use crate::proto::wire::{FRAME_BYTES_TARGET, Members, Message, Purpose, Refusal, Roots};
 use crate::proto::{ConnId, Identity, Output, Rule, ScopeId, StreamEvent, Time, Wakeup};
 
@@ -82,7 +82,7 @@ impl Node {
 
     /// Returns whether the number belongs to a visit or to a pending join.
     fn route_udp_answer(&mut self, number: u64) -> bool {
-        if self.cx.entry.take_number(self.cx.now, number) {
+        if self.cx.admission.take_number(self.cx.now, number) {
             self.joiner.advance(&mut self.cx);
             return true;
         }
@@ -117,7 +117,7 @@ impl Node {
             StreamEvent::Refused | StreamEvent::Closed => {
                 self.joiner.handle_closed(cx, conn);
                 if let Some(ended) = cx.links.closed(conn) {
-                    cx.outputs.extend(ended.uncalled());
+                    cx.outputs.extend(ended.dial_failure());
                     self.connection_ended(ended);
                 }
             }
@@ -205,7 +205,7 @@ impl Node {
         packet: &Packet<'_>,
         expected: Expect,
     ) -> Result<(), Refused> {
-        if !self.cx.links.heard_next(conn, packet.stamp) {
+        if !self.cx.links.note_next_frame(conn, packet.stamp) {
             return Err(Refused::Forged);
         }
         match expected {
@@ -290,7 +290,7 @@ impl Node {
                         rest = after;
                     }
                 }
-                Ok((Message::Scoped(message), after @ [SEQUEL_TAG, ..])) => {
+                Ok((Message::Scoped(message), after @ [DELTA_TAG, ..])) => {
                     self.cx.stats.note_received(message.topic(), rest.len() - after.len());
                     self.inbox().deliver(&envelope, message.clone());
                     let after = self.inbox().deliver_deltas(&envelope, message, after);
@@ -367,8 +367,8 @@ impl Node {
             | Message::Unwatch
             | Message::Rumour(_)
             | Message::CallBack(_)
-            | Message::Sequel(_)
-            | Message::Abilities(_)
+            | Message::Delta(_)
+            | Message::Capabilities(_)
             | Message::Settled(_) => cx.stats.refused_malformed += 1,
         }
         self.declare_crashed(crashed);
@@ -417,44 +417,44 @@ impl Node {
 
 // Timers.
 impl Node {
-    pub(super) fn route_timer(&mut self, timer: Alarm) {
+    pub(super) fn route_timer(&mut self, timer: Timer) {
         let cx = &mut self.cx;
         match timer {
-            Alarm::Scope(id, timer) => self.in_scope(id, |scope, cx| scope.handle_timer(cx, timer)),
-            Alarm::Questions => cx.questions.begin_turn(),
+            Timer::Scope(id, timer) => self.in_scope(id, |scope, cx| scope.handle_timer(cx, timer)),
+            Timer::Questions => cx.questions.begin_turn(),
             // Slots are granted after every input.
-            Alarm::Slots => {}
-            Alarm::Gossip => packer::gossip(cx),
-            Alarm::Sweep => self.sweep(),
-            Alarm::Sync => self.sync(),
-            Alarm::Prune => {
+            Timer::Slots => {}
+            Timer::Gossip => packer::gossip(cx),
+            Timer::Sweep => self.sweep(),
+            Timer::Sync => self.sync(),
+            Timer::Prune => {
                 self.scopes.values_mut().for_each(|scope| scope.prune(cx));
-                cx.set_timer(PRUNE_INTERVAL, Wakeup::Sync, Alarm::Prune);
+                cx.set_timer(PRUNE_INTERVAL, Wakeup::Sync, Timer::Prune);
             }
-            Alarm::Visit => self.joiner.handle_timer(cx),
-            Alarm::PendingJoin(conn) => {
+            Timer::Visit => self.joiner.handle_timer(cx),
+            Timer::PendingJoin(conn) => {
                 if self.pending_joins.handle_timer(cx, conn) {
                     self.close(conn);
                 }
             }
-            Alarm::Watch => self.watchers.handle_timer(cx),
-            Alarm::Heartbeat => self.watchers.send_heartbeat(cx),
-            Alarm::CrashCheck(number) => {
+            Timer::Watch => self.watchers.handle_timer(cx),
+            Timer::Heartbeat => self.watchers.send_heartbeat(cx),
+            Timer::CrashCheck(number) => {
                 let crashed = self.crashes.handle_timer(cx, number);
                 self.declare_crashed(crashed);
             }
-            Alarm::Suspicion(instance) => {
+            Timer::Suspicion(instance) => {
                 if let Some(member) = self.silence.handle_timer(cx, instance) {
                     self.declare_silent(member);
                 }
             }
-            Alarm::DeathReport(instance) => {
+            Timer::DeathReport(instance) => {
                 if self.deaths.handle_timer(cx, instance) {
                     self.apply_membership();
                 }
             }
-            Alarm::Hold(number) => self.hold.probe(cx, number),
-            Alarm::Leave => self.advance_leave(),
+            Timer::Hold(number) => self.hold.probe(cx, number),
+            Timer::Leave => self.advance_leave(),
         }
     }
 

@@ -4,7 +4,7 @@ use super::scopes::Scopes;
 use crate::proto::admission::member_tables::{MemberSet, MemberTables};
 use crate::proto::context::Context;
 use crate::proto::membership::RECENT_MAX;
-use crate::proto::wire::delta::{SEQUEL_TAG, Sequel};
+use crate::proto::wire::delta::{DELTA_TAG, Delta};
 use crate::proto::wire::{Answer, Ask, Exchange, Fate, Message, ScopeMessage, Status, Verdict, encode};
 use crate::proto::{Identity, ScopeId, Site};
 
@@ -72,16 +72,16 @@ impl Inbox<'_> {
         mut message: ScopeMessage,
         mut rest: &'b [u8],
     ) -> Option<&'b [u8]> {
-        let scope = envelope.scope.filter(|_| self.cx.knows_sequels() && Sequel::may_follow(&message))?;
+        let scope = envelope.scope.filter(|_| self.cx.supports_deltas() && Delta::may_follow(&message))?;
         if let Some(scope) = self.scopes.get_mut(&scope) {
             scope.share_spec(&mut message);
         }
         let (topic, mut ahead) = (message.topic(), Vec::with_capacity(READ_AHEAD));
-        while let [SEQUEL_TAG, ..] = rest {
-            while let [SEQUEL_TAG, bytes @ ..] = rest
+        while let [DELTA_TAG, ..] = rest {
+            while let [DELTA_TAG, bytes @ ..] = rest
                 && ahead.len() < READ_AHEAD
             {
-                let (delta, after) = postcard::take_from_bytes::<Sequel>(bytes).ok()?;
+                let (delta, after) = postcard::take_from_bytes::<Delta>(bytes).ok()?;
                 self.cx.stats.note_received(topic, rest.len() - after.len());
                 ahead.push(delta);
                 rest = after;
@@ -115,7 +115,7 @@ impl Inbox<'_> {
 /// Answers that this node runs nothing of a scope that it has not joined.
 fn answer_for_absent_scope(cx: &mut Context, from: Identity, scope: ScopeId, message: ScopeMessage) {
     match message {
-        ScopeMessage::Ask(Ask { key, life, round, attempt, .. }) => {
+        ScopeMessage::Ask(Ask { key, version, round, attempt, .. }) => {
             let (verdict, fate) = (Verdict::Free, Fate::Fine);
             let answer = ScopeMessage::Answer(Answer {
                 key,
@@ -123,14 +123,14 @@ fn answer_for_absent_scope(cx: &mut Context, from: Identity, scope: ScopeId, mes
                 round,
                 attempt,
                 verdict,
-                asked: life,
+                asked: version,
                 fate,
                 run: 0,
             });
             cx.stats.answers_free += 1;
             if let Some(relay) = cx.via.filter(|relay| relay.instance != from.instance) {
                 let mut bytes = Vec::new();
-                encode(&mut bytes, &Message::Members(cx.membership.told(RECENT_MAX)));
+                encode(&mut bytes, &Message::Members(cx.membership.summary(RECENT_MAX)));
                 encode(&mut bytes, &Message::Scope(scope));
                 encode(&mut bytes, &Message::Scoped(answer.clone()));
                 cx.send(relay, &Message::Relay(from, bytes));

@@ -11,7 +11,7 @@ use crate::proto::scope::Scope;
 use crate::proto::transport::packer::ScopeHeaders;
 use crate::proto::wire::{Message, ROOTS_MAX, Roots, ScopeMessage};
 use crate::proto::{Identity, InstanceId, ScopeId, ScopeSetup};
-use crate::spec::{NAME_BYTES_MAX, misfit};
+use crate::spec::{NAME_BYTES_MAX, group_conflict};
 use crate::status::{Event, MemberInfo, Standing};
 
 /// The scopes that a node has joined. None is ever removed.
@@ -47,7 +47,7 @@ pub(super) fn join(cx: &mut Context, scopes: &mut Scopes, setup: ScopeSetup) -> 
     if let Some(twice) = setup.children.iter().find(|child| !ids.insert(child.id())) {
         return Err(JoinScopeError::DuplicateChild(twice.id().to_string().into()));
     }
-    if let Some((_, reason)) = misfit(&setup.children) {
+    if let Some((_, reason)) = group_conflict(&setup.children) {
         return Err(reason.into());
     }
     scopes.insert(id, Scope::new(cx, setup));

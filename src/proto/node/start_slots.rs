@@ -3,7 +3,7 @@
 use std::ops::Bound;
 
 use super::scopes::Scopes;
-use crate::proto::context::{Alarm, Context};
+use crate::proto::context::{Context, Timer};
 use crate::proto::{ScopeId, Time, Wakeup};
 
 /// Grants free slots to the scopes, round robin.
@@ -34,7 +34,7 @@ impl StartSlots {
             && self.timer_due.is_none_or(|set| set <= cx.now || set > due)
         {
             self.timer_due = Some(due);
-            cx.set_timer(due.since(cx.now), Wakeup::Ask, Alarm::Slots);
+            cx.set_timer(due.since(cx.now), Wakeup::Ask, Timer::Slots);
         }
         let is_contested = scopes.values().any(|scope| scope.runner_state().rounds_len().0 > 0);
         let Some(attempt) = cx.budget.next_turn(is_contested) else { return false };

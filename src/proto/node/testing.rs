@@ -9,8 +9,8 @@ use crate::config::Config;
 use crate::proto::crdt::MemberRecord;
 use crate::proto::crdt::records::LABELS_MAX;
 use crate::proto::{
-    Birth, ChildEvent, Command, ConnId, Epoch, InstanceId, Node, Output, Reply, RequestId, RunId, ScopeId, ScopeSetup,
-    StreamEvent, Time,
+    ChildEvent, Command, ConnId, Epoch, InstanceId, Node, NodeParams, Output, Reply, RequestId, RunId, ScopeId,
+    ScopeSetup, StreamEvent, Time,
 };
 use crate::spec::{ChildId, ChildSpec, Kind};
 use crate::status::reasons::{StartReason, StopReason};
@@ -139,7 +139,7 @@ impl Nodes {
         children: Vec<ChildSpec>,
     ) -> Node {
         let config = Config { cluster: cluster.into(), seeds: vec![addr(0).to_string()], ..Config::default() };
-        let birth = Birth {
+        let birth = NodeParams {
             addr: addr(number),
             instance: InstanceId::new(number as u64 + 1),
             seed: [number as u8; 32],

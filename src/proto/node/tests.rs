@@ -4,7 +4,7 @@ use crate::proto::ScopeId;
 use crate::proto::crdt::ChildKey;
 use crate::proto::testing::Nodes;
 use crate::proto::transport::packet::seal_plaintext;
-use crate::proto::wire::{Ask, Message, ScopeMessage, Sequel, encode};
+use crate::proto::wire::{Ask, Delta, Message, ScopeMessage, encode};
 use crate::spec::ChildId;
 use crate::status::Event;
 
@@ -53,10 +53,10 @@ fn deltas_are_handled_or_refused() {
     let mut nodes = Nodes::settled(2);
     let from = nodes.nodes[1].identity();
     let key = ChildKey::new(ChildId::new("id").unwrap());
-    let life = crate::proto::Dot { writer: from.instance, n: 1 };
-    let ask = Ask { key: key.clone(), life, birth: 1, over: None, spec: None, round: 1, attempt: 1, run: 0 };
+    let version = crate::proto::Dot { writer: from.instance, n: 1 };
+    let ask = Ask { key: key.clone(), version, birth: 1, over: None, spec: None, round: 1, attempt: 1, run: 0 };
     let (scope, ask) = (Message::Scope(ScopeId::of("other")), Message::Scoped(ScopeMessage::Ask(ask)));
-    let sequel = Message::Sequel(Sequel { key, steps: None, args: None });
+    let delta = Message::Delta(Delta { key, steps: None, args: None });
     let mut take = |messages: &[&Message], cut: usize| {
         let mut packet = nodes.nodes[1].cx.frame();
         messages.iter().for_each(|message| encode(&mut packet, message));
@@ -66,9 +66,9 @@ fn deltas_are_handled_or_refused() {
         let stats = std::mem::take(&mut nodes.nodes[0].cx.stats);
         (stats.answers_free, stats.refused_malformed)
     };
-    assert_eq!(take(&[&[&scope, &ask][..], &[&sequel; 60], &[&ask]].concat(), 0), (62, 0));
-    assert_eq!(take(&[&scope, &sequel], 0), (0, 1));
-    assert_eq!(take(&[&scope, &ask, &scope, &sequel], 0), (1, 1));
-    assert_eq!(take(&[&scope, &Message::Scoped(ScopeMessage::Succeed), &sequel], 0), (0, 1));
-    assert_eq!(take(&[&scope, &ask, &sequel], 1), (1, 1));
+    assert_eq!(take(&[&[&scope, &ask][..], &[&delta; 60], &[&ask]].concat(), 0), (62, 0));
+    assert_eq!(take(&[&scope, &delta], 0), (0, 1));
+    assert_eq!(take(&[&scope, &ask, &scope, &delta], 0), (1, 1));
+    assert_eq!(take(&[&scope, &Message::Scoped(ScopeMessage::Succeed), &delta], 0), (0, 1));
+    assert_eq!(take(&[&scope, &ask, &delta], 1), (1, 1));
 }

@@ -7,8 +7,8 @@ use bytes::Bytes;
 use super::framing::Outgoing;
 use super::keepalive::Keepalive;
 use super::messages::{Answer, Question};
-use crate::proto::crdt::{Abilities, Ability};
-use crate::proto::wire::values::{EXTENDED, for_released};
+use crate::proto::crdt::{Capabilities, Capability};
+use crate::proto::wire::values::{EXTENDED, to_plain};
 use crate::proto::{ConnId, InstanceId};
 
 /// A choked connection is closed once this many bytes other than replies were queued on it, because its peer keeps sending without reading.
@@ -35,7 +35,7 @@ pub(super) struct Connection<W> {
     /// The node or client at the other end.
     pub(super) peer: InstanceId,
     /// The peer's capabilities.
-    pub(super) abilities: Abilities,
+    pub(super) capabilities: Capabilities,
     pub(super) outgoing: Outgoing,
     /// The writer task, if it is waiting.
     pub(super) waker: Option<W>,
@@ -50,10 +50,10 @@ pub(super) struct Connection<W> {
 }
 
 impl<W> Connection<W> {
-    pub(super) fn new(peer: InstanceId, abilities: Abilities) -> Self {
+    pub(super) fn new(peer: InstanceId, capabilities: Capabilities) -> Self {
         Connection {
             peer,
-            abilities,
+            capabilities,
             outgoing: Outgoing::default(),
             waker: None,
             is_choked: false,
@@ -82,7 +82,7 @@ impl<W> Connections<W> {
         }
         match &mut question {
             Question::Ask { request, .. } => self.adapt(conn, &mut request.body),
-            Question::Track { .. } if !self.can(conn, Ability::CallChecks) => return,
+            Question::Track { .. } if !self.can(conn, Capability::CallChecks) => return,
             _ => {}
         }
         self.send(conn, false, |connection| connection.outgoing.push(&question, question.target()));
@@ -94,7 +94,7 @@ impl<W> Connections<W> {
         }
         match &mut answer {
             Answer::Replied { body, .. } => self.adapt(conn, body),
-            Answer::Taken { .. } if !self.can(conn, Ability::CallChecks) => return,
+            Answer::Taken { .. } if !self.can(conn, Capability::CallChecks) => return,
             _ => {}
         }
         self.send(conn, matches!(answer, Answer::Replied { .. }), |connection| {
@@ -106,14 +106,14 @@ impl<W> Connections<W> {
 
     /// Converts a request or reply to the encoding that the other end reads.
     fn adapt(&self, conn: ConnId, body: &mut Bytes) {
-        if body.starts_with(&EXTENDED) && !self.can(conn, Ability::ExactValues) {
-            *body = for_released(std::mem::take(body));
+        if body.starts_with(&EXTENDED) && !self.can(conn, Capability::ExactValues) {
+            *body = to_plain(std::mem::take(body));
         }
     }
 
     /// Whether the peer of an open connection has a capability.
-    fn can(&self, conn: ConnId, ability: Ability) -> bool {
-        conn == ConnId::LOCAL || self.open.get(&conn).is_some_and(|connection| connection.abilities.has(ability))
+    fn can(&self, conn: ConnId, capability: Capability) -> bool {
+        conn == ConnId::LOCAL || self.open.get(&conn).is_some_and(|connection| connection.capabilities.has(capability))
     }
 
     fn send(&mut self, conn: ConnId, is_reply: bool, push: impl FnOnce(&mut Connection<W>)) {

@@ -31,7 +31,7 @@ impl<C, W> Calls<C, W> {
 
     /// Counts a client request that the node answers itself, with [`answer`](Self::answer). Returns `false` if the connection is draining.
     /// The request must then go to [`handle_question`](Self::handle_question), which returns it.
-    pub fn admit_errand(&mut self, conn: ConnId) -> bool {
+    pub fn admit_client_request(&mut self, conn: ConnId) -> bool {
         let connection = self.conns.open.get_mut(&conn).filter(|connection| !connection.is_draining);
         connection.map(|connection| connection.unanswered += 1).is_some()
     }

@@ -14,20 +14,20 @@ use crate::proto::transport::packet::{CHECKSUM_BYTES, StreamKey, TAG_BYTES};
 
 /// The ciphers for both directions at one end of a connection.
 #[derive(Clone, Debug)]
-pub struct Seals {
+pub struct Ciphers {
     /// The cipher for outgoing frames.
-    pub sending: Sending,
+    pub sending: Encryptor,
     /// The cipher for incoming frames.
-    pub hearing: Hearing,
+    pub hearing: Decryptor,
 }
 
 /// Encrypts outgoing frames.
 #[derive(Clone, Debug)]
-pub struct Sending(Direction);
+pub struct Encryptor(Direction);
 
 /// Decrypts incoming frames.
 #[derive(Clone, Debug)]
-pub struct Hearing(Direction);
+pub struct Decryptor(Direction);
 
 #[derive(Clone)]
 struct Direction {
@@ -51,18 +51,18 @@ impl fmt::Debug for Direction {
     }
 }
 
-impl Seals {
+impl Ciphers {
     /// Creates the ciphers for the dialling or the accepting end. The first key is for frames from the dialler.
     pub(crate) fn new(keys: Option<[StreamKey; 2]>, has_dialled: bool) -> Self {
         let direction = |of_dialler| {
             let key = keys.as_ref().map(|[dialler, acceptor]| if of_dialler { dialler } else { acceptor });
             Direction { cipher: key.map(|key| ChaCha20Poly1305::new(&(**key).into())), frames: 0 }
         };
-        Seals { sending: Sending(direction(has_dialled)), hearing: Hearing(direction(!has_dialled)) }
+        Ciphers { sending: Encryptor(direction(has_dialled)), hearing: Decryptor(direction(!has_dialled)) }
     }
 }
 
-impl Sending {
+impl Encryptor {
     /// Encrypts the next frame, or appends a checksum in plaintext.
     pub fn seal(&mut self, frame: &mut Vec<u8>) {
         let nonce = self.0.next_nonce();
@@ -77,7 +77,7 @@ impl Sending {
     }
 }
 
-impl Hearing {
+impl Decryptor {
     /// Decrypts the next frame into `opened`.
     ///
     /// # Errors
@@ -110,14 +110,14 @@ mod tests {
     use crate::proto::InstanceId;
     use crate::proto::transport::packet::{Codec, Sender};
 
-    fn ends(nonces: ([u8; 16], [u8; 16])) -> [Seals; 2] {
+    fn ends(nonces: ([u8; 16], [u8; 16])) -> [Ciphers; 2] {
         let codec = Codec::keyed("c", &[Key::new([7; 32])], Sender { instance: InstanceId::new(1), salt: [0; 8] });
-        [true, false].map(|has_dialled| Seals::new(codec.call_keys(0, nonces).map(|(_, keys)| keys), has_dialled))
+        [true, false].map(|has_dialled| Ciphers::new(codec.call_keys(0, nonces).map(|(_, keys)| keys), has_dialled))
     }
 
-    fn sealed(seals: &mut Seals, text: &[u8]) -> Vec<u8> {
+    fn sealed(ciphers: &mut Ciphers, text: &[u8]) -> Vec<u8> {
         let mut frame = text.to_vec();
-        seals.sending.seal(&mut frame);
+        ciphers.sending.seal(&mut frame);
         frame
     }
 
@@ -125,7 +125,7 @@ mod tests {
     /// replay, a frame of the other direction and one of another connection.
     #[test]
     fn a_frame_decrypts_only_once_and_in_order() {
-        let plain = || [true, false].map(|has_dialled| Seals::new(None, has_dialled));
+        let plain = || [true, false].map(|has_dialled| Ciphers::new(None, has_dialled));
         let mut opened = Vec::new();
         for [mut a, mut b] in [ends(([1; 16], [2; 16])), plain()] {
             for text in [b"one", b"two"] {

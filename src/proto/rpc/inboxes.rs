@@ -20,14 +20,14 @@ pub(super) const RETURNING_MAX: usize = 1 << 20;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Taken {
     /// Where the reply goes.
-    pub back: Back,
+    pub back: ReplyAddress,
     /// The request.
     pub request: Request,
 }
 
 /// The return address of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Back {
+pub struct ReplyAddress {
     pub(super) conn: ConnId,
     pub(super) call: CallNo,
     pub(super) run: RunMark,
@@ -54,7 +54,7 @@ struct Inbox<W> {
     /// The run, if it is waiting.
     waker: Option<W>,
     /// Requests that the run has dropped unread. They fail if the run continues, and go to the next run if it returns `Ok`.
-    unread: Vec<(Back, Ended)>,
+    unread: Vec<(ReplyAddress, Ended)>,
 }
 
 #[derive(Debug)]
@@ -136,7 +136,7 @@ impl<W> Inboxes<W> {
         {
             self.held.remove(to);
             if has_failed {
-                for (Back { conn, call, .. }, how) in inbox.unread.drain(..) {
+                for (ReplyAddress { conn, call, .. }, how) in inbox.unread.drain(..) {
                     conns.answer(conn, Answer::Ended { call, how: how.after_failure() });
                 }
             }
@@ -146,7 +146,7 @@ impl<W> Inboxes<W> {
 
     fn return_all(&mut self, to: &Target, inbox: Inbox<W>, conns: &mut Connections<W>) {
         let why = Returned::Closed(inbox.run.epoch);
-        for (Back { conn, call, .. }, _) in inbox.unread {
+        for (ReplyAddress { conn, call, .. }, _) in inbox.unread {
             self.return_request(conn, call, to, why, conns);
         }
         for Waiting { conn, call, .. } in inbox.waiting {
@@ -227,7 +227,7 @@ impl<W> Inboxes<W> {
     ) -> Option<Effect<W>> {
         let (conn, call) = (waiting.conn, waiting.call);
         if self.returning.get(&conn).is_some_and(|returning| returning.contains(&to)) {
-            conns.answer(conn, Answer::Returned { call, why: Returned::Behindhand });
+            conns.answer(conn, Answer::Returned { call, why: Returned::AfterReturned });
             return None;
         }
         let Some(inbox) = self.open.get_mut(&to) else {
@@ -254,7 +254,7 @@ impl<W> Inboxes<W> {
     }
 
     /// Records that a run has dropped a request unread.
-    pub(super) fn leave_unread(&mut self, to: &Target, back: Back, how: Ended, conns: &mut Connections<W>) {
+    pub(super) fn leave_unread(&mut self, to: &Target, back: ReplyAddress, how: Ended, conns: &mut Connections<W>) {
         match self.open.get_mut(to).filter(|inbox| inbox.run == back.run) {
             Some(inbox) => {
                 inbox.unread.push((back, how));
@@ -276,7 +276,7 @@ impl<W> Inboxes<W> {
         conns: &mut Connections<W>,
     ) -> Option<Taken> {
         let inbox = self.open.get_mut(to).filter(|inbox| inbox.run == run)?;
-        for (Back { conn, call, .. }, how) in inbox.unread.drain(..) {
+        for (ReplyAddress { conn, call, .. }, how) in inbox.unread.drain(..) {
             conns.answer(conn, Answer::Ended { call, how });
         }
         let holds = !self.rules.lacks(Rule::BacklogHoldsRequests);
@@ -293,7 +293,7 @@ impl<W> Inboxes<W> {
             if is_tracked {
                 conns.answer(conn, Answer::Taken { call });
             }
-            return Some(Taken { back: Back { conn, call, run }, request });
+            return Some(Taken { back: ReplyAddress { conn, call, run }, request });
         }
         inbox.waker = Some(waker());
         if inbox.blocked.iter().any(|conn| !conns.is_choked(*conn)) {

@@ -9,7 +9,7 @@
 use std::time::Duration;
 
 use super::{Answer, CallOutput, Calls, Question, unsure};
-use crate::proto::crdt::Ability;
+use crate::proto::crdt::Capability;
 use crate::proto::{ConnId, Time};
 
 /// How often a member checks a connection that it has dialled.
@@ -66,7 +66,7 @@ impl<C, W> Calls<C, W> {
             self.lanes.conn_to(host, &mut self.outputs);
             return None;
         }
-        if !connection.abilities.has(Ability::CallChecks) {
+        if !connection.capabilities.has(Capability::CallChecks) {
             keepalive.is_confirmed = keepalive.silent_ticks >= ASSUME_AFTER;
         } else if keepalive.silent_ticks >= CHECK_AFTER {
             self.outputs.push_back(CallOutput::Check { host, conn });

@@ -101,16 +101,16 @@ impl Lane {
                 self.seen = Some(seen);
                 return false;
             }
-        } else if self.over.contains(&run.life) && call <= self.seen_after {
+        } else if self.over.contains(&run.version) && call <= self.seen_after {
             self.seen = Some(seen);
             return false;
         } else {
             // A version of a start-up child can return. The host has compared it with this call's mark, and knows better.
-            self.over.retain(|life| *life != run.life);
+            self.over.retain(|version| *version != run.version);
             if self.over.len() == VERSIONS_MAX {
                 self.over.remove(0);
             }
-            self.over.push(seen.life);
+            self.over.push(seen.version);
         }
         self.seen_after = made;
         true
@@ -383,7 +383,7 @@ impl<C> Lanes<C> {
         }
     }
 
-    pub(super) fn sought_in_vain<W>(
+    pub(super) fn lookup_timed_out<W>(
         &mut self,
         now: Time,
         to: &Target,
@@ -643,7 +643,7 @@ impl<C> Lanes<C> {
             (Returned::Full, Route::To(host)) => (Next::Same(host), Undelivered::InboxFull),
             (Returned::Closed(epoch), _) => (Next::Seek(Some(epoch)), Undelivered::NotReached),
             (Returned::NoInbox, _) => (Next::Seek(None), Undelivered::NoInbox),
-            (Returned::Full | Returned::Behind | Returned::Behindhand, _) => {
+            (Returned::Full | Returned::Behind | Returned::AfterReturned, _) => {
                 (Next::Seek(None), Undelivered::NotReached)
             }
         };

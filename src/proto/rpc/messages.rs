@@ -48,7 +48,7 @@ impl Key for Target {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RunMark {
     /// The write that created its version. An epoch alone can't distinguish versions, because logical clocks can fall while members live.
-    pub life: Dot,
+    pub version: Dot,
     /// Its epoch.
     pub epoch: Epoch,
 }
@@ -56,11 +56,11 @@ pub struct RunMark {
 impl RunMark {
     /// The mark in replies that do not come from a run.
     pub const NONE: RunMark =
-        RunMark { life: Dot { writer: InstanceId::LOWEST, n: 0 }, epoch: Epoch { birth: 0, run: 0 } };
+        RunMark { version: Dot { writer: InstanceId::LOWEST, n: 0 }, epoch: Epoch { birth: 0, run: 0 } };
 
     /// Whether both runs are of the same version. The dots may differ, because re-encoding a child's record gives it a new dot.
     pub fn is_same_version(&self, other: &RunMark) -> bool {
-        self.life == other.life || self.epoch.birth == other.epoch.birth && self.epoch.birth != 0
+        self.version == other.version || self.epoch.birth == other.epoch.birth && self.epoch.birth != 0
     }
 }
 
@@ -149,7 +149,7 @@ pub enum Question {
     },
     /// A keepalive: the caller has received nothing for a while.
     Ping,
-    /// Asks for [`Answer::Taken`] when this request no longer waits in an inbox. Only to peers with `Ability::CallChecks`.
+    /// Asks for [`Answer::Taken`] when this request no longer waits in an inbox. Only to peers with `Capability::CallChecks`.
     Track {
         /// The number of the call.
         call: CallNo,
@@ -224,7 +224,7 @@ pub enum Answer {
 impl Answer {
     /// Returns the answers by which a leaving node makes a client send a request to another node.
     pub fn ask_elsewhere(call: CallNo) -> [Answer; 2] {
-        [Answer::Bye, Answer::Returned { call, why: Returned::Behindhand }]
+        [Answer::Bye, Answer::Returned { call, why: Returned::AfterReturned }]
     }
 
     /// Returns the call for which this is the final answer, if any.
@@ -251,7 +251,7 @@ pub enum Returned {
     /// The local run is older than one that has replied, or the host does not know yet that the other run has ended.
     Behind,
     /// Earlier requests were returned, and this one must not overtake them.
-    Behindhand,
+    AfterReturned,
 }
 
 /// How a request ended without a reply.

@@ -76,7 +76,7 @@ impl Client {
     /// Returns why a request must be returned, if it must.
     fn refusal(&mut self, to: &Target, is_choked: bool, rules: Rules) -> Option<Returned> {
         if self.returning.contains(to) && !rules.lacks(Rule::ReturnsKeepOrder) {
-            return Some(Returned::Behindhand);
+            return Some(Returned::AfterReturned);
         }
         let has_room = self.load < CLIENT_LOAD_MAX && self.load_of(to) < CHILD_LOAD_MAX;
         if has_room && !is_choked && !self.recalled.contains_key(to) {

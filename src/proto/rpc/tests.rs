@@ -25,8 +25,8 @@ fn child(id: &str) -> Target {
     Target::new(ScopeId::of("s"), ChildId::new(id).unwrap())
 }
 
-fn run(life: u64, run: u32) -> RunMark {
-    RunMark { life: Dot { writer: me(8), n: life }, epoch: Epoch { birth: 0, run } }
+fn run(version: u64, run: u32) -> RunMark {
+    RunMark { version: Dot { writer: me(8), n: version }, epoch: Epoch { birth: 0, run } }
 }
 
 fn request(text: &str) -> Request {
@@ -55,8 +55,8 @@ impl Pair {
         let nodes = [0, 1].map(|n| Calls::new(me(n), rules));
         let (ended, sought, dialled, outrun) = (BTreeMap::new(), Vec::new(), Vec::new(), Vec::new());
         let mut pair = Pair { nodes, ended, sought, dialled, outrun, now: at(0) };
-        pair.nodes[0].opened(at(0), me(1), CONN, Abilities::ALL);
-        pair.nodes[1].accepted(CONN, me(0), Abilities::ALL);
+        pair.nodes[0].opened(at(0), me(1), CONN, Capabilities::ALL);
+        pair.nodes[1].accepted(CONN, me(0), Capabilities::ALL);
         pair
     }
 
@@ -97,8 +97,8 @@ impl Pair {
                 let mut questions = Vec::new();
                 incoming.read(&frame, |question| questions.push(question)).unwrap();
                 for question in questions {
-                    self.nodes[1].handle_question(self.now, CONN, question, &|_, life| {
-                        if life.life.n == 1 { MarkState::Over } else { MarkState::Unknown }
+                    self.nodes[1].handle_question(self.now, CONN, question, &|_, version| {
+                        if version.version.n == 1 { MarkState::Over } else { MarkState::Unknown }
                     });
                 }
                 idle = false;
@@ -350,7 +350,7 @@ fn calls_wait_only_for_their_own_child_while_a_connection_drains() {
 #[test]
 fn draining_an_accepted_connection_sends_bye() {
     let (mut part, conn, mut said) = (Part::new(me(0), Rules::default()), ConnId::accepted(1), Vec::new());
-    part.accepted(conn, me(1), Abilities::ALL);
+    part.accepted(conn, me(1), Capabilities::ALL);
     part.part(at(0), conn);
     let frame = part.next_frame(at(0), conn, || "sender").unwrap();
     Incoming::default().read(&frame, |answer: Answer| said.push(answer)).unwrap();
@@ -362,10 +362,11 @@ fn draining_an_accepted_connection_sends_bye() {
 #[test]
 fn extended_values_reach_only_peers_that_read_them() {
     let extended = Bytes::from([&EXTENDED[..], b"\xc1\x01\xc0"].concat());
-    for (abilities, expected) in [(Abilities::ALL, extended.clone()), (Abilities::V0_1_1, Bytes::from_static(b"\xc0"))]
+    for (capabilities, expected) in
+        [(Capabilities::ALL, extended.clone()), (Capabilities::V0_1_1, Bytes::from_static(b"\xc0"))]
     {
         let (mut part, accepted, mut bodies) = (Part::new(me(0), Rules::default()), ConnId::accepted(1), Vec::new());
-        part.opened(at(0), me(1), CONN, abilities);
+        part.opened(at(0), me(1), CONN, capabilities);
         part.call((at(0), at(1_000)), &child("c"), Request { body: extended.clone(), ..request("") }, 1, &unsure);
         part.found(at(0), &child("c"), Ok(me(1)), &unsure);
         let frame = part.next_frame(at(0), CONN, || "sender").unwrap();
@@ -374,7 +375,7 @@ fn extended_values_reach_only_peers_that_read_them() {
         };
         Incoming::default().read(&frame, note).unwrap();
 
-        part.accepted_client(at(0), accepted, me(2), abilities);
+        part.accepted_client(at(0), accepted, me(2), capabilities);
         part.answer(at(0), accepted, Answer::Replied { call: 1, run: RunMark::NONE, body: extended.clone() });
         let frame = part.next_frame(at(0), accepted, || "sender").unwrap();
         let note = |answer| bodies.extend(if let Answer::Replied { body, .. } = answer { Some(body) } else { None });

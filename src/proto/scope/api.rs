@@ -95,12 +95,12 @@ impl Api<'_> {
             return self.queue(cx, request, command);
         }
         match command {
-            Command::Start { spec, replicated, .. } => match self.owners().misfit(&spec, false) {
-                Some(misfit) => cx.reply(request, Reply::Started(Err(misfit.into()))),
+            Command::Start { spec, replicated, .. } => match self.owners().group_conflict(&spec, false) {
+                Some(group_conflict) => cx.reply(request, Reply::Started(Err(group_conflict.into()))),
                 None => self.start_child(cx, request, spec, replicated),
             },
-            Command::Update { spec, replicated, .. } => match self.owners().misfit(&spec, true) {
-                Some(misfit) => cx.reply(request, Reply::Updated(Err(misfit.into()))),
+            Command::Update { spec, replicated, .. } => match self.owners().group_conflict(&spec, true) {
+                Some(group_conflict) => cx.reply(request, Reply::Updated(Err(group_conflict.into()))),
                 None => self.update_child(cx, request, spec, replicated),
             },
             Command::Terminate { id, replicated, .. } => {
@@ -184,7 +184,7 @@ impl Api<'_> {
     fn start_child(&mut self, cx: &mut Context, request: RequestId, spec: ChildSpec, replicated: usize) {
         let key = ChildKey::new(spec.id.clone());
         let is_new = match self.table.live(&key) {
-            Some(record) if spec.asks_for(&record.value.spec) => Ok(false),
+            Some(record) if spec.is_equivalent_to(&record.value.spec) => Ok(false),
             Some(record) => Err(StartError::AlreadyStarted { existing: Box::new(record.value.spec.shown()) }),
             None => self.check_room(cx).map(|()| true),
         };
@@ -218,7 +218,7 @@ impl Api<'_> {
         let Some(record) = self.table.live(&key) else {
             return self.search(cx, request, key, Purpose::Update { spec: Box::new(spec), replicated });
         };
-        let is_changed = !spec.asks_for(&record.value.spec);
+        let is_changed = !spec.is_equivalent_to(&record.value.spec);
         if is_changed {
             let spec = self.roster.desired_spec(spec);
             self.writer().write(cx, &key, spec);

@@ -73,7 +73,7 @@ impl Downgrade {
 /// Returns the first settled member that reads more than this encoding.
 fn first_beyond(roster: &Roster, encoding: Encoding) -> Option<InstanceId> {
     let mut settled = roster.iter().filter(|(_, member)| member.record.settled && !member.record.left);
-    settled.find(|(_, member)| encoding_of(member.abilities) > encoding).map(|(instance, _)| instance)
+    settled.find(|(_, member)| encoding_of(member.capabilities) > encoding).map(|(instance, _)| instance)
 }
 
 /// Restores what was removed from a record for an old node, when a user starts the same child again.

@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::roster::Roster;
 use super::table::Table;
 use super::waiters::Waiters;
-use crate::proto::base::instance_set::Few;
+use crate::proto::base::instance_set::InstanceSet;
 use crate::proto::base::silence::Silence;
 use crate::proto::context::Context;
 use crate::proto::crdt::{BucketMap, ChildKey};
@@ -98,8 +98,8 @@ impl Delivery<'_> {
     }
 
     /// Returns the other members that must act on a change of a child: its owner, and those that claim it.
-    pub(super) fn affected(&self, key: &ChildKey) -> Few {
-        let mut affected: Few = self.table.foreign_claims(key).map(|(instance, _)| instance).collect();
+    pub(super) fn affected(&self, key: &ChildKey) -> InstanceSet {
+        let mut affected: InstanceSet = self.table.foreign_claims(key).map(|(instance, _)| instance).collect();
         affected.extend(self.table.owner(key).filter(|owner| *owner != self.table.me()));
         affected
     }

@@ -15,7 +15,7 @@ use super::table::Table;
 use super::waiters::Waiters;
 use crate::config::suggest::nearest;
 use crate::logging::line;
-use crate::proto::base::instance_set::Few;
+use crate::proto::base::instance_set::InstanceSet;
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, Desired, Record};
 use crate::proto::{Rule, ScopeId};
@@ -106,7 +106,7 @@ impl Writer<'_> {
 
     /// Removes a child everywhere. The notice is given when every settled member knows of that.
     pub(super) fn remove(&mut self, cx: &mut Context, key: &ChildKey, notice: Option<Notice>) {
-        let affected = if cx.is_small() { Few::default() } else { self.delivery().affected(key) };
+        let affected = if cx.is_small() { InstanceSet::default() } else { self.delivery().affected(key) };
         let Some(record) = self.table.record(key) else { return };
         let (dot, run) = (record.dot, if record.birth == 0 { record.value.run } else { 0 });
         if let Some(entry) = self.placeholder_for(cx, key) {

@@ -75,8 +75,8 @@ impl Scope {
             ScopeMessage::StateHeld(key, epoch) => {
                 self.runner().handle_receipt(cx, sender, (&key, epoch), Receipt::Complete)
             }
-            ScopeMessage::StateChunk { key, life, epoch, chunk } => {
-                self.transfers().handle_chunk(cx, from, (key, life, epoch), chunk);
+            ScopeMessage::StateChunk { key, version, epoch, chunk } => {
+                self.transfers().handle_chunk(cx, from, (key, version, epoch), chunk);
             }
             ScopeMessage::StateReceipt(key, epoch, receipt) => {
                 self.runner().handle_receipt(cx, sender, (&key, epoch), receipt)
@@ -109,7 +109,7 @@ impl Scope {
 
     fn handle_ask(&mut self, cx: &mut Context, from: InstanceId, ask: &Ask) {
         self.writer().merge_ask(cx, ask);
-        self.delivery().handle_ack(cx, from, &ask.key, ask.life);
+        self.delivery().handle_ack(cx, from, &ask.key, ask.version);
         self.reconcile_dirty(cx);
         self.runner().handle_ask(cx, from, ask);
     }

@@ -68,7 +68,7 @@ impl Owners<'_> {
     pub(super) fn unplaced_reason(self, key: &ChildKey, record: &Record<Desired>) -> Unplaced {
         let spec = &record.value.spec;
         let claims = self.table.claims(key).map(|(_, claim)| claim);
-        let mut declined = claims.filter(|claim| claim.state == ClaimState::Declined && claim.life == record.dot);
+        let mut declined = claims.filter(|claim| claim.state == ClaimState::Declined && claim.version == record.dot);
         if let Some(error) = declined.find_map(|claim| claim.last_error.as_ref()) {
             return Unplaced::Declined(error.as_str().into());
         }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::table::Table;
 use crate::logging::line;
 use crate::proto::context::Context;
-use crate::proto::crdt::{Abilities, ChildKey, MemberRecord, Owned, OwnedKey, Record};
+use crate::proto::crdt::{Capabilities, ChildKey, MemberRecord, Owned, OwnedKey, Record};
 use crate::proto::placement::Candidate;
 use crate::proto::wire::ScopeMessage;
 use crate::proto::{Identity, InstanceId, Rule, ScopeId};
@@ -50,7 +50,7 @@ pub(crate) struct Roster {
     /// The members by name. A name has several only during a name conflict.
     names: BTreeMap<Arc<str>, BTreeSet<InstanceId>>,
     /// The capabilities that all members have.
-    abilities: Abilities,
+    capabilities: Capabilities,
     /// Whether a leaving member is draining only some of its children so far.
     has_staged_leave: bool,
     candidates: Candidates,
@@ -73,7 +73,7 @@ impl Roster {
             me,
             members: BTreeMap::new(),
             names: BTreeMap::new(),
-            abilities: Abilities::default(),
+            capabilities: Capabilities::default(),
             has_staged_leave: false,
             candidates: Candidates::default(),
             reserve: Candidates::default(),
@@ -103,13 +103,13 @@ impl Roster {
     }
 
     /// The capabilities that all members have.
-    pub(super) fn abilities(&self) -> Abilities {
-        self.abilities
+    pub(super) fn capabilities(&self) -> Capabilities {
+        self.capabilities
     }
 
     /// The richest encoding of arguments that all members read.
     pub(super) fn encoding(&self) -> Encoding {
-        encoding_of(self.abilities)
+        encoding_of(self.capabilities)
     }
 
     /// Returns a spec as it is replicated, in that encoding.
@@ -224,8 +224,8 @@ impl Roster {
         let identity = if instance == self.me { Some(cx.me()) } else { cx.membership.identity_of(instance) };
         let Some(identity) = identity.filter(|_| old.is_none_or(|old| old.serial < record.dot.n)) else { return false };
         let member = Member::new(new, record.dot.n, identity.addr, self.candidate_of(new), old);
-        let reads_deltas = member.abilities.reads_sequels() || cx.rules.lacks(Rule::SequelsOnlyToReaders);
-        if reads_deltas && cx.knows_sequels() {
+        let reads_deltas = member.capabilities.reads_deltas() || cx.rules.lacks(Rule::SequelsOnlyToReaders);
+        if reads_deltas && cx.supports_deltas() {
             cx.outbox.readers.insert(instance);
         }
         if old.is_none() && instance != self.me {
@@ -267,8 +267,8 @@ impl Roster {
     fn member_changed(&mut self, instance: InstanceId, affects_placement: bool) {
         self.has_changed = true;
         let present = self.members.values().filter(|member| !member.record.left);
-        let abilities = present.fold(Abilities::ALL, |all, member| all.and(member.abilities));
-        if std::mem::replace(&mut self.abilities, abilities).knows_options() != abilities.knows_options() {
+        let capabilities = present.fold(Capabilities::ALL, |all, member| all.and(member.capabilities));
+        if std::mem::replace(&mut self.capabilities, capabilities).knows_options() != capabilities.knows_options() {
             self.succession.mark_all();
         }
         self.has_staged_leave = self.members.values().any(|member| member.leave_stage.is_some());

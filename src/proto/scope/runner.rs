@@ -14,7 +14,7 @@ use super::table::{Downtimes, Table};
 use super::waiters::Waiters;
 use crate::proto::base::start_budget::Attempt;
 use crate::proto::crdt::ChildKey;
-use crate::proto::{RunId, Runs, Time};
+use crate::proto::{RunId, RunTable, Time};
 
 mod answering;
 mod argument_check;
@@ -44,7 +44,7 @@ use start_slots::SlotQueues;
 #[derive(Debug, Default)]
 pub(crate) struct RunnerState {
     /// The child of each run id that the runtime may still report on.
-    runs: Runs<ChildKey>,
+    runs: RunTable<ChildKey>,
     downtimes: Downtimes,
     /// The number of the last round.
     rounds: u32,

@@ -28,7 +28,7 @@ use super::roster::Roster;
 use super::table::{Phase, Table, has_run};
 use crate::logging::line;
 use crate::proto::context::Context;
-use crate::proto::crdt::{Ability, ChildKey, Desired, Record};
+use crate::proto::crdt::{Capability, ChildKey, Desired, Record};
 use crate::proto::transport::state_transfer::{Content, Missing};
 use crate::proto::{Epoch, InstanceId, Rule};
 use crate::spec::Restart;
@@ -250,7 +250,7 @@ impl Transfers<'_> {
     fn status_without_state(&mut self, key: &ChildKey, reason: &StartReason) -> StateStatus {
         let is_unknown = match reason {
             StartReason::TakenOver { .. } | StartReason::Unknown => true,
-            StartReason::Moved { .. } => !self.roster.abilities().has(Ability::StateTransfer),
+            StartReason::Moved { .. } => !self.roster.capabilities().has(Capability::StateTransfer),
             StartReason::FirstKnown => return StateStatus::NoState,
             StartReason::Restarted { .. } | StartReason::Updated => false,
         };

@@ -6,8 +6,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::proto::base::instance_set::Few;
-use crate::proto::crdt::{ChildKey, Claim, ClaimState, Desired, Owned, OwnedKey, Record, Replica, Shelf};
+use crate::proto::base::instance_set::InstanceSet;
+use crate::proto::crdt::{ChildKey, Claim, ClaimState, Desired, Owned, OwnedKey, Record, RecordStore, Replica};
 use crate::proto::{Dot, InstanceId, Rules, ScopeId};
 use crate::spec::Spec;
 
@@ -145,12 +145,12 @@ impl Table {
 
     /// The number of member records and claims.
     pub(super) fn owned_len(&self) -> usize {
-        Shelf::<OwnedKey, Owned>::len(&self.storage)
+        RecordStore::<OwnedKey, Owned>::len(&self.storage)
     }
 
     /// Returns a member record or a claim.
     pub(super) fn owned(&self, key: &OwnedKey) -> Option<&Record<Owned>> {
-        Shelf::<OwnedKey, Owned>::get(&self.storage, key)
+        RecordStore::<OwnedKey, Owned>::get(&self.storage, key)
     }
 
     /// Returns this node's member record.
@@ -160,7 +160,7 @@ impl Table {
 
     /// Returns the member record and all claims of an instance. Walks the whole table.
     pub(super) fn owned_by(&self, instance: InstanceId) -> Vec<(OwnedKey, Record<Owned>)> {
-        let keys = Shelf::<OwnedKey, Owned>::written_by(&self.storage, |writer| writer == instance);
+        let keys = RecordStore::<OwnedKey, Owned>::written_by(&self.storage, |writer| writer == instance);
         keys.into_iter().filter_map(|key| self.owned(&key).cloned().map(|record| (key, record))).collect()
     }
 
@@ -205,12 +205,12 @@ impl Table {
     }
 
     /// Returns the members that have declined this version of a child. Costs nothing while no child is declined.
-    pub(super) fn decliners(&self, key: &ChildKey, version: Dot) -> Few {
+    pub(super) fn decliners(&self, key: &ChildKey, version: Dot) -> InstanceSet {
         if self.declined.is_empty() {
-            return Few::default();
+            return InstanceSet::default();
         }
         self.claims(key)
-            .filter(|(_, claim)| claim.state == ClaimState::Declined && claim.life == version)
+            .filter(|(_, claim)| claim.state == ClaimState::Declined && claim.version == version)
             .map(|(instance, _)| instance)
             .collect()
     }

@@ -152,7 +152,7 @@ impl Waiters {
     /// Answers the watchers of a child to which this status is new.
     pub(super) fn answer_watchers(&mut self, cx: &mut Context, key: &ChildKey, status: &ChildStatus) {
         let watchers = self.watchers.get(key).into_iter().flatten();
-        let due = watchers.filter(|(_, known)| status.is_news_after(known.as_ref())).map(|(request, _)| *request);
+        let due = watchers.filter(|(_, known)| status.is_change_from(known.as_ref())).map(|(request, _)| *request);
         for request in due.collect::<Vec<_>>() {
             self.remove_watcher(key, request);
             self.answer(cx, request, Reply::Status(Box::new(status.clone())));

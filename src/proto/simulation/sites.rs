@@ -144,7 +144,7 @@ impl Sites {
     }
 
     /// Returns the delay of a timer after fault injection. It is shortened only if `may_be_early` is set.
-    pub(crate) fn ring_after(&mut self, after: Duration, may_be_early: bool) -> Duration {
+    pub(crate) fn timer_delay(&mut self, after: Duration, may_be_early: bool) -> Duration {
         /// The shortest delay, so that a timer that is set again for its remaining time can't fire endlessly in one instant.
         const EARLIEST: Duration = Duration::from_millis(1);
         if may_be_early && self.fires(Site::EarlyTimer) {

@@ -26,7 +26,7 @@ impl Message {
             | Message::Welcome(_)
             | Message::Refuse(_)
             | Message::CallBack(_)
-            | Message::Abilities(_)
+            | Message::Capabilities(_)
             | Message::Settled(_) => Topic::Handshake,
             Message::Suspected(..)
             | Message::YouAreDown(..)
@@ -47,7 +47,7 @@ impl Message {
             | Message::CallsServed(_)
             | Message::Examined(..) => Topic::Liveness,
             Message::Members(..) | Message::Relay(..) | Message::Relayed(..) | Message::Scope(_) => Topic::Handover,
-            Message::Rumour(_) | Message::Sequel(_) => Topic::Record,
+            Message::Rumour(_) | Message::Delta(_) => Topic::Record,
             Message::Roots(_) | Message::LastRoots(_) => Topic::Exchange,
             Message::Scoped(message) => message.topic(),
         }

@@ -6,11 +6,11 @@ use std::time::Duration;
 use rand_core::Rng;
 
 use super::packet::{Packet, Refused, Stamp};
-use super::source_limits::Sources;
+use super::source_limits::SourceLimits;
 use crate::config::key::{KEYS_MAX, Key};
 use crate::error::SetKeyringError;
 use crate::logging::line;
-use crate::proto::base::log_throttle::Throttle;
+use crate::proto::base::log_throttle::LogThrottle;
 use crate::proto::context::{Context, NOTICES_MAX};
 use crate::proto::membership::Membership;
 use crate::proto::wire::Message;
@@ -29,16 +29,16 @@ const REFUSAL_INTERVAL: Duration = Duration::from_secs(60);
 #[derive(Debug)]
 pub(crate) struct Auth {
     senders: Senders,
-    sources: Sources,
-    refusals: Throttle<RefusalReason>,
+    sources: SourceLimits,
+    refusals: LogThrottle<RefusalReason>,
 }
 
 impl Auth {
     pub(crate) fn new(cx: &Context) -> Self {
         Auth {
             senders: Senders::new(cx.config.limits.members_max),
-            sources: Sources::new(cx.me().instance, cx.now),
-            refusals: Throttle::new(REFUSAL_INTERVAL, NOTICES_MAX),
+            sources: SourceLimits::new(cx.me().instance, cx.now),
+            refusals: LogThrottle::new(REFUSAL_INTERVAL, NOTICES_MAX),
         }
     }
 

@@ -12,9 +12,9 @@ use super::links;
 use super::packet::{Binding, Packet, Refused, Stamp, StreamNonce};
 use crate::logging::line;
 use crate::proto::context::{Context, Notice};
-use crate::proto::crdt::Abilities;
-use crate::proto::rpc::Seals;
-use crate::proto::wire::refusal_hint::Hint;
+use crate::proto::crdt::Capabilities;
+use crate::proto::rpc::Ciphers;
+use crate::proto::wire::refusal_hint::RefusalHint;
 use crate::proto::wire::{Hello, Message, Purpose, Refusal, TableEntry, Welcome, encode_sender};
 use crate::proto::{ConnId, Identity, InstanceId, Output, Rule, placement};
 
@@ -106,7 +106,7 @@ impl Request {
         if self.call_back.is_some() {
             cx.stats.encode(&mut frame, &Message::Settled(has_settled));
         } else if self.hello.purpose.carries_calls() && matches!(answer, Message::Welcome(_)) {
-            cx.stats.encode(&mut frame, &Message::Abilities(Abilities::ALL));
+            cx.stats.encode(&mut frame, &Message::Capabilities(Capabilities::ALL));
         }
         links::put(self.conn, frame, Binding::Welcome(self.hello.nonce), &mut cx.codec, &mut cx.outputs);
     }
@@ -115,7 +115,7 @@ impl Request {
 /// Sends the Hello on a connection that this node has dialled.
 pub(crate) fn send_hello(cx: &mut Context, conn: ConnId, has_settled: bool) {
     let nonce = draw_nonce(cx);
-    let call_back = cx.entry.number_of(conn);
+    let call_back = cx.admission.number_of(conn);
     let mut frame = Vec::new();
     cx.codec.begin(&mut frame, &[]);
     encode_sender(&mut frame, cx.me());
@@ -191,7 +191,7 @@ impl Handshake<'_> {
             Err(refused) => refused,
         };
         auth.refuse(cx, from, refused);
-        if let Some(hint) = Hint::about(refused, has_settled) {
+        if let Some(hint) = RefusalHint::about(refused, has_settled) {
             cx.outputs.push_back(Output::Frame { conn, bytes: hint.to_frame() });
         }
         None
@@ -199,7 +199,7 @@ impl Handshake<'_> {
 
     /// Reads the answer to this node's Hello, and completes the handshake if it is a Welcome. `meant` is the instance that was dialled.
     pub(crate) fn read_response(&mut self, bytes: &[u8], purpose: Purpose, meant: Option<InstanceId>) -> Response {
-        if let Some(hint) = Hint::from_frame(bytes) {
+        if let Some(hint) = RefusalHint::from_frame(bytes) {
             return Response::Refused { reason: hint.explain(), is_settled: hint.is_settled };
         }
         match self.read_first(bytes) {
@@ -239,17 +239,17 @@ impl Handshake<'_> {
         if cx.codec.is_keyed() || purpose == Purpose::Calls {
             let mut proof = cx.frame();
             if purpose == Purpose::Calls {
-                cx.stats.encode(&mut proof, &Message::Abilities(Abilities::ALL));
+                cx.stats.encode(&mut proof, &Message::Capabilities(Capabilities::ALL));
             }
             cx.links.prove(conn, welcome.nonce, proof, &mut cx.codec, &mut cx.outputs);
         }
         if purpose == Purpose::Calls {
-            self.begin_calls(sender.instance, Message::abilities(extra), purpose, 0);
+            self.begin_calls(sender.instance, Message::capabilities(extra), purpose, 0);
         } else if sender.addr == cx.me().addr {
             return Response::Useless;
         } else if purpose == Purpose::Join {
             if let Some(seed) = cx.links.addr(conn) {
-                cx.entry.note_joined(seed);
+                cx.admission.note_joined(seed);
             }
             cx.membership.handle_welcome(cx.now, sender, &welcome.table, &mut cx.stats);
         }
@@ -268,19 +268,19 @@ impl Handshake<'_> {
             return false;
         }
         cx.links.greeted_for(conn, sender.instance, purpose, &mut cx.stats);
-        let abilities = Message::abilities(postcard::from_bytes(packet.messages).ok());
-        self.begin_calls(sender.instance, abilities, purpose, packet.key);
+        let capabilities = Message::capabilities(postcard::from_bytes(packet.messages).ok());
+        self.begin_calls(sender.instance, capabilities, purpose, packet.key);
         true
     }
 
     /// Passes a connection to the [`rpc`](crate::proto::rpc) layer, with keys derived from entry `key` of the keyring.
-    fn begin_calls(&mut self, peer: InstanceId, abilities: Abilities, purpose: Purpose, key: usize) {
+    fn begin_calls(&mut self, peer: InstanceId, capabilities: Capabilities, purpose: Purpose, key: usize) {
         let (cx, conn) = (&mut *self.cx, self.conn);
         let keys = cx.links.nonces(conn).and_then(|nonces| cx.codec.call_keys(key, nonces));
         cx.links.note_key(conn, keys.as_ref().map(|(mark, _)| *mark));
-        let seals = Seals::new(keys.map(|(_, keys)| keys), !conn.is_accepted());
+        let ciphers = Ciphers::new(keys.map(|(_, keys)| keys), !conn.is_accepted());
         let client_of = if let Purpose::Client(scope) = purpose { Some(scope) } else { None };
-        cx.outputs.push_back(Output::Calls { conn, peer, abilities, seals, client_of });
+        cx.outputs.push_back(Output::Calls { conn, peer, capabilities, ciphers, client_of });
     }
 
     /// Returns the sender of a first frame, its message, and the extra message that may follow. Nodes of 0.1.0 neither send nor read one.
@@ -298,7 +298,7 @@ impl Handshake<'_> {
         }?;
         let (message, after) = postcard::take_from_bytes::<Message>(packet.messages).map_err(|_| Refused::Malformed)?;
         cx.stats.note_received(message.topic(), packet.messages.len());
-        cx.links.heard_first(conn, packet.stamp);
+        cx.links.note_first_frame(conn, packet.stamp);
         Ok((packet.from.ok_or(Refused::Malformed)?, message, postcard::from_bytes(after).ok()))
     }
 }

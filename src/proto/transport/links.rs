@@ -157,7 +157,7 @@ pub(crate) struct Ended {
 
 impl Ended {
     /// Returns the output that reports a failed attempt to open a connection for calls, if this was one.
-    pub(crate) fn uncalled(self) -> Option<Output> {
+    pub(crate) fn dial_failure(self) -> Option<Output> {
         let has_failed = self.purpose == Purpose::Calls && self.was_dialled && !self.was_open;
         has_failed.then_some(Output::NoCalls { host: self.peer })
     }
@@ -412,14 +412,14 @@ impl Links {
     }
 
     /// Records the sender of the peer's first frame.
-    pub(crate) fn heard_first(&mut self, conn: ConnId, stamp: Option<Stamp>) {
+    pub(crate) fn note_first_frame(&mut self, conn: ConnId, stamp: Option<Stamp>) {
         if let Some(link) = self.links.get_mut(&conn) {
             link.session.peer = stamp;
         }
     }
 
     /// Counts a later incoming frame. Returns whether it has the same sender as the first one.
-    pub(crate) fn heard_next(&mut self, conn: ConnId, stamp: Option<Stamp>) -> bool {
+    pub(crate) fn note_next_frame(&mut self, conn: ConnId, stamp: Option<Stamp>) -> bool {
         let Some(link) = self.links.get_mut(&conn) else { return false };
         link.session.taken += 1;
         stamp.map(|stamp| stamp.sender) == link.session.peer.map(|first| first.sender)
@@ -511,7 +511,7 @@ impl Links {
             out.push_back(Output::Close { conn });
         }
         let ended = self.closed(conn);
-        out.extend(ended.and_then(Ended::uncalled));
+        out.extend(ended.and_then(Ended::dial_failure));
         ended
     }
 
@@ -593,7 +593,7 @@ impl Links {
     }
 
     /// Whether no connection can time out: all are open, and none carries protocol messages.
-    pub(crate) fn is_at_rest(&self) -> bool {
+    pub(crate) fn is_quiescent(&self) -> bool {
         self.links.values().all(|link| !link.purpose.carries_messages() && link.stage == Stage::Open)
     }
 }

@@ -44,7 +44,7 @@ impl Outbox {
     fn batch(&mut self, to: Identity) -> &mut Batch {
         let batch = self.batches.entry(to.instance).or_insert_with(|| {
             let mut batch = self.spare.pop().unwrap_or_else(|| Batch::new(to));
-            batch.reads_sequels = self.readers.contains(&to.instance);
+            batch.reads_deltas = self.readers.contains(&to.instance);
             batch
         });
         batch.to = to;
@@ -78,7 +78,7 @@ impl Outbox {
     }
 
     /// Queues records for one member. They arrive together or not at all.
-    pub(crate) fn push_parcel(&mut self, to: Identity, scope: ScopeId, records: impl Iterator<Item = ScopeMessage>) {
+    pub(crate) fn push_atomic(&mut self, to: Identity, scope: ScopeId, records: impl Iterator<Item = ScopeMessage>) {
         self.batch(to).add_atomic(scope, records);
     }
 
@@ -232,7 +232,7 @@ impl Gossip {
     }
 
     /// Clears the cache. The records of a member are forgotten with it, so the same rumours may be new again.
-    pub(crate) fn forget_heard(&mut self) {
+    pub(crate) fn clear_seen(&mut self) {
         self.heard.clear();
     }
 
@@ -417,7 +417,7 @@ mod tests {
         let (_, bytes) = sent(&mut gossip).remove(0);
         assert!(gossip.has_heard(scope(), &bytes));
         assert!(!gossip.has_heard(ScopeId::of("other"), &bytes) && !gossip.has_heard(scope(), &bytes[1..]));
-        gossip.forget_heard();
+        gossip.clear_seen();
         assert!(!gossip.has_heard(scope(), &bytes));
     }
 }

@@ -177,7 +177,7 @@ impl Writer {
     ) {
         if item.wants_members && !self.has_members {
             self.has_members = true;
-            self.write_header(packet, &Message::Members(cx.membership.told(RECENT_BESIDE_ANSWER_MAX)));
+            self.write_header(packet, &Message::Members(cx.membership.summary(RECENT_BESIDE_ANSWER_MAX)));
         }
         if let Some(scope) = item.scope
             && self.scope != Some(scope)

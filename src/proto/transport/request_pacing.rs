@@ -22,7 +22,7 @@ const PER_FANOUT: usize = 4;
 
 /// The paced requests that have not been sent yet.
 #[derive(Debug)]
-pub(crate) struct Questions {
+pub(crate) struct RequestPacer {
     queued: Outbox,
     /// The number of requests that each member is to relay. Each is answered by another member, in a separate datagram.
     relayed: BTreeMap<InstanceId, usize>,
@@ -35,10 +35,10 @@ pub(crate) struct Questions {
     is_waiting: bool,
 }
 
-impl Questions {
+impl RequestPacer {
     pub(crate) fn new(me: InstanceId, fanout: Fanout) -> Self {
         let per_turn = PER_FANOUT * fanout.max().max(1);
-        Questions {
+        RequestPacer {
             queued: Outbox::default(),
             relayed: BTreeMap::new(),
             last: me,
@@ -124,17 +124,17 @@ mod tests {
         Identity { addr, bump: 0, instance: InstanceId::new(number) }
     }
 
-    fn questions(me: u64, fanout: usize) -> Questions {
-        Questions::new(InstanceId::new(me), Fanout::at_most(fanout))
+    fn questions(me: u64, fanout: usize) -> RequestPacer {
+        RequestPacer::new(InstanceId::new(me), Fanout::at_most(fanout))
     }
 
-    fn ask(questions: &mut Questions, members: impl Iterator<Item = u64>) {
+    fn ask(questions: &mut RequestPacer, members: impl Iterator<Item = u64>) {
         let scope = ScopeId::of("scope");
         members.for_each(|number| questions.push(member(number), scope, ScopeMessage::StatusRequest));
     }
 
     /// Returns the members that are asked at `now`, in order.
-    fn asked(questions: &mut Questions, now: Time) -> Vec<u64> {
+    fn asked(questions: &mut RequestPacer, now: Time) -> Vec<u64> {
         let mut asked = Vec::new();
         while let Some(batch) = questions.pop(now) {
             asked.push(batch.to.instance.get());

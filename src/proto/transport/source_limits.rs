@@ -13,7 +13,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use twox_hash::XxHash3_64;
 
-use crate::proto::base::rate_limit::Allowance;
+use crate::proto::base::rate_limit::TokenBucket;
 use crate::proto::{InstanceId, Time};
 
 /// The rate limit per bucket. A host full of nodes that start together sends less, and all buckets together cost under 5 % of a CPU.
@@ -22,15 +22,15 @@ const BUCKETS: usize = 64;
 
 /// The rate limits for datagrams from unknown senders.
 #[derive(Debug)]
-pub(crate) struct Sources {
-    buckets: Vec<Allowance>,
+pub(crate) struct SourceLimits {
+    buckets: Vec<TokenBucket>,
     /// Differs between nodes, so that different sources collide on each.
     seed: u64,
 }
 
-impl Sources {
+impl SourceLimits {
     pub(crate) fn new(me: InstanceId, now: Time) -> Self {
-        Sources { buckets: vec![Allowance::per_second(UNKNOWN_PER_SECOND_MAX, now); BUCKETS], seed: me.get() }
+        SourceLimits { buckets: vec![TokenBucket::per_second(UNKNOWN_PER_SECOND_MAX, now); BUCKETS], seed: me.get() }
     }
 
     /// Whether another datagram from this address may be decrypted.
@@ -66,7 +66,7 @@ mod tests {
     /// a thousand flood.
     #[test]
     fn each_source_has_a_bounded_share_and_so_have_all_together() {
-        let mut sources = Sources::new(InstanceId::new(7), Time::ZERO);
+        let mut sources = SourceLimits::new(InstanceId::new(7), Time::ZERO);
         let mut admitted = |hosts: std::ops::Range<usize>, each: usize, now: Time| {
             let count = |host| (0..each).filter(|_| sources.admits(now, addr(host))).count();
             hosts.map(count).sum::<usize>()

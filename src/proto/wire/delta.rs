@@ -12,15 +12,15 @@ use super::{INLINE_SPEC_BYTES_MAX, ScopeMessage};
 use crate::proto::crdt::{ChildKey, Owned, OwnedKey};
 use crate::spec::{NODE_SELECTOR_MAX, Spec};
 
-/// The first byte of a `Message::Sequel`. It tells a reader to keep the previous message.
-pub(crate) const SEQUEL_TAG: u8 = 29;
+/// The first byte of a `Message::Delta`. It tells a reader to keep the previous message.
+pub(crate) const DELTA_TAG: u8 = 29;
 
 /// The increments between children that were written consecutively.
 const USUAL_STEPS: [i32; 3] = [1; 3];
 
 /// A delta: the previous message in the packet, for another child. All increments wrap around.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Sequel {
+pub struct Delta {
     /// The child.
     pub key: ChildKey,
     /// Three increments: for the serial number and logical clock of the version; for the round, or the serial number and logical clock of
@@ -33,16 +33,16 @@ pub struct Sequel {
 /// Returns the numbers that a delta changes. The version's serial number stands in for any that the message lacks.
 #[inline]
 fn numbers(message: &ScopeMessage) -> Option<[u64; 3]> {
-    let (life, own, over) = match message {
+    let (version, own, over) = match message {
         ScopeMessage::Put(_, record) => (record.dot, record.dot.n, record.over),
-        ScopeMessage::Ask(ask) => (ask.life, ask.round.into(), ask.over),
+        ScopeMessage::Ask(ask) => (ask.version, ask.round.into(), ask.over),
         ScopeMessage::Answer(answer) => (answer.asked, answer.round.into(), None),
         ScopeMessage::PutOwned(_, record) => {
-            (record.value.claim().filter(|claim| claim.last_error.is_none())?.life, record.dot.n, record.over)
+            (record.value.claim().filter(|claim| claim.last_error.is_none())?.version, record.dot.n, record.over)
         }
         _ => return None,
     };
-    Some([life.n, own, over.unwrap_or(life).n])
+    Some([version.n, own, over.unwrap_or(version).n])
 }
 
 /// Checks the number of labels first, because a peer may send a million empty ones.
@@ -62,7 +62,7 @@ fn step<'a>(numbers: impl IntoIterator<Item = &'a mut u64>, by: i32) {
     numbers.into_iter().for_each(|number| *number = number.wrapping_add_signed(by.into()));
 }
 
-impl Sequel {
+impl Delta {
     /// Whether a delta may follow this message. Large messages are excluded, because a few bytes would cost the reader a lot of work.
     pub(crate) fn may_follow(message: &ScopeMessage) -> bool {
         numbers(message).is_some() && !spec(message).is_some_and(|spec| is_large(spec))
@@ -70,7 +70,7 @@ impl Sequel {
 
     /// Returns the delta from `last` to `next`, and applies it to `last`. After `None`, `last` must be discarded.
     #[inline]
-    pub(crate) fn between(last: &mut ScopeMessage, next: &ScopeMessage) -> Option<Sequel> {
+    pub(crate) fn between(last: &mut ScopeMessage, next: &ScopeMessage) -> Option<Delta> {
         let (from, to) = (numbers(last)?, numbers(next)?);
         // The comparison below catches any truncation.
         let step = |at: usize| to[at].wrapping_sub(from[at]) as i32;
@@ -86,34 +86,34 @@ impl Sequel {
             spec(last).zip(spec(next)).filter(|(last, next)| !Arc::ptr_eq(last, next) && last.args != next.args);
         // A clone would allocate a reference count for each record.
         let args = other.map(|(_, next)| Bytes::copy_from_slice(&next.args));
-        let sequel = Sequel { key, steps, args };
-        (sequel.turn(last) && last == next).then_some(sequel)
+        let delta = Delta { key, steps, args };
+        (delta.turn(last) && last == next).then_some(delta)
     }
 
     /// Applies the delta to a message that it [may follow](Self::may_follow). Returns whether another delta may follow the result.
     pub(crate) fn turn(&self, message: &mut ScopeMessage) -> bool {
-        let [life, own, over] = self.steps.unwrap_or(USUAL_STEPS);
+        let [version, own, over] = self.steps.unwrap_or(USUAL_STEPS);
         let (replaced, spec) = match message {
             ScopeMessage::Put(key, record) => {
                 *key = self.key.clone();
-                step([&mut record.dot.n, &mut record.birth], life);
+                step([&mut record.dot.n, &mut record.birth], version);
                 (record.over.as_mut(), Some(&mut record.value.spec))
             }
             ScopeMessage::Ask(ask) => {
                 (ask.key, ask.round) = (self.key.clone(), ask.round.wrapping_add_signed(own));
-                step([&mut ask.life.n, &mut ask.birth], life);
+                step([&mut ask.version.n, &mut ask.birth], version);
                 (ask.over.as_mut(), ask.spec.as_mut())
             }
             ScopeMessage::Answer(answer) => {
                 (answer.key, answer.round) = (self.key.clone(), answer.round.wrapping_add_signed(own));
-                step([&mut answer.asked.n], life);
+                step([&mut answer.asked.n], version);
                 (None, None)
             }
             ScopeMessage::PutOwned(key, record) => {
                 *key = OwnedKey::claim(&self.key, key.instance());
                 step([&mut record.dot.n, &mut record.birth], own);
                 if let Owned::Claim(claim) = &mut record.value {
-                    step([&mut claim.life.n, &mut claim.epoch.birth], life);
+                    step([&mut claim.version.n, &mut claim.epoch.birth], version);
                 }
                 (record.over.as_mut(), None)
             }

@@ -26,7 +26,7 @@ pub(crate) enum Reason {
 
 /// The reason for a refusal, in a form that every version can read without a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Hint {
+pub(crate) struct RefusalHint {
     reason: Reason,
     /// The lowest and highest wire version that the refusing node supports.
     versions: [u8; 2],
@@ -34,7 +34,7 @@ pub(crate) struct Hint {
     pub(crate) is_settled: Option<bool>,
 }
 
-impl Hint {
+impl RefusalHint {
     /// Returns the hint for a dialler whose first frame was refused, or `None` if the reason is not a configuration mismatch.
     pub(crate) fn about(refused: Refused, is_settled: bool) -> Option<Self> {
         let reason = match refused {
@@ -53,7 +53,7 @@ impl Hint {
                 return None;
             }
         };
-        Some(Hint { reason, versions: [WIRE_VERSION_MIN, WIRE_VERSION], is_settled: Some(is_settled) })
+        Some(RefusalHint { reason, versions: [WIRE_VERSION_MIN, WIRE_VERSION], is_settled: Some(is_settled) })
     }
 
     pub(crate) fn to_frame(self) -> Vec<u8> {
@@ -73,7 +73,7 @@ impl Hint {
             _ => return None,
         };
         let is_settled = more.first().map(|settled| *settled == 2);
-        ([h, zero] == LEAD).then_some(Hint { reason, versions: [low, high], is_settled })
+        ([h, zero] == LEAD).then_some(RefusalHint { reason, versions: [low, high], is_settled })
     }
 
     /// Describes the problem and its remedy.
@@ -104,15 +104,15 @@ mod tests {
         let refusals =
             [Refused::WireVersion(9), Refused::Sealed, Refused::Plaintext, Refused::UnknownKey, Refused::OtherCluster];
         for refused in refusals {
-            let hint = Hint::about(refused, true).expect("it is one of ours");
+            let hint = RefusalHint::about(refused, true).expect("it is one of ours");
             let mut frame = hint.to_frame();
-            assert_eq!(Hint::from_frame(&frame), Some(hint));
+            assert_eq!(RefusalHint::from_frame(&frame), Some(hint));
             frame.push(7);
-            assert_eq!(Hint::from_frame(&frame), Some(hint), "a later version says more");
+            assert_eq!(RefusalHint::from_frame(&frame), Some(hint), "a later version says more");
             assert_eq!(frame[1], 0, "no packet has this version");
-            assert!((0..5).all(|len| Hint::from_frame(&frame[..len]).is_none()));
+            assert!((0..5).all(|len| RefusalHint::from_frame(&frame[..len]).is_none()));
         }
-        assert_eq!(Hint::about(Refused::Malformed, true), None);
-        assert_eq!(Hint::from_frame(&[b'h', 0, 6, 2, 2]), None);
+        assert_eq!(RefusalHint::about(Refused::Malformed, true), None);
+        assert_eq!(RefusalHint::from_frame(&[b'h', 0, 6, 2, 2]), None);
     }
 }

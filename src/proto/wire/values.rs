@@ -1,7 +1,7 @@
 //! The encoding of requests, replies, state and named arguments: MessagePack, extended for values that it can't express.
 //!
 //! Most values are plain MessagePack, as in 0.1.1. An extended value begins with `EXTENDED` and contains marks. A mark is the one byte
-//! that MessagePack never uses, followed by the `Mark`. [`for_released`] removes the marks, for 0.1.1 and for users who read raw bytes.
+//! that MessagePack never uses, followed by the `Mark`. [`to_plain`] removes the marks, for 0.1.1 and for users who read raw bytes.
 //!
 //! This module does not know Rust types. The runtime serializes and deserializes them (`src/runtime/codec/values.rs`).
 
@@ -95,11 +95,11 @@ pub(crate) fn take_value<'a>(from: &mut &'a [u8]) -> Option<&'a [u8]> {
 }
 
 /// Converts a value to plain MessagePack, exactly as 0.1.1 writes it. It is used for peers without
-/// [`Ability::ExactValues`](crate::proto::crdt::Ability::ExactValues), and for raw requests and replies.
+/// [`Capability::ExactValues`](crate::proto::crdt::Capability::ExactValues), and for raw requests and replies.
 ///
 /// Anything but a well-formed extended value is returned as it is, at the cost of one comparison. An extended value costs one pass
 /// and a copy, and the result is shorter.
-pub fn for_released(written: Bytes) -> Bytes {
+pub fn to_plain(written: Bytes) -> Bytes {
     written.strip_prefix(&EXTENDED).and_then(without_marks).map_or(written, Bytes::from)
 }
 
@@ -127,7 +127,7 @@ mod tests {
     #[test]
     fn marks_are_removed_for_version_0_1_1() {
         let value = extended(b"\x93\xc1\x01\xc1\x01\xc0\xc1\x02\x92\xa1a\xa1b\x91\xc1\x02\xa1c\x07\xa2\xc1\x01");
-        assert_eq!(for_released(value), b"\x93\xc0\x91\x07\xa2\xc1\x01"[..]);
+        assert_eq!(to_plain(value), b"\x93\xc0\x91\x07\xa2\xc1\x01"[..]);
     }
 
     /// Goal: users' raw bytes are never changed. Method: marks without the prefix, and malformed values with it.
@@ -136,7 +136,7 @@ mod tests {
         let malformed =
             [&b"\xc1"[..], b"\xc1\x00", b"\xc1\x09\xc0", b"\xdb\xff\xff\xff\xff", b"\xc1\x02\xdf\xff\xff\xff\xff"];
         for raw in malformed.map(extended).into_iter().chain([Bytes::new(), Bytes::from_static(b"\xc1\x01\xc0")]) {
-            assert_eq!(for_released(raw.clone()), raw);
+            assert_eq!(to_plain(raw.clone()), raw);
         }
     }
 }

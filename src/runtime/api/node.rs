@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::coop::consume_budget;
 
-use super::node_options::Choices;
+use super::node_options::NodeOptions;
 use super::scope_builder::{ScopeBuilder, ScopeParts};
 use crate::config::Config;
 use crate::config::key::Key;
@@ -49,7 +49,7 @@ pub struct Node {
 }
 
 struct Inner {
-    about: About,
+    about: NodeInfo,
     leave_timeout: Duration,
     next_request: AtomicU64,
     view: StateView,
@@ -61,7 +61,7 @@ struct Inner {
 }
 
 /// The properties of a node that never change.
-pub(crate) struct About {
+pub(crate) struct NodeInfo {
     pub(crate) name: String,
     pub(crate) addr: SocketAddr,
     pub(crate) instance: InstanceId,
@@ -98,14 +98,14 @@ pub(crate) enum LoopRequest {
 #[must_use = "nothing happens until it is started"]
 pub struct NodeBuilder {
     config: Config,
-    choices: Choices,
+    options: NodeOptions,
 }
 
 impl NodeBuilder {
     /// Disables protocol rules, to verify that a test detects it. Has no effect without the `simulation` feature.
     #[doc(hidden)]
     pub fn rules(mut self, rules: Rules) -> Self {
-        self.choices.rules = rules;
+        self.options.rules = rules;
         self
     }
 
@@ -120,7 +120,7 @@ impl NodeBuilder {
     /// let builder = haulout::Node::builder(haulout::Config::default()).call_bytes_max(1 << 20);
     /// ```
     pub fn call_bytes_max(mut self, bytes: usize) -> Self {
-        self.choices.call_bytes_max = bytes;
+        self.options.call_bytes_max = bytes;
         self
     }
 
@@ -130,7 +130,7 @@ impl NodeBuilder {
     /// A child is down while its state is transferred, and its next run keeps the serialized state in memory. A node accepts incoming state
     /// of up to 64 MiB regardless of its own setting, but nodes of haulout 0.1.1 accept at most 1 MiB.
     pub fn state_bytes_max(mut self, bytes: usize) -> Self {
-        self.choices.state_bytes_max = bytes;
+        self.options.state_bytes_max = bytes;
         self
     }
 
@@ -147,7 +147,7 @@ impl NodeBuilder {
     /// let builder = builder.state_bytes_max(64 << 10).state_timeout(Duration::from_secs(5));
     /// ```
     pub fn state_timeout(mut self, timeout: Duration) -> Self {
-        self.choices.state_timeout = timeout;
+        self.options.state_timeout = timeout;
         self
     }
 
@@ -160,7 +160,7 @@ impl NodeBuilder {
     /// [`StartNodeError`], which says what to change. No socket or thread is left behind.
     pub async fn start(self) -> Result<Node, StartNodeError> {
         let leave_timeout = self.config.leave_timeout;
-        let (started, calls, workers) = launch::node(self.config, self.choices).await?;
+        let (started, calls, workers) = launch::node(self.config, self.options).await?;
         let Started { about, view, lag, standing, dispatcher } = started;
         let next_request = AtomicU64::new(0);
         let inner = Inner { about, leave_timeout, next_request, view, lag, standing, calls, workers, dispatcher };
@@ -171,7 +171,7 @@ impl NodeBuilder {
 impl Node {
     /// Returns a builder for a node with this configuration.
     pub fn builder(config: Config) -> NodeBuilder {
-        NodeBuilder { config, choices: Choices::default() }
+        NodeBuilder { config, options: NodeOptions::default() }
     }
 
     /// Returns the node's stable name, on which placement is based.

@@ -10,16 +10,16 @@ const STATE_TIMEOUT_MAX: Duration = Duration::from_secs(60);
 
 /// The settings of a node that are not in its `Config`.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Choices {
+pub(crate) struct NodeOptions {
     pub(crate) rules: Rules,
     pub(crate) call_bytes_max: usize,
     pub(crate) state_bytes_max: usize,
     pub(crate) state_timeout: Duration,
 }
 
-impl Default for Choices {
+impl Default for NodeOptions {
     fn default() -> Self {
-        Choices {
+        NodeOptions {
             rules: Rules::default(),
             call_bytes_max: BODY_BYTES_MAX,
             state_bytes_max: STATE_BYTES_DEFAULT,
@@ -28,7 +28,7 @@ impl Default for Choices {
     }
 }
 
-impl Choices {
+impl NodeOptions {
     pub(crate) fn check(&self) -> Result<(), ConfigError> {
         let sizes = [
             ("call_bytes_max", self.call_bytes_max, BODY_BYTES_MAX),

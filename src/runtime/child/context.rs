@@ -20,7 +20,7 @@ use super::state_use::{Reading, StateUse};
 use super::stop_signal::{PendingWakes, StopLevel, StopNotice, StopSignal, Unread};
 use super::tasks::shortened;
 use crate::error::{SpecError, StateError};
-use crate::proto::rpc::{Back, Ended, RunMark, Target};
+use crate::proto::rpc::{Ended, ReplyAddress, RunMark, Target};
 use crate::proto::{ChildEvent, Epoch, RunId, ScopeId, StartChild};
 use crate::runtime::clock::Clock;
 use crate::runtime::observe::log_writer::NodeSpan;
@@ -514,7 +514,7 @@ impl ChildContext {
     }
 
     /// Records that the run dropped a request unread.
-    pub(crate) fn leave_unread(&self, back: Back, how: Ended) {
+    pub(crate) fn leave_unread(&self, back: ReplyAddress, how: Ended) {
         let to = Target::new(self.scope_id(), self.id().clone());
         // Decided under the dispatcher's lock, so that the inbox cannot be closed in between.
         self.dispatcher().with(|calls, now| match self.inner.signal.leave_unread(back, how) {

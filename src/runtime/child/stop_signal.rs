@@ -14,7 +14,7 @@ use tokio::task::coop::consume_budget;
 
 use super::state_use::StateUse;
 use crate::proto::Time;
-use crate::proto::rpc::{Back, Ended, RunMark, Target};
+use crate::proto::rpc::{Ended, ReplyAddress, RunMark, Target};
 use crate::runtime::rpc::InboxReader;
 use crate::status::reasons::StopReason;
 
@@ -58,7 +58,7 @@ enum InboxState {
     Unopened,
     Open(InboxReader),
     /// The inbox is closed, but the run continues. Requests that it has dropped unread since then are kept until it ends.
-    Closed(Vec<(Back, Ended)>),
+    Closed(Vec<(ReplyAddress, Ended)>),
     /// The run has ended.
     Ended {
         has_failed: bool,
@@ -196,7 +196,7 @@ impl StopSignal {
     }
 
     /// Marks the run as ended. Returns the reader of its inbox, or the requests that it has dropped unread since the inbox was closed.
-    pub(crate) fn end_inbox(&self, has_failed: bool) -> (Option<InboxReader>, Vec<(Back, Ended)>) {
+    pub(crate) fn end_inbox(&self, has_failed: bool) -> (Option<InboxReader>, Vec<(ReplyAddress, Ended)>) {
         let mut inner = self.inner();
         let inbox = inner.extras.as_mut().map(|extras| &mut extras.inbox);
         let inbox = inbox.filter(|inbox| !matches!(inbox, InboxState::Ended { .. }));
@@ -208,7 +208,7 @@ impl StopSignal {
     }
 
     /// Decides what happens to a request that the run has dropped unread.
-    pub(crate) fn leave_unread(&self, back: Back, how: Ended) -> Unread {
+    pub(crate) fn leave_unread(&self, back: ReplyAddress, how: Ended) -> Unread {
         match self.inner().extras.as_mut().map(|extras| &mut extras.inbox) {
             Some(InboxState::Closed(unread)) => {
                 unread.push((back, how));

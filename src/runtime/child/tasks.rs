@@ -20,7 +20,7 @@ use super::context::{ChildContext, NodeServices, Permission, StartInfo};
 use super::kinds::{Failure, Runner, panic_text};
 use super::stop_signal::{StopLevel, StopNotice};
 use crate::logging::{line, target};
-use crate::proto::{ChildEvent, RunId, Runs, StartChild, Time};
+use crate::proto::{ChildEvent, RunId, RunTable, StartChild, Time};
 use crate::runtime::clock::Clock;
 use crate::runtime::driver::wake_batches::WakeBatches;
 use crate::runtime::observe::log_writer::NodeSpan;
@@ -45,7 +45,7 @@ pub(crate) struct Tasks {
     services: Arc<NodeServices>,
     /// A cache of the data that runs share, the most frequent first.
     start_infos: Vec<Arc<StartInfo>>,
-    runs: Runs<Run>,
+    runs: RunTable<Run>,
     deadlines: BTreeSet<(Time, RunId)>,
     threads: Threads,
     /// The caller of `start` and `stop` must call `end_turn` on this.
@@ -89,7 +89,7 @@ impl Tasks {
             user,
             services,
             start_infos: Vec::new(),
-            runs: Runs::default(),
+            runs: RunTable::default(),
             deadlines: BTreeSet::new(),
             threads,
             wake_batches,

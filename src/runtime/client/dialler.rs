@@ -103,8 +103,8 @@ impl Dialler {
 
     async fn dial(&mut self) -> Result<(), Arc<str>> {
         self.dialled += 1;
-        let Opened { stream, rest, seals, abilities } = self.search().await?;
-        let upgrade = Upgrade::new(Dispatcher::GATEWAY, abilities, seals, Some(self.caller.scope));
+        let Opened { stream, rest, ciphers, capabilities } = self.search().await?;
+        let upgrade = Upgrade::new(Dispatcher::GATEWAY, capabilities, ciphers, Some(self.caller.scope));
         upgrade.complete(ConnId(self.dialled), stream, rest, &self.dispatcher);
         Ok(())
     }

@@ -5,10 +5,10 @@ use std::net::{SocketAddr, TcpStream};
 use bytes::BytesMut;
 
 use crate::config::Security;
-use crate::proto::crdt::Abilities;
-use crate::proto::rpc::Seals;
+use crate::proto::crdt::Capabilities;
+use crate::proto::rpc::Ciphers;
 use crate::proto::transport::packet::{Binding, Codec, Sender, StreamNonce, Turn};
-use crate::proto::wire::refusal_hint::Hint;
+use crate::proto::wire::refusal_hint::RefusalHint;
 use crate::proto::wire::{Hello, Message, Purpose, encode, encode_sender};
 use crate::proto::{Identity, InstanceId, ScopeId, placement};
 use crate::runtime::BoxError;
@@ -33,9 +33,9 @@ pub(super) struct Caller {
 pub(super) struct Opened {
     pub(super) stream: TcpStream,
     pub(super) rest: BytesMut,
-    pub(super) seals: Seals,
+    pub(super) ciphers: Ciphers,
     /// The capabilities of the node.
-    pub(super) abilities: Abilities,
+    pub(super) capabilities: Capabilities,
 }
 
 impl Caller {
@@ -54,12 +54,12 @@ impl Caller {
         let hello =
             Hello { cluster, placement: placement::fingerprint(), name: "client".into(), purpose, nonce: dialler };
         connection.send(&frame(&mut codec, me, &Message::Hello(hello), Binding::Hello)).await?;
-        let (acceptor, abilities) = self.read_welcome(&codec, &connection.next().await?.ok_or(HUNG_UP)?, dialler)?;
+        let (acceptor, capabilities) = self.read_welcome(&codec, &connection.next().await?.ok_or(HUNG_UP)?, dialler)?;
         let binding = Binding::Dialled(Turn { dialler, acceptor, number: 0 });
-        connection.send(&frame(&mut codec, me, &Message::Abilities(Abilities::ALL), binding)).await?;
-        let seals = Seals::new(codec.call_keys(0, (dialler, acceptor)).map(|(_, keys)| keys), true);
+        connection.send(&frame(&mut codec, me, &Message::Capabilities(Capabilities::ALL), binding)).await?;
+        let ciphers = Ciphers::new(codec.call_keys(0, (dialler, acceptor)).map(|(_, keys)| keys), true);
         let (stream, rest) = connection.into_parts()?;
-        Ok(Opened { stream, rest, seals, abilities })
+        Ok(Opened { stream, rest, ciphers, capabilities })
     }
 
     /// Returns the node's nonce for this connection and its capabilities, or the reason for its refusal.
@@ -68,15 +68,15 @@ impl Caller {
         codec: &Codec,
         frame: &[u8],
         nonce: StreamNonce,
-    ) -> Result<(StreamNonce, Abilities), String> {
-        if let Some(hint) = Hint::from_frame(frame) {
+    ) -> Result<(StreamNonce, Capabilities), String> {
+        if let Some(hint) = RefusalHint::from_frame(frame) {
             return Err(hint.explain());
         }
         let mut opened = Vec::new();
         let packet = codec.open_foreign(frame, Binding::Welcome(nonce), &mut opened).map_err(|_| UNREADABLE)?;
         match postcard::take_from_bytes(packet.messages) {
             Ok((Message::Welcome(welcome), after)) => {
-                Ok((welcome.nonce, Message::abilities(postcard::from_bytes(after).ok())))
+                Ok((welcome.nonce, Message::capabilities(postcard::from_bytes(after).ok())))
             }
             Ok((Message::Refuse(refusal), _)) => Err(refusal.explain(&self.cluster)),
             _ => Err(UNREADABLE.into()),

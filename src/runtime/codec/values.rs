@@ -28,7 +28,7 @@ use serde::de::DeserializeOwned;
 
 use self::reader::Report;
 use self::writer::{Decide, Place, Risk};
-use crate::proto::wire::values::{EXTENDED, for_released};
+use crate::proto::wire::values::{EXTENDED, to_plain};
 use crate::runtime::child::kinds::panic_text;
 
 /// Encodes a value. The error names the field that can't be written, or could not be read.
@@ -193,7 +193,7 @@ impl Step {
     fn of_key(key: &[u8]) -> Self {
         /// Keys are user data, and may have any length.
         const CHARS_MAX: usize = 64;
-        let key = for_released([&EXTENDED, key].concat().into());
+        let key = to_plain([&EXTENDED, key].concat().into());
         let name = rmp_serde::from_slice::<&str>(&key).map(|name| name.chars().take(CHARS_MAX).collect());
         let number = || rmp_serde::from_slice::<i128>(&key).map(|number| number.to_string());
         Step::Name(name.or_else(|_| number()).unwrap_or_else(|_| "?".into()))

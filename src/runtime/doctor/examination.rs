@@ -11,7 +11,7 @@ use super::responder::Request;
 use super::{Check, Finding, Outcome};
 use crate::proto::placement;
 use crate::proto::transport::packet::{Binding, DATAGRAM_BYTES_MAX, Refused, Turn};
-use crate::proto::wire::refusal_hint::Hint;
+use crate::proto::wire::refusal_hint::RefusalHint;
 use crate::proto::wire::{Hello, Message, Purpose, TableState, Welcome};
 use crate::runtime::net::framed::FramedConnection;
 
@@ -141,7 +141,7 @@ async fn shake_hands(endpoint: &Endpoint, connection: &mut FramedConnection) -> 
     });
     connection.send(&endpoint.packet(&hello, 0, Binding::Hello)).await.map_err(|error| ended(Some(error)))?;
     let frame = connection.next().await.map_err(|error| ended(Some(error)))?.ok_or_else(|| ended(None))?;
-    if let Some(hint) = Hint::from_frame(&frame) {
+    if let Some(hint) = RefusalHint::from_frame(&frame) {
         return Err(hint.explain());
     }
     match endpoint.read(&frame, Binding::Welcome(nonce)) {

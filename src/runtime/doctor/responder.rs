@@ -17,7 +17,7 @@ use super::Finding;
 use super::endpoint::Endpoint;
 use super::examination::examine;
 use crate::proto::transport::packet::{Binding, Turn};
-use crate::proto::wire::refusal_hint::Hint;
+use crate::proto::wire::refusal_hint::RefusalHint;
 use crate::proto::wire::{Message, Purpose, Welcome};
 use crate::runtime::net::framed::FramedConnection;
 
@@ -81,7 +81,7 @@ async fn host(endpoint: Arc<Endpoint>, stream: TcpStream, found: mpsc::Unbounded
         Ok((visitor, Message::Hello(hello))) if hello.purpose == Purpose::Examine => (visitor, hello),
         Ok(_) => return None,
         Err(refused) => {
-            let hint = Hint::about(refused, false)?;
+            let hint = RefusalHint::about(refused, false)?;
             return connection.send(&hint.to_frame()).await.ok();
         }
     };

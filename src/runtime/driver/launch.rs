@@ -21,9 +21,9 @@ use super::shared_state::{SharedState, StateView};
 use crate::config::{Config, ConfigError};
 use crate::error::StartNodeError;
 use crate::logging::line;
-use crate::proto::{Birth, Fanout, FaultSites, InstanceId, Node};
-use crate::runtime::api::node::{About, LoopRequest};
-use crate::runtime::api::node_options::Choices;
+use crate::proto::{Fanout, FaultSites, InstanceId, Node, NodeParams};
+use crate::runtime::api::node::{LoopRequest, NodeInfo};
+use crate::runtime::api::node_options::NodeOptions;
 use crate::runtime::child::kinds::panic_text;
 use crate::runtime::child::tasks::Tasks;
 use crate::runtime::clock::{self, Clock, DueTimer};
@@ -40,7 +40,7 @@ const WORKERS_FINISH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// What the handles of a started node need.
 pub(crate) struct Started {
-    pub(crate) about: About,
+    pub(crate) about: NodeInfo,
     pub(crate) view: StateView,
     pub(crate) lag: LoopLag,
     pub(crate) standing: watch::Receiver<Standing>,
@@ -50,10 +50,10 @@ pub(crate) struct Started {
 /// Everything that moves to the thread of the protocol loop.
 struct Launch {
     config: Config,
-    choices: Choices,
+    options: NodeOptions,
     sockets: Sockets,
     clock: Clock,
-    birth: Birth,
+    birth: NodeParams,
     user: Handle,
     requests: mpsc::UnboundedReceiver<LoopRequest>,
     /// A sender for `requests` that does not keep the node alive.
@@ -65,20 +65,20 @@ struct Launch {
 /// Opens the sockets and starts the protocol loop. Returns the node's shared parts, the sender for requests and the worker threads.
 pub(crate) async fn node(
     mut config: Config,
-    choices: Choices,
+    options: NodeOptions,
 ) -> Result<(Started, mpsc::UnboundedSender<LoopRequest>, Workers), StartNodeError> {
     config.check()?;
-    choices.check()?;
+    options.check()?;
     keyring::load(&mut config.security)?;
     let user = Handle::try_current().map_err(|_| StartNodeError::NoRuntime)?;
     let sockets = sockets::open(config.bind, config.limits.datagram_buffer_bytes)?;
     let clock = Clock::start();
-    let birth = Birth {
+    let birth = NodeParams {
         addr: advertised(config.advertise, sockets.addr)?,
         instance: InstanceId::new(u64::from_be_bytes(random()?)),
         seed: random()?,
         wall_ms_at_zero: clock::wall_ms(),
-        rules: choices.rules,
+        rules: options.rules,
         fault_sites: FaultSites::default(),
         fanout: Fanout::default(),
     };
@@ -88,7 +88,7 @@ pub(crate) async fn node(
     let workers = Workers::start(birth.addr.port()).map_err(no_thread)?;
     let to_loop = requests_sender.downgrade();
     let launch =
-        Launch { config, choices, sockets, clock, birth, user, requests, to_loop, workers: workers.clone(), ready };
+        Launch { config, options, sockets, clock, birth, user, requests, to_loop, workers: workers.clone(), ready };
     if let Err(source) = spawn(launch) {
         workers.finish(Duration::ZERO);
         return Err(no_thread(source));
@@ -173,7 +173,7 @@ fn run_loop(launch: Launch, span: NodeSpan, log_writer: Rc<LogWriter>) -> Option
 }
 
 async fn drive(launch: Launch, span: NodeSpan, log_writer: Rc<LogWriter>) -> Option<LeaveReplies> {
-    let Launch { config, choices, sockets, clock, birth, user, requests, to_loop, workers, ready } = launch;
+    let Launch { config, options, sockets, clock, birth, user, requests, to_loop, workers, ready } = launch;
     let me = (birth.instance, birth.rules);
     let (addr, buffer_bytes) = (sockets.addr, sockets.datagram_buffer_bytes);
     let opened = (UdpSocket::from_std(sockets.datagrams), TcpListener::from_std(sockets.listener));
@@ -193,13 +193,13 @@ async fn drive(launch: Launch, span: NodeSpan, log_writer: Rc<LogWriter>) -> Opt
     };
     let about = (birth.addr, birth.instance);
     let node = match Node::new(&config, birth, clock.now()) {
-        Ok(node) => node.with_state_timeout(choices.state_timeout).serving_calls(),
+        Ok(node) => node.with_state_timeout(options.state_timeout).serving_calls(),
         Err(error) => {
             let _ = ready.send(Err(error.into()));
             return None;
         }
     };
-    let about = About { name: node.name().to_owned(), addr: about.0, instance: about.1 };
+    let about = NodeInfo { name: node.name().to_owned(), addr: about.0, instance: about.1 };
     log_start(&about, buffer_bytes, config.limits.datagram_buffer_bytes);
 
     let (inbox_sender, inbox) = mpsc::channel(INBOX_MAX);
@@ -213,8 +213,8 @@ async fn drive(launch: Launch, span: NodeSpan, log_writer: Rc<LogWriter>) -> Opt
     let state = SharedState::new(node);
     let view = state.view();
     let dispatcher =
-        Arc::new(Dispatcher::new(me, clock.clone(), user.clone(), view.clone(), to_loop, choices.call_bytes_max));
-    let services = (clock.clone(), dispatcher.clone(), choices.state_bytes_max);
+        Arc::new(Dispatcher::new(me, clock.clone(), user.clone(), view.clone(), to_loop, options.call_bytes_max));
+    let services = (clock.clone(), dispatcher.clone(), options.state_bytes_max);
     let tasks = Tasks::new(services, span, user, reports_sender, config.start_timeout);
     let lag = LoopLag::start(&clock);
     let driver = Driver::new(
@@ -235,7 +235,7 @@ async fn drive(launch: Launch, span: NodeSpan, log_writer: Rc<LogWriter>) -> Opt
     Some(leave_replies)
 }
 
-fn log_start(about: &About, buffer_bytes: usize, wanted: usize) {
+fn log_start(about: &NodeInfo, buffer_bytes: usize, wanted: usize) {
     line!(
         NODE,
         [name = about.name.clone(), addr = about.addr, instance = about.instance],

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use zeroize::Zeroizing;
 
-use crate::config::key::{HOW_TO_MAKE, KEYS_MAX, Key, bare, other_form};
+use crate::config::key::{HOW_TO_MAKE, KEYS_MAX, Key, bare, encoding_error};
 use crate::config::{Security, words};
 use crate::error::StartNodeError;
 use crate::logging::line;
@@ -91,7 +91,7 @@ fn from_variable(name: &str) -> Result<Vec<Key>, StartNodeError> {
 }
 
 fn read_key(word: &str, place: impl Fn() -> String) -> Result<Key, StartNodeError> {
-    word.parse().map_err(|source| match other_form(word) {
+    word.parse().map_err(|source| match encoding_error(word) {
         Some(form) => StartNodeError::KeyText { place: place(), reason: form.into() },
         None => StartNodeError::Key { place: place(), source },
     })

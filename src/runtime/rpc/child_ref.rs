@@ -17,7 +17,7 @@ use super::request::{self, Request};
 use crate::error::{CallError, InDoubt, SpecError, Unavailable, Undelivered};
 use crate::proto::ScopeId;
 use crate::proto::rpc::{self, CallNo, RequestName, Target};
-use crate::proto::wire::values::for_released;
+use crate::proto::wire::values::to_plain;
 use crate::runtime::api::supervisor::BoxCall;
 use crate::spec::ChildId;
 
@@ -134,7 +134,7 @@ impl ChildRef {
     /// # Errors
     /// As for [`call`](Self::call), and [`Undelivered::Name`] if the name is invalid.
     pub async fn call_raw(&self, name: &str, body: impl Into<Bytes>, within: Duration) -> Result<Bytes, CallError> {
-        PreparedCall { within, ..self.ask(name, Ok(body.into()), true) }.run().await.map(for_released)
+        PreparedCall { within, ..self.ask(name, Ok(body.into()), true) }.run().await.map(to_plain)
     }
 
     fn ask(&self, name: &str, body: Result<Bytes, String>, wants_reply: bool) -> PreparedCall {

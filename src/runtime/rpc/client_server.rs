@@ -69,7 +69,9 @@ impl ClientServer {
         }
         let (scope, dispatcher, conn) = (client_requests::scope(), self.dispatcher.clone(), self.conn);
         let is_taken = |question: &mut Question| match question {
-            Question::Ask { to, .. } => to.scope() == scope && dispatcher.with(|calls, _| calls.admit_errand(conn)),
+            Question::Ask { to, .. } => {
+                to.scope() == scope && dispatcher.with(|calls, _| calls.admit_client_request(conn))
+            }
             // Answered as for any child, so that a request which was returned is sent again.
             Question::Again { .. } => false,
             other => other.target().is_some_and(|to| to.scope() == scope),

@@ -18,8 +18,8 @@ use super::Dispatcher;
 use super::client_server::ClientServer;
 use super::connections::Signals;
 use crate::logging::line;
-use crate::proto::crdt::Abilities;
-use crate::proto::rpc::{Answer, Hearing, Incoming, Malformed, Question, Seals, Sending};
+use crate::proto::crdt::Capabilities;
+use crate::proto::rpc::{Answer, Ciphers, Decryptor, Encryptor, Incoming, Malformed, Question};
 use crate::proto::{ConnId, InstanceId, ScopeId};
 use crate::runtime::net::frames::{self, Decoder};
 
@@ -34,8 +34,8 @@ const PROBE_AFTER: Duration = Duration::from_secs(5);
 /// A connection that has completed its handshake and is being passed from the protocol loop to the dispatcher.
 pub(in crate::runtime) struct Upgrade {
     peer: InstanceId,
-    abilities: Abilities,
-    seals: Seals,
+    capabilities: Capabilities,
+    ciphers: Ciphers,
     /// The scope, if either end is a client.
     client_of: Option<ScopeId>,
     /// Frames that the loop read before it released the connection.
@@ -47,11 +47,11 @@ pub(in crate::runtime) struct Upgrade {
 impl Upgrade {
     pub(in crate::runtime) fn new(
         peer: InstanceId,
-        abilities: Abilities,
-        seals: Seals,
+        capabilities: Capabilities,
+        ciphers: Ciphers,
         client_of: Option<ScopeId>,
     ) -> Self {
-        Upgrade { peer, abilities, seals, client_of, early: Vec::new(), is_closing: false }
+        Upgrade { peer, capabilities, ciphers, client_of, early: Vec::new(), is_closing: false }
     }
 
     pub(in crate::runtime) fn peer(&self) -> InstanceId {
@@ -78,9 +78,9 @@ impl Upgrade {
     ) {
         // Before the task runs, so that the next output of the protocol loop finds the connection.
         dispatcher.with(|calls, now| match (conn.is_accepted(), self.client_of) {
-            (true, Some(_)) => calls.accepted_client(now, conn, self.peer, self.abilities),
-            (true, None) => calls.accepted(conn, self.peer, self.abilities),
-            (false, _) => calls.opened(now, self.peer, conn, self.abilities),
+            (true, Some(_)) => calls.accepted_client(now, conn, self.peer, self.capabilities),
+            (true, None) => calls.accepted(conn, self.peer, self.capabilities),
+            (false, _) => calls.opened(now, self.peer, conn, self.capabilities),
         });
         let (guard, is_closing) = (CloseGuard { dispatcher: dispatcher.clone(), conn }, self.is_closing);
         dispatcher.spawn_connection(conn, self.peer, |signals| async move {
@@ -122,7 +122,7 @@ async fn serve(
         expect_keepalives(&stream, upgrade.client_of.is_some());
     }
     let mut stream = TcpStream::from_std(stream)?;
-    let Upgrade { seals: Seals { sending, hearing }, client_of, early, .. } = upgrade;
+    let Upgrade { ciphers: Ciphers { sending, hearing }, client_of, early, .. } = upgrade;
     let (reader, writer) = stream.split();
     let (is_batching, has_received) = (&AtomicBool::new(false), &AtomicBool::new(true));
     let (decoder, incoming) = (Decoder::resume(rest), Incoming::default());
@@ -212,7 +212,7 @@ async fn gateway_timeout(dispatcher: &Arc<Dispatcher>, conn: ConnId, has_receive
 struct Reader<'a, R> {
     reader: R,
     decoder: Decoder,
-    hearing: Hearing,
+    hearing: Decryptor,
     incoming: Incoming,
     early: Vec<Bytes>,
     /// Whether the last read held several messages.
@@ -263,7 +263,7 @@ fn malformed() -> io::Error {
 /// Sends queued messages, as many in each frame as are waiting.
 async fn write(
     mut writer: impl AsyncWrite + Unpin,
-    mut sending: Sending,
+    mut sending: Encryptor,
     dispatcher: &Arc<Dispatcher>,
     conn: ConnId,
     is_batching: &AtomicBool,

@@ -187,7 +187,7 @@ impl Dispatcher {
                 Some(found) => found,
                 None => match dispatcher.ask_where(&to, not).await {
                     Some(found) => found,
-                    None => return dispatcher.with(|calls, now| calls.sought_in_vain(now, &to)),
+                    None => return dispatcher.with(|calls, now| calls.lookup_timed_out(now, &to)),
                 },
             };
             dispatcher.found(&to, found);

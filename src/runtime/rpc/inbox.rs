@@ -13,8 +13,8 @@ use tokio::task::coop::consume_budget;
 
 use super::dispatcher::Dispatcher;
 use super::request::{self, Request};
-use crate::proto::rpc::{Back, Ended, RunMark, Taken, Target};
-use crate::proto::wire::values::for_released;
+use crate::proto::rpc::{Ended, ReplyAddress, RunMark, Taken, Target};
+use crate::proto::wire::values::to_plain;
 use crate::proto::{Command, Time};
 use crate::runtime::child::context::ChildContext;
 
@@ -169,7 +169,7 @@ impl Received {
     pub fn into_raw(mut self) -> Option<(Bytes, ReplyTo<()>)> {
         let taken = self.taken.take()?;
         let back = self.answer(&taken);
-        Some((for_released(taken.request.body), ReplyTo { back, reply: PhantomData }))
+        Some((to_plain(taken.request.body), ReplyTo { back, reply: PhantomData }))
     }
 
     /// Refuses the request. The caller receives the reason, and learns that the request had no effect.
@@ -188,7 +188,7 @@ impl Received {
     }
 }
 
-fn end(dispatcher: &Arc<Dispatcher>, back: Back, how: Result<Bytes, Ended>) {
+fn end(dispatcher: &Arc<Dispatcher>, back: ReplyAddress, how: Result<Bytes, Ended>) {
     dispatcher.with(|calls, now| calls.reply(now, back, how));
 }
 
@@ -217,7 +217,7 @@ pub struct ReplyTo<R> {
 struct Answering {
     dispatcher: Arc<Dispatcher>,
     /// `None` if nobody waits for a reply.
-    back: Option<Back>,
+    back: Option<ReplyAddress>,
 }
 
 impl Answering {

@@ -38,16 +38,16 @@ enum Sent {
 /// A replica with its records.
 struct Real {
     rules: Replica<Place, Nothing>,
-    shelf: BucketMap<Place, Record<Nothing>>,
+    store: BucketMap<Place, Record<Nothing>>,
 }
 
 impl Real {
     fn new(id: InstanceId) -> Self {
-        Real { rules: Replica::new(id, Rules::default()), shelf: BucketMap::default() }
+        Real { rules: Replica::new(id, Rules::default()), store: BucketMap::default() }
     }
 
     fn put(&mut self, key: u64, record: Record<Nothing>) {
-        self.rules.put(&mut self.shelf, Place(key), record);
+        self.rules.put(&mut self.store, Place(key), record);
     }
 }
 
@@ -94,14 +94,14 @@ impl Both {
         match random.below(12) {
             0 | 1 => {
                 let real = &mut self.real[node];
-                real.rules.write(&mut real.shelf, Place(key), Nothing);
+                real.rules.write(&mut real.store, Place(key), Nothing);
                 let held = self.model[node].write(key);
                 self.sent.push(Sent::Put(key, held));
                 format!("{node} writes {key}")
             }
             2 => {
                 let real = &mut self.real[node];
-                let removed = real.rules.remove(&mut real.shelf, &Place(key)).map(|record| record.dot);
+                let removed = real.rules.remove(&mut real.store, &Place(key)).map(|record| record.dot);
                 let expected = self.model[node].remove(key).map(|held| held.dot);
                 assert_eq!(removed, expected);
                 removed.into_iter().for_each(|dot| self.sent.push(Sent::Del(key, dot, self.model[node].top)));
@@ -123,7 +123,7 @@ impl Both {
                 model.put(*key, held);
             }
             Sent::Del(key, dot, birth) => {
-                real.rules.delete(&mut real.shelf, &Place(*key), *dot, *birth);
+                real.rules.delete(&mut real.store, &Place(*key), *dot, *birth);
                 model.delete(*key, *dot, *birth);
             }
         }
@@ -163,9 +163,9 @@ impl Both {
     fn take_key(&mut self, node: usize, from: usize, key: u64) {
         let positions = Place(key).position()..=Place(key + 1).position() - 1;
         let (mine, peer) = (self.real[node].rules.seen(), &self.real[from]);
-        let span = peer.rules.list(&peer.shelf, positions, |dot| mine.contains(dot), |_| true);
+        let span = peer.rules.list(&peer.store, positions, |dot| mine.contains(dot), |_| true);
         let real = &mut self.real[node];
-        assert!(real.rules.take_span(&mut real.shelf, span).is_some(), "the peer left out a body");
+        assert!(real.rules.take_span(&mut real.store, span).is_some(), "the peer left out a body");
         let listed = self.model[from].store.get(&key).map(|held| (key, held.clone())).into_iter().collect();
         self.model[node].take(|other| other == key, &listed);
         self.pulls[node] = Some((from, key + 1));
@@ -179,9 +179,9 @@ impl Both {
 
     fn assert_equal(&self, seed: u64, done: &[String]) {
         for (real, model) in self.real.iter().zip(&self.model) {
-            let Real { rules: real, shelf } = real;
+            let Real { rules: real, store } = real;
             let held: BTreeMap<u64, Held> =
-                shelf.iter().map(|(key, r)| (key.0, Held { dot: r.dot, birth: r.birth, over: r.over })).collect();
+                store.iter().map(|(key, r)| (key.0, Held { dot: r.dot, birth: r.birth, over: r.over })).collect();
             let log =
                 || format!("seed {seed}, the last of {}: {:?}", done.len(), &done[done.len().saturating_sub(8)..]);
             assert_eq!(held, model.store, "{}", log());
@@ -243,19 +243,19 @@ fn pulls_bring_everybody_to_the_same_state() {
 fn what_the_peer_has_forgotten_since_its_snapshot_is_not_taken_for_removed() {
     for says_so in [false, true] {
         let [mut writer, mut peer, mut puller] = [1, 2, 3].map(|id| Real::new(InstanceId::new(id)));
-        let record = writer.rules.write(&mut writer.shelf, Place(0), Nothing).clone();
+        let record = writer.rules.write(&mut writer.store, Place(0), Nothing).clone();
         peer.put(0, record.clone());
         puller.put(0, record.clone());
         puller.rules.begin_pull(compared(&puller, &peer));
         puller.rules.open_pull(peer.rules.top());
-        peer.rules.forget_writers(&mut peer.shelf, |writer| writer == record.dot.writer);
+        peer.rules.forget_writers(&mut peer.store, |writer| writer == record.dot.writer);
         if says_so {
             puller.rules.forget_in_pull(&[record.dot.writer]);
         }
-        let span = peer.rules.list(&peer.shelf, 0..=u64::MAX, |_| true, |_| true);
-        assert!(puller.rules.take_span(&mut puller.shelf, span).is_some(), "no body is lacking");
+        let span = peer.rules.list(&peer.store, 0..=u64::MAX, |_| true, |_| true);
+        assert!(puller.rules.take_span(&mut puller.store, span).is_some(), "no body is lacking");
         puller.rules.finish_pull();
-        assert_eq!(puller.shelf.get(&Place(0)).is_some(), says_so);
+        assert_eq!(puller.store.get(&Place(0)).is_some(), says_so);
     }
 }
 
@@ -264,13 +264,13 @@ fn what_the_peer_has_forgotten_since_its_snapshot_is_not_taken_for_removed() {
 #[test]
 fn what_the_puller_has_forgotten_since_its_question_is_not_taken_for_removed() {
     let [mut writer, mut peer, mut puller] = [1, 2, 3].map(|id| Real::new(InstanceId::new(id)));
-    let record = writer.rules.write(&mut writer.shelf, Place(0), Nothing).clone();
+    let record = writer.rules.write(&mut writer.store, Place(0), Nothing).clone();
     peer.put(0, record.clone());
     puller.put(0, record.clone());
     puller.rules.begin_pull(compared(&puller, &peer));
-    puller.rules.forget_writers(&mut puller.shelf, |writer| writer == record.dot.writer);
+    puller.rules.forget_writers(&mut puller.store, |writer| writer == record.dot.writer);
     puller.rules.open_pull(peer.rules.top());
     puller.rules.finish_pull();
     puller.put(0, record);
-    assert!(puller.shelf.get(&Place(0)).is_some());
+    assert!(puller.store.get(&Place(0)).is_some());
 }

@@ -89,7 +89,7 @@ fn saved(codec: &Codec, packet: &[u8]) -> usize {
     while let Ok((message, after)) = postcard::take_from_bytes(rest) {
         let bytes = std::mem::replace(&mut rest, after).len() - after.len();
         match message {
-            Message::Sequel(_) => saved += whole.saturating_sub(bytes),
+            Message::Delta(_) => saved += whole.saturating_sub(bytes),
             _ => whole = bytes,
         }
     }

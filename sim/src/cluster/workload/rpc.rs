@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use haulout::proto::rpc::{
-    Answer, Back, CallNo, CallOutput, Calls, CheckMark, Ended, Incoming, LINGER, MarkState, Question, Request,
-    RequestName, RunMark, Seals, Taken, Target,
+    Answer, CallNo, CallOutput, Calls, CheckMark, Ciphers, Ended, Incoming, LINGER, MarkState, Question, ReplyAddress,
+    Request, RequestName, RunMark, Taken, Target,
 };
 use haulout::proto::{
     ChildEvent, Command, ConnId, Epoch, InstanceId, Node, Output, Reply, RequestId, RunId, ScopeId, StreamEvent, Time,
@@ -84,7 +84,7 @@ pub(in crate::cluster) enum Due {
 /// The state of one process for all calls.
 pub(in crate::cluster) struct RpcState {
     calls: Calls<usize, Waits>,
-    lines: BTreeMap<ConnId, (Seals, Incoming)>,
+    lines: BTreeMap<ConnId, (Ciphers, Incoming)>,
     numbers: BTreeMap<usize, CallNo>,
     /// The children for which users of this process hold a handle.
     held: BTreeSet<Target>,
@@ -105,7 +105,7 @@ struct Reader {
     entry: usize,
     mark: RunMark,
     /// The request in progress, and the size of its reply.
-    busy: Option<(Back, usize)>,
+    busy: Option<(ReplyAddress, usize)>,
     /// Whether it was signalled to stop and takes no more requests.
     stops: bool,
 }
@@ -266,9 +266,9 @@ impl Cluster {
             && let (local, boot) = (process.local(self.now), process.boot)
             && let Some(rpc_state) = &mut process.rpc_state
             && let Some(mut frame) = rpc_state.calls.next_frame(local, conn, || Waits::Sender(conn))
-            && let Some((seals, _)) = rpc_state.lines.get_mut(&conn)
+            && let Some((ciphers, _)) = rpc_state.lines.get_mut(&conn)
         {
-            seals.sending.seal(&mut frame);
+            ciphers.sending.seal(&mut frame);
             let is_full = frame.len() >= FULL_FRAME_BYTES;
             self.send_frame(End { node: at, boot, conn }, frame);
             if is_full {
@@ -280,12 +280,12 @@ impl Cluster {
     /// Handles the outputs of a node that concern connections for calls.
     pub(in crate::cluster) fn follow_calls(&mut self, at: NodeIdx, boot: u32, output: Output) {
         match output {
-            Output::Calls { conn, peer, abilities, seals, .. } => {
+            Output::Calls { conn, peer, capabilities, ciphers, .. } => {
                 self.with_calls(at, |rpc_state, local, _| {
-                    rpc_state.lines.insert(conn, (seals, Incoming::default()));
+                    rpc_state.lines.insert(conn, (ciphers, Incoming::default()));
                     match conn.is_accepted() {
-                        true => rpc_state.calls.accepted(conn, peer, abilities),
-                        false => rpc_state.calls.opened(local, peer, conn, abilities),
+                        true => rpc_state.calls.accepted(conn, peer, capabilities),
+                        false => rpc_state.calls.opened(local, peer, conn, capabilities),
                     }
                 });
                 self.send_calls(at, conn);
@@ -321,9 +321,9 @@ impl Cluster {
     fn receive_call_frame(&mut self, at: NodeIdx, boot: u32, conn: ConnId, frame: &[u8]) {
         let mut is_broken = false;
         self.with_calls(at, |rpc_state, local, check_mark| {
-            let Some((seals, incoming)) = rpc_state.lines.get_mut(&conn) else { return };
+            let Some((ciphers, incoming)) = rpc_state.lines.get_mut(&conn) else { return };
             let (mut opened, mut questions, mut answers) = (Vec::new(), Vec::new(), Vec::new());
-            let read = seals.hearing.open(frame, &mut opened).and_then(|()| match conn.is_accepted() {
+            let read = ciphers.hearing.open(frame, &mut opened).and_then(|()| match conn.is_accepted() {
                 true => incoming.read(&opened, |question: Question| questions.push(question)),
                 false => incoming.read(&opened, |answer: Answer| answers.push(answer)),
             });
@@ -408,7 +408,7 @@ impl Cluster {
                     process.and_then(|process| Some((process.rpc_state.as_mut()?.seeks.remove(&request)?, process)));
                 if let Some((to, process)) = sought {
                     process.node.cancel(request);
-                    self.with_calls(at, |rpc_state, local, _| rpc_state.calls.sought_in_vain(local, &to));
+                    self.with_calls(at, |rpc_state, local, _| rpc_state.calls.lookup_timed_out(local, &to));
                 }
             }
             Due::Watch(number) => self.watch_on(number),

@@ -19,7 +19,7 @@ pub(in crate::invariants) fn nothing_left_over(evidence: &Evidence<'_>) -> Check
     if evidence.converged.is_none() {
         return Ok(Cases::default());
     }
-    let wrong = |size: &Size| size.rests_empty && size.len > 0;
+    let wrong = |size: &Size| size.is_empty_when_idle && size.len > 0;
     first_wrong(evidence, evidence.core, wrong).map_or(Ok(Cases::judged(evidence.core.len())), |(node, size)| {
         let detail = format!("{} still has {} in an idle cluster", size.name, size.len);
         Err(Violation::liveness("nothing-left-over", evidence.view.cluster.now(), detail).on(node))

@@ -80,18 +80,18 @@ fn sequels_go_only_to_those_who_read_them() {
         cluster.deploy(rules.and(Rule::ListsAreFollowed));
         cluster.add_node("c");
         cluster.converge(REST);
-        let sequels = Rc::new(Cell::new(0));
-        let counted = sequels.clone();
+        let deltas = Rc::new(Cell::new(0));
+        let counted = deltas.clone();
         cluster.drop_if(move |packet| {
             counted
-                .update(|count| count + messages(packet).iter().filter(|it| matches!(it, Message::Sequel(_))).count());
+                .update(|count| count + messages(packet).iter().filter(|it| matches!(it, Message::Delta(_))).count());
             false
         });
         let ids: Vec<_> = (0..300).map(|number| format!("set/{number}")).collect();
         let call = apply(&mut cluster, A, 1, &ids.iter().map(String::as_str).collect::<Vec<_>>());
         assert!(matches!(cluster.wait(call), Reply::Applied(Ok(_))));
         cluster.run_for(millis(100));
-        assert!(sequels.get() > 300, "{} sequels", sequels.get());
+        assert!(deltas.get() > 300, "{} sequels", deltas.get());
         let refused = [A, B, C].map(|node| cluster.stats(node).refused_malformed);
         let running = ids.iter().filter(|id| runs(&cluster, id).len() == 1).count();
         if (refused, running) == ([0; 3], 300) { Ok(()) } else { Err(format!("{refused:?} refused, {running} run")) }

@@ -7,11 +7,11 @@ use std::time::Duration;
 use haulout::proto::crdt::comparison::SeenStep;
 use haulout::proto::crdt::replica::{Record, Span};
 use haulout::proto::crdt::trie::Sums;
-use haulout::proto::crdt::{Abilities, ChildKey, Claim, ClaimState, Desired, MemberRecord, Owned, OwnedKey, Ranges};
+use haulout::proto::crdt::{Capabilities, ChildKey, Claim, ClaimState, Desired, MemberRecord, Owned, OwnedKey, Ranges};
 use haulout::proto::transport::state_transfer::{Chunk, Missing, Receipt};
 use haulout::proto::wire::{
-    Answer, Ask, Exchange, Fate, Hello, Members, Message, Opening, Purpose, Refusal, Report, ScopeMessage, Sequel,
-    Snap, Status, Step, TableEntry, TableState, Turn, Verdict, Welcome,
+    Answer, Ask, Delta, Exchange, Fate, Hello, Members, Message, Opening, Purpose, Refusal, Report, ScopeMessage, Snap,
+    Status, Step, TableEntry, TableState, Turn, Verdict, Welcome,
 };
 use haulout::proto::{Dot, Epoch, Identity, InstanceId, ScopeId};
 use haulout::{ChildId, ChildSpec, Kind, Outcome, Restart, Shutdown};
@@ -79,7 +79,7 @@ fn member() -> Record<Owned> {
 fn claim(state: ClaimState) -> Record<Owned> {
     let epoch = Epoch { birth: 301, run: 3 };
     let last_error = Some("connection refused".to_owned().into());
-    let claim = Claim { state, life: dot(300), epoch, since_ms: 1_735_689_600_000, restarts: 2, last_error };
+    let claim = Claim { state, version: dot(300), epoch, since_ms: 1_735_689_600_000, restarts: 2, last_error };
     Record { dot: dot(7), birth: 8, over: Some(dot(6)), value: Owned::Claim(claim) }
 }
 
@@ -107,7 +107,7 @@ fn table(state: TableState) -> Vec<TableEntry> {
 
 fn ask() -> Ask {
     let Record { dot, birth, over, value } = plain();
-    Ask { key: key(), life: dot, birth, over, spec: Some(value.spec), round: 4, attempt: 1, run: value.run }
+    Ask { key: key(), version: dot, birth, over, spec: Some(value.spec), round: 4, attempt: 1, run: value.run }
 }
 
 fn answer(verdict: Verdict, fate: Fate) -> ScopeMessage {
@@ -203,8 +203,8 @@ fn of_members() -> Vec<Sample> {
         ("Message::Examined", Message::Examined(300, 1_735_689_600_000)),
         ("Message::CallBack", Message::CallBack(300)),
         ("Message::Settled", Message::Settled(true)),
-        ("Message::Sequel", Message::Sequel(Sequel { key: key(), steps: Some([1, -2, 300]), args: Some("a".into()) })),
-        ("Message::Abilities", Message::Abilities(Abilities::V0_1_1)),
+        ("Message::Sequel", Message::Delta(Delta { key: key(), steps: Some([1, -2, 300]), args: Some("a".into()) })),
+        ("Message::Abilities", Message::Capabilities(Capabilities::V0_1_1)),
         ("Message::CheckCalls", Message::CheckCalls(7)),
         ("Message::CallsServed", Message::CallsServed(7)),
     ]
@@ -244,7 +244,7 @@ fn of_scopes() -> Vec<(&'static str, ScopeMessage)> {
 }
 
 fn chunk(chunk: Chunk) -> ScopeMessage {
-    ScopeMessage::StateChunk { key: key(), life: plain().dot, epoch: Epoch { birth: 3, run: 2 }, chunk }
+    ScopeMessage::StateChunk { key: key(), version: plain().dot, epoch: Epoch { birth: 3, run: 2 }, chunk }
 }
 
 fn receipt(receipt: Receipt) -> ScopeMessage {

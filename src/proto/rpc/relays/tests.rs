@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use super::*;
 use crate::proto::base::hash::fmix64;
-use crate::proto::crdt::Abilities;
+use crate::proto::crdt::Capabilities;
 use crate::proto::rpc::{Incoming, Request, RequestName, unsure};
 use crate::proto::{Epoch, InstanceId, ScopeId};
 use crate::spec::ChildId;
@@ -86,10 +86,10 @@ impl Chain {
                     self.streams[part] += 1;
                     let (next, conn) = (&mut self.parts[part + 1], ConnId::accepted(self.streams[part]));
                     match part {
-                        CLIENT => next.accepted_client(NOW, conn, instance(part), Abilities::ALL),
-                        _ => next.accepted(conn, instance(part), Abilities::ALL),
+                        CLIENT => next.accepted_client(NOW, conn, instance(part), Capabilities::ALL),
+                        _ => next.accepted(conn, instance(part), Capabilities::ALL),
                     }
-                    self.parts[part].opened(NOW, host, ConnId(self.streams[part]), Abilities::ALL);
+                    self.parts[part].opened(NOW, host, ConnId(self.streams[part]), Capabilities::ALL);
                 }
                 CallOutput::Ended { caller, result } => assert!(self.calls[caller].1.replace(result).is_none()),
                 CallOutput::Failed { from: (conn, call), error, .. } => {

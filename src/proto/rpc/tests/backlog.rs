@@ -30,7 +30,7 @@ impl Pair {
 fn choked(requests: u32) -> Pair {
     let mut pair = Pair::new();
     pair.nodes[1].conns.choked_bytes = 1_000;
-    pair.nodes[1].accepted(OTHER, me(2), Abilities::ALL);
+    pair.nodes[1].accepted(OTHER, me(2), Capabilities::ALL);
     pair.nodes[1].open_inbox(at(0), child("c"), run(1, 1));
     (0..requests).for_each(|n| _ = pair.call(n, &n.to_string()));
     pair.found(1);
@@ -74,7 +74,7 @@ fn held_requests_make_room_for_other_callers() {
 #[test]
 fn only_a_peer_that_sends_without_reading_is_disconnected() {
     let mut pair = choked(1);
-    let (large, back) = (Bytes::from(vec![0; BODY_BYTES_MAX]), Back { conn: CONN, call: 9, run: run(1, 1) });
+    let (large, back) = (Bytes::from(vec![0; BODY_BYTES_MAX]), ReplyAddress { conn: CONN, call: 9, run: run(1, 1) });
     (0..17).for_each(|_| pair.nodes[1].reply(at(0), back, Ok(large.clone())));
     pair.follow(1);
     pair.nodes[1].conns.open.get_mut(&CONN).unwrap().excess_bytes = connections::EXCESS_BYTES_MAX - 1;

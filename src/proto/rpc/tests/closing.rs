@@ -33,7 +33,7 @@ fn later_calls_wait_only_until_a_draining_one_is_taken() {
 fn a_draining_connection_returns_new_requests() {
     let (mut part, conn) = (Part::new(me(0), Rules::default()), ConnId::accepted(1));
     let ask = |call| Question::Ask { call, to: child("c"), left_ms: 5_000, seen: None, request: request("x") };
-    part.accepted(conn, me(1), Abilities::ALL);
+    part.accepted(conn, me(1), Capabilities::ALL);
     part.open_inbox(at(0), child("c"), run(1, 1));
     part.handle_question(at(0), conn, ask(1), &unsure);
     part.part(at(0), conn);
@@ -77,7 +77,7 @@ fn a_busy_peer_is_not_a_dead_connection() {
 #[test]
 fn silence_alone_ends_a_connection_to_version_0_1_1() {
     let mut part = Part::new(me(0), Rules::default());
-    part.opened(at(0), me(1), CONN, Abilities::V0_1_1);
+    part.opened(at(0), me(1), CONN, Capabilities::V0_1_1);
     assert_eq!((0..60).position(|_| part.tick(at(0), CONN, false).is_none()), Some(11));
     assert!(!part.outputs.iter().any(|output| matches!(output, CallOutput::Check { .. })));
 }
@@ -100,10 +100,10 @@ fn a_mark_that_no_node_knows_is_forgotten() {
     let mut pair = Pair::new();
     pair.nodes[0].hold(&child("c"));
     let mut tries = Vec::new();
-    for life in [2, 3] {
-        let run = RunMark { epoch: Epoch { birth: life, run: 1 }, ..run(life, 1) };
+    for version in [2, 3] {
+        let run = RunMark { epoch: Epoch { birth: version, run: 1 }, ..run(version, 1) };
         pair.nodes[1].open_inbox(at(0), child("c"), run);
-        pair.call(life as u32, "x");
+        pair.call(version as u32, "x");
         tries.push((0..100).position(|_| {
             pair.nodes[0].found(at(0), &child("c"), Ok(me(1)), &|_, _| MarkState::Unknown);
             pair.deliver();

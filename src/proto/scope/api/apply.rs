@@ -54,7 +54,7 @@ impl Api<'_> {
         if !self.writer().follows_lists(cx) || cx.rules.lacks(Rule::AppliedInTurn) {
             applying.step = Step::Terminate(None);
         }
-        self.declarations.sets().applying().insert(cx.parts.begin(), applying);
+        self.declarations.sets().applying().insert(cx.subcommands.begin(), applying);
         self.schedule_apply(cx);
     }
 
@@ -122,7 +122,7 @@ impl Api<'_> {
             return self.terminate_unlisted(cx, id, applying, None);
         }
         applying.unanswered += 1;
-        let request = cx.parts.next(id);
+        let request = cx.subcommands.next(id);
         self.delivery().answer_when_replicated(cx, &applying.mark, (request, 0, Reply::Ready));
     }
 
@@ -141,7 +141,7 @@ impl Api<'_> {
         let unlisted: Vec<ChildKey> = unlisted.map(|(key, _)| key.clone()).collect();
         applying.unanswered += unlisted.len();
         for key in unlisted {
-            let request = cx.parts.next(id);
+            let request = cx.subcommands.next(id);
             self.terminate_child(cx, request, key, 0);
         }
         applying.step = next.map_or(Step::Start(0), |end| Step::Terminate(Some(end)));
@@ -161,7 +161,7 @@ impl Api<'_> {
                 break;
             }
             next += 1;
-            match self.table.live(&key).map(|record| spec.asks_for(&record.value.spec)) {
+            match self.table.live(&key).map(|record| spec.is_equivalent_to(&record.value.spec)) {
                 None => new.push((key, spec)),
                 Some(true) => {
                     restore_arguments(cx, &mut self.writer(), &key, spec);
@@ -169,7 +169,7 @@ impl Api<'_> {
                 }
                 Some(false) => {
                     updated += 1;
-                    let request = cx.parts.next(id);
+                    let request = cx.subcommands.next(id);
                     self.update_child(cx, request, spec.clone(), 0);
                 }
             }
@@ -198,7 +198,7 @@ impl Api<'_> {
         written: &mut Vec<ChildKey>,
     ) -> Result<(), StartError> {
         new.sort_by_cached_key(|(key, spec)| self.owners().find(key, spec.spec(), self.table.desired().next_dot()));
-        for alike in new.chunk_by(|(_, one), (_, other)| one.is_like(other)) {
+        for alike in new.chunk_by(|(_, one), (_, other)| one.equals_except_id(other)) {
             let mut spec = Arc::new(alike[0].1.to_desired(self.roster.encoding()));
             self.table.share_spec(&mut spec);
             for (key, _) in alike {
@@ -217,7 +217,7 @@ impl Api<'_> {
         let written: Vec<_> = keys.filter(|key| self.table.live(key).is_some_and(is_mine)).collect();
         applying.unanswered += written.len();
         for key in written {
-            let request = cx.parts.next(id);
+            let request = cx.subcommands.next(id);
             self.delivery().answer_when_replicated(cx, &key, (request, 0, Reply::Ready));
         }
     }
@@ -225,7 +225,7 @@ impl Api<'_> {
     /// Collects the replies to the changes of single children.
     pub(crate) fn collect_apply_replies(&mut self, cx: &mut Context) {
         let all = self.declarations.sets().applying();
-        let replies = cx.parts.take(|id| all.contains_key(&id));
+        let replies = cx.subcommands.take(|id| all.contains_key(&id));
         if replies.is_empty() {
             return;
         }

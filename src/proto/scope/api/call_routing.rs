@@ -20,7 +20,7 @@ impl Listing<'_> {
     ) -> Option<Result<InstanceId, Undelivered>> {
         let table = self.0.table;
         let record = table.live(key)?;
-        let claims = || table.claims(key).filter(|(_, claim)| claim.life == record.dot);
+        let claims = || table.claims(key).filter(|(_, claim)| claim.version == record.dot);
         let runs = claims().filter(|(_, claim)| claim.state == ClaimState::Running && Some(claim.epoch) != not);
         let Some((instance, run)) = runs.max_by_key(|(_, claim)| claim.epoch) else {
             let is_unplaced = table.owner(key).is_none() && table.claims(key).next().is_none();
@@ -36,7 +36,7 @@ impl Listing<'_> {
             return None;
         }
         let member = self.0.roster.get(instance)?;
-        Some(match instance == table.me() || member.abilities.takes_calls() {
+        Some(match instance == table.me() || member.capabilities.takes_calls() {
             true => Ok(instance),
             false => Err(Undelivered::NodeTooOld { node: member.record.name.clone() }),
         })
@@ -44,20 +44,20 @@ impl Listing<'_> {
 
     /// Returns the run of a child on this node.
     pub(crate) fn own_run(self, key: &ChildKey) -> Option<RunMark> {
-        self.0.table.own_run(key).map(|claim| RunMark { life: claim.life, epoch: claim.epoch })
+        self.0.table.own_run(key).map(|claim| RunMark { version: claim.version, epoch: claim.epoch })
     }
 
     /// Returns what is known here about a run that has replied to a caller.
     pub(crate) fn check_mark(self, key: &ChildKey, run: &RunMark) -> MarkState {
         match self.0.table.live(key) {
             // A start-up child has the same version in every cluster that lists it, so only the run number can be foreign.
-            Some(record) if record.dot == run.life && record.birth == 0 && record.value.run < run.epoch.run => {
+            Some(record) if record.dot == run.version && record.birth == 0 && record.value.run < run.epoch.run => {
                 MarkState::Unknown
             }
-            Some(record) if record.dot == run.life => MarkState::Live(*run),
-            _ if !self.0.table.has_seen(run.life) => MarkState::Unknown,
+            Some(record) if record.dot == run.version => MarkState::Live(*run),
+            _ if !self.0.table.has_seen(run.version) => MarkState::Unknown,
             Some(record) if record.birth == run.epoch.birth && record.birth != 0 => {
-                MarkState::Live(RunMark { life: record.dot, ..*run })
+                MarkState::Live(RunMark { version: record.dot, ..*run })
             }
             _ => MarkState::Over,
         }

@@ -102,7 +102,7 @@ impl Listing<'_> {
 
     /// Returns where this version of a child runs. A run of an earlier version is about to stop, or to be claimed for the new one.
     pub(super) fn locate_version(self, key: &ChildKey, version: Dot) -> Option<Location> {
-        self.0.table.claims(key).filter(|(_, claim)| claim.life == version).find_map(|claim| self.location(claim))
+        self.0.table.claims(key).filter(|(_, claim)| claim.version == version).find_map(|claim| self.location(claim))
     }
 
     fn location(self, (instance, claim): MemberClaim<'_>) -> Option<Location> {
@@ -124,7 +124,7 @@ impl Listing<'_> {
         let node = roster.display_name(instance);
         let last_error = claim.last_error.as_ref().map(|error| error.as_str().into());
         match claim.state {
-            _ if claim.life != record.dot => Some(NotRunning::Stopping { node }),
+            _ if claim.version != record.dot => Some(NotRunning::Stopping { node }),
             ClaimState::Running => None,
             ClaimState::Starting => Some(NotRunning::Starting { node, last_error }),
             ClaimState::Backoff => Some(NotRunning::Backoff { node, restarts: claim.restarts, last_error }),

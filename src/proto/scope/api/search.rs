@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::Api;
 use crate::error::{TerminateError, Undelivered, UpdateError, WaitError};
-use crate::proto::base::instance_set::Few;
+use crate::proto::base::instance_set::InstanceSet;
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::{ChildKey, Desired, Record};
 use crate::proto::scope::delivery::{Acks, Notice};
@@ -62,7 +62,7 @@ impl Search {
 impl Api<'_> {
     /// Begins a search. For a change every settled member is asked, because none may still hold the child after a `NotFound`.
     pub(super) fn search(&mut self, cx: &mut Context, request: RequestId, key: ChildKey, purpose: Purpose) {
-        let pending: Few = if cx.is_small() {
+        let pending: InstanceSet = if cx.is_small() {
             cx.membership.active().keys().copied().collect()
         } else if purpose.is_change() {
             self.roster.settled_others().collect()

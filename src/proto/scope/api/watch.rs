@@ -24,7 +24,7 @@ pub(super) struct Inquiry {
 
 impl Api<'_> {
     pub(super) fn watch(&mut self, cx: &mut Context, request: RequestId, key: &ChildKey, known: Option<ChildStatus>) {
-        if let Some(status) = self.live_status(cx, key).filter(|status| status.is_news_after(known.as_ref())) {
+        if let Some(status) = self.live_status(cx, key).filter(|status| status.is_change_from(known.as_ref())) {
             return cx.reply(request, Reply::Status(Box::new(status)));
         }
         self.waiters.add_watcher(request, key, known);
@@ -54,7 +54,7 @@ impl Api<'_> {
 
     fn inquire(&mut self, cx: &mut Context, key: &ChildKey) {
         let is_asked = |instance: &InstanceId| {
-            self.roster.get(*instance).is_some_and(|it| it.abilities.takes_calls())
+            self.roster.get(*instance).is_some_and(|it| it.capabilities.takes_calls())
                 && !cx.rules.lacks(Rule::EndsAreAsked)
         };
         let pending = self.roster.settled_others().filter(is_asked).collect();

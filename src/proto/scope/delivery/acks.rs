@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::RETRY_DELAY_PER_MESSAGE;
-use crate::proto::base::instance_set::Few;
+use crate::proto::base::instance_set::InstanceSet;
 use crate::proto::base::silence::Silence;
 use crate::proto::context::Context;
 use crate::proto::{Identity, InstanceId, Time};
@@ -14,15 +14,15 @@ const ACKNOWLEDGED_WITHIN: Duration = Duration::from_secs(5);
 /// The acknowledgements of one request.
 #[derive(Debug)]
 pub(crate) struct Acks {
-    pending: Few,
-    received: Few,
+    pending: InstanceSet,
+    received: InstanceSet,
     tries: u32,
     began: Time,
 }
 
 impl Acks {
-    pub(crate) fn new(now: Time, pending: Few) -> Self {
-        Acks { pending, received: Few::default(), tries: 0, began: now }
+    pub(crate) fn new(now: Time, pending: InstanceSet) -> Self {
+        Acks { pending, received: InstanceSet::default(), tries: 0, began: now }
     }
 
     /// Records an acknowledgement. Returns whether it was pending.
@@ -83,6 +83,6 @@ impl Acks {
     /// Returns the delay until the next try: at least `min`, and longer with `in_flight` other requests.
     pub(crate) fn retry_delay(&self, cx: &Context, min: Duration, in_flight: usize) -> Duration {
         let backlog = RETRY_DELAY_PER_MESSAGE.saturating_mul(u32::try_from(in_flight).unwrap_or(u32::MAX));
-        cx.call_retry(self.tries).max(min) + backlog
+        cx.command_retry(self.tries).max(min) + backlog
     }
 }

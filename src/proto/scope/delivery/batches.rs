@@ -74,7 +74,7 @@ impl Delivery<'_> {
             true => ScopeMessage::PutDirect(key, record),
             false => ScopeMessage::Put(key, record),
         });
-        cx.outbox.push_parcel(to, self.table.scope(), messages);
+        cx.outbox.push_atomic(to, self.table.scope(), messages);
         self.state.silence.note_sent(cx.now, to.instance);
         let batches = &mut self.state.batches;
         batches.starts += versions.len();

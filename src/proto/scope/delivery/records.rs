@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use super::{Acks, Delivery, Notice, RELAY_FROM_ATTEMPT};
-use crate::proto::base::instance_set::Few;
+use crate::proto::base::instance_set::InstanceSet;
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::table::Child;
@@ -67,7 +67,7 @@ impl Delivery<'_> {
     }
 
     /// Adds random members until there are `count`.
-    fn add_witnesses(&self, cx: &mut Context, members: &mut Few, count: usize) {
+    fn add_witnesses(&self, cx: &mut Context, members: &mut InstanceSet, count: usize) {
         if members.len() >= count {
             return;
         }
@@ -147,7 +147,7 @@ impl Delivery<'_> {
         }
     }
 
-    fn begin_put(&mut self, cx: &mut Context, key: &ChildKey, pending: Few, wait: Option<Wait>) {
+    fn begin_put(&mut self, cx: &mut Context, key: &ChildKey, pending: InstanceSet, wait: Option<Wait>) {
         let Some(record) = self.table.record(key).filter(|_| !pending.is_empty()) else {
             // The members may have gone since the command was given.
             return self.answer_all(cx, wait);

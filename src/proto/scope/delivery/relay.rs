@@ -39,7 +39,7 @@ impl Delivery<'_> {
     /// Encodes messages with the headers that they need on their own.
     fn encode_relayed(&self, cx: &Context, to: InstanceId, messages: &[ScopeMessage]) -> Vec<u8> {
         let mut bytes = Vec::new();
-        encode(&mut bytes, &Message::Members(cx.membership.told(RECENT_MAX)));
+        encode(&mut bytes, &Message::Members(cx.membership.summary(RECENT_MAX)));
         encode(&mut bytes, &Message::Scope(self.table.scope()));
         encode(&mut bytes, &Message::Scoped(self.roster.lead(self.table, to)));
         messages.iter().for_each(|message| encode(&mut bytes, &Message::Scoped(message.clone())));

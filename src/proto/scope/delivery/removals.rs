@@ -11,7 +11,7 @@ use smallvec::SmallVec;
 
 use super::seen_removals::SeenRemovals;
 use super::{Acks, Delivery, RELAY_FROM_ATTEMPT};
-use crate::proto::base::instance_set::Few;
+use crate::proto::base::instance_set::InstanceSet;
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::{ChildKey, Desired, Record};
 use crate::proto::transport::outbox::MESSAGES_BYTES_MAX;
@@ -125,7 +125,7 @@ impl Delivery<'_> {
         cx: &mut Context,
         key: &ChildKey,
         dot: Dot,
-        affected: &Few,
+        affected: &InstanceSet,
         notices: Notices,
     ) {
         if !cx.is_small() {
@@ -212,7 +212,7 @@ impl Delivery<'_> {
 
     fn send_group(&mut self, cx: &mut Context, removals: Vec<Removal>, is_large: bool) {
         let token = self.state.next_token();
-        let pending: Few = self.roster.settled_others().collect();
+        let pending: InstanceSet = self.roster.settled_others().collect();
         if cx.is_small() {
             let unsettled = cx.membership.active().values().filter(|identity| !pending.contains(identity.instance));
             let unsettled: Vec<Identity> = unsettled.copied().collect();

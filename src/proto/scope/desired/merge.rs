@@ -72,9 +72,9 @@ impl Writer<'_> {
     pub(crate) fn merge_ask(&mut self, cx: &mut Context, ask: &Ask) {
         if let Some(spec) = &ask.spec {
             let value = Desired { spec: spec.clone(), run: ask.run };
-            self.merge(cx, &ask.key, Record { dot: ask.life, birth: ask.birth, over: ask.over, value });
+            self.merge(cx, &ask.key, Record { dot: ask.version, birth: ask.birth, over: ask.over, value });
         }
-        if self.holds(&ask.key, ask.life) {
+        if self.holds(&ask.key, ask.version) {
             self.table.raise_run(&ask.key, ask.run);
         }
     }
@@ -139,7 +139,7 @@ impl Writer<'_> {
         if self.table.set_declined(key, false) {
             self.placement.place(self.table, self.roster, child);
         } else {
-            self.table.set_previous_run(child, claim.life, self.roster.ended_run(cx, key.instance()));
+            self.table.set_previous_run(child, claim.version, self.roster.ended_run(cx, key.instance()));
         }
         self.table.mark(child);
     }

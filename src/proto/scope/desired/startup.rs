@@ -14,7 +14,7 @@ use super::Writer;
 use crate::logging::line;
 use crate::proto::base::hash::fmix64;
 use crate::proto::context::{Context, ScopeTimer};
-use crate::proto::crdt::{Ability, ChildKey, Desired, EntryName, Record};
+use crate::proto::crdt::{Capability, ChildKey, Desired, EntryName, Record};
 
 use crate::proto::scope::delivery::Notices;
 use crate::proto::scope::table::{RUNS_PER_STARTUP_VERSION, Table};
@@ -46,7 +46,7 @@ impl Entry {
 
     /// Whether a record is this entry. It may have another writer, which encoded the same spec differently.
     pub(super) fn matches(&self, record: &Record<Desired>) -> bool {
-        !record.is_ended() && (record.dot.writer == self.writer() || self.spec.asks_for(&record.value.spec))
+        !record.is_ended() && (record.dot.writer == self.writer() || self.spec.is_equivalent_to(&record.value.spec))
     }
 
     /// Whether a record is this entry or its placeholder.
@@ -130,7 +130,7 @@ fn first_run(spec: &ChildSpec, n: u64, replaced: Option<&Record<Desired>>) -> u3
 impl Writer<'_> {
     /// Whether a 0.1.0 node is in the scope.
     fn is_mixed(&self) -> bool {
-        !self.roster.abilities().has(Ability::FollowedLists)
+        !self.roster.capabilities().has(Capability::FollowedLists)
     }
 
     /// Whether every member supports placeholders and revision records.

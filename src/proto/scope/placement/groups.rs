@@ -12,7 +12,7 @@ use std::ops::Bound;
 use super::{Owners, Placement};
 use crate::error::SpecError;
 use crate::logging::line;
-use crate::proto::base::instance_set::Few;
+use crate::proto::base::instance_set::InstanceSet;
 use crate::proto::crdt::{ChildKey, Desired, Record};
 use crate::proto::placement::Candidate;
 use crate::proto::placement::spreading::spread;
@@ -166,7 +166,8 @@ impl Owners<'_> {
         let (instances, candidates): (Vec<InstanceId>, Vec<&Candidate>) =
             candidates.iter().filter(is_eligible).map(|(instance, candidate)| (*instance, candidate)).unzip();
         let hashes: Vec<_> = children.iter().map(|(key, _)| key.hash()).collect();
-        let decliners: Vec<Few> = children.iter().map(|(key, version)| self.table.decliners(key, *version)).collect();
+        let decliners: Vec<InstanceSet> =
+            children.iter().map(|(key, version)| self.table.decliners(key, *version)).collect();
         let owners = spread(&hashes, &candidates, |child, member| decliners[child].contains(instances[member]));
         let owners = owners.into_iter().map(|owner| owner.map(|member| instances[member]));
         children.iter().map(|(key, _)| key.clone()).zip(owners).collect()
@@ -180,7 +181,7 @@ impl Owners<'_> {
 
     /// Returns why a start or update can't add a child to its group. A child that is in the group already may change, so that the
     /// others can follow.
-    pub(crate) fn misfit(self, spec: &ChildSpec, is_update: bool) -> Option<SpecError> {
+    pub(crate) fn group_conflict(self, spec: &ChildSpec, is_update: bool) -> Option<SpecError> {
         let name = spec.spec().group()?;
         let group = self.placement.groups.groups.get(name)?;
         let held = self.table.live(&ChildKey::new(spec.id().clone()));
@@ -188,6 +189,6 @@ impl Owners<'_> {
             return None;
         }
         let first = &self.table.record(group.children.values().next()?)?.value.spec;
-        spec.spec().misfit(first, group.children.len())
+        spec.spec().group_conflict(first, group.children.len())
     }
 }

@@ -101,7 +101,7 @@ impl<'a> Owners<'a> {
         let wait = spec.node_wait()?;
         let owner = self.roster.get(self.table.owner(key)?)?;
         let would_own = |record: &MemberRecord, candidate: &Candidate| {
-            record.abilities().knows_options_of(spec)
+            record.capabilities().knows_options_of(spec)
                 && record.kinds.binary_search(&spec.kind).is_ok()
                 && spec.selects(&record.labels)
                 && rendezvous::beats(key.hash(), candidate, &owner.by_name)
@@ -146,7 +146,7 @@ impl<'a> Owners<'a> {
     /// Sends the absent nodes to a joining member, which may come to own children that wait for them.
     pub(crate) fn send_absences(self, cx: &mut Context, to: Identity) {
         let is_joining =
-            self.roster.get(to.instance).is_some_and(|it| !it.record.settled && it.abilities.knows_options());
+            self.roster.get(to.instance).is_some_and(|it| !it.record.settled && it.capabilities.knows_options());
         if !is_joining || cx.rules.lacks(Rule::AbsencesAreTold) {
             return;
         }

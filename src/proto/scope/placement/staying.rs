@@ -22,7 +22,7 @@ impl Owners<'_> {
             return false;
         }
         // Moving a child that waits for a restart interrupts nothing.
-        let mut runs = self.table.foreign_claims(key).filter(|(_, claim)| claim.life == version && is_up(claim));
+        let mut runs = self.table.foreign_claims(key).filter(|(_, claim)| claim.version == version && is_up(claim));
         // Of two runs, neither may ever yield unless the owner asks.
         runs.next().is_some_and(|(instance, _)| self.roster.is_eligible(instance, spec)) && runs.next().is_none()
     }

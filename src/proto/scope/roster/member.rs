@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use crate::proto::InstanceId;
-use crate::proto::crdt::{Abilities, Ability, MemberRecord};
+use crate::proto::crdt::{Capabilities, Capability, MemberRecord};
 use crate::proto::placement::Candidate;
 use crate::spec::{Encoding, Spec};
 use crate::status::MemberInfo;
@@ -14,7 +14,7 @@ use crate::status::MemberInfo;
 pub(crate) struct Member {
     pub(crate) record: Arc<MemberRecord>,
     pub(crate) addr: SocketAddr,
-    pub(crate) abilities: Abilities,
+    pub(crate) capabilities: Capabilities,
     /// The hash of its start-up list; 0 if the list is empty.
     pub(crate) startup_hash: u64,
     /// The last stage that it is draining, while later stages have to wait.
@@ -44,8 +44,8 @@ pub(crate) fn is_staying(record: &MemberRecord) -> bool {
 }
 
 /// Returns the richest encoding of arguments that a node with these capabilities reads.
-pub(crate) fn encoding_of(abilities: Abilities) -> Encoding {
-    match (abilities.has(Ability::NamedArguments), abilities.has(Ability::ExactValues)) {
+pub(crate) fn encoding_of(capabilities: Capabilities) -> Encoding {
+    match (capabilities.has(Capability::NamedArguments), capabilities.has(Capability::ExactValues)) {
         (true, true) => Encoding::Exact,
         (true, false) => Encoding::Named,
         (false, _) => Encoding::Plain,
@@ -63,7 +63,7 @@ impl Member {
         Member {
             record: record.clone(),
             addr,
-            abilities: record.abilities(),
+            capabilities: record.capabilities(),
             startup_hash: record.list(),
             leave_stage: record.leave_stage(),
             candidate,
@@ -91,7 +91,7 @@ impl Member {
 
     /// Whether it matches the node selector of a spec, and supports the spec's options.
     pub(crate) fn is_selected(&self, spec: &Spec) -> bool {
-        spec.selects(&self.record.labels) && self.abilities.knows_options_of(spec)
+        spec.selects(&self.record.labels) && self.capabilities.knows_options_of(spec)
     }
 
     /// Whether it is draining or has left.

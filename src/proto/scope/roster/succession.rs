@@ -102,7 +102,7 @@ impl Member {
 impl Roster {
     /// Whether every member supports places.
     fn uses_places(&self) -> bool {
-        self.abilities.knows_options()
+        self.capabilities.knows_options()
     }
 
     fn is_me_reserve(&self) -> bool {

@@ -13,7 +13,7 @@ use crate::status::reasons::StopReason;
 impl Runner<'_> {
     /// Answers an ask whose version has been merged and reconciled.
     pub(crate) fn handle_ask(&mut self, cx: &mut Context, from: InstanceId, ask: &Ask) {
-        let Ask { ref key, round, attempt, life: asked, birth, .. } = *ask;
+        let Ask { ref key, round, attempt, version: asked, birth, .. } = *ask;
         let asker = Asker { instance: from, round, attempt, asked, birth, via: cx.via };
         let verdict = match self.table.local(key) {
             Local::Idle(_) => Verdict::Free,

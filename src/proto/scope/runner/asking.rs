@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use smallvec::SmallVec;
 
 use super::Runner;
-use crate::proto::base::instance_set::Few;
+use crate::proto::base::instance_set::InstanceSet;
 use crate::proto::base::round_trip::RoundTrip;
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, OwnedKey};
@@ -173,7 +173,7 @@ impl Runner<'_> {
         if round.frees_len() == 0 && !round.is_repeated && !self.table.is_claimed_elsewhere(key) {
             return targets;
         }
-        let claimers: Few = self.table.foreign_claims(key).map(|(instance, _)| instance).collect();
+        let claimers: InstanceSet = self.table.foreign_claims(key).map(|(instance, _)| instance).collect();
         let last: Vec<_> = targets.extract_if(.., |member| claimers.contains(member.instance)).collect();
         // When many members fail at once, each death voids the rounds. Until that is over, asking the other members again is wasted.
         if round.is_repeated {
@@ -206,7 +206,7 @@ impl Runner<'_> {
     fn send_asks(&mut self, cx: &mut Context, key: &ChildKey, targets: &[Identity]) {
         let now = cx.now;
         let Some(record) = self.table.record(key) else { return };
-        let (life, birth, over, run) = (record.dot, record.birth, record.over, record.value.run);
+        let (version, birth, over, run) = (record.dot, record.birth, record.over, record.value.run);
         let spec = Some(record.value.spec.clone()).filter(|spec| spec.payload_bytes() <= INLINE_SPEC_BYTES_MAX);
         let Some(round) = self.table.any_round_mut(key) else { return };
         round.begin_attempt(now);
@@ -214,8 +214,8 @@ impl Runner<'_> {
         let (round, attempt) = (round.number, round.attempt);
         let ask = |target: Identity| {
             // The writer of a version has its spec already.
-            let spec = spec.as_ref().filter(|_| target.instance != life.writer).cloned();
-            ScopeMessage::Ask(Ask { key: key.clone(), life, birth, over, spec, round, attempt, run })
+            let spec = spec.as_ref().filter(|_| target.instance != version.writer).cloned();
+            ScopeMessage::Ask(Ask { key: key.clone(), version, birth, over, spec, round, attempt, run })
         };
         for &target in targets {
             cx.stats.asks_sent += 1;

@@ -40,7 +40,7 @@ impl Runner<'_> {
         let Some(run) = self.table.run(key) else { return };
         let claim = Claim {
             state,
-            life: run.version,
+            version: run.version,
             epoch: run.epoch,
             since_ms: cx.wall_ms(),
             restarts: run.restarts,
@@ -152,7 +152,7 @@ impl Runner<'_> {
         // A decline ends a run only if the member had one. Its claim on that may have been skipped, but the decline names it.
         let had_run = old.and_then(|old| old.value.claim()).map_or(record.over.is_some(), Claim::is_live);
         if had_run && !claim.is_live() {
-            self.table.set_previous_run(child, claim.life, self.roster.ended_run(cx, key.instance()));
+            self.table.set_previous_run(child, claim.version, self.roster.ended_run(cx, key.instance()));
         }
         if !self.writer().claim_changed(cx, key, child, claim)
             && (self.waiters.is_awaited(child)

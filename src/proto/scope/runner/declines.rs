@@ -273,7 +273,7 @@ impl Runner<'_> {
 
     /// Whether another member has declined a child after trying it. A decline without a try says more about that member.
     fn has_failed_elsewhere(&self, cx: &Context, key: &ChildKey, version: Dot) -> bool {
-        let has_failed = |it: &Claim| it.state == ClaimState::Declined && it.life == version && it.restarts > 0;
+        let has_failed = |it: &Claim| it.state == ClaimState::Declined && it.version == version && it.restarts > 0;
         !cx.rules.lacks(Rule::TroubleStays)
             && self.table.claims(key).any(|(instance, claim)| instance != self.table.me() && has_failed(claim))
     }
@@ -426,13 +426,13 @@ impl Runner<'_> {
     /// Declines a child that is idle here.
     pub(super) fn decline_idle(&mut self, cx: &mut Context, key: &ChildKey, error: Option<&Arc<str>>) {
         let Some(record) = self.table.record(key) else { return };
-        let (life, epoch) = (record.dot, Epoch { birth: record.birth, run: record.value.run });
+        let (version, epoch) = (record.dot, Epoch { birth: record.birth, run: record.value.run });
         if epoch.run == 0 {
             // Members learn of a new child from its owner's asks, and there have been none.
             cx.publish(self.table.scope(), ScopeMessage::Put(key.clone(), record.clone()));
         }
         let (state, last_error) = (ClaimState::Declined, error.map(|error| Arc::new(error.to_string())));
-        let claim = Claim { state, life, epoch, since_ms: cx.wall_ms(), restarts: 0, last_error };
+        let claim = Claim { state, version, epoch, since_ms: cx.wall_ms(), restarts: 0, last_error };
         let owned = OwnedKey::claim(key, self.table.me());
         let record = self.table.write_owned(&owned, Owned::Claim(claim));
         cx.publish(self.table.scope(), ScopeMessage::PutOwned(owned, record));
@@ -466,7 +466,7 @@ impl Runner<'_> {
     /// Withdraws this node's decline if it is for another version than the current one.
     pub(super) fn withdraw_stale_decline(&mut self, cx: &mut Context, key: &ChildKey, current: Option<Dot>) {
         let mine = || self.table.claim(key, self.table.me()).and_then(|record| record.value.claim());
-        let is_stale = |claim: &Claim| claim.state == ClaimState::Declined && Some(claim.life) != current;
+        let is_stale = |claim: &Claim| claim.state == ClaimState::Declined && Some(claim.version) != current;
         if self.table.has_declines() && mine().is_some_and(is_stale) {
             self.state.declines.forget(key);
             self.withdraw_decline(cx, key);

@@ -34,12 +34,12 @@ impl States {
 }
 
 impl Transfers<'_> {
-    /// Handles a chunk of the state that the run `epoch` had. `life` is the version for which the sender holds that state.
+    /// Handles a chunk of the state that the run `epoch` had. `version` is the version for which the sender holds that state.
     pub(crate) fn handle_chunk(
         &mut self,
         cx: &mut Context,
         from: Identity,
-        (key, life, epoch): (ChildKey, Dot, Epoch),
+        (key, version, epoch): (ChildKey, Dot, Epoch),
         chunk: Chunk,
     ) {
         if !chunk.is_valid() {
@@ -47,7 +47,7 @@ impl Transfers<'_> {
             return;
         }
         // Otherwise one of the two has to catch up first, and the sender tries again.
-        let is_same_life = |dot: Dot, birth: u64| dot == life || birth == epoch.birth;
+        let is_same_life = |dot: Dot, birth: u64| dot == version || birth == epoch.birth;
         let is_wanted = self.table.live(&key).is_some_and(|record| is_same_life(record.dot, record.birth));
         if is_wanted && self.is_last_run(cx, &key, epoch) {
             self.states.senders.note_chunk(cx.now, from.instance);

@@ -7,11 +7,11 @@ use super::pacing::Stops;
 use super::{States, Transfers};
 use crate::logging::line;
 use crate::proto::context::{Context, ScopeTimer};
-use crate::proto::crdt::{Ability, ChildKey};
+use crate::proto::crdt::{Capability, ChildKey};
 use crate::proto::scope::table::Asker;
 use crate::proto::transport::state_transfer::{Chunk, Content, Outgoing, Receipt, Stage, Window};
 use crate::proto::wire::ScopeMessage;
-use crate::proto::wire::values::for_released;
+use crate::proto::wire::values::to_plain;
 use crate::proto::{Epoch, InstanceId, Rule, STATE_BYTES_DEFAULT, Time, Wakeup};
 
 /// How often transfers are checked while there are any.
@@ -135,12 +135,12 @@ pub(super) enum Format {
 impl Transfers<'_> {
     /// Whether both this node and a member have announced that they transfer state in chunks.
     pub(super) fn takes_chunks(&self, member: InstanceId) -> bool {
-        let is_able = |member| self.roster.get(member).is_some_and(|it| it.abilities.has(Ability::StateTransfer));
+        let is_able = |member| self.roster.get(member).is_some_and(|it| it.capabilities.has(Capability::StateTransfer));
         is_able(member) && is_able(self.table.me())
     }
 
     fn format_of(&self, member: InstanceId) -> Option<Format> {
-        let takes_whole = self.roster.get(member)?.abilities.can_inherit();
+        let takes_whole = self.roster.get(member)?.capabilities.accepts_state();
         if self.takes_chunks(member) { Some(Format::Chunks) } else { takes_whole.then_some(Format::Whole) }
     }
 
@@ -210,11 +210,11 @@ impl Transfers<'_> {
 
     fn send_chunk(&self, cx: &mut Context, to: InstanceId, key: &ChildKey, chunk: Chunk) -> Option<()> {
         let (format, to) = (self.format_of(to)?, cx.membership.identity_of(to)?);
-        let (epoch, life) = (self.epoch_in_transit(key, format)?, self.table.live(key)?.dot);
+        let (epoch, version) = (self.epoch_in_transit(key, format)?, self.table.live(key)?.dot);
         let (key, needs_order) = (key.clone(), chunk.needs_order());
         let message = match (format, chunk) {
-            (Format::Chunks, chunk) => ScopeMessage::StateChunk { key, life, epoch, chunk },
-            (Format::Whole, Chunk::Bytes { bytes, .. }) => ScopeMessage::State(key, epoch, for_released(bytes)),
+            (Format::Chunks, chunk) => ScopeMessage::StateChunk { key, version, epoch, chunk },
+            (Format::Whole, Chunk::Bytes { bytes, .. }) => ScopeMessage::State(key, epoch, to_plain(bytes)),
             (Format::Whole, Chunk::Missing(_)) => return None,
         };
         match needs_order {

@@ -4,7 +4,7 @@ use crate::proto::Site;
 use crate::proto::context::Context;
 use crate::proto::crdt::replica::Value;
 use crate::proto::crdt::trie::{self, DEPTH_MAX, Sums};
-use crate::proto::crdt::{Key, Replica, Shelf};
+use crate::proto::crdt::{Key, RecordStore, Replica};
 use crate::proto::wire::{FRAME_BYTES_TARGET, Step};
 
 /// How many trie nodes one step descends into, so that it fits into a frame. Further differences are listed whole.
@@ -16,7 +16,7 @@ pub(super) const LEVEL_MAX: u8 = DEPTH_MAX as u8;
 /// one side, and is otherwise descended into. Returns `None` if the peer named an invalid node.
 pub(super) fn descend<K: Key, V: Value + Clone>(
     replica: &Replica<K, V>,
-    shelf: &impl Shelf<K, V>,
+    store: &impl RecordStore<K, V>,
     depth: u8,
     theirs: &[(u8, u32, Sums)],
 ) -> Option<Step> {
@@ -26,7 +26,7 @@ pub(super) fn descend<K: Key, V: Value + Clone>(
             return None;
         }
         let below = level + 1;
-        let mine = replica.sums_below(shelf, *level, *index);
+        let mine = replica.sums_below(store, *level, *index);
         for (offset, (mine, theirs)) in mine.0.into_iter().zip(&sums.0).enumerate() {
             let child = index * trie::ARITY as u32 + offset as u32;
             if mine == *theirs {
@@ -35,7 +35,7 @@ pub(super) fn descend<K: Key, V: Value + Clone>(
             if below >= depth || mine == 0 || *theirs == 0 || step.nodes.len() >= STEP_NODES_MAX {
                 step.list.push((below, child));
             } else {
-                step.nodes.push((below, child, replica.sums_below(shelf, below, child)));
+                step.nodes.push((below, child, replica.sums_below(store, below, child)));
             }
         }
     }

@@ -6,7 +6,7 @@ use crate::proto::context::Context;
 use crate::proto::crdt::comparison::SeenStep;
 use crate::proto::crdt::replica::Value;
 use crate::proto::crdt::trie::{self, Sums};
-use crate::proto::crdt::{Comparison, Key, Replica, Shelf};
+use crate::proto::crdt::{Comparison, Key, RecordStore, Replica};
 use crate::proto::scope::table::Replicas;
 use crate::proto::wire::{Exchange, FRAME_BYTES_TARGET, Opening, Snap, Step, Turn};
 use crate::proto::{Identity, InstanceId, Rule, Site, Time};
@@ -33,15 +33,15 @@ impl Pull {
     }
 }
 
-fn begin<K: Key, V: Value + Clone>(replica: &mut Replica<K, V>, shelf: &impl Shelf<K, V>) -> Opening {
+fn begin<K: Key, V: Value + Clone>(replica: &mut Replica<K, V>, store: &impl RecordStore<K, V>) -> Opening {
     let (comparison, seen) = Comparison::begin(replica.seen().clone());
     replica.begin_pull(comparison);
-    Opening { seen, records: replica.sums_below(shelf, 0, 0) }
+    Opening { seen, records: replica.sums_below(store, 0, 0) }
 }
 
 /// Takes the peer's snapshot of one replica, and returns the next turn.
 fn take_snapshot<K: Key, V: Value + Clone>(
-    (replica, shelf): (&mut Replica<K, V>, &impl Shelf<K, V>),
+    (replica, store): (&mut Replica<K, V>, &impl RecordStore<K, V>),
     mut first: Sums,
     depth: u8,
     snap: Snap,
@@ -54,10 +54,10 @@ fn take_snapshot<K: Key, V: Value + Clone>(
         if level != 1 || !trie::is_node(level, index) {
             return None;
         }
-        first.0[index as usize] = replica.sums_below(shelf, 0, 0).0[index as usize];
+        first.0[index as usize] = replica.sums_below(store, 0, 0).0[index as usize];
     }
-    let again = descend(replica, shelf, depth, &[(0, 0, first)])?;
-    let mut turn = take_turn((replica, shelf), depth, snap.turn, bytes_max)?;
+    let again = descend(replica, store, depth, &[(0, 0, first)])?;
+    let mut turn = take_turn((replica, store), depth, snap.turn, bytes_max)?;
     turn.records.nodes.extend(again.nodes);
     turn.records.list.extend(again.list);
     Some(turn)
@@ -65,13 +65,13 @@ fn take_snapshot<K: Key, V: Value + Clone>(
 
 /// Answers the peer's turn for one replica.
 fn take_turn<K: Key, V: Value + Clone>(
-    (replica, shelf): (&mut Replica<K, V>, &impl Shelf<K, V>),
+    (replica, store): (&mut Replica<K, V>, &impl RecordStore<K, V>),
     depth: u8,
     theirs: Turn,
     bytes_max: usize,
 ) -> Option<Turn> {
     let seen = replica.compare_seen(theirs.seen, bytes_max)?;
-    let records = descend(replica, shelf, depth, &theirs.records.nodes)?;
+    let records = descend(replica, store, depth, &theirs.records.nodes)?;
     Some(Turn { seen, records })
 }
 

@@ -7,7 +7,7 @@ use super::descent::{descend, seen_bytes_max};
 use crate::proto::context::Context;
 use crate::proto::crdt::comparison::SeenStep;
 use crate::proto::crdt::replica::{Span, Value};
-use crate::proto::crdt::{Comparison, Desired, Key, Owned, Replica, Shelf, trie};
+use crate::proto::crdt::{Comparison, Desired, Key, Owned, RecordStore, Replica, trie};
 use crate::proto::scope::table::Replicas;
 use crate::proto::wire::{Exchange, FRAME_BYTES_TARGET, Message, Opening, Snap, Turn};
 use crate::proto::{Dot, Identity, InstanceId, Rule, Site, Time};
@@ -50,14 +50,14 @@ struct Listing {
 impl Listing {
     /// Takes the snapshot, and queues the spans that are known to differ. Returns `None` if the request is invalid.
     fn begin<K: Key, V: Value + Clone>(
-        (replica, shelf): (&Replica<K, V>, &impl Shelf<K, V>),
+        (replica, store): (&Replica<K, V>, &impl RecordStore<K, V>),
         theirs: &Opening,
         bytes_max: usize,
     ) -> Option<(Listing, Snap)> {
         let (comparison, seen) = Comparison::answer(replica.seen().clone(), theirs.seen, bytes_max);
         let depth = replica.depth() as u8;
         let mut listing = Listing { seen: comparison, depth, spans: VecDeque::new() };
-        let mut records = descend(replica, shelf, depth, &[(0, 0, theirs.records)])?;
+        let mut records = descend(replica, store, depth, &[(0, 0, theirs.records)])?;
         listing.queue(std::mem::take(&mut records.list))?;
         Some((listing, Snap { top: replica.top(), depth, turn: Turn { seen, records } }))
     }
@@ -65,12 +65,12 @@ impl Listing {
     /// Answers the peer's turn. Returns `None` if it is invalid.
     fn take_turn<K: Key, V: Value + Clone>(
         &mut self,
-        (replica, shelf): (&Replica<K, V>, &impl Shelf<K, V>),
+        (replica, store): (&Replica<K, V>, &impl RecordStore<K, V>),
         theirs: Turn,
         bytes_max: usize,
     ) -> Option<Turn> {
         let seen = self.seen.take(theirs.seen, bytes_max)?;
-        let mut records = descend(replica, shelf, self.depth, &theirs.records.nodes)?;
+        let mut records = descend(replica, store, self.depth, &theirs.records.nodes)?;
         self.queue(theirs.records.list)?;
         self.queue(std::mem::take(&mut records.list))?;
         Some(Turn { seen, records })
@@ -89,7 +89,7 @@ impl Listing {
     /// Lists queued spans until `room` bytes are used up.
     fn next_spans<K: Key, V: Value + Clone>(
         &mut self,
-        (replica, shelf): (&Replica<K, V>, &impl Shelf<K, V>),
+        (replica, store): (&Replica<K, V>, &impl RecordStore<K, V>),
         room: &mut usize,
         bytes_of: impl Fn(&V) -> usize,
     ) -> Vec<Span<K, V>> {
@@ -100,7 +100,7 @@ impl Listing {
             && let Some((first, last)) = self.spans.pop_front()
         {
             let has_seen = |dot: Dot| self.seen.theirs().contains(dot);
-            let span = replica.list(shelf, first..=last, has_seen, |body| {
+            let span = replica.list(store, first..=last, has_seen, |body| {
                 *room = room.saturating_sub(RECORD_BYTES + body.map_or(0, &bytes_of));
                 *room > 0
             });

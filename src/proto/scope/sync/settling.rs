@@ -70,12 +70,13 @@ impl Settling {
     fn has_waited(&self, cx: &Context) -> bool {
         let active = cx.membership.active();
         // A name lookup that took long restarts the wait.
-        let since = cx.entry.found_since().filter(|found| *found > self.since + CHECK_INTERVAL).unwrap_or(self.since);
-        let has_waited = cx.entry.is_unknown() && active.is_empty()
+        let since =
+            cx.admission.found_since().filter(|found| *found > self.since + CHECK_INTERVAL).unwrap_or(self.since);
+        let has_waited = cx.admission.is_unknown() && active.is_empty()
             || cx.config.settle_timeout.is_some_and(|timeout| cx.now >= since + timeout);
         let may_hear = cx.now < since + cx.config.settle_timeout.unwrap_or_default() + JOIN_GRACE;
         let is_admitted =
-            cx.entry.standing(cx.now, !active.is_empty()).is_let_in() || cx.rules.lacks(Rule::ShutOutWaits);
+            cx.admission.standing(cx.now, !active.is_empty()).is_let_in() || cx.rules.lacks(Rule::ShutOutWaits);
         is_admitted && has_waited && self.answers.len() == active.len() && !(may_hear && cx.links.is_joining())
     }
 }
@@ -94,7 +95,7 @@ impl SyncState {
 impl Syncer<'_> {
     pub(crate) fn begin_settling(&self, cx: &mut Context) {
         // A node without seeds and members need not wait for the first check.
-        let is_alone = cx.entry.is_unknown() && cx.membership.active().is_empty();
+        let is_alone = cx.admission.is_unknown() && cx.membership.active().is_empty();
         self.ask_for_status(cx, if is_alone { Duration::ZERO } else { CHECK_INTERVAL });
     }
 

@@ -2,7 +2,7 @@
 
 use super::downtime::Downtime;
 use super::{Entry, Local, Phase, PreviousRun, Round, Run, RunEnd, Table};
-use crate::proto::base::start_budget::Budget;
+use crate::proto::base::start_budget::StartBudget;
 use crate::proto::crdt::ChildKey;
 use crate::proto::{Dot, InstanceId, RunId, Time};
 
@@ -223,7 +223,7 @@ impl Table {
     }
 
     /// Moves a run to another phase. A starting run holds a slot of the budget.
-    pub(crate) fn set_phase(&mut self, key: &ChildKey, phase: Phase, budget: &mut Budget) {
+    pub(crate) fn set_phase(&mut self, key: &ChildKey, phase: Phase, budget: &mut StartBudget) {
         self.change(key, |local| {
             if let Local::Active(run) = local {
                 run.set_phase(budget, phase);
@@ -241,7 +241,7 @@ impl Table {
     }
 
     /// Makes an active child idle, and returns its run.
-    pub(crate) fn take_run(&mut self, key: &ChildKey, budget: &mut Budget) -> Option<Box<Run>> {
+    pub(crate) fn take_run(&mut self, key: &ChildKey, budget: &mut StartBudget) -> Option<Box<Run>> {
         self.run(key)?;
         let ended = self.change(key, |local| std::mem::replace(local, Local::Idle(None)));
         let Some(Local::Active(mut run)) = ended else { return None };

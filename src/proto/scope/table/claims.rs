@@ -109,7 +109,7 @@ mod tests {
         let dot = Dot { writer, n };
         let claim = Claim {
             state: ClaimState::Running,
-            life: dot,
+            version: dot,
             epoch: Epoch::default(),
             since_ms: 0,
             restarts: 0,

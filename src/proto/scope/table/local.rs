@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use super::{Downtime, Round};
-use crate::proto::base::start_budget::{Attempt, Budget};
+use crate::proto::base::start_budget::{Attempt, StartBudget};
 use crate::proto::crdt::ClaimState;
 use crate::proto::{Dot, Epoch, Identity, InstanceId, RunId, Time};
 use crate::spec::Spec;
@@ -173,7 +173,7 @@ impl Run {
     }
 
     /// Changes the phase. A starting run holds a slot of the budget, and a stopping run ends its challenge.
-    pub(super) fn set_phase(&mut self, budget: &mut Budget, phase: Phase) {
+    pub(super) fn set_phase(&mut self, budget: &mut StartBudget, phase: Phase) {
         if phase == Phase::Stopping {
             self.set_challenge(None);
         }

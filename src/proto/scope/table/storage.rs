@@ -6,7 +6,7 @@ use super::children::Child;
 use super::claims::Claims;
 use super::local::Local;
 use super::specs::Specs;
-use crate::proto::crdt::{BucketMap, ChildKey, Claim, Desired, Key, Owned, OwnedKey, Record, Shelf};
+use crate::proto::crdt::{BucketMap, ChildKey, Claim, Desired, Key, Owned, OwnedKey, Record, RecordStore};
 use crate::proto::{Dot, InstanceId};
 
 /// Everything that is known about one child. An empty entry is removed.
@@ -72,7 +72,7 @@ impl Storage {
     }
 }
 
-impl Shelf<ChildKey, Desired> for Storage {
+impl RecordStore<ChildKey, Desired> for Storage {
     fn len(&self) -> usize {
         self.records
     }
@@ -116,7 +116,7 @@ impl Shelf<ChildKey, Desired> for Storage {
     }
 }
 
-impl Shelf<OwnedKey, Owned> for Storage {
+impl RecordStore<OwnedKey, Owned> for Storage {
     fn len(&self) -> usize {
         self.members.len() + self.claims
     }

@@ -13,8 +13,8 @@ fn table() -> Table {
 }
 
 fn claim() -> Owned {
-    let (life, epoch) = (Dot { writer: InstanceId::new(1), n: 1 }, Epoch::default());
-    Owned::Claim(Claim { state: ClaimState::Running, life, epoch, since_ms: 0, restarts: 0, last_error: None })
+    let (version, epoch) = (Dot { writer: InstanceId::new(1), n: 1 }, Epoch::default());
+    Owned::Claim(Claim { state: ClaimState::Running, version, epoch, since_ms: 0, restarts: 0, last_error: None })
 }
 
 /// Goal: a million children of which this node runs none cost what is promised, 250 bytes each. Method: what lies in
@@ -102,23 +102,23 @@ fn claims_and_members_are_walked_in_one_order() {
     }
     keys.sort();
     for from in 0..keys.len() {
-        let walked = Shelf::<OwnedKey, Owned>::from(&storage, keys[from].clone());
+        let walked = RecordStore::<OwnedKey, Owned>::from(&storage, keys[from].clone());
         assert!(walked.map(|(key, _)| key).eq(keys[from..].iter().cloned()), "from {from}");
     }
     let sorted = |mut dots: Vec<(u64, Dot)>| {
         dots.sort_unstable();
         dots
     };
-    let walked = Shelf::<OwnedKey, Owned>::iter(&storage);
+    let walked = RecordStore::<OwnedKey, Owned>::iter(&storage);
     let all = sorted(walked.map(|(key, record)| (key.position(), record.dot)).collect());
-    assert_eq!(sorted(Shelf::<OwnedKey, Owned>::dots(&storage).collect()), all);
+    assert_eq!(sorted(RecordStore::<OwnedKey, Owned>::dots(&storage).collect()), all);
     for (first, last) in (0..all.len()).map(|first| (first, (first + 25).min(all.len() - 1))) {
         let span = (all[first].0, all[last].0);
         let inside = all.iter().filter(|(position, _)| (span.0..=span.1).contains(position));
-        let found = Shelf::<OwnedKey, Owned>::dots_within(&storage, span).collect();
+        let found = RecordStore::<OwnedKey, Owned>::dots_within(&storage, span).collect();
         assert_eq!(sorted(found), inside.copied().collect::<Vec<_>>());
     }
-    assert_eq!(Shelf::<OwnedKey, Owned>::len(&storage), keys.len());
-    keys.iter().for_each(|key| assert!(Shelf::<OwnedKey, Owned>::remove(&mut storage, key).is_some()));
-    assert_eq!((Shelf::<OwnedKey, Owned>::len(&storage), storage.entries.len()), (0, 0));
+    assert_eq!(RecordStore::<OwnedKey, Owned>::len(&storage), keys.len());
+    keys.iter().for_each(|key| assert!(RecordStore::<OwnedKey, Owned>::remove(&mut storage, key).is_some()));
+    assert_eq!((RecordStore::<OwnedKey, Owned>::len(&storage), storage.entries.len()), (0, 0));
 }

@@ -11,10 +11,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::Waiters;
-use crate::proto::base::instance_set::Few;
+use crate::proto::base::instance_set::InstanceSet;
 use crate::proto::base::start_budget::{LEVELS, SLOW_START};
 use crate::proto::context::{Context, ScopeTimer};
-use crate::proto::crdt::{Ability, ChildKey};
+use crate::proto::crdt::{Capability, ChildKey};
 use crate::proto::scope::roster::Roster;
 use crate::proto::scope::table::{Phase, Slot, Table};
 use crate::proto::wire::ScopeMessage;
@@ -172,9 +172,9 @@ impl Waiters {
         self.demand.reminders.remove(key);
         let Some(level) = self.level_of(cx, key) else { return };
         let holders = table.claims(key).filter(|(_, claim)| claim.is_live()).map(|(instance, _)| instance);
-        let hosts: Few = holders.chain(table.owner(key)).collect();
+        let hosts: InstanceSet = holders.chain(table.owner(key)).collect();
         for host in hosts.iter() {
-            let has_reserve = roster.get(host).is_some_and(|it| it.abilities.has(Ability::StartReserve));
+            let has_reserve = roster.get(host).is_some_and(|it| it.capabilities.has(Capability::StartReserve));
             if host == table.me() {
                 self.demand.add_wanted(cx.now, table, key, level);
             } else if let Some(to) = cx.membership.identity_of(host).filter(|_| has_reserve) {

@@ -44,14 +44,14 @@ impl Side {
     fn greet(&mut self, conn: ConnId, frame: &[u8]) {
         let mut opened = Vec::new();
         let packet = self.codec.open(frame, self.links.binding(conn), &mut opened).expect("it is the first");
-        self.links.heard_first(conn, packet.stamp);
+        self.links.note_first_frame(conn, packet.stamp);
     }
 
     /// Receives a later frame.
     fn take(&mut self, conn: ConnId, frame: &[u8]) -> Result<bool, Refused> {
         let mut opened = Vec::new();
         let packet = self.codec.open(frame, self.links.binding(conn), &mut opened)?;
-        Ok(self.links.heard_next(conn, packet.stamp))
+        Ok(self.links.note_next_frame(conn, packet.stamp))
     }
 }
 

@@ -2,7 +2,7 @@
 
 use super::MESSAGES_BYTES_MAX;
 use crate::proto::stats::traffic::Topic;
-use crate::proto::wire::{Message, ScopeMessage, Sequel, encode, encode_sequel};
+use crate::proto::wire::{Delta, Message, ScopeMessage, encode, encode_delta};
 use crate::proto::{Identity, ScopeId};
 
 /// The size above which a batch goes over TCP. Two datagrams per member and flush keep a burst from overflowing the receiver's socket
@@ -10,9 +10,9 @@ use crate::proto::{Identity, ScopeId};
 const DATAGRAM_BATCH_BYTES_MAX: usize = 2 * MESSAGES_BYTES_MAX;
 
 /// The number of items from which deltas are used. Nearly all batches are smaller, and avoid cloning a message.
-const SEQUELS_FROM: usize = 3;
+const DELTAS_FROM: usize = 3;
 /// The most bytes in a message and its deltas, which must share one packet.
-const SEQUELS_BYTES_MAX: usize = 4_096;
+const DELTAS_BYTES_MAX: usize = 4_096;
 
 /// Messages for one member.
 #[derive(Debug)]
@@ -21,7 +21,7 @@ pub(crate) struct Batch {
     bytes: Vec<u8>,
     items: Vec<Item>,
     /// Whether the member can read deltas.
-    pub(super) reads_sequels: bool,
+    pub(super) reads_deltas: bool,
     last: Option<Box<Last>>,
     /// The approximate number of bytes that deltas have saved.
     saved: usize,
@@ -59,7 +59,7 @@ impl Item {
 
 impl Batch {
     pub(super) fn new(to: Identity) -> Self {
-        Batch { to, bytes: Vec::new(), items: Vec::new(), reads_sequels: false, last: None, saved: 0 }
+        Batch { to, bytes: Vec::new(), items: Vec::new(), reads_deltas: false, last: None, saved: 0 }
     }
 
     /// Adds an item, whose bytes `write` appends.
@@ -72,25 +72,25 @@ impl Batch {
     /// Adds a [`Message::Scoped`], as a delta if possible, and otherwise by calling `write`.
     pub(super) fn add_scoped(&mut self, scope: ScopeId, message: &Message, write: impl FnOnce(&mut Vec<u8>)) {
         let Message::Scoped(message) = message else { return debug_assert!(false, "the message is not scoped") };
-        if self.add_sequel(scope, message) {
+        if self.add_delta(scope, message) {
             return;
         }
         let wants_members = matches!(message, ScopeMessage::Answer(_));
         let wants_lead = wants_members || matches!(message, ScopeMessage::Ask(_));
         let start = self.bytes.len();
         self.add(Item { wants_lead, wants_members, ..Item::new(Some(scope), message.topic(), 1) }, write);
-        if self.reads_sequels && self.items.len() >= SEQUELS_FROM && Sequel::may_follow(message) {
+        if self.reads_deltas && self.items.len() >= DELTAS_FROM && Delta::may_follow(message) {
             self.last = Some(Box::new(Last { message: message.clone(), start, whole_bytes: self.bytes.len() - start }));
         }
     }
 
-    fn add_sequel(&mut self, scope: ScopeId, message: &ScopeMessage) -> bool {
+    fn add_delta(&mut self, scope: ScopeId, message: &ScopeMessage) -> bool {
         let (Some(last), Some(item)) = (&mut self.last, self.items.last_mut()) else { return false };
-        if item.scope != Some(scope) || item.end - last.start > SEQUELS_BYTES_MAX {
+        if item.scope != Some(scope) || item.end - last.start > DELTAS_BYTES_MAX {
             return false;
         }
-        let Some(sequel) = Sequel::between(&mut last.message, message) else { return false };
-        encode_sequel(&mut self.bytes, &sequel);
+        let Some(delta) = Delta::between(&mut last.message, message) else { return false };
+        encode_delta(&mut self.bytes, &delta);
         self.saved += last.whole_bytes.saturating_sub(self.bytes.len() - item.end);
         (item.messages, item.end) = (item.messages + 1, self.bytes.len());
         true

@@ -11,23 +11,32 @@ use crate::spec::{ChildId, ChildSpec};
 /// Returns a message of the given kind about the `n`th child of a batch, with each field perturbed by `off`.
 fn message(kind: u64, n: u64, mut off: impl FnMut() -> u64) -> ScopeMessage {
     let key = ChildKey::new(ChildId::new(format!("child/{n}")).unwrap());
-    let [life, own, over] = [(); 3].map(|()| Dot { writer: InstanceId::new(off()), n: n.wrapping_add(off()) });
-    let (birth, over) = (life.n.wrapping_add(off()), (off() == 0).then_some(over));
+    let [version, own, over] = [(); 3].map(|()| Dot { writer: InstanceId::new(off()), n: n.wrapping_add(off()) });
+    let (birth, over) = (version.n.wrapping_add(off()), (off() == 0).then_some(over));
     let spec = ChildSpec::raw("id", off().to_string(), vec![7; off() as usize % (2 * INLINE_SPEC_BYTES_MAX)]);
     let spec = Arc::new(spec.unwrap().spec().clone());
     let (round, attempt, run) = (own.n as u32, off() as u32, off() as u32);
     match kind % 4 {
-        0 => ScopeMessage::Put(key, Record { dot: life, birth, over, value: Desired { spec, run } }),
-        1 => ScopeMessage::Ask(Ask { key, life, birth, over, spec: (off() == 0).then_some(spec), round, attempt, run }),
+        0 => ScopeMessage::Put(key, Record { dot: version, birth, over, value: Desired { spec, run } }),
+        1 => ScopeMessage::Ask(Ask {
+            key,
+            version,
+            birth,
+            over,
+            spec: (off() == 0).then_some(spec),
+            round,
+            attempt,
+            run,
+        }),
         2 => {
             let verdict = if off() == 0 { Verdict::Free } else { Verdict::Busy };
             let fate = if off() == 0 { Fate::Fine } else { Fate::Gone(birth) };
-            ScopeMessage::Answer(Answer { key, to: own.writer, round, attempt, verdict, asked: life, fate, run })
+            ScopeMessage::Answer(Answer { key, to: own.writer, round, attempt, verdict, asked: version, fate, run })
         }
         _ => {
             let state = if off() == 0 { ClaimState::Running } else { ClaimState::Stopping };
             let (epoch, last_error) = (Epoch { birth, run }, (off() != 0).then(Arc::default));
-            let value = Owned::Claim(Claim { state, life, epoch, since_ms: off(), restarts: attempt, last_error });
+            let value = Owned::Claim(Claim { state, version, epoch, since_ms: off(), restarts: attempt, last_error });
             ScopeMessage::PutOwned(OwnedKey::claim(&key, own.writer), Record { dot: own, birth: own.n, over, value })
         }
     }
@@ -51,7 +60,7 @@ fn read(batch: &Batch) -> Vec<(ScopeId, ScopeMessage)> {
             (message, rest) = postcard::take_from_bytes(rest).unwrap();
             match (message, &mut last) {
                 (Message::Scoped(whole), _) => last = Some(whole),
-                (Message::Sequel(sequel), Some(last)) => assert!(Sequel::may_follow(last) && sequel.turn(last)),
+                (Message::Delta(delta), Some(last)) => assert!(Delta::may_follow(last) && delta.turn(last)),
                 (other, _) => panic!("{other:?}"),
             }
             all.push((item.scope.unwrap(), last.clone().unwrap()));
@@ -74,7 +83,7 @@ fn deltas_lose_nothing() {
             queued.push((scope, message.clone()));
             match fmix64(n) % 20 {
                 0 => outbox.push_together([to].into_iter(), scope, [message]),
-                1 => outbox.push_parcel(to, scope, [message].into_iter()),
+                1 => outbox.push_atomic(to, scope, [message].into_iter()),
                 2..10 => outbox.push_to_all([to].into_iter(), scope, message),
                 _ => outbox.push_scoped(to, scope, message),
             }
@@ -105,7 +114,7 @@ fn an_atomic_batch_is_one_item() {
         let ScopeMessage::Put(_, record) = put else { unreachable!() };
         Arc::make_mut(&mut record.value.spec).args = n.to_string().into();
     }
-    let push = |outbox: &mut Outbox, to| outbox.push_parcel(to, ScopeId::LOWEST, puts.iter().cloned());
+    let push = |outbox: &mut Outbox, to| outbox.push_atomic(to, ScopeId::LOWEST, puts.iter().cloned());
     let [short, whole] = [true, false].map(|is_reader| batch(is_reader, push));
     assert!(read(&short).iter().map(|(_, put)| put).eq(&puts));
     assert!(short.items().count() == 1 && 2 * short.len() < whole.len());
@@ -115,10 +124,10 @@ fn an_atomic_batch_is_one_item() {
 #[test]
 fn no_delta_follows_a_large_message() {
     let key = ChildKey::new(ChildId::new("id").unwrap());
-    let sequel = Sequel { key, steps: None, args: Some(vec![0; INLINE_SPEC_BYTES_MAX + 1].into()) };
+    let delta = Delta { key, steps: None, args: Some(vec![0; INLINE_SPEC_BYTES_MAX + 1].into()) };
     let mut put = message(0, 1, || 0);
-    assert!(!sequel.turn(&mut put) && !Sequel::may_follow(&put));
+    assert!(!delta.turn(&mut put) && !Delta::may_follow(&put));
     let mut bytes = Vec::new();
-    encode(&mut bytes, &Message::Sequel(sequel));
-    assert_eq!(bytes[0], SEQUEL_TAG);
+    encode(&mut bytes, &Message::Delta(delta));
+    assert_eq!(bytes[0], DELTA_TAG);
 }

@@ -183,8 +183,8 @@ fn the_order_of_a_map_does_not_count() {
     let outer = || Outer { zone: 1, inner: (0..20).map(|number| (number.to_string(), inner())).collect() };
     let (one, other) = (spec(outer()).unwrap(), spec(outer()).unwrap());
     assert_ne!(one.spec.args, other.spec.args);
-    assert!(one.asks_for(&other.clone().desired(Encoding::Exact)));
-    assert!(!one.asks_for(&other.desired(Encoding::Plain)), "without names nobody can tell");
+    assert!(one.is_equivalent_to(&other.clone().desired(Encoding::Exact)));
+    assert!(!one.is_equivalent_to(&other.desired(Encoding::Plain)), "without names nobody can tell");
 }
 
 /// A type of an earlier or later version of a service.

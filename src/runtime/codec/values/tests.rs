@@ -105,7 +105,7 @@ fn released_nodes_exchange_the_bytes_that_they_always_did() {
         let released = rmp_serde::to_vec_named(&value).unwrap();
         let written = [write(&value).map(Bytes::from), state(&value, true), state(&value, false)];
         for bytes in written.into_iter().flatten() {
-            assert_eq!(for_released(bytes), released, "seed {seed}");
+            assert_eq!(to_plain(bytes), released, "seed {seed}");
         }
         let expected = rmp_serde::from_slice::<Value>(&released).ok();
         assert_eq!(read::<Value>(&released).ok(), expected, "seed {seed}");
@@ -120,9 +120,9 @@ fn generated_specs_are_equal_in_any_order_and_encoding() {
     for seed in 0..SEEDS {
         let Sample { value, reversed, has_set: false, .. } = sample(seed) else { continue };
         let (Ok(one), Ok(other)) = (spec(value.clone()), spec(reversed)) else { continue };
-        assert!(one.asks_for(&other.to_desired(Encoding::Exact)), "seed {seed}");
+        assert!(one.is_equivalent_to(&other.to_desired(Encoding::Exact)), "seed {seed}");
         let (forms, released) = (one.forms(), replicated(&one, Encoding::Named));
-        assert!(one.asks_for(&released.to_desired(Encoding::Exact)) && one == released, "seed {seed}");
+        assert!(one.is_equivalent_to(&released.to_desired(Encoding::Exact)) && one == released, "seed {seed}");
         assert_eq!(identity(&one).0.plain, identity(&released).0.plain, "seed {seed}");
         if forms.identifying().is_none() || !forms.is_extended() {
             assert_eq!(identity(&one), identity(&released), "seed {seed}");
@@ -145,7 +145,7 @@ fn generated_specs_are_equal_in_any_order_and_encoding() {
 #[test]
 fn some_none_and_none_are_different_specs() {
     let [cleared, left] = [Some(None), None].map(|derived| spec(Patch { derived, by_hand: None }).unwrap());
-    assert!(!cleared.asks_for(&left.to_desired(Encoding::Exact)));
+    assert!(!cleared.is_equivalent_to(&left.to_desired(Encoding::Exact)));
 }
 
 /// Goal: the bytes for 0.1.1 and the extensions stay as they are. Method: an ordered map and a `Some(None)`, byte by byte.

@@ -3,10 +3,10 @@ use std::time::Duration;
 
 use super::*;
 use crate::config::Config;
-use crate::proto::{Birth, Fanout, FaultSites, InstanceId, Rules, Time};
+use crate::proto::{Fanout, FaultSites, InstanceId, NodeParams, Rules, Time};
 
 fn state() -> SharedState {
-    let birth = Birth {
+    let birth = NodeParams {
         addr: ([127, 0, 0, 1], 7946).into(),
         instance: InstanceId::new(1),
         seed: [0; 32],
