@@ -1,7 +1,7 @@
 //! Splits messages into frames for sending, and reassembles them at the other end.
 //!
 //! A frame holds many small messages and at most one chunk of a large message, so a large message does not block small ones. The exception
-//! is later messages for the same child, which wait so that they don't overtake it.
+//! is later messages for the same child, which wait so that they don't overtake it. A large message never overtakes a small one.
 //!
 //! A chunk consists of its payload length, the number of its message (0 for a complete message) and its payload. The payload of a large
 //! message's first chunk begins with the total length.
@@ -38,6 +38,8 @@ pub(super) struct Outgoing {
     small: VecDeque<Vec<u8>>,
     /// The large messages in progress, followed by those that have not begun.
     large: VecDeque<Large>,
+    /// How many frames of small messages were sent.
+    small_sent: u64,
     numbered: u32,
     waiting_bytes: usize,
 }
@@ -47,6 +49,8 @@ struct Large {
     number: u32,
     bytes: Vec<u8>,
     sent: usize,
+    /// It begins when `small_sent` has reached this, so that it follows the small messages that were queued before it.
+    after: u64,
     /// The child, if later messages to it must not overtake this one.
     to: Option<Target>,
     behind: Vec<Vec<u8>>,
@@ -98,7 +102,8 @@ impl Outgoing {
     fn add(&mut self, bytes: Vec<u8>, to: Option<Target>) {
         if bytes.len() > CHUNK_BYTES {
             self.numbered = self.numbered % (u32::MAX - 1) + 1;
-            self.large.push_back(Large { number: self.numbered, bytes, sent: 0, to, behind: Vec::new() });
+            let after = self.small_sent + self.small.len() as u64;
+            self.large.push_back(Large { number: self.numbered, bytes, sent: 0, after, to, behind: Vec::new() });
         } else {
             self.waiting_bytes = self.waiting_bytes.saturating_sub(bytes.len());
             self.add_small(|frame| {
@@ -117,7 +122,9 @@ impl Outgoing {
     pub(super) fn next_frame(&mut self) -> Option<Vec<u8>> {
         let mut frame = self.small.pop_front().unwrap_or_default();
         self.waiting_bytes = self.waiting_bytes.saturating_sub(frame.len());
-        if let Some(mut large) = self.large.pop_front() {
+        self.small_sent += u64::from(!frame.is_empty());
+        let is_due = self.large.front().is_some_and(|large| large.after <= self.small_sent);
+        if is_due && let Some(mut large) = self.large.pop_front() {
             let first = large.sent == 0;
             let end = large.bytes.len().min(large.sent + CHUNK_BYTES);
             let chunk = &large.bytes[large.sent..end];
@@ -275,6 +282,26 @@ mod tests {
         assert!(incoming.large.is_empty());
         assert_eq!(out.waiting_bytes(), 0);
         assert_eq!(came, [(5, 10), (6, 200_000), (1, 1_000_000), (2, 10), (3, 100_000), (4, 10)]);
+    }
+
+    /// Goal: messages to one child keep their order whatever their sizes are. Method: every sequence of seven messages of three sizes to
+    /// one child, between messages to another.
+    #[test]
+    fn messages_of_any_sizes_keep_their_order() {
+        const SIZES: [usize; 3] = [10, FRAME_BYTES - 20, CHUNK_BYTES + 1];
+        let (a, b) = (target("a"), target("b"));
+        for sizes in 0..3_usize.pow(7) {
+            let (mut out, mut incoming, mut came) = (Outgoing::default(), Incoming::default(), Vec::new());
+            for mark in 0..7_u8 {
+                let body = |size: usize| bytes::Bytes::from(vec![0; SIZES[size % 3]]);
+                out.push(&(Some(mark), body(sizes / 3_usize.pow(mark.into()))), Some(&a));
+                out.push(&(None::<u8>, body(sizes + usize::from(mark))), Some(&b));
+            }
+            while let Some(frame) = out.next_frame() {
+                incoming.read(&frame, |(mark, _): (Option<u8>, bytes::Bytes)| came.extend(mark)).unwrap();
+            }
+            assert_eq!((came, out.waiting_bytes()), ((0..7).collect(), 0), "sizes {sizes}");
+        }
     }
 
     /// Goal: invalid frames are refused without allocating, and a later version's messages are ignored. Method: malformed frames, and an
