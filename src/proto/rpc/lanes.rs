@@ -65,8 +65,8 @@ struct Lane {
     tries: u32,
     /// Why the requests are waiting.
     why: Undelivered,
-    /// A draining connection, and how many requests on it may still be untaken. Later requests must not overtake them on another one.
-    behind: Option<(ConnId, u32)>,
+    /// For each draining connection, how many requests on it may still be untaken. Later requests must not overtake them on another one.
+    behind: BTreeMap<ConnId, u32>,
 }
 
 impl Default for Lane {
@@ -82,7 +82,7 @@ impl Default for Lane {
             over,
             tries: 0,
             why: Undelivered::NotReached,
-            behind: None,
+            behind: BTreeMap::new(),
         }
     }
 }
@@ -246,7 +246,7 @@ impl<C> Lanes<C> {
         let lane = self.lanes.get_or_insert_with(to, Lane::default);
         lane.calls += 1;
         let (seen, route) = (lane.seen, lane.route);
-        let is_first = lane.waiting.is_empty() && lane.behind.is_none();
+        let is_first = lane.waiting.is_empty() && lane.behind.is_empty();
         let mut call =
             Call { caller, to: to.clone(), request, until, sent: None, is_withdrawn: false, is_tracked: false };
         // Fast path: most calls are sent at once, without being queued.
@@ -306,7 +306,7 @@ impl<C> Lanes<C> {
 
     /// Sends the waiting requests for a child, or starts the lookup or connection that they need.
     fn advance<W>(&mut self, now: Time, to: &Target, conns: &mut Connections<W>, out: &mut Outputs<C, W>) {
-        let can_go = |lane: &&mut Lane| !lane.waiting.is_empty() && lane.behind.is_none();
+        let can_go = |lane: &&mut Lane| !lane.waiting.is_empty() && lane.behind.is_empty();
         let Some(lane) = self.lanes.get_mut(to).filter(can_go) else { return };
         match lane.route {
             Route::LookingUp | Route::Halted(..) => {}
@@ -480,7 +480,7 @@ impl<C> Lanes<C> {
             untaken.insert(no, call.to.clone());
             conns.ask(conn, Question::Track { call: no, to: call.to.clone() });
             if let Some(lane) = self.lanes.get_mut(&call.to) {
-                lane.behind.get_or_insert((conn, 0)).1 += 1;
+                *lane.behind.entry(conn).or_default() += 1;
             }
         }
         match untaken.len() {
@@ -526,7 +526,7 @@ impl<C> Lanes<C> {
         }
         let mut behind = Vec::new();
         for (to, lane) in self.lanes.iter_mut() {
-            if lane.behind.take_if(|(behind, _)| *behind == conn).is_some() {
+            if lane.behind.remove(&conn).is_some() {
                 behind.push(to.clone());
             }
         }
@@ -615,13 +615,14 @@ impl<C> Lanes<C> {
         }
     }
 
-    /// Notes that a request was taken or answered. If it was its child's last one on a draining connection, returns that child, whose
+    /// Notes that a request was taken or answered. If it was its child's last one on any draining connection, returns that child, whose
     /// waiting requests can now be sent without overtaking any.
     fn catch_up(&mut self, conn: ConnId, call: CallNo) -> Option<Target> {
         let to = self.draining.get_mut(&conn)?.untaken.remove(&call)?;
         let behind = &mut self.lanes.get_mut(&to)?.behind;
-        behind.as_mut().filter(|(draining, _)| *draining == conn)?.1 -= 1;
-        behind.take_if(|(_, untaken)| *untaken == 0).map(|_| to)
+        *behind.get_mut(&conn)? -= 1;
+        behind.retain(|_, untaken| *untaken > 0);
+        behind.is_empty().then_some(to)
     }
 
     /// Returns the lane of a pending call that was sent on this connection.

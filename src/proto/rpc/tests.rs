@@ -383,3 +383,33 @@ fn extended_values_reach_only_peers_that_read_them() {
         assert_eq!(bodies, [expected.clone(), expected]);
     }
 }
+
+/// Goal: a call waits for earlier ones on every draining connection. Method: the child moves between two calls, and both connections drain,
+/// as in a key rotation.
+#[test]
+fn a_call_waits_for_all_draining_connections() {
+    let (mut calls, to) = (Part::new(me(0), Rules::default()), child("c"));
+    let (old, new) = (ConnId(1), ConnId(2));
+    let seeks = |calls: &mut Part| {
+        std::iter::from_fn(|| calls.poll_output()).filter(|output| matches!(output, CallOutput::Seek { .. })).count()
+    };
+    calls.opened(at(0), me(1), old, Capabilities::ALL);
+    calls.opened(at(0), me(2), new, Capabilities::ALL);
+    calls.hold(&to);
+    calls.call((at(0), at(5_000)), &to, request("1"), 1, &unsure);
+    calls.call((at(0), at(5_000)), &to, request("2"), 2, &unsure);
+    calls.found(at(0), &to, Ok(me(1)), &unsure);
+    calls.handle_answer(at(0), old, Answer::Returned { call: 2, why: Returned::Closed(run(1, 1).epoch) });
+    calls.handle_answer(at(0), old, Answer::Go { to: to.clone() });
+    calls.found(at(0), &to, Ok(me(2)), &unsure);
+    calls.part(at(0), old);
+    calls.part(at(0), new);
+    calls.call((at(0), at(5_000)), &to, request("3"), 3, &unsure);
+    seeks(&mut calls);
+
+    calls.handle_answer(at(0), old, Answer::Replied { call: 1, run: run(1, 1), body: Bytes::new() });
+    calls.closed(at(0), old);
+    assert_eq!(seeks(&mut calls), 0, "call 2 has not been taken");
+    calls.handle_answer(at(0), new, Answer::Taken { call: 2 });
+    assert_eq!(seeks(&mut calls), 1);
+}
