@@ -63,8 +63,9 @@ impl Transfer {
         if self.stage == Stage::Sending { self.end() - self.acked } else { 0 }
     }
 
-    fn is_queued(&self) -> bool {
-        self.stage == Stage::Sending && self.sent < self.end()
+    /// Returns its place in the queue, if it has bytes to send.
+    fn place(&self) -> Option<u64> {
+        (self.stage == Stage::Sending && self.sent < self.end()).then_some(self.number)
     }
 
     fn next_chunk(&mut self, now: Time) -> Chunk {
@@ -274,7 +275,15 @@ impl Outgoing {
         self.retries = (self.retries + 1).min(RETRY_FACTOR_MAX - 1);
         self.window.shrink();
         for key in overdue {
-            self.update(&key, |transfer| (transfer.sent, transfer.acked) = (transfer.reported, transfer.reported));
+            self.added += 1;
+            let last = self.added;
+            self.update(&key, |transfer| {
+                (transfer.sent, transfer.acked) = (transfer.reported, transfer.reported);
+                // The member ignores a state whose child it does not know, so that state must not keep the others waiting.
+                if !transfer.is_known {
+                    transfer.number = last;
+                }
+            });
         }
     }
 
@@ -285,14 +294,15 @@ impl Outgoing {
 
     fn update<T>(&mut self, key: &ChildKey, change: impl FnOnce(&mut Transfer) -> T) -> Option<T> {
         let transfer = self.transfers.get_mut(key)?;
-        let (in_flight, backlog, was_queued) = (transfer.in_flight(), transfer.backlog(), transfer.is_queued());
+        let (in_flight, backlog, place) = (transfer.in_flight(), transfer.backlog(), transfer.place());
         let result = change(transfer);
         self.in_flight = self.in_flight - in_flight + transfer.in_flight();
         self.backlog = self.backlog - backlog + transfer.backlog();
-        match (was_queued, transfer.is_queued()) {
-            (false, true) => drop(self.queue.insert((transfer.number, key.clone()))),
-            (true, false) => drop(self.queue.remove(&(transfer.number, key.clone()))),
-            _ => {}
+        if place != transfer.place() {
+            if let Some(place) = place {
+                self.queue.remove(&(place, key.clone()));
+            }
+            self.queue.extend(transfer.place().map(|place| (place, key.clone())));
         }
         Some(result)
     }

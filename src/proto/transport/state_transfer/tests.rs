@@ -125,3 +125,16 @@ fn chunks_beyond_their_state_or_the_limit_are_invalid() {
     assert!(chunk(10, 0).is_valid() && chunk(STATE_BYTES_MAX, 5).is_valid());
     assert!(!chunk(10, 1).is_valid() && !chunk(10, u32::MAX).is_valid() && !chunk(STATE_BYTES_MAX + 1, 0).is_valid());
 }
+
+/// Goal: a state that the member ignores does not block the others. Method: it is larger than the window and never acknowledged.
+#[test]
+fn an_ignored_state_does_not_block_later_ones() {
+    let mut outgoing = Outgoing::new(Window::new(Profile::Lan, usize::MAX));
+    outgoing.add(Time::ZERO, &key(0), state(0, 100_000), false);
+    outgoing.add(Time::ZERO, &key(1), state(1, 10), false);
+    let sent_at = (0..10_000).step_by(50).map(Duration::from_millis).find(|&elapsed| {
+        outgoing.handle_tick(Time::ZERO + elapsed, STEP, STATE_TIMEOUT);
+        outgoing.poll_chunks(Time::ZERO + elapsed).iter().any(|(sent, _)| *sent == key(1))
+    });
+    assert_eq!(sent_at, Some(Duration::from_millis(200)));
+}
