@@ -1,5 +1,5 @@
-//! What an operator reads: lines about what needs attention, with their level, their node and what they are about. A test
-//! binary of its own: the subscriber is for the process.
+//! The log lines that need an operator's attention, with their level, node and subject. This is a separate test binary because the
+//! subscriber is global.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -12,7 +12,7 @@ use tracing_subscriber::filter::filter_fn;
 use tracing_subscriber::fmt::format::FmtSpan;
 use tracing_subscriber::prelude::*;
 
-/// Longer than anything here takes, on a machine that does other things too.
+/// The timeout of every wait. It is generous, for loaded machines.
 const LONG: Duration = Duration::from_secs(30);
 
 #[derive(Clone, Default)]
@@ -67,8 +67,8 @@ fn lines() -> Lines {
     LINES.get_or_init(start).clone()
 }
 
-/// Waits for an event; whatever it is about is logged by then.
-async fn told(events: &mut tokio::sync::broadcast::Receiver<Event>, is_it: impl Fn(&Event) -> bool) -> Event {
+/// Waits for an event. Its log line has been written by then.
+async fn next_event(events: &mut tokio::sync::broadcast::Receiver<Event>, is_it: impl Fn(&Event) -> bool) -> Event {
     let wait = async {
         loop {
             let event = events.recv().await.expect("the node is there");
@@ -77,7 +77,7 @@ async fn told(events: &mut tokio::sync::broadcast::Receiver<Event>, is_it: impl 
             }
         }
     };
-    timeout(LONG, wait).await.expect("it is told")
+    timeout(LONG, wait).await.expect("it is reported")
 }
 
 /// Waits for a line that has all of these.
@@ -109,10 +109,9 @@ impl Drop for Dropped {
     }
 }
 
-/// Goal: a child that fails and one that blocks its thread are named, with what is needed to find them; so is the node, in the
-/// span around each line. What a child logs itself can be told apart by the span in which it runs. Method: one node, these
-/// children, and a subscriber that keeps what it is given. The second blocks until it was told of. Nothing is written by the thread
-/// of the protocol loop, whatever the subscriber is told of: spans, too.
+/// Goal: a child that fails and one that blocks its thread are logged with what is needed to find them, in a span that names the node. A
+/// child's own lines are in its own span. Method: one node, these children, and a recording subscriber. The second child blocks until it
+/// has been reported. The thread of the protocol loop must never call the subscriber, not even for spans.
 #[tokio::test(flavor = "multi_thread", worker_threads = 3)]
 async fn what_needs_attention_is_logged_with_its_node_scope_and_child() {
     let lines = lines();
@@ -147,14 +146,14 @@ async fn what_needs_attention_is_logged_with_its_node_scope_and_child() {
     let mut events = supervisor.events();
 
     start(&supervisor, "poor", "fails").await;
-    told(&mut events, |event| matches!(event, Event::ChildExited { .. })).await;
+    next_event(&mut events, |event| matches!(event, Event::ChildExited { .. })).await;
     let line = lines.with("child failed; see").expect("it is logged");
     for part in ["WARN", "node{name=\"n1\"}", "scope=\"jobs\"", "child=poor", "error=no database"] {
         assert!(line.contains(part), "{part:?} in {line:?}");
     }
 
     start(&supervisor, "hog", "blocks").await;
-    let event = told(&mut events, |event| matches!(event, Event::ChildBlocks { .. })).await;
+    let event = next_event(&mut events, |event| matches!(event, Event::ChildBlocks { .. })).await;
     let Event::ChildBlocks { id, lasted } = event else { unreachable!("that was waited for") };
     assert!(id.to_string() == "hog" && lasted >= Duration::from_secs(1) && lasted < LONG, "{id} for {lasted:?}");
     let line = lines.with("child blocks its thread").expect("it is logged");
@@ -162,12 +161,12 @@ async fn what_needs_attention_is_logged_with_its_node_scope_and_child() {
         assert!(line.contains(part), "{part:?} in {line:?}");
     }
     release.send(()).unwrap();
-    told(&mut events, |event| matches!(event, Event::ChildCompleted { id, .. } if id.to_string() == "hog")).await;
+    next_event(&mut events, |event| matches!(event, Event::ChildCompleted { id, .. } if id.to_string() == "hog")).await;
     assert!(node.stats().await.unwrap().blocks_noticed >= 1);
 
     start(&supervisor, "guest", "talks").await;
     let event =
-        told(&mut events, |event| matches!(event, Event::ChildCompleted { id, .. } if id.to_string() == "guest"));
+        next_event(&mut events, |event| matches!(event, Event::ChildCompleted { id, .. } if id.to_string() == "guest"));
     event.await;
     for message in ["said while running", "said when dropped"] {
         let line = lines.with(message).expect("it is logged");
@@ -186,10 +185,10 @@ async fn what_needs_attention_is_logged_with_its_node_scope_and_child() {
     assert!(has_courier && !threads.contains(&protocol_loop), "{threads:?}");
 }
 
-/// Goal: a node whose neighbours have gone is not said to have found no seed. Method: of two nodes one leaves.
+/// Goal: a node whose peers have left does not log that it found no seed. Method: one of two nodes leaves.
 #[tokio::test]
 #[ignore = "slow"]
-async fn the_last_member_is_told_that_the_others_have_gone() {
+async fn the_last_member_logs_that_the_others_have_gone() {
     let lines = lines();
     let first = Node::builder(Config { name: Some("goes".into()), ..Config::default() }).start().await.unwrap();
     let seeds = vec![first.addr().to_string()];
@@ -199,14 +198,14 @@ async fn the_last_member_is_told_that_the_others_have_gone() {
     let mut standing = last.standing();
     timeout(LONG, standing.wait_for(|now| *now == Standing::Member)).await.expect("they meet").unwrap();
     first.leave().await.unwrap();
-    told(&mut events, |event| *event == Event::Standing(Standing::Alone)).await;
+    next_event(&mut events, |event| *event == Event::Standing(Standing::Alone)).await;
     let line = lines.with("no other member is left").expect("it is logged");
     assert!(line.contains("WARN") && line.contains("stays"), "{line:?}");
     last.leave().await.unwrap();
 }
 
-/// Goal: two services that were given one scope by mistake, and use the same id, both say so, with where the other one is and what it
-/// runs. Method: two nodes that have no kind in common list one start-up child.
+/// Goal: two services that share a scope and an id by mistake both log that, with the other's address and kinds. Method: two nodes with no
+/// kind in common list the same start-up child.
 #[tokio::test]
 #[ignore = "slow"]
 async fn two_services_in_one_scope_name_each_other() {
@@ -232,8 +231,8 @@ async fn two_services_in_one_scope_name_each_other() {
     first.leave().await.unwrap();
 }
 
-/// Goal: whoever goes back to the first release learns which start-up children that one does not start again. Method: what an earlier
-/// version lists ends when that has gone; then a node joins whose labels leave no room to say more than those of the first release do.
+/// Goal: a rollback to 0.1.0 logs the start-up children that 0.1.0 does not start again. Method: the children that an earlier version lists
+/// end when it is gone. Then a node joins whose labels leave no room to announce more than a 0.1.0 node does.
 #[tokio::test]
 #[ignore = "slow"]
 async fn start_up_children_that_a_rollback_does_not_bring_back_are_named() {
@@ -260,14 +259,14 @@ async fn start_up_children_that_a_rollback_does_not_bring_back_are_named() {
     next.leave().await.unwrap();
 }
 
-/// Goal: a file of keys that everybody can read is told of, and one for the node alone is not. Method: both, and no line has a key.
+/// Goal: a world-readable key file causes a warning, and a private one does not. Method: both. No line may contain a key.
 #[cfg(unix)]
 #[tokio::test]
-async fn a_file_of_keys_that_everybody_can_read_is_warned_of() {
+async fn a_world_readable_key_file_causes_a_warning() {
     use std::os::unix::fs::PermissionsExt;
 
     let (lines, key) = (lines(), haulout::Key::generate().to_base64());
-    for (name, mode, is_told) in [("open", 0o644, true), ("closed", 0o600, false)] {
+    for (name, mode, is_reported) in [("open", 0o644, true), ("closed", 0o600, false)] {
         let path = std::env::temp_dir().join(format!("haulout-logging-{}-{name}.keys", std::process::id()));
         std::fs::write(&path, &key).unwrap();
         std::fs::set_permissions(&path, PermissionsExt::from_mode(mode)).unwrap();
@@ -276,7 +275,10 @@ async fn a_file_of_keys_that_everybody_can_read_is_warned_of() {
         node.leave().await.unwrap();
         std::fs::remove_file(&path).unwrap();
         let line = lines.with(&format!("{name}.keys"));
-        assert_eq!(line.is_some_and(|line| line.contains("WARN") && line.contains("everybody on this host")), is_told);
+        assert_eq!(
+            line.is_some_and(|line| line.contains("WARN") && line.contains("everybody on this host")),
+            is_reported
+        );
     }
     assert_eq!(lines.with(&key), None);
 }

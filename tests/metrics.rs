@@ -1,4 +1,4 @@
-//! The figures of a node reach whichever recorder is installed. A test binary of its own: a recorder is for the process.
+//! The metrics of a node reach the installed recorder. This is a separate test binary because the recorder is global.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -13,18 +13,18 @@ use tokio::time::{sleep, timeout};
 #[path = "sockets/ports.rs"]
 mod ports;
 
-/// The node whose figures can be held up.
+/// The node for which the recorder can be blocked.
 const HELD_UP: &str = "n2";
 
-/// What was published: by name and labels, and what each name is said to be.
+/// The published values by name and labels, and the description of each name.
 #[derive(Clone, Default)]
 struct Recorded {
     values: Arc<Mutex<BTreeMap<String, (FigureKind, f64)>>>,
     described: Arc<Mutex<BTreeMap<String, String>>>,
     changed: Arc<Notify>,
-    /// Whoever publishes a figure of [`HELD_UP`] needs this.
+    /// The lock that is taken to publish a metric of [`HELD_UP`].
     held: Arc<Mutex<()>>,
-    /// How many are about to take it.
+    /// The number of threads that are waiting for it.
     waiting: Arc<AtomicUsize>,
 }
 
@@ -52,7 +52,7 @@ impl Slot {
 
 impl CounterFn for Slot {
     fn increment(&self, _: u64) {
-        panic!("figures are published as they stand, not as differences");
+        panic!("metrics are published as absolute values, not as increments");
     }
 
     fn absolute(&self, value: u64) {
@@ -62,11 +62,11 @@ impl CounterFn for Slot {
 
 impl GaugeFn for Slot {
     fn increment(&self, _: f64) {
-        panic!("figures are published as they stand, not as differences");
+        panic!("metrics are published as absolute values, not as increments");
     }
 
     fn decrement(&self, _: f64) {
-        panic!("figures are published as they stand, not as differences");
+        panic!("metrics are published as absolute values, not as increments");
     }
 
     fn set(&self, value: f64) {
@@ -105,10 +105,10 @@ impl Recorder for Recorded {
     }
 }
 
-/// Goal: every figure is published under its name, with its labels and a description, and follows what happens.
-/// Method: one node with a child, and a recorder that writes everything down.
+/// Goal: every metric is published with its name, labels and description, and is kept up to date. Method: one node with a child, and a
+/// recorder that stores everything.
 #[tokio::test(flavor = "multi_thread")]
-async fn every_figure_is_published_with_its_labels_and_follows_what_happens() {
+async fn every_metric_is_published_with_its_labels_and_kept_up_to_date() {
     let recorded = RECORDED.clone();
     let config = Config { name: Some("n1".into()), settle_timeout: Some(Duration::ZERO), ..Config::default() };
     let node = Node::builder(config).start().await.unwrap();
@@ -151,10 +151,10 @@ async fn every_figure_is_published_with_its_labels_and_follows_what_happens() {
     );
 }
 
-/// Goal: the counters of a service that starts its node again go on rising. Method: a node runs a child, leaves, and a second one
-/// under its name does the same.
+/// Goal: counters keep increasing when a service restarts its node. Method: a node runs a child and leaves, and a second node with the same
+/// name does the same.
 #[tokio::test(flavor = "multi_thread")]
-async fn counters_go_on_when_a_node_is_started_again() {
+async fn counters_continue_when_a_node_is_restarted() {
     let recorded = RECORDED.clone();
     let config = Config { name: Some("again".into()), settle_timeout: Some(Duration::ZERO), ..Config::default() };
     for round in 1..=2 {
@@ -172,7 +172,7 @@ async fn counters_go_on_when_a_node_is_started_again() {
         let value = |key: &str| recorded.values.lock().unwrap().get(key).copied();
         let wanted = [
             ("haulout_starts{node=again}", (FigureKind::Counter, f64::from(round))),
-            // How it stands is not summed.
+            // Gauges are not summed.
             ("haulout_scope_children_running{node=again,scope=jobs}", (FigureKind::Gauge, 1.0)),
         ];
         let is_counted = async {
@@ -192,8 +192,8 @@ async fn join(name: &str, config: &Config) -> (Node, Supervisor) {
     (node, supervisor)
 }
 
-/// Goal: a recorder that blocks stops no node. Method: that of one node does so for ten seconds, while another one joins. It
-/// answers meanwhile, nobody gives it up, and when it is over the newest figures are published.
+/// Goal: a recorder that blocks stops no node. Method: the recorder blocks for one node for ten seconds, while another node joins. The node
+/// must answer and stay a member, and its latest metrics must be published afterwards.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_recorder_that_blocks_stops_no_node() {
     const LONG: Duration = Duration::from_secs(30);
@@ -219,7 +219,7 @@ async fn a_recorder_that_blocks_stops_no_node() {
             recorded.changed.notified().await;
         }
     };
-    timeout(LONG, is_blocked).await.expect("figures are published every second");
+    timeout(LONG, is_blocked).await.expect("metrics are published every second");
     let (third, _third) = join("third", &config).await;
     for _ in 0..100 {
         timeout(Duration::from_secs(4), node.stats()).await.expect("it answers while its recorder blocks").unwrap();

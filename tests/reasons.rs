@@ -1,5 +1,5 @@
-//! Why a child does not run: what a call that waited in vain can be told, as data, as text and in the log. A test binary of its own:
-//! the subscriber is for the process.
+//! Why a child does not run: the reason after a wait has timed out, as data, as text and in the log. This is a separate test binary because
+//! the subscriber is global.
 
 use std::io;
 use std::sync::{Arc, Mutex, OnceLock};
@@ -13,10 +13,10 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
-/// Longer than anything here takes, on a machine that does other things too.
+/// The timeout of every wait. It is generous, for loaded machines.
 const LONG: Duration = Duration::from_secs(30);
 
-/// For what does not come.
+/// The timeout of waits that are expected to expire.
 const SHORT: Duration = Duration::from_millis(100);
 
 #[derive(Clone, Default)]
@@ -52,7 +52,7 @@ fn lines() -> Lines {
     LINES.get_or_init(start).clone()
 }
 
-/// What a child waits for that is told to stop.
+/// Lets a child exit that has received the stop signal.
 static RELEASED: Semaphore = Semaphore::const_new(0);
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -99,7 +99,7 @@ async fn node(name: &str) -> (Node, Supervisor) {
     (node, supervisor)
 }
 
-/// Starts a child that does not come to run, and says why.
+/// Starts a child that does not come up, and returns the reason.
 async fn reason(supervisor: &Supervisor, spec: ChildSpec) -> NotRunning {
     let id = spec.id().clone();
     let late = supervisor.start_child(spec).running(SHORT).await;
@@ -107,8 +107,8 @@ async fn reason(supervisor: &Supervisor, spec: ChildSpec) -> NotRunning {
     supervisor.why_not_running(id).await.unwrap().expect("it does not run")
 }
 
-/// Goal: whoever has waited for a child in vain can learn why, and so can whoever reads the log. Method: one child for each reason
-/// that a single node can have, started with too little time.
+/// Goal: after a wait for a child has timed out, the reason is available to the caller and in the log. Method: one child for each reason
+/// that is possible on a single node, started with a short timeout.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_reason_can_be_asked_for_and_is_logged() {
     let lines = lines();
@@ -164,8 +164,8 @@ async fn each_reason_can_be_asked_for_and_is_logged() {
     }
 }
 
-/// Goal: a call on a node that is still outside its cluster does not look like a fault of the child. Method: a seed that never
-/// answers, and a start with too little time.
+/// Goal: a command on a node that has not joined its cluster does not look like a fault of the child. Method: a seed that never answers,
+/// and a start with a short timeout.
 #[tokio::test]
 async fn a_node_that_has_not_settled_says_so() {
     let lines = lines();
@@ -184,8 +184,8 @@ async fn a_node_that_has_not_settled_says_so() {
     );
 }
 
-/// Goal: whoever took Permanent for a child that ends is told, once, what to use instead; and nobody else is. Method: a Permanent child
-/// that returns `Ok` until it has to pause, one that fails, and a Transient one that returns.
+/// Goal: a Permanent child that keeps returning `Ok` causes one hint about which policy to use, and no other child does. Method: a
+/// Permanent child that returns `Ok` until it backs off, one that fails, and a Transient one that returns.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_permanent_child_that_returns_is_explained_once() {
     let lines = lines();
@@ -199,15 +199,15 @@ async fn a_permanent_child_that_returns_is_explained_once() {
         let spec = ChildSpec::new(id, &act).unwrap().restart(restart).max_restarts(5, LONG);
         supervisor.start_child(spec).await.unwrap();
     }
-    let (mut told, mut ended) = (Vec::new(), 0);
+    let (mut reported, mut ended) = (Vec::new(), 0);
     while ended < 3 {
         match timeout(LONG, events.recv()).await.expect("they end").unwrap() {
-            Event::PermanentReturned { id } => told.push(id.to_string()),
+            Event::PermanentReturned { id } => reported.push(id.to_string()),
             Event::ChildBackoff { .. } | Event::ChildCompleted { .. } => ended += 1,
             _ => {}
         }
     }
-    assert_eq!(told, ["returns"]);
+    assert_eq!(reported, ["returns"]);
     node.leave().await.unwrap();
     assert_eq!(lines.with(&["INFO", "child=returns", "Restart::Transient"]), 1);
     assert_eq!(lines.with(&["Restart::Transient", "scope=\"returns\""]), 1);

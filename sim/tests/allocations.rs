@@ -1,5 +1,5 @@
-//! How much memory bytes from the network can make a decoder ask for. A test of its own, because the allocator that counts
-//! is that of the whole process.
+//! Bounds the memory that input from the network can make a decoder allocate. This is a separate test binary because the counting allocator
+//! is global.
 
 use haulout::proto::transport::packet::{Binding, Codec, seal_plaintext};
 use haulout::proto::wire::Message;
@@ -12,13 +12,13 @@ mod samples;
 #[global_allocator]
 static ALLOCATOR: PeakAlloc = PeakAlloc;
 
-/// What one byte may cost: a record is a hundred bytes or two and takes a few on the wire, and a list that grows holds
-/// half as much again for a moment. (Measured: 69.)
+/// The allowed allocation per input byte. A record takes 100 to 200 bytes in memory and a few on the wire, and a growing list briefly needs
+/// 50 % more. (Measured: 69.)
 const BYTES_PER_BYTE_MAX: usize = 96;
-/// What may be spent whatever the length.
+/// The allowed allocation regardless of the input length.
 const BYTES_MAX: usize = 1_024;
 
-/// The most that was held at once meanwhile, beyond what was held before.
+/// Returns the peak allocation during `work`, above the level before it.
 fn peak_of(work: impl FnOnce()) -> usize {
     let before = ALLOCATOR.current_usage();
     ALLOCATOR.reset_peak_usage();
@@ -26,7 +26,7 @@ fn peak_of(work: impl FnOnce()) -> usize {
     ALLOCATOR.peak_usage() - before
 }
 
-/// Reads messages, one after the other, as a node does.
+/// Decodes consecutive messages, as a node does.
 fn read(mut bytes: &[u8]) {
     while let Ok((_, rest)) = postcard::take_from_bytes::<Message>(bytes) {
         bytes = rest;
@@ -42,11 +42,11 @@ fn packet() -> Vec<u8> {
     packet
 }
 
-/// Goal: whoever sends a few bytes can't make a node ask for much memory, and the head of a packet costs none.
-/// Method: every sample, and every sample with a length of up to four thousand millions written over each of its places,
-/// as it is and with 6 kB behind it that a list could be made of; the allocator says what was held. Then a packet.
+/// Goal: a few bytes can't make a node allocate much memory, and a packet header allocates none. Method: the peak allocation is measured
+/// for every sample, also with a length of up to four billion written at each offset, with and without 6 kB of trailing bytes that could
+/// form a list. Then for a packet.
 #[test]
-fn no_bytes_make_a_decoder_allocate_more_than_a_small_multiple_of_them() {
+fn a_decoder_allocates_at_most_a_small_multiple_of_its_input() {
     let lengths: [&[u8]; 4] = [&[0x7f], &[0xff, 0x7f], &[0xff, 0xff, 0x7f], &[0xff, 0xff, 0xff, 0xff, 0x0f]];
     let mut greatest = 0;
     for (name, message) in samples::samples() {
@@ -64,7 +64,7 @@ fn no_bytes_make_a_decoder_allocate_more_than_a_small_multiple_of_them() {
             }
         }
     }
-    assert!(greatest > 6_000, "what is read is counted: {greatest}");
+    assert!(greatest > 6_000, "the allocations of the decoder are counted: {greatest}");
     let (codec, packet) = (Codec::plaintext("haulout"), packet());
     assert_eq!(peak_of(|| assert!(codec.open(&packet, Binding::Datagram, &mut Vec::new()).is_ok())), 0);
 }

@@ -1,4 +1,4 @@
-//! The service: accounts that others pay into. Read this with [`books`](crate::books).
+//! The service: accounts that callers pay into. Read this together with [`books`](crate::books).
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -9,10 +9,10 @@ use tokio::time::timeout;
 
 use crate::books::Books;
 
-/// How long a run waits to be told that it is over, when another one has opened its books.
-const TOLD_WITHIN: Duration = Duration::from_secs(3);
+/// How long a run waits for the stop signal after another run has opened its books.
+const STOP_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Pays something in. The number is that of no other deposit.
+/// Makes a deposit. Its number is unique.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Deposit {
     pub(crate) number: u64,
@@ -25,7 +25,7 @@ impl Request for Deposit {
     type Reply = u64;
 }
 
-/// Whether a deposit was made. If it was not, it never will be: the account does one thing after the other.
+/// Asks whether a deposit was made. If not, it never will be, because the account processes requests in order.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Find(pub(crate) u64);
 
@@ -68,7 +68,7 @@ impl Child for Account {
                 reply.send(self.books.balance);
                 continue;
             }
-            // What another run may have changed meanwhile is not told either.
+            // Reads are refused too, because another run may have changed the books.
             if !self.books.are_of(&run)? {
                 received.refuse("another run has the books");
                 return step_back(&ctx).await;
@@ -83,15 +83,15 @@ impl Child for Account {
     }
 }
 
-/// The epoch alone is not enough: two nodes that can't reach each other may count on from the same one.
+/// The epoch alone is not unique: two partitioned nodes may both continue from the same one.
 fn run_of(ctx: &ChildContext) -> String {
     format!("{} on {}", ctx.epoch(), ctx.node())
 }
 
-/// Another run has opened the books. One of the two is told to stop; if it is not this one, it has to open them again.
+/// Handles another run having opened the books. One of the two gets the stop signal. If this one does not, it must reopen the books.
 async fn step_back(ctx: &ChildContext) -> Result<(), BoxError> {
     tracing::warn!(id = %ctx.id(), epoch = %ctx.epoch(), "another run has opened the books");
-    timeout(TOLD_WITHIN, ctx.stopping())
+    timeout(STOP_TIMEOUT, ctx.stopping())
         .await
-        .map_err(|_| "nobody has told this run to stop, so it opens the books again".into())
+        .map_err(|_| "this run got no stop signal, so it reopens the books".into())
 }

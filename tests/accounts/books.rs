@@ -1,9 +1,9 @@
-//! The books of an account: a file that belongs to the last run that has opened it.
+//! The books of an account: a file that belongs to the last run that opened it.
 //!
-//! A process may stand still at any moment, for longer than the others wait for it. They take its accounts over, and when it goes on it
-//! may write one more entry before it hears of that. No check before a write keeps it from that, because the process can stand still
-//! between the two. So the check comes afterwards: every entry names its run, and counts only if no other run has opened the books
-//! before it. Whoever writes reads up to its own entry, and replies only if that counts.
+//! A process may be paused at any moment, for longer than failure detection takes. Other nodes then take its accounts over, and after it
+//! resumes it may write one more entry before it learns of that. A check before the write can't prevent this, because the pause may fall
+//! between the two. So the check comes afterwards: every entry names its run, and is valid only if no other run has opened the books since.
+//! A writer reads up to its own entry, and replies only if that entry is valid.
 
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom, Write};
@@ -17,7 +17,7 @@ enum Line {
     Deposit { run: String, number: u64, amount: u64 },
 }
 
-/// What counts in a file, as far as it was read.
+/// The valid entries of a file, as far as it has been read.
 #[derive(Debug, Default)]
 pub(crate) struct Books {
     path: PathBuf,
@@ -27,26 +27,26 @@ pub(crate) struct Books {
     /// The numbers of the deposits, in order.
     pub(crate) deposits: Vec<u64>,
     pub(crate) balance: u64,
-    /// How many entries do not count.
+    /// The number of invalid entries.
     pub(crate) void: usize,
 }
 
 impl Books {
-    /// Reads them as anybody may.
+    /// Reads the books without taking them over.
     pub(crate) fn read(path: &Path) -> io::Result<Books> {
         let mut books = Books { path: path.to_owned(), ..Books::default() };
         books.read_on(&mut File::open(path)?)?;
         Ok(books)
     }
 
-    /// Opens them for a run: whatever an earlier run writes from now on does not count.
+    /// Opens the books for a run. Later entries of earlier runs are invalid.
     pub(crate) fn open(path: &Path, run: &str) -> io::Result<Books> {
         let mut books = Books { path: path.to_owned(), ..Books::default() };
         books.write(&Line::Opened { run: run.to_owned() })?;
         Ok(books)
     }
 
-    /// Enters a deposit; `false` if it does not count, because another run has opened the books.
+    /// Enters a deposit. Returns `false` if it is invalid because another run has opened the books.
     pub(crate) fn enter(&mut self, run: &str, number: u64, amount: u64) -> io::Result<bool> {
         let before = self.deposits.len();
         self.write(&Line::Deposit { run: run.to_owned(), number, amount })?;
@@ -59,10 +59,10 @@ impl Books {
         Ok(self.owner == run)
     }
 
-    /// Appends a line in one call and reads up to there. A service that has to survive a loss of power calls `sync_data` in between.
+    /// Appends a line with one system call and reads up to it. A service that must survive a power loss calls `sync_data` in between.
     fn write(&mut self, line: &Line) -> io::Result<()> {
         let mut file = File::options().create(true).read(true).append(true).open(&self.path)?;
-        // If somebody was killed within a line, this one begins on its own.
+        // The leading newline ends a partial line that a killed process may have left.
         file.write_all(format!("\n{}\n", serde_json::to_string(line)?).as_bytes())?;
         self.read_on(&mut file)
     }
@@ -71,7 +71,7 @@ impl Books {
         let mut text = String::new();
         file.seek(SeekFrom::Start(self.read_bytes))?;
         file.read_to_string(&mut text)?;
-        // What follows the last end of a line is being written.
+        // Anything after the last newline is still being written.
         let whole = text.rfind('\n').map_or(0, |end| end + 1);
         self.read_bytes += whole as u64;
         for line in text[..whole].lines().filter_map(|line| serde_json::from_str(line).ok()) {
@@ -88,7 +88,7 @@ impl Books {
     }
 }
 
-/// Goal: an entry counts only for the last run that opened the books. Method: a second run opens them between two entries of the first.
+/// Goal: only the last run that opened the books can make valid entries. Method: a second run opens them between two entries of the first.
 #[test]
 fn a_late_entry_does_not_count() {
     let path = std::env::temp_dir().join(format!("haulout-books-{}", std::process::id()));

@@ -1,4 +1,4 @@
-//! Those who pay in, and what they write down about it.
+//! The callers that make deposits, and their record of the results.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -14,14 +14,14 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use crate::account::{Deposit, Find};
-use crate::rng::Dice;
+use crate::rng::Rng;
 
 pub(crate) const ACCOUNTS: usize = 1_000;
-/// In each process.
+/// The number of callers in each process.
 const CALLERS: u64 = 10;
-/// So many of them call as clients, through any node.
+/// How many of them call through a client.
 const CLIENTS: u64 = 3;
-/// Between two deposits of one caller: the machine has other things to do, too.
+/// The delay between two deposits of one caller, which limits the load on the machine.
 const PAUSE: Duration = Duration::from_millis(10);
 
 pub(crate) fn account(number: usize) -> String {
@@ -39,9 +39,9 @@ pub(crate) enum Known {
     Undelivered(String),
     /// The call has failed with `InDoubt`.
     InDoubt(String),
-    /// It was in doubt, and the account says that it was made.
+    /// It was in doubt, and the account reports that it was made.
     Found,
-    /// It was in doubt, and the account says that it was not made.
+    /// It was in doubt, and the account reports that it was not made.
     NotFound,
 }
 
@@ -52,7 +52,7 @@ struct Note {
     known: Known,
 }
 
-/// The last that is known of each deposit, by account and number. A caller that was killed may have known more.
+/// The recorded results of each deposit, by account and number. A caller that was killed may have known more.
 pub(crate) type Notes = BTreeMap<(String, u64), Vec<Known>>;
 
 pub(crate) fn read_notes(path: &Path, notes: &mut Notes) {
@@ -69,7 +69,7 @@ pub(crate) struct Callers {
 }
 
 impl Callers {
-    /// Begins to pay in, from this node. `launch` is the number of this process.
+    /// Starts making deposits from this node. `launch` is the number of this process.
     pub(crate) fn start(supervisor: &Supervisor, client: &Client, launch: u64, notes: &Path) -> Callers {
         let notes = Arc::new(File::options().create(true).append(true).open(notes).expect("notes"));
         let (mut tasks, are_done) = (JoinSet::new(), Arc::new(AtomicBool::new(false)));
@@ -77,7 +77,7 @@ impl Callers {
             let (supervisor, notes, are_done) = (supervisor.clone(), notes.clone(), are_done.clone());
             let client = (number % CALLERS < CLIENTS).then(|| client.clone());
             tasks.spawn(async move {
-                let mut caller = Caller { dice: Dice(number), supervisor, client, notes };
+                let mut caller = Caller { rng: Rng(number), supervisor, client, notes };
                 let mut deposit = number * 1_000_000;
                 while !are_done.load(Ordering::Relaxed) && caller.pay_in(deposit).await {
                     deposit += 1;
@@ -88,7 +88,7 @@ impl Callers {
         Callers { tasks, are_done }
     }
 
-    /// Waits until all calls have ended, and begins no more.
+    /// Stops making calls, and waits for those in flight.
     pub(crate) async fn finish(mut self) {
         self.are_done.store(true, Ordering::Relaxed);
         while let Some(ended) = self.tasks.join_next().await {
@@ -98,24 +98,24 @@ impl Callers {
 }
 
 struct Caller {
-    dice: Dice,
+    rng: Rng,
     supervisor: Supervisor,
     client: Option<Client>,
     notes: Arc<File>,
 }
 
 impl Caller {
-    /// Says whether the node is still there.
+    /// Makes one deposit. Returns whether the node is still running.
     async fn pay_in(&mut self, number: u64) -> bool {
-        let id = account(self.dice.below(ACCOUNTS));
+        let id = account(self.rng.below(ACCOUNTS));
         let account = self.client.as_ref().map_or_else(|| self.supervisor.child(&*id), |client| client.child(&*id));
         self.note(&id, number, Known::Asked);
         let call = account.call(Deposit { number, amount: 5 });
-        let ended = match self.dice.below(20) {
-            // Gives up on its own.
+        let ended = match self.rng.below(20) {
+            // The caller abandons the call.
             0 => match timeout(Duration::from_millis(1), call.into_future()).await {
                 Ok(ended) => ended,
-                Err(_) => return self.look(&account, &id, number).await,
+                Err(_) => return self.resolve_doubt(&account, &id, number).await,
             },
             1..5 => call.within(Duration::from_millis(20)).await,
             _ => call.await,
@@ -128,15 +128,15 @@ impl Caller {
             }
             Err(CallError::InDoubt(why)) => {
                 self.note(&id, number, Known::InDoubt(why.to_string()));
-                return self.look(&account, &id, number).await;
+                return self.resolve_doubt(&account, &id, number).await;
             }
         }
         true
     }
 
-    /// What to do about a deposit that is in doubt: ask the account, by the same handle.
-    async fn look(&self, account: &ChildRef, id: &str, number: u64) -> bool {
-        // A client may have gone to another node since, and the one before may still pass the deposit on.
+    /// Resolves a deposit that is in doubt by asking the account through the same handle.
+    async fn resolve_doubt(&self, account: &ChildRef, id: &str, number: u64) -> bool {
+        // A client may have switched nodes since, and the previous node may still forward the deposit.
         if self.client.is_some() {
             return true;
         }
@@ -148,7 +148,7 @@ impl Caller {
         true
     }
 
-    /// Writes it in one call: lines of several callers do not mix, and survive the process.
+    /// Writes a note with one system call, so that lines of several callers do not interleave and survive the process.
     fn note(&self, account: &str, number: u64, known: Known) {
         let note = Note { number, account: account.to_owned(), known };
         let line = serde_json::to_string(&note).expect("notes can be written") + "\n";

@@ -1,4 +1,4 @@
-//! A service whose books are right in the end, whatever happens to its nodes, and an example of how to write one: see [`account`] and
+//! A service whose balances stay correct whatever happens to its nodes. It is also an example of how to write one: see [`account`] and
 //! [`books`].
 
 mod account;

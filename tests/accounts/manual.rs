@@ -1,4 +1,4 @@
-//! What `docs/calls.md` says about calls, tried on one node.
+//! Checks the statements of `docs/calls.md` on one node.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -13,20 +13,20 @@ use tokio::time::timeout;
 
 use crate::waiting::{DEADLINE, soon};
 
-/// What a [`Clerk`] can be asked.
+/// The requests of a [`Clerk`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
 enum Order {
-    /// To add a number to those that it has.
+    /// Adds a number to its list.
     Note(u64),
-    /// Which it has.
+    /// Returns its list.
     Read,
-    /// To do nothing else until its bell rings.
+    /// Blocks the inbox until its bell rings.
     Work,
-    /// To ask another child for its numbers, and how long to wait.
+    /// Asks another child for its list, with this timeout.
     Forward(String, Duration),
-    /// To reply and end.
+    /// Replies and exits.
     GoHome,
-    /// To end, and reply from a task of its own afterwards.
+    /// Exits, and replies afterwards from a separate task.
     GoHomeFirst,
 }
 
@@ -37,7 +37,7 @@ impl Request for Order {
 
 #[derive(Default, Serialize, Deserialize)]
 struct Clerk {
-    /// By which it calls others.
+    /// Used to call other children.
     #[serde(skip)]
     supervisor: Arc<OnceLock<Supervisor>>,
     #[serde(skip)]
@@ -105,7 +105,7 @@ async fn office_with(clerks: &[&str], bell: Arc<Notify>) -> Supervisor {
     supervisor
 }
 
-/// A node with one child, which takes nothing until the bell rings.
+/// Starts a node with one child, which takes no request until the bell rings.
 async fn busy_clerk() -> (Supervisor, ChildRef, Arc<Notify>) {
     let bell = Arc::new(Notify::new());
     let supervisor = office_with(&["a"], bell.clone()).await;
@@ -114,7 +114,7 @@ async fn busy_clerk() -> (Supervisor, ChildRef, Arc<Notify>) {
     (supervisor, clerk, bell)
 }
 
-/// Makes so many calls to a busy child, in order, and awaits none.
+/// Makes `count` calls to a busy child, in order, without awaiting them.
 async fn queue_up(clerk: &ChildRef, count: u64) -> Vec<impl Future<Output = Result<(), CallError>>> {
     let mut calls: Vec<_> =
         (0..count).map(|number| clerk.send(Order::Note(number)).within(DEADLINE).into_future()).collect();
@@ -124,7 +124,7 @@ async fn queue_up(clerk: &ChildRef, count: u64) -> Vec<impl Future<Output = Resu
     calls
 }
 
-/// Goal: calls of one handle are done in their order, also those that find the inbox full. Method: three times as many as fit there.
+/// Goal: calls through one handle are executed in order, even if the inbox is full. Method: three times as many calls as the inbox holds.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn calls_keep_their_order() {
     let (_node, clerk, bell) = busy_clerk().await;
@@ -137,9 +137,9 @@ async fn calls_keep_their_order() {
     assert!(noted.into_iter().eq(0..3_000));
 }
 
-/// Goal: what was given up before the child had it is never done. Method: calls to a busy child, ended by their time and by being dropped.
+/// Goal: a call that is abandoned before the child takes it is never executed. Method: calls to a busy child time out or are dropped.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_was_given_up_in_time_is_not_done() {
+async fn a_call_that_is_abandoned_in_time_is_not_executed() {
     let (_node, clerk, bell) = busy_clerk().await;
     assert_eq!(clerk.call(Order::Note(1)).within(Duration::from_millis(20)).await, Err(Undelivered::NotTaken.into()));
     timeout(Duration::from_millis(20), clerk.call(Order::Note(2)).into_future()).await.expect_err("it is busy");
@@ -149,7 +149,7 @@ async fn what_was_given_up_in_time_is_not_done() {
     assert!(noted.is_empty(), "{noted:?}");
 }
 
-/// Goal: a child can call another one, and a call to itself ends. Method: both, by a supervisor that children share.
+/// Goal: a child can call another child, and a call to itself does not hang. Method: both, through a supervisor that the children share.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn children_call_each_other() {
     let supervisor = office(&["a", "b"]).await;
@@ -174,9 +174,9 @@ async fn the_last_reply_arrives() {
     }
 }
 
-/// Goal: limits are as the page says. Method: as many bytes as may be and one more, and many callers at once.
+/// Goal: the limits are as documented. Method: the maximum size and one byte more, and many concurrent callers.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn limits_are_told() {
+async fn limits_are_as_documented() {
     let supervisor = office(&["a"]).await;
     let clerk = supervisor.child("a");
     let send = async |bytes| clerk.call_raw("parcel", vec![0; bytes], DEADLINE).await;

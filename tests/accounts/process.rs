@@ -1,7 +1,7 @@
-//! A node of the service in a process of its own: this test executable, started again.
+//! A node of the service in a separate process, which runs this test executable.
 //!
-//! The first line on its stdin tells its callers to begin, and the second one to stop. It leaves and ends when its stdin does, and is
-//! killed, by its own id, when its [`Process`] is dropped.
+//! The first line on its stdin starts its callers, and the second stops them. It leaves and exits when stdin is closed, and is killed when
+//! its [`Process`] is dropped.
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -17,13 +17,13 @@ use crate::account::Account;
 use crate::callers::Callers;
 use crate::waiting::soon;
 
-/// By which a process is told what it is.
+/// The environment variable that carries the parameters of a process.
 const VARIABLE: &str = "HAULOUT_TEST_ACCOUNTS";
 
 pub(crate) const SCOPE: &str = "bank";
 
 #[derive(Serialize, Deserialize)]
-struct Orders {
+struct Parameters {
     config: Config,
     /// How many processes were started before.
     launch: u64,
@@ -46,10 +46,10 @@ impl Process {
     pub(crate) fn start(config: Config, launch: u64, folder: &Path) -> Process {
         let name = config.name.clone().expect("nodes of tests have names");
         let log = File::create(folder.join(format!("log-{launch}-{name}"))).expect("a log");
-        let orders = Orders { config, launch, folder: folder.to_owned() };
+        let parameters = Parameters { config, launch, folder: folder.to_owned() };
         let mut child = Command::new(std::env::current_exe().expect("this executable"))
             .args(["--exact", "process::a_node_of_the_service", "--nocapture", "--test-threads=1"])
-            .env(VARIABLE, serde_json::to_string(&orders).expect("orders can be written"))
+            .env(VARIABLE, serde_json::to_string(&parameters).expect("the parameters can be serialized"))
             .stdin(Stdio::piped())
             .stdout(Stdio::null())
             .stderr(log)
@@ -79,8 +79,8 @@ impl Process {
         self.child.kill().await.expect("it can be killed");
     }
 
-    /// Its callers begin as soon as it is let in, or if they have, end their last calls.
-    pub(crate) async fn call_or_rest(&mut self) {
+    /// Starts its callers once the node is admitted, or stops them if they are running.
+    pub(crate) async fn toggle_callers(&mut self) {
         self.stdin.write_all(b"\n").await.expect("it is there");
     }
 
@@ -89,12 +89,12 @@ impl Process {
         notes(&self.folder, self.launch).exists()
     }
 
-    /// Whether they have ended.
-    pub(crate) fn rests(&self) -> bool {
+    /// Whether its callers have finished.
+    pub(crate) fn has_finished(&self) -> bool {
         notes(&self.folder, self.launch).with_extension("complete").exists()
     }
 
-    /// Its node leaves while its callers go on, and then it ends.
+    /// Makes the node leave while its callers continue, and waits for the process to exit.
     pub(crate) async fn leave(mut self) {
         drop(self.stdin);
         let status = soon("a process leaves", self.child.wait()).await.expect("it can be waited for");
@@ -102,17 +102,17 @@ impl Process {
     }
 }
 
-/// Not a test by itself: what the processes run.
+/// Not a test: the entry point of the processes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_of_the_service() {
-    #[allow(clippy::disallowed_methods, reason = "the harness leaves no other way to tell the process what it is")]
-    let Ok(orders) = std::env::var(VARIABLE) else { return };
-    let Orders { config, launch, folder } = serde_json::from_str(&orders).expect("orders are JSON");
+    #[allow(clippy::disallowed_methods, reason = "the test harness allows no other way to pass parameters")]
+    let Ok(parameters) = std::env::var(VARIABLE) else { return };
+    let Parameters { config, launch, folder } = serde_json::from_str(&parameters).expect("orders are JSON");
     tracing_subscriber::fmt().with_writer(std::io::stderr).with_ansi(false).init();
     let node = Node::builder(config.clone()).start().await.expect("a node starts");
     let supervisor = node.scope(SCOPE).kind::<Account>().join().await.expect("the scope is joined");
-    supervisor.ready().await.expect("the cluster lets it in");
-    let client = Client::connect(config, SCOPE).await.expect("a node lets it in");
+    supervisor.ready().await.expect("the node is admitted");
+    let client = Client::connect(config, SCOPE).await.expect("the client is admitted");
     let notes = notes(&folder, launch);
     let (mut callers, mut lines) = (None, BufReader::new(tokio::io::stdin()).lines());
     while lines.next_line().await.expect("stdin can be read").is_some() {

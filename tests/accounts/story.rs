@@ -1,4 +1,4 @@
-//! What happens to the nodes, and whether the books agree with the callers' notes.
+//! Injects faults into the nodes, and compares the books with the callers' notes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -14,15 +14,15 @@ use crate::books::Books;
 use crate::callers::{ACCOUNTS, Known, Notes, account, read_notes};
 use crate::ports::free_addr;
 use crate::process::{Process, SCOPE};
-use crate::rng::Dice;
+use crate::rng::Rng;
 use crate::waiting::{DEADLINE, soon, until};
 
 const NODES: usize = 5;
 const STARTED_AT_ONCE: usize = 50;
-/// Shorter than it takes to give a node up.
+/// Shorter than failure detection takes.
 const SHORT_STOP: Duration = Duration::from_millis(300);
 
-/// The processes, and a node without accounts that looks on.
+/// The processes, and an observer node that runs no accounts.
 struct Bank {
     folder: PathBuf,
     config: Config,
@@ -55,7 +55,7 @@ impl Bank {
         bank.start_accounts().await;
         bank.say("all accounts run");
         for process in bank.processes.values_mut() {
-            process.call_or_rest().await;
+            process.toggle_callers().await;
         }
         for number in 0..NODES {
             bank.has_accounts(number).await;
@@ -63,7 +63,7 @@ impl Bank {
         bank
     }
 
-    /// Some at a time: the next ones when those run.
+    /// Starts the accounts in batches, each after the previous one runs.
     async fn start_accounts(&self) {
         for numbers in (0..ACCOUNTS).collect::<Vec<_>>().chunks(STARTED_AT_ONCE) {
             let mut starting = JoinSet::new();
@@ -138,7 +138,7 @@ impl Bank {
 
     async fn start_again(&mut self, number: usize) {
         self.start(number);
-        self.processes.get_mut(&number).expect("it was started").call_or_rest().await;
+        self.processes.get_mut(&number).expect("it was started").toggle_callers().await;
         self.has_accounts(number).await;
         self.say(&format!("{} has accounts again", name(number)));
     }
@@ -149,11 +149,11 @@ impl Bank {
         self.start_again(number).await;
     }
 
-    /// One is killed, one is stopped until others have its accounts, one is replaced meanwhile, and one is stopped for a short time
-    /// while another is killed.
-    async fn suffer(&mut self, dice: &mut Dice) {
+    /// Kills one process, pauses one until its accounts are taken over, replaces one meanwhile, and briefly pauses one while another is
+    /// killed.
+    async fn inject_faults(&mut self, rng: &mut Rng) {
         let mut nodes: Vec<usize> = (0..NODES).collect();
-        let mut next = || nodes.remove(dice.below(nodes.len()));
+        let mut next = || nodes.remove(rng.below(nodes.len()));
         let (first, second, third, fourth, fifth) = (next(), next(), next(), next(), next());
         self.kill(first).await;
         self.start_again(first).await;
@@ -163,11 +163,11 @@ impl Bank {
         self.all_run_but_on(Some(second)).await;
         self.replace(third).await;
         self.processes[&second].resume();
-        self.say(&format!("{} goes on", name(second)));
+        self.say(&format!("{} resumes", name(second)));
         self.has_accounts(second).await;
         self.say(&format!("{} has accounts again", name(second)));
 
-        self.say(&format!("{} is stopped for a short time", name(fourth)));
+        self.say(&format!("{} is paused briefly", name(fourth)));
         self.processes[&fourth].pause();
         let killed = self.take(fifth);
         killed.kill().await;
@@ -177,20 +177,22 @@ impl Bank {
         self.start_again(fifth).await;
     }
 
-    /// Nobody pays in any more.
-    async fn rest(&mut self) {
+    /// Stops all callers.
+    async fn stop_callers(&mut self) {
         for process in self.processes.values_mut() {
-            process.call_or_rest().await;
+            process.toggle_callers().await;
         }
-        until("the callers rest", async || match self.processes.values().filter(|process| !process.rests()).count() {
-            0 => Ok(()),
-            count => Err(format!("those of {count} processes do not")),
+        until("the callers have stopped", async || {
+            match self.processes.values().filter(|process| !process.has_finished()).count() {
+                0 => Ok(()),
+                count => Err(format!("those of {count} processes have not")),
+            }
         })
         .await;
-        self.say("nobody pays in any more");
+        self.say("the callers have stopped");
     }
 
-    /// Every account knows what is in its books. A run that has lost them to another one may still be there, and says nothing.
+    /// Returns the deposits that each account reports. A run that has lost its books may still exist, and refuses the request.
     async fn ask_all(&self) -> BTreeMap<String, Vec<u64>> {
         let mut asking = JoinSet::new();
         for id in (0..ACCOUNTS).map(account) {
@@ -224,7 +226,7 @@ fn all_notes(folder: &Path, launches: u64) -> Notes {
     notes
 }
 
-/// Compares what is in the books with what callers know. Returns how often each thing was known.
+/// Compares the books with the callers' notes. Returns the count of each outcome.
 fn compare(books: &BTreeMap<String, Vec<u64>>, notes: &Notes) -> BTreeMap<String, usize> {
     let (mut wrong, mut counts) = (Vec::new(), BTreeMap::new());
     for ((id, number), known) in notes {
@@ -244,21 +246,21 @@ fn compare(books: &BTreeMap<String, Vec<u64>>, notes: &Notes) -> BTreeMap<String
     }
     let asked: BTreeSet<u64> = notes.keys().map(|(_, number)| *number).collect();
     let unasked = books.values().flatten().filter(|number| !asked.contains(number)).count();
-    assert!(wrong.is_empty() && unasked == 0, "{unasked} deposits of nobody, and {wrong:#?}");
+    assert!(wrong.is_empty() && unasked == 0, "{unasked} deposits that no caller made, and {wrong:#?}");
     counts
 }
 
-/// Goal: the money is right. Method: processes are killed, stopped and replaced while callers on each of them pay in and write down what
-/// they hear. An acknowledged deposit has to be in the books once, one that failed as undelivered not at all, and one in doubt once at
-/// most; what the account says of it afterwards has to stay true.
+/// Goal: the balances are correct. Method: processes are killed, paused and replaced while callers on each of them make deposits and record
+/// the results. An acknowledged deposit must be in the books once, an undelivered one not at all, and one in doubt at most once. What the
+/// account later reports about it must stay true.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow"]
 async fn the_books_are_right_whatever_happens_to_the_nodes() {
     let seed = u64::from(std::process::id());
     println!("seed {seed}");
-    let (mut dice, mut bank) = (Dice(seed), Bank::open().await);
-    bank.suffer(&mut dice).await;
-    bank.rest().await;
+    let (mut rng, mut bank) = (Rng(seed), Bank::open().await);
+    bank.inject_faults(&mut rng).await;
+    bank.stop_callers().await;
     let books = bank.ask_all().await;
     bank.say("every account was asked");
     let counts = compare(&books, &all_notes(&bank.folder, bank.launches));

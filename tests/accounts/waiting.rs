@@ -5,20 +5,20 @@ use std::time::Duration;
 
 use tokio::time::{sleep, timeout};
 
-/// How long anything may take before the test gives up on it. Far more than it should take, for loaded machines.
+/// The timeout of every wait. It is generous, for loaded machines.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(60);
 
-/// Waits until a condition holds; what kept it from holding is in the panic of a test that waited in vain.
-pub(crate) async fn until(what: &str, mut look: impl AsyncFnMut() -> Result<(), String>) {
-    let mut obstacle = String::from("it was not looked at once");
+/// Waits until a condition holds. Panics after the deadline, with the last reason why it did not hold.
+pub(crate) async fn until(what: &str, mut check: impl AsyncFnMut() -> Result<(), String>) {
+    let mut reason = String::from("the condition was never checked");
     let watch = async {
-        while let Err(why) = look().await {
-            obstacle = why;
+        while let Err(why) = check().await {
+            reason = why;
             sleep(Duration::from_millis(20)).await;
         }
     };
     if timeout(DEADLINE, watch).await.is_err() {
-        panic!("{what}: not within {DEADLINE:?}; at last {obstacle}");
+        panic!("{what}: not within {DEADLINE:?}; last reason: {reason}");
     }
 }
 

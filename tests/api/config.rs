@@ -1,5 +1,4 @@
-//! The configuration as an operator writes it: a TOML file, durations as text, and one answer that names every
-//! mistake at once.
+//! The configuration as an operator writes it: a TOML file, durations as text, and one error that lists every mistake.
 
 mod manual;
 mod mistakes;
@@ -77,7 +76,7 @@ fn a_file_that_can_not_be_read_says_which_field_and_what_is_expected() {
     }
 }
 
-/// Goal: nobody is told an address that leads nowhere from other hosts. Method: a link-local one, bound and advertised.
+/// Goal: a node never advertises an address that other hosts can't use. Method: a link-local address, bound and advertised.
 #[test]
 fn a_link_local_address_is_not_advertised() {
     for text in ["bind = \"[fe80::1]:7946\"", "bind = \"[fd00::1]:7946\"\nadvertise = \"[fe80::1]:7946\""] {
@@ -88,7 +87,7 @@ fn a_link_local_address_is_not_advertised() {
     assert!(!bound.check().unwrap_err().to_string().contains("link-local"), "others never see it");
 }
 
-/// Every field is wrong; each must be named, in one answer, with what to change.
+/// Every field is invalid. One error must name each of them, and say what to change.
 #[test]
 fn every_wrong_field_is_named_at_once() {
     let mut config = Config {
@@ -144,7 +143,7 @@ fn every_wrong_field_is_named_at_once() {
     ];
     let error = config.check().unwrap_err();
     for reason in expected {
-        assert!(error.reasons.iter().any(|told| told.contains(reason)), "{reason:?} is missing in {error}");
+        assert!(error.reasons.iter().any(|reported| reported.contains(reason)), "{reason:?} is missing in {error}");
         assert!(error.to_string().contains(reason));
     }
     assert_eq!(error.reasons.len(), expected.len(), "{:#?}", error.reasons);
@@ -154,7 +153,7 @@ fn every_wrong_field_is_named_at_once() {
     assert!(error.contains("advertise is [::]:7946") && error.contains("different IP versions"), "{error}");
 }
 
-/// Goal: nobody is exposed without knowing it, and the refusal says both ways out. Method: an address of a network.
+/// Goal: a node is never exposed by accident, and the error names both remedies. Method: an address beyond loopback.
 #[test]
 fn beyond_loopback_a_node_needs_a_key_or_plaintext_allowed_by_name() {
     let mut config = Config { bind: "192.0.2.1:7946".parse().unwrap(), ..Config::default() };

@@ -1,4 +1,4 @@
-//! One node over real sockets: what it promises to the process that embeds it. No other node is needed for that.
+//! One node over real sockets, and its guarantees to the process that embeds it.
 
 use std::future::Future;
 use std::io::{Read, Write};
@@ -74,7 +74,7 @@ async fn state(supervisor: &Supervisor, id: &str) -> Option<ChildState> {
     children.into_iter().find(|child| child.id.as_bytes() == id.as_bytes()).map(|child| child.state)
 }
 
-/// Waits until the port can be bound anew for UDP and TCP: the node has closed its sockets.
+/// Waits until the node has closed its sockets, so that the port can be bound again for UDP and TCP.
 async fn closed(addr: SocketAddr) {
     let free = async {
         loop {
@@ -150,7 +150,7 @@ async fn children_that_fail_or_panic_disturb_no_sibling() {
     node.leave().await.unwrap();
 }
 
-/// Blocks as many threads as the runtime has; calls and the exit of another child must go through all the same.
+/// Blocks all threads of the runtime. Commands and the exit of another child must still be processed.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn children_that_block_every_thread_of_the_runtime_do_not_hold_up_the_node() {
     let (release, blocked) = mpsc::channel::<()>();
@@ -174,7 +174,7 @@ async fn children_that_block_every_thread_of_the_runtime_do_not_hold_up_the_node
     }
     assert_eq!(supervisor.which_children(Which::Local).await.unwrap().len(), 2);
     node.stats().await.unwrap();
-    // A wait's own time-out does not depend on the runtime of the children either.
+    // The timeout of a wait does not depend on the children's runtime either.
     supervisor.start_child(ChildSpec::raw("third", "blocker", vec![]).unwrap()).await.unwrap();
     assert_eq!(supervisor.wait_until_running("nobody", SOON).await, Err(WaitError::NotFound));
     drop(release);
@@ -212,7 +212,7 @@ async fn bad_input_is_an_error_at_the_call() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_call_that_is_dropped_leaves_nothing_behind() {
+async fn a_dropped_command_leaves_nothing_behind() {
     let node = start(config()).await;
     let supervisor = join(&node).await;
     for _ in 0..100 {
@@ -223,8 +223,8 @@ async fn a_call_that_is_dropped_leaves_nothing_behind() {
     node.leave().await.unwrap();
 }
 
-/// Goal: a call keeps to its time however long the node looks for its cluster, and what it asks for is done then. Method: a node whose
-/// seed is not there. One start has little time, and the future of another one is dropped.
+/// Goal: a command times out however long the node searches for its cluster, and is still executed afterwards. Method: a node whose seed is
+/// down. One start has a short timeout, and the future of another is dropped.
 #[tokio::test]
 async fn a_start_that_nobody_waits_for_is_carried_out_when_the_node_has_settled() {
     let seed = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
@@ -234,7 +234,7 @@ async fn a_start_that_nobody_waits_for_is_carried_out_when_the_node_has_settled(
     let hurried = supervisor.start_child(spec("hurried", Act::Live)).running(Duration::from_millis(50)).await;
     assert_eq!(hurried, Err(StartError::NotRunning(WaitError::Timeout)));
     assert!(first_poll(supervisor.start_child(spec("dropped", Act::Live)).into_future()).is_none());
-    assert!(!node.standing().borrow().is_let_in(), "the calls had to wait");
+    assert!(!node.standing().borrow().is_let_in(), "the commands had to wait");
     for id in ["hurried", "dropped"] {
         supervisor.wait_until_running(id, SOON).await.unwrap();
     }
@@ -264,7 +264,7 @@ async fn leave_stops_the_children_closes_the_port_and_ends_every_handle() {
     assert!(matches!(supervisor.events().recv().await, Err(broadcast::error::RecvError::Closed)));
 }
 
-/// A child that tells when its future is dropped.
+/// Starts a child that reports when its future is dropped.
 async fn with_a_witness(node: &Node) -> (Supervisor, tokio::sync::mpsc::UnboundedReceiver<()>) {
     let (alive, dropped) = tokio::sync::mpsc::unbounded_channel::<()>();
     let alive = Mutex::new(Some(alive));
@@ -366,7 +366,7 @@ async fn a_seed_that_is_not_haulout_or_does_not_resolve_does_no_harm() {
     let stranger = TcpListener::bind("127.0.0.1:0").unwrap();
     let addr = stranger.local_addr().unwrap();
     let (called, calls) = mpsc::channel();
-    #[allow(clippy::disallowed_methods, reason = "a stranger outside of the library")]
+    #[allow(clippy::disallowed_methods, reason = "a foreign server outside the library")]
     std::thread::spawn(move || {
         while let Ok((mut stream, _)) = stranger.accept() {
             let _ = stream.write_all(b"220 mail.example ESMTP\r\n");
@@ -375,7 +375,7 @@ async fn a_seed_that_is_not_haulout_or_does_not_resolve_does_no_harm() {
             }
         }
     });
-    // A label of 64 letters is no name, so nobody is asked for it.
+    // A label of 64 letters is not a valid name, so no DNS query is sent.
     let seeds = vec![addr.to_string(), format!("{}.invalid:7946", "a".repeat(64))];
     let node = start(Config { seeds, ..config() }).await;
     let supervisor = join(&node).await;
@@ -393,8 +393,8 @@ fn first_poll<T>(call: impl Future<Output = T>) -> Option<T> {
     }
 }
 
-/// Goal: where a child runs is read without a trip to the protocol loop. Method: the answer is there at the first poll,
-/// unless the loop is at work just then.
+/// Goal: `whereis` needs no round trip to the protocol loop. Method: the answer is ready at the first poll, unless the loop is busy at that
+/// moment.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn whereis_is_answered_at_once_while_the_node_is_idle() {
     let node = start(config()).await;
@@ -410,12 +410,12 @@ async fn whereis_is_answered_at_once_while_the_node_is_idle() {
     };
     assert_eq!(timeout(SOON, answer).await.expect("an idle node").addr, node.addr());
     node.leave().await.unwrap();
-    assert!(matches!(first_poll(supervisor.whereis("seal")), Some(Err(_))), "nothing is read of a node that has left");
+    assert!(matches!(first_poll(supervisor.whereis("seal")), Some(Err(_))), "a node that has left returns an error");
 }
 
-/// Goal: a listing in parts has each child once and in order, and what its handle has done before, while others come
-/// and go. Method: children for several parts; listings while a task starts and terminates more, and after each of this
-/// handle's own calls.
+/// Goal: while other children come and go, a listing in parts has each child once and in order, and reflects the handle's earlier commands.
+/// Method: enough children for several parts. They are listed while a task starts and terminates more, and after each of this handle's own
+/// commands.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_long_listing_has_every_child_once_while_others_come_and_go() {
     const CHILDREN: usize = 3_000;
@@ -443,7 +443,7 @@ async fn a_long_listing_has_every_child_once_while_others_come_and_go() {
         assert!(listed.contains(&own) && listed.is_sorted());
         assert!(listed.iter().filter(|id| id.starts_with("child")).eq(&ids));
         supervisor.terminate_child(own.as_str()).await.unwrap();
-        // Until it has ended it is listed as what it is.
+        // It is listed as stopping until it has ended.
         assert!(matches!(state(&supervisor, &own).await, None | Some(ChildState::Stopping)));
     }
     coming_and_going.abort();
@@ -461,7 +461,7 @@ async fn listed(supervisor: &Supervisor, which: Which) -> Vec<String> {
     children.into_iter().map(|child| child.id.to_string()).collect()
 }
 
-/// A waker that blocks whoever wakes it, until the test lets it go.
+/// A waker whose `wake` blocks until the test releases it.
 struct Blocking(Mutex<mpsc::Receiver<()>>);
 
 impl Wake for Blocking {
@@ -472,17 +472,17 @@ impl Wake for Blocking {
     }
 }
 
-/// Goal: a liveness probe tells a protocol loop that stands still from one that has nothing to do, and waits for neither. Method:
-/// the one thing that may hold the loop up, a waker that blocks, does so until the probe has seen it.
+/// Goal: a liveness probe distinguishes a stalled protocol loop from an idle one, and waits for neither. Method: a blocking waker, the only
+/// thing that can stall the loop, blocks until the probe has seen the stall.
 #[tokio::test]
-async fn a_protocol_loop_that_stands_still_is_seen_from_outside() {
+async fn a_stalled_protocol_loop_is_seen_from_outside() {
     const LONG: Duration = Duration::from_millis(300);
     let node = start(config()).await;
-    let (go_on, told) = mpsc::channel();
-    let waker = Waker::from(Arc::new(Blocking(Mutex::new(told))));
+    let (go_on, reported) = mpsc::channel();
+    let waker = Waker::from(Arc::new(Blocking(Mutex::new(reported))));
     {
         let mut answer = pin!(node.stats());
-        // If the answer is there at once, nobody is woken; then it is asked again.
+        // If the answer is ready at once, the waker is not called, so ask again.
         while answer.as_mut().poll(&mut Context::from_waker(&waker)).is_ready() {
             answer.set(node.stats());
         }
@@ -503,9 +503,10 @@ async fn until(holds: impl Fn() -> bool) {
     timeout(SOON, watch).await.expect("it holds soon");
 }
 
-/// Goal: a node that waits for others lives and can leave, although nobody can come. Method: no seeds, any port, and two members wanted.
+/// Goal: a node that waits for members stays responsive and can leave, although none can join. Method: no seeds, any port, and two required
+/// members.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_waits_for_others_in_vain_can_leave() {
+async fn a_node_that_waits_for_members_can_leave() {
     let node = start(config()).await;
     let supervisor = node.scope("alone").kind::<Act>().members_min(2).join().await.unwrap();
     let mut events = supervisor.events();

@@ -1,4 +1,4 @@
-//! What services do with the specs of their children across deployments: start them again, rename them, look at them.
+//! What services do with specs across deployments: start them again, rename their kinds and inspect them.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ async fn start() -> Node {
     Node::builder(Config { profile: Profile::Local, settle_timeout, ..Config::default() }).start().await.unwrap()
 }
 
-/// Runs until it is told to stop.
+/// Runs until it gets the stop signal.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 struct Copy {
     from: String,
@@ -43,9 +43,9 @@ impl Child for Copy {
     }
 }
 
-/// A node, and its scope in which each run tells its arguments.
-async fn telling() -> (Node, Supervisor, mpsc::UnboundedReceiver<Vec<u8>>) {
-    let (tell, told) = mpsc::unbounded_channel();
+/// Starts a node and a scope in which each run reports its arguments.
+async fn reporting() -> (Node, Supervisor, mpsc::UnboundedReceiver<Vec<u8>>) {
+    let (tell, reports) = mpsc::unbounded_channel();
     let node = start().await;
     let scope = node.scope("scope").kind_fn(Copy::KIND, move |ctx, args| {
         tell.send(args.to_vec()).unwrap();
@@ -55,14 +55,14 @@ async fn telling() -> (Node, Supervisor, mpsc::UnboundedReceiver<Vec<u8>>) {
         }
     });
     let supervisor = scope.join().await.unwrap();
-    (node, supervisor, told)
+    (node, supervisor, reports)
 }
 
-/// Goal: a service starts its children in one way, whether they are new, as before, or changed by a deployment. Method: the
-/// three cases after one another, then a child that was terminated; the runs tell their arguments.
+/// Goal: one command starts a child whether it is new, unchanged or changed by a deployment. Method: the three cases in turn, then a
+/// terminated child. The runs report their arguments.
 #[tokio::test]
 async fn start_or_update_starts_replaces_or_leaves_alone_and_says_which() {
-    let (node, supervisor, mut told) = telling().await;
+    let (node, supervisor, mut reports) = reporting().await;
     let (old, new) = (Copy::new("prod", "backup").spec(), Copy::new("prod", "archive").spec());
     let put = async |spec: &ChildSpec| supervisor.start_child(spec.clone()).or_update().running(SOON).await;
     assert_eq!(put(&old).await, Ok(StartedOrUpdated::New));
@@ -72,18 +72,18 @@ async fn start_or_update_starts_replaces_or_leaves_alone_and_says_which() {
     supervisor.terminate_child("copy").await.unwrap();
     assert_eq!(put(&old).await, Ok(StartedOrUpdated::New));
     for expected in [&old, &new, &old] {
-        let args = timeout(SOON, told.recv()).await.expect("a run in time").unwrap();
+        let args = timeout(SOON, reports.recv()).await.expect("a run in time").unwrap();
         assert_eq!(args, expected.spec().args);
     }
-    assert!(told.try_recv().is_err(), "an equal spec restarts nothing");
+    assert!(reports.try_recv().is_err(), "an equal spec restarts nothing");
     node.leave().await.unwrap();
 }
 
-/// Goal: the time of `running` is that of the whole call, and the update counts all the same. Method: the new spec is of a kind
-/// that nobody knows.
+/// Goal: the timeout of `running` covers the whole command, and the update takes effect even if it expires. Method: the new spec has a kind
+/// that no node knows.
 #[tokio::test]
 async fn start_or_update_says_that_the_child_does_not_run_in_time() {
-    let (node, supervisor, _told) = telling().await;
+    let (node, supervisor, _told) = reporting().await;
     supervisor.start_child(Copy::new("prod", "backup").spec()).running(SOON).await.unwrap();
     let unknown = ChildSpec::raw("copy", "unknown", vec![]).unwrap();
     let late = supervisor.start_child(unknown.clone()).or_update().running(Duration::from_millis(50)).await;
@@ -152,7 +152,7 @@ impl Child for Mirror {
     }
 }
 
-/// `Copy` with a new name, and with something of its process.
+/// `Copy` with a new name, and with a resource injected by its process.
 #[derive(Debug, Serialize, Deserialize)]
 struct Sync {
     #[serde(flatten)]
@@ -166,7 +166,7 @@ impl Child for Sync {
     const FORMER_KINDS: &'static [&'static str] = &["copy", "mirror"];
 
     async fn init(&mut self, ctx: &ChildContext) -> Result<(), BoxError> {
-        let desk = self.desk.as_ref().ok_or("nothing was handed over")?;
+        let desk = self.desk.as_ref().ok_or("nothing was injected")?;
         Ok(desk.send((ctx.id().to_string(), self.copy.clone()))?)
     }
 
@@ -176,12 +176,12 @@ impl Child for Sync {
     }
 }
 
-/// Goal: a renamed kind runs what was started under its old names, and each child has what its process hands over, before its
-/// `init`. Method: children of three kinds on a node that registers one type, which reports to the test.
+/// Goal: a renamed kind runs children that were started under its former names, and each gets the injected resources before its `init`.
+/// Method: children of three kinds on a node that registers one type, which reports to the test.
 #[tokio::test]
-async fn a_renamed_kind_runs_children_of_its_former_names_with_what_the_process_hands_over() {
+async fn a_renamed_kind_runs_children_of_its_former_names_with_injected_resources() {
     let node = start().await;
-    let (desk, mut told) = mpsc::unbounded_channel();
+    let (desk, mut reports) = mpsc::unbounded_channel();
     let scope = node.scope("scope").kind_with(move |sync: &mut Sync| sync.desk = Some(desk.clone()));
     let supervisor = scope.join().await.unwrap();
     let kinds: Vec<String> = supervisor.members().borrow()[0].kinds.iter().map(|kind| kind.to_string()).collect();
@@ -196,12 +196,12 @@ async fn a_renamed_kind_runs_children_of_its_former_names_with_what_the_process_
         let spec = spec.unwrap();
         let id = spec.id().to_string();
         supervisor.start_child(spec).running(SOON).await.unwrap();
-        assert_eq!(timeout(SOON, told.recv()).await.expect("its init in time"), Some((id, copy.clone())));
+        assert_eq!(timeout(SOON, reports.recv()).await.expect("its init in time"), Some((id, copy.clone())));
     }
     node.leave().await.unwrap();
 }
 
-/// Goal: what runs a kind is never in doubt. Method: a type, and a second one that had its name.
+/// Goal: a kind name is never ambiguous. Method: a type, and a second type that lists its name as a former one.
 #[tokio::test]
 async fn a_former_name_that_another_type_has_is_refused() {
     let node = start().await;
@@ -210,9 +210,9 @@ async fn a_former_name_that_another_type_has_is_refused() {
     node.leave().await.unwrap();
 }
 
-/// Goal: a mistake in what hands something over harms only the children that need it. Method: a closure that panics.
+/// Goal: a panic in the closure that injects resources affects only the children that need it. Method: a closure that panics.
 #[tokio::test]
-async fn what_panics_while_it_hands_something_over_is_a_failed_start() {
+async fn a_panic_while_injecting_resources_is_a_failed_start() {
     let node = start().await;
     let scope = node.scope("scope").kind_with(|_: &mut Copy| panic!("no pool"));
     let supervisor = scope.join().await.unwrap();
@@ -229,11 +229,11 @@ async fn what_panics_while_it_hands_something_over_is_a_failed_start() {
     node.leave().await.unwrap();
 }
 
-/// Goal: whoever wants to look at arguments, save them or replace them gets them all, and what was terminated is not among them.
-/// Method: more children than one part of a listing has, one of which lingers after it was terminated; the specs are compared
-/// with those that were started, read as their type, and one is replaced.
+/// Goal: the specs of all desired children can be read with their arguments, and terminated children are excluded. Method: more children
+/// than one part of a listing holds, one of which is slow to stop after a terminate. The specs are compared with those that were started
+/// and decoded as their type, and one is replaced.
 #[tokio::test]
-async fn specs_have_the_arguments_of_every_child_that_is_wanted() {
+async fn specs_have_the_arguments_of_every_desired_child() {
     let node = start().await;
     let scope = node.scope("scope").kind::<Copy>().kind_fn("lingers", |_, _| std::future::pending());
     let supervisor = scope.join().await.unwrap();
@@ -264,8 +264,8 @@ async fn specs_have_the_arguments_of_every_child_that_is_wanted() {
     drop((supervisor, node));
 }
 
-/// Goal: a spec that was saved is started as it was. Method: every part has a value of its own, through JSON; then one that is
-/// too large, which no node would take.
+/// Goal: a saved spec is restored unchanged. Method: a JSON round trip with a distinct value in every field. Then a spec that is too large
+/// for any node.
 #[test]
 fn a_saved_spec_comes_back_whole_and_is_checked() {
     let spec = Copy::new("prod", "backup").spec().restart(Restart::Transient).shutdown(Shutdown::Brutal);

@@ -1,4 +1,5 @@
-//! What Kubernetes does with the manifests: starts pods with new addresses, probes them, replaces them, tells their names.
+//! Emulates what Kubernetes does with the manifests: it starts pods with new addresses, probes and replaces them, and publishes them in
+//! DNS.
 
 use std::fs;
 use std::net::Ipv4Addr;
@@ -13,11 +14,11 @@ use crate::journal::Journal;
 use crate::manifests::{Container, Kind, Manifests, Probe};
 use crate::pod::Pod;
 
-/// How long anything may take. Far more than it should take, for loaded machines.
+/// The timeout of every wait. It is generous, for loaded machines.
 const DEADLINE: Duration = Duration::from_secs(60);
 
-/// How often a condition is looked at.
-const LOOK_INTERVAL: Duration = Duration::from_millis(20);
+/// How often a condition is checked.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// How many jobs the example has.
 const JOBS: usize = 12;
@@ -31,12 +32,12 @@ pub(crate) struct Cluster {
     pub(crate) binds_all: bool,
     folder: PathBuf,
     started: u8,
-    /// How often it was deployed.
+    /// The number of deployments so far.
     revision: u8,
 }
 
 impl Cluster {
-    /// No pod yet, and a name service that does not know the name.
+    /// Returns a cluster without pods, whose DNS server does not know the service name yet.
     pub(crate) async fn new(manifests: Manifests, folder: PathBuf) -> Cluster {
         let records = Records::serve(&format!("{}.default.svc.cluster.local", manifests.service.metadata.name)).await;
         Cluster {
@@ -51,7 +52,7 @@ impl Cluster {
         }
     }
 
-    /// Writes the secret, as all pods see it that start from now on.
+    /// Writes the secret for all pods that start from now on.
     pub(crate) fn set_keys(&self, keys: &str) {
         let volumes = &self.manifests.workload.spec.template.spec.volumes;
         for volume in volumes {
@@ -85,12 +86,12 @@ impl Cluster {
         self.publish();
     }
 
-    /// Pods are published before they are ready, as the service asks for.
+    /// Publishes the pods in DNS, including those that are not ready, as the service specifies.
     fn publish(&self) {
         self.records.set(self.pods.iter().map(|pod| pod.addr).collect());
     }
 
-    /// Starts or terminates pods, all at once, until there are so many.
+    /// Starts or terminates pods, all at once, until there are `replicas`.
     pub(crate) async fn scale(&mut self, replicas: usize) {
         while self.pods.len() < replicas {
             self.start_pod();
@@ -103,7 +104,7 @@ impl Cluster {
         self.publish();
     }
 
-    /// Replaces every pod as the kind of workload does it: successors first, or names first.
+    /// Replaces every pod as the workload kind does: by starting successors first, or by reusing names.
     pub(crate) async fn deploy(&mut self) {
         let grace_period = self.manifests.workload.spec.template.spec.grace_period();
         self.revision += 1;
@@ -113,7 +114,7 @@ impl Cluster {
                 Kind::Deployment => {
                     self.start_pod();
                     self.ready().await;
-                    // Nobody waits for it before the next one starts.
+                    // The next pod starts without waiting for this one to exit.
                     leaving.spawn(self.pods.remove(0).terminate(grace_period));
                 }
                 Kind::StatefulSet => {
@@ -150,7 +151,7 @@ impl Cluster {
         self.passes(pod, |container| &container.liveness_probe).await
     }
 
-    /// Waits until every pod is.
+    /// Waits until every pod is ready.
     pub(crate) async fn ready(&self) {
         until("all pods are ready", async || {
             for pod in &self.pods {
@@ -161,7 +162,7 @@ impl Cluster {
         .await;
     }
 
-    /// Waits until every pod is.
+    /// Waits until every pod is live.
     pub(crate) async fn live(&self) {
         until("all pods are live", async || {
             for pod in &self.pods {
@@ -197,15 +198,15 @@ impl Cluster {
     }
 }
 
-/// Waits until a condition holds; what kept it from holding is in the panic of a test that waited in vain.
-pub(crate) async fn until(what: &str, mut look: impl AsyncFnMut() -> Result<(), String>) {
-    let mut obstacle = String::new();
+/// Waits until a condition holds. Panics after the deadline, with the last reason why it did not hold.
+pub(crate) async fn until(what: &str, mut check: impl AsyncFnMut() -> Result<(), String>) {
+    let mut reason = String::new();
     let watch = async {
-        while let Err(why) = look().await {
-            obstacle = why;
-            tokio::time::sleep(LOOK_INTERVAL).await;
+        while let Err(why) = check().await {
+            reason = why;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     };
     let held = tokio::time::timeout(DEADLINE, watch).await;
-    assert!(held.is_ok(), "{what}: not within {DEADLINE:?}; at last {obstacle}");
+    assert!(held.is_ok(), "{what}: not within {DEADLINE:?}; last reason: {reason}");
 }

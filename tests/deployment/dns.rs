@@ -1,19 +1,19 @@
-//! The name service of the cluster: one name, which stands for the pods that there are.
+//! The cluster's DNS server. It serves one name, which resolves to the current pods.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::{Arc, Mutex};
 
 use tokio::net::UdpSocket;
 
-/// What is answered.
+/// How the server answers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Answers {
-    /// That there is no such name.
+    /// With NXDOMAIN.
     Nothing,
-    /// One of the addresses, in turn.
+    /// With one of the addresses, in turn.
     OneOf,
     All,
-    /// Those of pods that are gone, as somebody on the way remembers them.
+    /// With the addresses of pods that are gone, like a stale cache.
     Old,
 }
 
@@ -21,7 +21,7 @@ pub(crate) enum Answers {
 struct State {
     answers: Answers,
     addrs: Vec<Ipv4Addr>,
-    /// Those that were there last, before there was none.
+    /// The last addresses before the set became empty.
     old: Vec<Ipv4Addr>,
     asked: usize,
 }
@@ -58,20 +58,20 @@ impl Records {
     }
 
     pub(crate) fn answer_with(&self, answers: Answers) {
-        self.0.lock().expect("nobody panics with it").answers = answers;
+        self.0.lock().expect("the lock is not poisoned").answers = answers;
     }
 
     pub(crate) fn set(&self, addrs: Vec<Ipv4Addr>) {
-        let mut state = self.0.lock().expect("nobody panics with it");
+        let mut state = self.0.lock().expect("the lock is not poisoned");
         let before = std::mem::replace(&mut state.addrs, addrs);
         if state.addrs.is_empty() {
             state.old = before;
         }
     }
 
-    /// For a question of this type about the name.
+    /// Returns the addresses for a query of this type.
     fn addrs(&self, kind: &[u8]) -> Option<Vec<Ipv4Addr>> {
-        let mut state = self.0.lock().expect("nobody panics with it");
+        let mut state = self.0.lock().expect("the lock is not poisoned");
         let addrs = if state.answers == Answers::Old { state.old.clone() } else { state.addrs.clone() };
         if state.answers == Answers::Nothing || addrs.is_empty() {
             return None;
@@ -95,11 +95,11 @@ impl Records {
         let count = u8::try_from(addrs.len()).expect("few pods");
         let mut answer = [&packet[..2], &[0x81, 0x80 | failure, 0, 1, 0, count, 0, 0, 0, 0], question].concat();
         for addr in addrs {
-            // The name of the question, its type, a second to live, and four bytes.
+            // A pointer to the query's name, type A, class IN, a TTL of one second, and a length of four.
             answer.extend([0xC0, HEADER_BYTES as u8, 0, 1, 0, 1, 0, 0, 0, 1, 0, 4]);
             answer.extend(addr.octets());
         }
-        // Who has gone does not ask again.
+        // The client may be gone.
         let _ = socket.send_to(&answer, from).await;
     }
 }

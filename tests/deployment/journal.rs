@@ -1,6 +1,6 @@
-//! What jobs print, and the judge of it.
+//! The output of jobs, and the checks of it.
 //!
-//! All pods append to one file. The kernel puts their lines in one order, so nobody has to compare clocks.
+//! All pods append to one file. The kernel orders their lines, so no clocks need to be compared.
 
 use std::collections::BTreeMap;
 use std::fs::{File, read_to_string};
@@ -18,22 +18,22 @@ impl Journal {
         File::options().append(true).create(true).open(&self.0).expect("the journal can be opened")
     }
 
-    /// Notes that a pod writes nothing more, and its jobs are gone with it.
+    /// Records that a pod and its jobs are gone.
     pub(crate) fn killed(&self, pod: &str) {
         writeln!(self.open(), "{pod} is killed").expect("the journal can be written");
     }
 
-    /// Where jobs run now, and every time when one began while it ran elsewhere.
+    /// Returns where jobs run now, and each case where one began while it ran elsewhere.
     pub(crate) fn read(&self) -> (Places, Vec<String>) {
-        judge(&read_to_string(&self.0).unwrap_or_default())
+        check(&read_to_string(&self.0).unwrap_or_default())
     }
 }
 
-fn judge(text: &str) -> (Places, Vec<String>) {
+fn check(text: &str) -> (Places, Vec<String>) {
     let (mut running, mut overlaps) = (Places::new(), Vec::new());
     // The last line may be half written.
     for line in text.split_inclusive('\n').filter(|line| line.ends_with('\n')) {
-        // What the harness of the tests writes stands before it, on the same line.
+        // The output of the test harness precedes it on the same line.
         let words: Vec<&str> = line.split_whitespace().rev().take(4).collect();
         match words[..] {
             [pod, "on", "begins", job] => {
@@ -52,13 +52,13 @@ fn judge(text: &str) -> (Places, Vec<String>) {
     (running, overlaps)
 }
 
-/// Goal: a job that runs twice is noticed, also if one of the runs ends later, and one that dies with its pod counts no more.
-/// Method: a journal with each of these.
+/// Goal: a job that runs twice is detected even if one of the runs ends later, and a job that dies with its pod no longer counts. Method: a
+/// journal with both cases.
 #[test]
 fn the_journal_shows_who_runs_what() {
     let text = "running 1 test\ntest a_pod ... a begins on x\nb begins on x\nb begins on y\n\
         b ends on x\nx is killed\na begins on y\na ends";
-    let (running, overlaps) = judge(text);
+    let (running, overlaps) = check(text);
     assert_eq!(running, [("a".into(), vec!["y".into()]), ("b".into(), vec!["y".into()])].into());
     assert_eq!(overlaps, [r#"b began on y and ran on ["x"]"#]);
 }

@@ -1,5 +1,5 @@
-//! Files under environment variables, by the two crates that services use for it. Either makes values of its own: text, or what
-//! looks like a number.
+//! Files overridden by environment variables, through the two crates that services use for that. Each has its own value types: strings, or
+//! numbers for anything that looks like one.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ struct Service {
     haulout: Config,
 }
 
-/// What the environment says, by field.
+/// The environment variables, by field.
 const VARIABLES: [(&str, &str); 9] = [
     ("seeds", "a:1,b:2"),
     ("name", "7"),
@@ -46,7 +46,7 @@ fn expected() -> Config {
 
 const FILE: &str = "port = 80\n[haulout]\nbind = \"10.0.0.5:7946\"\nseeds = [\"c:3\"]\n";
 
-/// Goal: the environment overrides a file. Method: a value of each type, as the crate `config` hands it over.
+/// Goal: the environment overrides a file. Method: a value of each type, through the `config` crate.
 #[test]
 fn variables_override_a_file_through_config() {
     let variables = VARIABLES.map(|(name, value)| (format!("APP__HAULOUT__{}", name.to_uppercase()), value.to_owned()));
@@ -56,7 +56,7 @@ fn variables_override_a_file_through_config() {
     assert_eq!(read.try_deserialize::<Service>().unwrap(), Service { port: 80, haulout: expected() });
 }
 
-/// As above, as `figment` hands it over: it makes numbers of what looks like one.
+/// As above, through `figment`, which converts anything that looks like a number.
 #[test]
 fn variables_override_a_file_through_figment() {
     let mut read = Figment::new().merge(Toml::string(FILE));
@@ -67,7 +67,7 @@ fn variables_override_a_file_through_figment() {
     assert_eq!(read.extract::<Service>().unwrap(), Service { port: 80, haulout: expected() });
 }
 
-/// Goal: defaults are the first layer, whatever the next one says of security. Method: a file with a keyring above them.
+/// Goal: the defaults can be the bottom layer, whatever security mode the next layer has. Method: a file with a keyring on top of them.
 #[test]
 fn the_default_can_lie_below_a_file_with_a_keyring() {
     let key = Key::new([3; 32]);
@@ -82,7 +82,7 @@ fn the_default_can_lie_below_a_file_with_a_keyring() {
     assert_eq!(read.build().unwrap().try_deserialize::<Service>().unwrap(), expected);
 }
 
-/// Goal: `null` and nothing at all mean what they mean elsewhere. Method: JSON.
+/// Goal: `null` and empty values have their usual meaning. Method: JSON.
 #[test]
 fn null_is_never_or_nothing() {
     let text = r#"{ "settle_timeout": null, "name": null, "advertise": null, "seeds": null, "security": null }"#;

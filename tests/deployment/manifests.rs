@@ -18,7 +18,7 @@ pub(crate) fn text(file: &str) -> String {
     fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
-/// Everything that is applied together.
+/// The manifests that are applied together.
 #[derive(Debug)]
 pub(crate) struct Manifests {
     pub(crate) service: Service,
@@ -27,7 +27,7 @@ pub(crate) struct Manifests {
 }
 
 impl Manifests {
-    /// A workload of this file, with what both workloads need.
+    /// Loads the workload in this file, with the resources that both workloads share.
     pub(crate) fn with(workload: &str) -> Manifests {
         let shared = yaml::documents(&text("docs/deploy/service.yaml"));
         let [service, budget] = &shared[..] else { panic!("{} documents", shared.len()) };
@@ -58,7 +58,7 @@ pub(crate) struct ServiceSpec {
     pub(crate) ports: Vec<Port>,
 }
 
-/// Of a service or a container.
+/// A port of a service or a container.
 #[derive(Debug, Deserialize)]
 pub(crate) struct Port {
     pub(crate) name: String,
@@ -111,7 +111,7 @@ pub(crate) struct WorkloadSpec {
     pub(crate) template: Template,
     pub(crate) service_name: Option<String>,
     pub(crate) pod_management_policy: Option<String>,
-    /// Only the one that this test plays.
+    /// Only the strategy that this test emulates is supported.
     pub(crate) strategy: Option<Value>,
 }
 
@@ -215,8 +215,7 @@ impl Container {
         self.ports.iter().find(|port| port.name == *name).unwrap_or_else(|| panic!("no port is called {name}")).port
     }
 
-    /// What a container of a pod with this name, address and revision of its template finds in its environment, if its volumes are below
-    /// this folder.
+    /// Returns the environment of a container in a pod with this name, address and template revision, whose volumes are below this folder.
     pub(crate) fn environment(&self, pod: &str, addr: &str, revision: u8, volumes: &Path) -> Names {
         let mut known = Names::new();
         for Variable { name, value, value_from } in &self.env {
@@ -230,7 +229,7 @@ impl Container {
                     }
                     other => panic!("{name}: this test does not know {other}"),
                 },
-                _ => panic!("{name} has not one value"),
+                _ => panic!("{name} does not have exactly one value"),
             };
             known.insert(name.clone(), value);
         }
@@ -243,7 +242,7 @@ impl Container {
     }
 }
 
-/// Replaces `$(NAME)` by the variables before it. Kubernetes leaves unknown ones as they are, which nobody wants.
+/// Expands `$(NAME)` from the earlier variables. Kubernetes leaves unknown names as they are, which is always a mistake here.
 fn expand(value: &str, known: &Names) -> String {
     let expanded =
         known.iter().fold(value.to_owned(), |text, (name, value)| text.replace(&format!("$({name})"), value));

@@ -15,7 +15,7 @@ use tokio::time::timeout;
 use crate::journal::Journal;
 use crate::manifests::Names;
 
-/// Tells a process that it is one.
+/// The environment variable that marks a process as a pod.
 const VARIABLE: &str = "POD";
 
 /// How long a probe waits for its answer, by default.
@@ -28,13 +28,13 @@ pub(crate) struct Pod {
     process: Child,
 }
 
-/// What a pod is in its process.
+/// Not a test: the entry point of a pod's process.
 #[test]
 fn a_pod() {
-    #[allow(clippy::disallowed_methods, reason = "the harness leaves no other way to tell the process what it is")]
+    #[allow(clippy::disallowed_methods, reason = "the test harness allows no other way to pass parameters")]
     if std::env::var(VARIABLE).is_ok() {
         crate::jobs::main().expect("it starts and leaves");
-        // The harness would write "ok" and end the line later: the line of another pod would begin with it.
+        // The harness would print "ok" and the newline separately, so another pod's line could be appended to it.
         std::process::exit(0);
     }
 }
@@ -44,7 +44,7 @@ fn log(folder: &Path, name: &str, addr: Ipv4Addr) -> PathBuf {
 }
 
 impl Pod {
-    /// Starts one. Its log is in the folder.
+    /// Starts a pod that logs to a file in `folder`.
     pub(crate) fn start(name: String, addr: Ipv4Addr, environment: Names, journal: &Journal, folder: &Path) -> Pod {
         let log = log(folder, &name, addr);
         let process = Command::new(std::env::current_exe().expect("this executable"))
@@ -85,7 +85,7 @@ impl Pod {
             .is_some_and(|status| (200..400).contains(&status))
     }
 
-    /// SIGTERM; it has to end by itself within the grace period.
+    /// Sends SIGTERM. The pod must exit within the grace period.
     pub(crate) async fn terminate(mut self, grace_period: Duration) {
         kill_process(self.pid(), Signal::TERM).expect("it is there");
         let Ok(status) = timeout(grace_period, self.process.wait()).await else {
@@ -96,7 +96,7 @@ impl Pod {
 
     /// SIGKILL.
     pub(crate) async fn kill(mut self, journal: &Journal) {
-        // Stopped first: it writes nothing more, and nobody has taken its jobs over yet.
+        // Pause it first, so that it writes nothing more and its jobs have not been taken over when the kill is recorded.
         kill_process(self.pid(), Signal::STOP).expect("it is there");
         journal.killed(&self.name);
         self.process.kill().await.expect("it can be killed");

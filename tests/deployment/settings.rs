@@ -1,4 +1,4 @@
-//! The settings in `docs/deploy/` fit the library, the example and each other, and the pages say what is in them.
+//! The settings in `docs/deploy/` are consistent with the library, the example, each other and the documentation.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -14,16 +14,16 @@ use crate::yaml;
 const DEPLOYMENT: &str = "docs/deploy/deployment.yaml";
 const STATEFUL_SET: &str = "docs/deploy/statefulset.yaml";
 
-/// What a node takes to go when its last child has stopped: for its streams, and for what its users hold up.
-const FAREWELL: Duration = Duration::from_secs(3);
+/// How long a node takes to exit after its last child has stopped: for its connections, and for user code that blocks.
+const EXIT_TIME: Duration = Duration::from_secs(3);
 
-/// Tells a process that it shall show its configuration, as JSON behind this word.
+/// The environment variable that makes a process print its configuration as JSON, with this name as a prefix.
 const SHOW: &str = "SHOW_CONFIGURATION";
 
-/// What the library makes of an environment.
+/// Not a test: prints the configuration that the library reads from the environment.
 #[test]
 fn a_configuration_is_shown() {
-    #[allow(clippy::disallowed_methods, reason = "the harness leaves no other way to tell the process what it is")]
+    #[allow(clippy::disallowed_methods, reason = "the test harness allows no other way to pass parameters")]
     if std::env::var(SHOW).is_err() {
         return;
     }
@@ -33,7 +33,7 @@ fn a_configuration_is_shown() {
     println!("{SHOW}{}", serde_json::to_string(&config).expect("it can be written"));
 }
 
-/// The configuration of a service with this environment. A variable that the library does not know is a warning, and no good.
+/// Returns the configuration of a service with this environment. A warning about an unknown variable fails the test.
 #[track_caller]
 fn configuration(environment: &Names) -> Config {
     let mut process = Command::new(std::env::current_exe().expect("this executable"));
@@ -45,11 +45,11 @@ fn configuration(environment: &Names) -> Config {
     serde_json::from_str(shown).expect("it can be read back")
 }
 
-/// Whether a service may be killed so long after it was told to terminate.
+/// Asserts that the grace period is long enough for a node to leave.
 #[track_caller]
 fn assert_enough(grace_period: Duration, config: &Config) {
-    let Shutdown::Timeout(stopping) = Shutdown::default() else { panic!("children are stopped otherwise now") };
-    let needed = config.leave_timeout + stopping + FAREWELL;
+    let Shutdown::Timeout(stopping) = Shutdown::default() else { panic!("the default shutdown policy has changed") };
+    let needed = config.leave_timeout + stopping + EXIT_TIME;
     assert!(grace_period > needed, "{grace_period:?} is not longer than {needed:?}");
 }
 
@@ -62,15 +62,15 @@ fn assert_keyring(config: &Config, expected: &str) {
     assert_eq!(file, Path::new(expected));
 }
 
-/// The least number of members that the example waits for.
+/// Returns the minimum number of members that the example waits for.
 fn members_min() -> usize {
     let example = text("examples/jobs.rs");
     let (_, rest) = example.split_once(".members_min(").expect("it waits for some");
     rest.split_once(')').expect("it is a call").0.parse().expect("it is a number")
 }
 
-/// Goal: whoever applies the manifests gets pods that find each other, are not killed while they leave, and read their keys. Method:
-/// names, ports, paths and times are compared with each other, with what the library makes of the environment, and with the example.
+/// Goal: the manifests give pods that find each other, read their keys, and are not killed while they leave. Method: names, ports, paths
+/// and timeouts are compared with each other, with the configuration that the library reads, and with the example.
 #[test]
 fn the_manifests_fit_the_library_and_each_other() {
     for file in [DEPLOYMENT, STATEFUL_SET] {
@@ -95,7 +95,7 @@ fn the_manifests_fit_the_library_and_each_other() {
         }
 
         assert_enough(pod.grace_period(), &config);
-        // Kubernetes may look for a secret that is called otherwise for ever.
+        // Kubernetes would wait forever for a secret with another name.
         let [volume] = &pod.volumes[..] else { panic!("{:?}", pod.volumes) };
         assert_eq!(volume.secret.default_mode & 0o007, 0, "others can read the keys");
         assert_keyring(&config, &format!("/volumes/{}/keys", volume.name));
@@ -109,7 +109,7 @@ fn the_manifests_fit_the_library_and_each_other() {
         match workload.kind {
             Kind::Deployment => {
                 let expected = serde_json::json!({"rollingUpdate": {"maxSurge": 1, "maxUnavailable": 0}});
-                assert_eq!(spec.strategy, Some(expected), "it is played otherwise");
+                assert_eq!(spec.strategy, Some(expected), "the test emulates another strategy");
             }
             Kind::StatefulSet => {
                 assert_eq!(spec.service_name.as_ref(), Some(&service.metadata.name));
@@ -126,7 +126,7 @@ fn the_compose_file_fits_the_library() {
     let service = &documents[0]["services"]["jobs"];
     let config = configuration(&yaml::read(&service["environment"]));
     assert_eq!(config.seeds, [format!("jobs:{}", config.bind.port())]);
-    assert!(config.bind.ip().is_unspecified(), "a container does not know its address before");
+    assert!(config.bind.ip().is_unspecified(), "a container does not know its address in advance");
     let grace_period = service["stop_grace_period"].as_str().expect("a duration");
     assert_enough(humantime::parse_duration(grace_period).expect("a duration"), &config);
     let secret = service["secrets"][0].as_str().expect("a name");
@@ -175,8 +175,8 @@ async fn the_example_fails_when_its_node_is_gone() {
     );
 }
 
-/// Goal: the pages show what is there. Method: each line of Rust is in the example, each `setting: value` in a manifest, and each
-/// variable in one of the files.
+/// Goal: the documentation matches the files. Method: each line of Rust must be in the example, each `setting: value` in a manifest, and
+/// each variable in one of the files.
 #[test]
 fn the_pages_show_what_is_in_the_files() {
     let lines = |text: &str| -> BTreeSet<String> { text.lines().map(|line| line.trim().to_owned()).collect() };

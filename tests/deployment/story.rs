@@ -1,4 +1,4 @@
-//! What the manifests promise, played on processes.
+//! Runs the manifests as processes, and checks their guarantees.
 
 use std::path::PathBuf;
 
@@ -9,12 +9,12 @@ use crate::dns::Answers;
 use crate::manifests::Manifests;
 use crate::namespace;
 
-/// Goal: with the settings of the manifest, every job runs exactly once after whatever ordinary operation does, and never twice at a
-/// time. Method: pods that start before their name resolves, and then see one pod each; one that is killed; deployments that also
-/// change the key; none at all, and all again.
+/// Goal: with the settings of the manifest, every job runs exactly once after each routine operation, and never twice at once. Method: pods
+/// start before their name resolves, and then see one pod each. One is killed, deployments also rotate the key, and the workload is scaled
+/// to zero and back.
 #[test]
 fn pods_of_a_deployment_run_every_job_once() {
-    namespace::play("story::pods_of_a_deployment_run_every_job_once", |folder| {
+    namespace::run("story::pods_of_a_deployment_run_every_job_once", |folder| {
         story("docs/deploy/deployment.yaml", folder)
     });
 }
@@ -22,7 +22,7 @@ fn pods_of_a_deployment_run_every_job_once() {
 /// The same for pods that keep their names, but not their addresses.
 #[test]
 fn pods_of_a_stateful_set_run_every_job_once() {
-    namespace::play("story::pods_of_a_stateful_set_run_every_job_once", |folder| {
+    namespace::run("story::pods_of_a_stateful_set_run_every_job_once", |folder| {
         story("docs/deploy/statefulset.yaml", folder)
     });
 }
@@ -57,15 +57,15 @@ async fn story(manifest: &str, folder: PathBuf) {
     cluster.scale(replicas).await;
     cluster.live().await;
     cluster.records.answer_with(Answers::All);
-    cluster.every_job_once("scaled to zero and back, while the name still leads to those that are gone").await;
+    cluster.every_job_once("scaled to zero and back, while DNS still returns the old pods").await;
     cluster.scale(0).await;
 }
 
-/// Goal: a pod that the cluster turns away disturbs nobody and is not ready, which stops a deployment at its first pod; and it is not
-/// turned away any more when those who did so are gone. Method: one with another key beside the others, which are then taken away.
+/// Goal: a pod that the cluster refuses disturbs no member and is not ready, which stops a deployment at its first pod. It becomes ready
+/// once the pods that refused it are gone. Method: a pod with another key starts next to the others, which are then removed.
 #[test]
 fn a_pod_with_a_wrong_key_is_not_ready_before_it_is_the_last() {
-    namespace::play("story::a_pod_with_a_wrong_key_is_not_ready_before_it_is_the_last", |folder| async move {
+    namespace::run("story::a_pod_with_a_wrong_key_is_not_ready_before_it_is_the_last", |folder| async move {
         let mut cluster = Cluster::new(Manifests::with("docs/deploy/deployment.yaml"), folder).await;
         cluster.records.answer_with(Answers::All);
         cluster.set_keys(&Key::new([1; 32]).to_base64());
@@ -78,7 +78,7 @@ fn a_pod_with_a_wrong_key_is_not_ready_before_it_is_the_last() {
         cluster.live().await;
         let odd = cluster.pods.pop().expect("it was started last");
         assert!(!cluster.is_ready(&odd).await);
-        cluster.every_job_once("beside one with a wrong key").await;
+        cluster.every_job_once("next to a pod with a wrong key").await;
 
         cluster.pods.insert(0, odd);
         cluster.scale(1).await;
@@ -89,11 +89,11 @@ fn a_pod_with_a_wrong_key_is_not_ready_before_it_is_the_last() {
     });
 }
 
-/// Goal: a client gets in by `kubectl port-forward`, which dials 127.0.0.1 in the network of the pod. Method: one pod with the environment of
-/// the manifest, and a node of the test as the second member that it waits for.
+/// Goal: a client can connect through `kubectl port-forward`, which dials 127.0.0.1 inside the pod. Method: one pod with the environment of
+/// the manifest, and a node in the test as the second member that it waits for.
 #[test]
 fn a_client_reaches_a_pod_on_loopback() {
-    namespace::play("story::a_client_reaches_a_pod_on_loopback", |folder| async move {
+    namespace::run("story::a_client_reaches_a_pod_on_loopback", |folder| async move {
         let mut cluster = Cluster::new(Manifests::with("docs/deploy/deployment.yaml"), folder).await;
         let key = Key::new([1; 32]);
         cluster.records.answer_with(Answers::All);
@@ -120,11 +120,11 @@ fn a_client_reaches_a_pod_on_loopback() {
     });
 }
 
-/// Goal: a client gives up a name that does not resolve, however patient the resolver is. Method: a name server that never answers, for
-/// which the resolver would wait for minutes.
+/// Goal: a client times out on a name that does not resolve, whatever the resolver's own timeout. Method: a DNS server that never answers,
+/// for which the resolver would wait for minutes.
 #[test]
 fn a_client_gives_up_a_silent_name_service() {
-    namespace::play("story::a_client_gives_up_a_silent_name_service", |folder| async move {
+    namespace::run("story::a_client_gives_up_a_silent_name_service", |folder| async move {
         let _silent = std::net::UdpSocket::bind("127.0.0.1:53").expect("the port is free here");
         std::fs::write(folder.join("resolv.conf"), "nameserver 127.0.0.1\noptions timeout:30 attempts:5\n")
             .expect("it is ours");

@@ -1,7 +1,7 @@
-//! How a service is deployed: the files below `docs/deploy/` fit together, processes that run by them keep their promises, and
-//! other crates can read the configuration.
+//! Deployment tests: the files in `docs/deploy/` are consistent, processes that run with them keep the guarantees, and other crates can
+//! read the configuration.
 //!
-//! `.ci/run containers` runs the stories and shows their progress.
+//! `.ci/run containers` runs the tests in `story` and shows their progress.
 
 mod cluster;
 mod dns;

@@ -1,13 +1,14 @@
-//! YAML as the types of a manifest, by way of JSON.
+//! Reads YAML into the types of a manifest, through JSON.
 
 use granit_parser::{Event, Parser, ScalarStyle};
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
-/// Every document of a file. No tags and anchors: manifests need none.
+/// Returns every document of a file. Tags and anchors are not supported, since the manifests use none.
 ///
 /// # Panics
-/// If the file is no YAML, or is not what is asked for.
+///
+/// Panics if the file is not valid YAML or uses an unsupported feature.
 pub(crate) fn documents(text: &str) -> Vec<Value> {
     let mut events = Parser::new_from_str(text).map(|event| event.unwrap_or_else(|error| panic!("{error}")).0);
     let mut documents = Vec::new();
@@ -47,15 +48,15 @@ fn value<'a>(first: Event<'a>, events: &mut impl Iterator<Item = Event<'a>>) -> 
                         let before = fields.insert(name.to_string(), value(first, events));
                         assert!(before.is_none(), "{name} is there twice");
                     }
-                    other => panic!("{other:?} is no name"),
+                    other => panic!("{other:?} is not a key"),
                 }
             }
         }
-        other => panic!("{other:?} is no node"),
+        other => panic!("{other:?} is not a node"),
     }
 }
 
-/// What stands without quotes, as Kubernetes reads it: a number that begins with 0 is octal.
+/// Parses an unquoted scalar as Kubernetes does: a number that begins with 0 is octal.
 fn plain(text: &str) -> Value {
     let octal = text.strip_prefix('0').and_then(|digits| u64::from_str_radix(digits, 8).ok());
     match text {

@@ -11,7 +11,7 @@ use tokio::time::sleep;
 use crate::room::{Post, ROOMS};
 use crate::waiting::DEADLINE;
 
-/// Each has one call in flight. There are several, so that the load goes on while some wait for a room that moves.
+/// Each task has one call in flight. There are several, so that the load continues while some wait for a room that moves.
 const TASKS: usize = 16;
 /// With `TASKS`, up to 400 calls a second for each set of handles. Unoptimised nodes on two cores keep up with that.
 const PAUSE: Duration = Duration::from_millis(40);
@@ -32,7 +32,7 @@ pub(crate) struct Callers {
 }
 
 impl Callers {
-    /// Begins to call the rooms by these handles.
+    /// Starts calling the rooms through these handles.
     pub(crate) fn start(&mut self, handle: impl Fn(usize) -> ChildRef) {
         for task in 0..TASKS {
             let rooms: Vec<_> = (task..ROOMS).step_by(TASKS).map(|room| (room, handle(room))).collect();

@@ -10,7 +10,7 @@ use tokio::process::{Child, Command};
 use crate::room::{Room, SCOPE};
 use crate::waiting::soon;
 
-/// Has the configuration and the version of a node, as JSON.
+/// The environment variable with the configuration and the version of a node, as JSON.
 const VARIABLE: &str = "HAULOUT_TEST_DEPLOYS";
 
 pub(crate) struct Process {
@@ -39,10 +39,10 @@ impl Process {
     }
 }
 
-/// Not a test by itself: what the processes run.
+/// Not a test: the entry point of the processes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_of_the_service() {
-    #[allow(clippy::disallowed_methods, reason = "the harness leaves no other way to tell the process what it is")]
+    #[allow(clippy::disallowed_methods, reason = "the test harness allows no other way to pass parameters")]
     let Ok(arguments) = std::env::var(VARIABLE) else { return };
     let (config, version): (Config, u32) = serde_json::from_str(&arguments).expect("they are JSON");
     tracing_subscriber::fmt().with_max_level(tracing::Level::WARN).with_writer(std::io::stderr).init();

@@ -1,4 +1,4 @@
-//! The deploys, and the comparison of the rooms with what callers were told.
+//! The deploys, and the comparison of the rooms with the replies that callers received.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -109,14 +109,14 @@ impl Service {
     }
 }
 
-/// Goal: no acknowledged message is lost or doubled on an ordinary day. Method: 3,000 rooms on four processes go through three rolling
+/// Goal: routine deploys neither lose nor duplicate an acknowledged message. Method: 3,000 rooms on four processes go through three rolling
 /// deploys and a rollback, while a member and a client post to them. The client's own node is replaced too.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow"]
 async fn rooms_keep_every_message_through_three_deploys_and_a_rollback() {
     let mut service = Service::start().await;
     let seeds = service.addrs.iter().map(SocketAddr::to_string).collect();
-    let client = Client::connect(Config { seeds, ..Config::default() }, SCOPE).await.expect("a node lets it in");
+    let client = Client::connect(Config { seeds, ..Config::default() }, SCOPE).await.expect("the client is admitted");
     let mut callers = Callers::default();
     callers.start(|room| service.gateway.child(room::id(room)));
     callers.start(|room| client.child(room::id(room)));
@@ -127,7 +127,7 @@ async fn rooms_keep_every_message_through_three_deploys_and_a_rollback() {
         assert_eq!(histories[call.room].messages.get(call.position), Some(&call.message), "room {}", call.room);
     }
     assert_eq!(histories.iter().map(|history| history.messages.len()).sum::<usize>(), acknowledged.len());
-    // A room that had lost its state would have counted its runs anew.
+    // A room that had lost its state would have restarted its run count.
     assert!(histories.iter().all(|history| history.runs > 4));
     let moves = histories.iter().map(|history| history.runs - 1).sum::<usize>();
     println!("{} acknowledged messages outlived {moves} moves", acknowledged.len());

@@ -1,12 +1,11 @@
-//! The tables of the operator's guide and of SECURITY.md say what the code has: nothing is missing in the former, and nothing is
-//! in either that is gone.
+//! The tables of the operator's guide and of SECURITY.md match the code. The guide misses nothing, and neither has stale entries.
 
 use std::fmt::Write;
 use std::path::Path;
 
 use haulout::{Figure, FigureKind, ScopeStats, Stats};
 
-/// Set to 1 to write the tables anew: `HAULOUT_UPDATE_GOLDEN=1 cargo test --workspace --test docs`.
+/// Set to 1 to regenerate the tables: `HAULOUT_UPDATE_GOLDEN=1 cargo test --workspace --test docs`.
 const UPDATE: &str = "HAULOUT_UPDATE_GOLDEN";
 
 fn table(title: &str, figures: impl Iterator<Item = Figure>) -> String {
@@ -34,12 +33,11 @@ fn compare_or_update(file: &str, expected: &str) {
     assert!(found == expected, "{} is out of date: {UPDATE}=1 cargo test --workspace --test docs", path.display());
 }
 
-/// Goal: whoever sets up a dashboard finds every metric, with what it means. Method: the table is made from the one from which
-/// the figures themselves come.
+/// Goal: the guide lists every metric with its meaning. Method: the table is generated from the definitions of the metrics.
 #[test]
-fn every_figure_is_in_the_table() {
-    let node = table("The figures of a node", Stats::default().figures());
-    let scope = table("The figures of a scope", ScopeStats::default().figures());
+fn every_metric_is_in_the_table() {
+    let node = table("The metrics of a node", Stats::default().figures());
+    let scope = table("The metrics of a scope", ScopeStats::default().figures());
     compare_or_update("figures.md", &format!("\n{node}\n{scope}"));
 }
 
@@ -54,21 +52,21 @@ fn sources(folder: &Path, files: &mut Vec<std::path::PathBuf>) {
     }
 }
 
-/// The text that ends each call of a macro: the message of a log line.
+/// Returns the last string of each call of a macro, which is the message of a log line.
 fn messages(code: &str, name: &str) -> Vec<String> {
     let ends_call = |rest: &str| rest.trim_start_matches(|c: char| c == ',' || c.is_whitespace()).starts_with(')');
     let message = |(at, _): (usize, &str)| {
         let call = &code[at + name.len()..];
         let (end, _) = call.match_indices('"').find(|(quote, _)| ends_call(&call[quote + 1..]))?;
-        // A long one goes on in the next line.
+        // A long message continues on the next line.
         let parts = call[..end].rsplit('"').next()?.split("\\\n").map(str::trim_start);
         Some(parts.collect())
     };
     code.match_indices(name).filter_map(message).collect()
 }
 
-/// Goal: whoever reads a warning finds what to do. Method: every message of a WARN or an ERROR in the code is in the table, and
-/// every one in the table is in the code.
+/// Goal: the guide says what to do about every warning. Method: every WARN or ERROR message in the code must be in the table, and vice
+/// versa.
 #[test]
 fn every_warning_is_in_the_table_with_what_to_do() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
@@ -91,10 +89,10 @@ fn every_warning_is_in_the_table_with_what_to_do() {
     assert_eq!(table.lines().filter(is_row).count(), rows, "log.md has lines that are gone");
 }
 
-/// Goal: whoever doubts a line of SECURITY.md finds the test and the figure that it names.
-/// Method: each test that a table names, by its file or module and its function, is one; each figure is one.
+/// Goal: every test and metric that SECURITY.md names exists. Method: tests are looked up by their file or module and function, and metrics
+/// by name.
 #[test]
-fn every_test_and_figure_that_the_security_page_names_exists() {
+fn every_test_and_metric_that_the_security_page_names_exists() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     if !root.join("sim").is_dir() {
         // The published package lacks the tests that simulate.
@@ -109,7 +107,7 @@ fn every_test_and_figure_that_the_security_page_names_exists() {
     for (row, shown_by) in rows {
         let counted_as = row.rsplit_once(" | ").map_or("", |(_, cell)| cell);
         for name in quoted(counted_as).filter(|name| name.contains('_')) {
-            assert!(figures.contains(&name), "there is no figure {name}");
+            assert!(figures.contains(&name), "there is no metric {name}");
         }
         for (module, function) in quoted(shown_by).filter_map(|path| path.rsplit_once("::")) {
             let module = module.trim_end_matches("::tests");
@@ -125,7 +123,7 @@ fn every_test_and_figure_that_the_security_page_names_exists() {
     assert!(tests > 20, "the tables were read: {tests}");
 }
 
-/// What stands between backquotes.
+/// Returns the parts of a cell that are in backquotes.
 fn quoted(cell: &str) -> impl Iterator<Item = &str> {
     cell.split('`').skip(1).step_by(2)
 }

@@ -1,7 +1,7 @@
-//! What the documentation names is there: files and what they define, rules, tests, and the targets of links.
+//! Everything that the documentation names exists: files and their items, rules, tests, and link targets.
 //!
-//! The pages in [`CHECKED`] name code as a file followed by its items: `` `src/proto/placement.rs` `owner_among`, `beats` ``.
-//! An item is a function, type, constant, field, variant or test. A rule that the simulator can take out is `` `Rule::Ask` ``.
+//! The pages in [`CHECKED`] name code as a file followed by its items: `` `src/proto/placement.rs` `owner_among`, `beats` ``. An item is a
+//! function, type, constant, field, variant or test. A rule that the simulator can disable is `` `Rule::Ask` ``.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
@@ -10,12 +10,12 @@ use std::path::{Path, PathBuf};
 
 /// The pages whose names of files and items are checked.
 const CHECKED: [&str; 4] = ["ARCHITECTURE.md", PROTOCOL, PROTOCOL_OF_CALLS, "docs/internals/changing.md"];
-/// The pages that have every rule.
+/// The pages that together explain every rule.
 const PROTOCOL: &str = "docs/internals/protocol.md";
 const PROTOCOL_OF_CALLS: &str = "docs/internals/protocol-of-calls.md";
 /// Where the rules are declared.
 const RULES: &str = "src/proto/simulation/rules.rs";
-/// What a path in a page begins with.
+/// The prefixes by which a path in a page is recognised.
 const FOLDERS: [&str; 8] = [".ci/", "benches/", "docs/", "examples/", "fuzz/", "sim/", "src/", "tests/"];
 
 fn root() -> &'static Path {
@@ -26,7 +26,7 @@ fn read(path: &str) -> String {
     fs::read_to_string(root().join(path)).unwrap_or_else(|error| panic!("{path}: {error}"))
 }
 
-/// The published package is a part of the repository, and has not all that its pages name.
+/// Whether this is the repository. The published package lacks some of the files that its pages name.
 fn is_repository() -> bool {
     root().join("sim").is_dir()
 }
@@ -51,7 +51,7 @@ fn all_files(ending: &str) -> Vec<PathBuf> {
     found
 }
 
-/// The paragraphs, headings and rows of tables of a page, each with the number of its first line. Blocks of code are left out.
+/// Returns the paragraphs, headings and table rows of a page, each with its first line number. Code blocks are skipped.
 fn prose(page: &str) -> Vec<(usize, String)> {
     let (mut prose, mut is_fenced, mut goes_on) = (Vec::<(usize, String)>::new(), false, false);
     for (number, line) in (1..).zip(page.lines().map(str::trim)) {
@@ -72,13 +72,13 @@ fn prose(page: &str) -> Vec<(usize, String)> {
     prose
 }
 
-/// The code spans of a line, each with what stands between it and the one before.
+/// Returns the code spans of a line, each with the text since the previous one.
 fn spans(line: &str) -> Vec<(&str, &str)> {
     let parts: Vec<&str> = line.split('`').collect();
     parts.chunks_exact(2).map(|pair| (pair[0], pair[1])).collect()
 }
 
-/// The files that a line names, each with the items behind it.
+/// Returns the files that a line names, each with the items that follow it.
 fn named(line: &str) -> Vec<(&str, Vec<&str>)> {
     let mut named: Vec<(&str, Vec<&str>)> = Vec::new();
     let mut is_open = false;
@@ -117,7 +117,7 @@ fn defining<'a>(item: &str, sources: &'a BTreeMap<PathBuf, String>) -> Vec<&'a P
     sources.iter().filter(|(_, code)| defines(code, item)).map(|(path, _)| path.as_path()).collect()
 }
 
-/// What is wrong with one file and its items, and how to mend it.
+/// Describes what is wrong with one file and its items, and how to fix it.
 fn faults(path: &str, items: &[&str], sources: &BTreeMap<PathBuf, String>) -> Vec<String> {
     if !root().join(path).exists() {
         let name = Path::new(path).file_name();
@@ -145,11 +145,11 @@ fn rules() -> BTreeSet<String> {
 #[track_caller]
 fn assert_none(faults: &[String]) {
     let mut text = String::new();
-    faults.iter().for_each(|fault| writeln!(text, "{fault}").expect("a string takes everything"));
-    assert!(faults.is_empty(), "{} to mend:\n{text}", faults.len());
+    faults.iter().for_each(|fault| writeln!(text, "{fault}").expect("writing to a string cannot fail"));
+    assert!(faults.is_empty(), "{} to fix:\n{text}", faults.len());
 }
 
-/// Goal: whoever looks something up finds it where the page says. Method: every file and item that the pages name is looked for.
+/// Goal: the pages say correctly where things are. Method: every file and item that they name is looked up.
 #[test]
 fn what_pages_name_is_defined_there() {
     if !is_repository() {
@@ -171,7 +171,7 @@ fn what_pages_name_is_defined_there() {
     assert!(count > 100, "only {count} names were recognised: has the notation changed?");
 }
 
-/// Goal: every rule is explained, and shown by the test beside it. Method: the members of `Rule` and the numbers that the code
+/// Goal: every rule is explained, and shown by the test in its row. Method: the members of `Rule` and the numbers that the code
 /// cites are compared with the page; the test files in the row of a rule must mention it.
 #[test]
 fn every_rule_is_on_the_page_with_its_test() {
@@ -190,7 +190,7 @@ fn every_rule_is_on_the_page_with_its_test() {
             let tests = named(&line).into_iter().filter(|(path, _)| path.contains("tests/") && path.ends_with(".rs"));
             let codes: Vec<String> = tests.filter_map(|(path, _)| fs::read_to_string(root().join(path)).ok()).collect();
             if line.starts_with('|') && !codes.is_empty() && !codes.iter().any(|code| code.contains(rule)) {
-                wrong.push(format!("{name}:{number}: the test in the row of `{rule}` does not take it out"));
+                wrong.push(format!("{name}:{number}: the test in the row of `{rule}` does not disable it"));
             }
         }
     }
@@ -208,7 +208,7 @@ fn every_rule_is_on_the_page_with_its_test() {
     assert_none(&wrong);
 }
 
-/// The anchors of a page, as code hosts make them of its headings.
+/// Returns the anchors of a page, as code hosts derive them from its headings.
 fn anchors(page: &str) -> BTreeSet<String> {
     let mut anchors = BTreeSet::new();
     for (_, line) in prose(page).into_iter().filter(|(_, line)| line.starts_with('#')) {
@@ -226,7 +226,7 @@ fn anchors(page: &str) -> BTreeSet<String> {
     anchors
 }
 
-/// Where the links of a line lead, but for those in code.
+/// Returns the link targets of a line, except those in code spans.
 fn links(line: &str) -> Vec<String> {
     let text: String = line.split('`').step_by(2).collect::<Vec<_>>().join("`");
     let inline = text.split("](").skip(1).filter_map(|rest| rest.split_once(')')).map(|(target, _)| target.to_owned());
@@ -234,9 +234,9 @@ fn links(line: &str) -> Vec<String> {
     inline.chain(defined).collect()
 }
 
-/// Goal: no link of any page leads nowhere. Method: each target below the repository is looked for, with its heading.
+/// Goal: no page has a broken link. Method: each target in the repository is looked up, including its heading.
 #[test]
-fn links_lead_somewhere() {
+fn no_link_is_broken() {
     if !is_repository() {
         return;
     }

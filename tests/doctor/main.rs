@@ -1,5 +1,4 @@
-//! What the doctor finds, on loopback and over real sockets: each way in which two nodes can fail to reach each other,
-//! made here and named there.
+//! Tests of the doctor over real sockets on loopback. Each creates a connectivity fault, which the doctor must name.
 
 mod network;
 #[path = "../sockets/ports.rs"]
@@ -17,7 +16,7 @@ use tokio::time::timeout;
 use network::{Tunnel, hinting_port};
 use ports::free_addr;
 
-/// How long anything may take before a test gives up on it: far more than the doctor's own patience.
+/// The timeout of every wait, far longer than the doctor's own timeouts.
 const DEADLINE: Duration = Duration::from_secs(60);
 
 fn keyring(keys: &[u8]) -> Security {
@@ -35,8 +34,8 @@ async fn start(config: Config) -> Node {
     Node::builder(config).start().await.expect("it starts")
 }
 
-/// What a check of this configuration finds; the number that failed is what it returns.
-async fn examined(config: Config) -> Vec<Finding> {
+/// Returns the findings for this configuration, and asserts that the check returns the number of failures.
+async fn findings_of(config: Config) -> Vec<Finding> {
     let mut findings = Vec::new();
     let check = doctor::check(config, |finding| findings.push(finding.clone()));
     let failed = timeout(DEADLINE, check).await.expect("it ends").expect("it can be used");
@@ -44,7 +43,7 @@ async fn examined(config: Config) -> Vec<Finding> {
     findings
 }
 
-/// What was found of one check on one way.
+/// Returns the finding of one check on one path.
 #[track_caller]
 fn found<'a>(findings: &'a [Finding], way: &str, check: Check) -> &'a Finding {
     let found = findings.iter().find(|finding| finding.way == way && finding.check == check);
@@ -64,7 +63,7 @@ fn expect_all_well(findings: &[Finding], way: &str) {
     }
 }
 
-/// Waits until the figures of a node are as they shall be.
+/// Waits until the metrics of a node satisfy a condition.
 async fn until(node: &Node, holds: impl Fn(&Stats) -> bool) -> Stats {
     let look = async {
         loop {
@@ -75,18 +74,18 @@ async fn until(node: &Node, holds: impl Fn(&Stats) -> bool) -> Stats {
             tokio::task::yield_now().await;
         }
     };
-    timeout(DEADLINE, look).await.expect("it comes to that")
+    timeout(DEADLINE, look).await.expect("the condition holds in time")
 }
 
-/// Goal: where all is well nothing fails, members that no seed names are looked at too, and the doctor is nothing to the
-/// nodes that it looked at. Method: two nodes, in plaintext and with a keyring; a third one's configuration names one.
+/// Goal: in a healthy cluster no check fails, members that are not seeds are checked too, and the doctor does not become a member. Method:
+/// two nodes, in plaintext and with a keyring. The configuration of a third names one of them.
 #[tokio::test]
-async fn where_all_is_well_every_node_is_found_and_none_takes_the_doctor_for_a_member() {
+async fn in_a_healthy_cluster_every_node_is_found_and_the_doctor_is_not_a_member() {
     for security in [Security::default(), keyring(&[1])] {
         let first = start(Config { security: security.clone(), ..config("first", &[]) }).await;
         let second = start(Config { security: security.clone(), ..config("second", &[first.addr()]) }).await;
         until(&first, |stats| stats.members_alive == 1).await;
-        let findings = examined(Config { security, ..config("third", &[first.addr()]) }).await;
+        let findings = findings_of(Config { security, ..config("third", &[first.addr()]) }).await;
         for node in [&first, &second] {
             let way = format!("to {}", node.addr());
             expect_all_well(&findings, &way);
@@ -105,28 +104,28 @@ async fn where_all_is_well_every_node_is_found_and_none_takes_the_doctor_for_a_m
     }
 }
 
-/// Goal: the doctor can look from where a node runs. Method: the configuration of a node that runs, beside another one.
+/// Goal: the doctor can run on the host of a running node. Method: the configuration of one of two running nodes.
 #[tokio::test]
-async fn beside_the_node_that_runs_the_ways_from_there_are_examined() {
+async fn the_doctor_can_run_next_to_a_running_node() {
     let other = start(config("other", &[])).await;
     let mut mine = config("mine", &[other.addr()]);
     mine.bind = free_addr();
     let node = start(mine.clone()).await;
-    let findings = examined(mine).await;
+    let findings = findings_of(mine).await;
     expect(&findings, "here", Check::Address, Outcome::Skipped, "in use");
     expect_all_well(&findings, &format!("to {}", other.addr()));
     expect(&findings, &format!("from {}", other.addr()), Check::Return, Outcome::Skipped, "while it runs");
     drop(node);
 }
 
-/// Goal: a node that does not run and a name that does not resolve are named. Method: a port at which nobody listens.
+/// Goal: a node that is down and a name that does not resolve are reported. Method: a port on which nothing listens.
 #[tokio::test]
 async fn a_port_that_refuses_and_a_seed_without_address_are_named() {
     let closed = free_addr();
     let mut config = config("here", &[closed]);
-    // Longer than a part of a name may be, so that no name service is asked.
+    // Longer than a label may be, so no DNS query is sent.
     config.seeds.push(format!("{}.invalid:7946", "a".repeat(64)));
-    let findings = examined(config).await;
+    let findings = findings_of(config).await;
     expect(&findings, "here", Check::Seed, Outcome::Failed, "does not resolve");
     let way = format!("to {closed}");
     expect(&findings, &way, Check::Tcp, Outcome::Failed, "start the node");
@@ -134,25 +133,25 @@ async fn a_port_that_refuses_and_a_seed_without_address_are_named() {
     expect(&findings, &way, Check::Udp, Outcome::Failed, "for UDP");
 }
 
-/// Goal: a port that is open for TCP only is told apart from one at which nothing answers. Method: a node behind a
-/// forwarder that passes streams and swallows datagrams.
+/// Goal: a port that is open only for TCP is distinguished from one that does not answer at all. Method: a node behind a forwarder that
+/// passes connections and drops datagrams.
 #[tokio::test]
-async fn a_port_that_takes_streams_and_no_datagrams_is_named() {
+async fn a_port_that_passes_tcp_but_not_udp_is_named() {
     let node = start(config("node", &[])).await;
     let tunnel = Tunnel::open(node.addr(), 0).await;
-    let findings = examined(config("here", &[tunnel.addr])).await;
+    let findings = findings_of(config("here", &[tunnel.addr])).await;
     let way = format!("to {}", tunnel.addr);
     expect(&findings, &way, Check::Handshake, Outcome::Passed, "node");
     expect(&findings, &way, Check::Udp, Outcome::Failed, "for UDP");
     expect_all_well(&findings, &format!("to {}", node.addr()));
 }
 
-/// Goal: a way that loses what is long is named, with how long it may be. Method: a forwarder that passes 1,200 bytes.
+/// Goal: a path that drops large datagrams is reported with its size limit. Method: a forwarder that passes 1,200 bytes.
 #[tokio::test]
-async fn a_way_that_loses_large_datagrams_is_named_with_its_size() {
+async fn a_path_that_drops_large_datagrams_is_named_with_its_size() {
     let node = start(Config { security: keyring(&[1]), ..config("node", &[]) }).await;
     let tunnel = Tunnel::open(node.addr(), 1_200).await;
-    let findings = examined(Config { security: keyring(&[1]), ..config("here", &[tunnel.addr]) }).await;
+    let findings = findings_of(Config { security: keyring(&[1]), ..config("here", &[tunnel.addr]) }).await;
     let way = format!("to {}", tunnel.addr);
     expect(&findings, &way, Check::Udp, Outcome::Passed, "128 bytes");
     expect(&findings, &way, Check::Size, Outcome::Failed, "MTU");
@@ -161,8 +160,8 @@ async fn a_way_that_loses_large_datagrams_is_named_with_its_size() {
     assert!(largest.is_some_and(|largest| (1_184..=1_200).contains(&largest)), "{detail}");
 }
 
-/// Goal: whatever keeps a node out of the cluster is named with what to do. Method: nodes with another key, without one,
-/// of another cluster and under the same name, and a port that speaks another version.
+/// Goal: every reason for a refusal is reported with its remedy. Method: nodes with another key, without a key, of another cluster and with
+/// the same name, and a port that speaks another wire version.
 #[tokio::test]
 async fn what_keeps_a_node_out_is_named() {
     let plain = start(config("plain", &[])).await;
@@ -179,37 +178,39 @@ async fn what_keeps_a_node_out_is_named() {
         (newer, Security::default(), "versions 9 to 9"),
     ];
     for (addr, security, says) in cases {
-        let findings = examined(Config { security, ..config("here", &[addr]) }).await;
+        let findings = findings_of(Config { security, ..config("here", &[addr]) }).await;
         let way = format!("to {addr}");
         expect(&findings, &way, Check::Tcp, Outcome::Passed, "");
         expect(&findings, &way, Check::Handshake, Outcome::Failed, says);
         expect(&findings, &way, Check::Udp, Outcome::Skipped, "fix that first");
     }
-    let findings = examined(config("plain", &[plain.addr()])).await;
+    let findings = findings_of(config("plain", &[plain.addr()])).await;
     expect(&findings, &format!("to {}", plain.addr()), Check::Handshake, Outcome::Failed, "the name \"plain\"");
 }
 
-/// Runs the doctor in place of a node until the test ends; where, and what it prints.
+/// Runs the doctor in place of a node until the test ends. Returns its address and its findings.
 async fn served(config: Config) -> (SocketAddr, mpsc::UnboundedReceiver<Finding>) {
-    let (told, mut findings) = mpsc::unbounded_channel();
+    let (reported, mut findings) = mpsc::unbounded_channel();
     let bind = free_addr();
     let config = Config { bind, ..config };
     tokio::spawn(async move {
-        doctor::serve(config, |finding| told.send(finding.clone()).unwrap_or_default()).await.expect("it can be used")
+        doctor::serve(config, |finding| reported.send(finding.clone()).unwrap_or_default())
+            .await
+            .expect("it can be used")
     });
     let first = timeout(DEADLINE, findings.recv()).await.expect("in time").expect("it serves");
     assert_eq!((first.check, first.outcome), (Check::Address, Outcome::Passed));
     (bind, findings)
 }
 
-/// Goal: between two doctors both ways are examined, at the addresses that are advertised, and both sides print it.
-/// Method: one serves and one checks, in plaintext and with a keyring; then one whose advertised address leads nowhere.
+/// Goal: two doctors check both directions, at the advertised addresses, and both print the result. Method: one serves and one checks, in
+/// plaintext and with a keyring. Then one advertises an unreachable address.
 #[tokio::test]
-async fn two_doctors_examine_both_ways_between_them() {
+async fn two_doctors_check_both_directions() {
     for security in [Security::default(), keyring(&[1])] {
         let (addr, mut printed) = served(Config { security: security.clone(), ..config("there", &[]) }).await;
         let mine = Config { security, ..config("here", &[addr]) };
-        let findings = examined(mine.clone()).await;
+        let findings = findings_of(mine.clone()).await;
         let (to, from) = (format!("to {addr}"), format!("from {addr}"));
         expect_all_well(&findings, &to);
         expect_all_well(&findings, &from);
@@ -217,14 +218,14 @@ async fn two_doctors_examine_both_ways_between_them() {
         assert_eq!(there.detail, found(&findings, &from, Check::Tcp).detail);
 
         let nowhere = free_addr();
-        let findings = examined(Config { advertise: Some(nowhere), ..mine }).await;
+        let findings = findings_of(Config { advertise: Some(nowhere), ..mine }).await;
         expect_all_well(&findings, &to);
         expect(&findings, &from, Check::Tcp, Outcome::Failed, "its port refuses");
         expect(&findings, &from, Check::Udp, Outcome::Failed, "for UDP");
     }
 }
 
-/// Goal: nobody takes a serving doctor for a member. Method: a node whose only seed is one dials it again and again.
+/// Goal: a node does not mistake a serving doctor for a member. Method: a node whose only seed is a doctor keeps dialling it.
 #[tokio::test]
 async fn a_node_does_not_join_through_a_doctor() {
     let (addr, _findings) = served(config("there", &[])).await;

@@ -1,4 +1,4 @@
-//! Ports of every kind between a doctor and a node.
+//! Faulty network paths between a doctor and a node.
 
 use std::net::SocketAddr;
 
@@ -7,13 +7,13 @@ use tokio::net::{TcpListener, TcpStream, UdpSocket};
 
 use crate::ports::free_addr;
 
-/// A port that leads to another one until the test ends.
+/// A port that forwards to another one until the test ends.
 pub(crate) struct Tunnel {
     pub(crate) addr: SocketAddr,
 }
 
 impl Tunnel {
-    /// Passes every stream, and datagrams of up to so many bytes.
+    /// Forwards every connection, and datagrams of up to `datagram_bytes_max` bytes.
     pub(crate) async fn open(to: SocketAddr, datagram_bytes_max: usize) -> Self {
         let addr = free_addr();
         let listener = TcpListener::bind(addr).await.expect("it is free");
@@ -35,7 +35,7 @@ async fn pass_stream(mut stream: TcpStream, to: SocketAddr) {
     }
 }
 
-/// Of one client: whoever sends from elsewhere than the other end is it.
+/// Forwards the datagrams of one client: any sender other than `to`.
 async fn pass_datagrams(datagrams: UdpSocket, to: SocketAddr, bytes_max: usize) {
     let mut bytes = [0; 2_048];
     let mut client = None;
@@ -47,7 +47,7 @@ async fn pass_datagrams(datagrams: UdpSocket, to: SocketAddr, bytes_max: usize) 
     }
 }
 
-/// A port that answers every stream with this one frame.
+/// Opens a port that answers every connection with this frame.
 pub(crate) async fn hinting_port(frame: [u8; 5]) -> SocketAddr {
     let addr = free_addr();
     let listener = TcpListener::bind(addr).await.expect("it is free");

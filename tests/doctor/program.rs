@@ -33,10 +33,10 @@ fn run(arguments: &[&str]) -> Output {
     Command::new(env!("CARGO_BIN_EXE_haulout-doctor")).args(arguments).output().expect("it was built")
 }
 
-/// Goal: scripts can tell what came of it from the exit code, and people from the lines.
-/// Method: a node that runs, a port at which none does, and what is no configuration.
+/// Goal: the exit code gives scripts the result, and the output explains it to people. Method: a running node, a closed port, and an
+/// invalid configuration.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_exit_code_says_what_came_of_it() {
+async fn the_exit_code_reports_the_result() {
     let node = start(config("node", &[])).await;
     let file = File::of_seed("here", node.addr());
     let well = tokio::task::spawn_blocking(move || run(&["check", "--config", file.0.to_str().expect("a path")]));
@@ -59,7 +59,7 @@ async fn the_exit_code_says_what_came_of_it() {
     assert_eq!(run(&["--help"]).status.code(), Some(0));
 }
 
-/// Goal: no input makes the program print a key. Method: keys with wrong syntax, in wrong places and files of keys that are none.
+/// Goal: no input makes the program print a key. Method: keys with wrong syntax or in wrong places, and invalid key files.
 #[test]
 fn no_key_is_printed() {
     const KEY: &str = "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=";
@@ -77,15 +77,15 @@ fn no_key_is_printed() {
     ] {
         let file = File::new("secret", &text);
         let ended = run(&["check", "--config", file.0.to_str().expect("a path")]);
-        let told = [ended.stdout, ended.stderr].concat();
-        let told = String::from_utf8_lossy(&told);
-        assert_eq!(ended.status.code(), Some(2), "{told}");
-        assert!(told.contains(expected), "{text}{told}");
-        assert!(!told.contains(&KEY[..12]) && !told.contains("a-short-secret"), "{told}");
+        let reported = [ended.stdout, ended.stderr].concat();
+        let reported = String::from_utf8_lossy(&reported);
+        assert_eq!(ended.status.code(), Some(2), "{reported}");
+        assert!(reported.contains(expected), "{text}{reported}");
+        assert!(!reported.contains(&KEY[..12]) && !reported.contains("a-short-secret"), "{reported}");
     }
 }
 
-/// Goal: a container without a file is examined. Method: the environment names a closed port for a seed.
+/// Goal: the doctor can read its configuration from the environment. Method: the environment names a closed port as a seed.
 #[test]
 fn the_environment_can_be_examined() {
     let mut doctor = Command::new(env!("CARGO_BIN_EXE_haulout-doctor"));

@@ -1,7 +1,7 @@
-//! The whole library over real sockets: small clusters of several nodes in one process, and of processes of their own.
+//! Tests of the whole library over real sockets, with small clusters in one process or in several.
 //!
-//! What happened is judged from what the children themselves write down (see [`support::journal`]), not from the
-//! library's books. Nothing waits for a fixed time: conditions are awaited, with a deadline.
+//! The checks use what the children themselves record (see [`support::journal`]), not the library's own state. Tests wait for conditions,
+//! with a deadline.
 
 mod support;
 

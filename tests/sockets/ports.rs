@@ -3,7 +3,7 @@
 use std::net::{SocketAddr, TcpListener, UdpSocket};
 use std::sync::atomic::{AtomicU32, Ordering};
 
-/// A free port on loopback, below those that the system gives out by itself, so that it stays free until it is used.
+/// Returns a free loopback port below the ephemeral range, so that it stays free until it is used.
 pub(crate) fn free_addr() -> SocketAddr {
     const FIRST: u32 = 10_000;
     const COUNT: u32 = 20_000;
@@ -11,7 +11,7 @@ pub(crate) fn free_addr() -> SocketAddr {
     let base = std::process::id().wrapping_mul(211);
     loop {
         let offset = base.wrapping_add(NEXT.fetch_add(1, Ordering::Relaxed)) % COUNT;
-        let port = u16::try_from(FIRST + offset).expect("the range is one of ports");
+        let port = u16::try_from(FIRST + offset).expect("the range contains only valid ports");
         let addr = SocketAddr::from(([127, 0, 0, 1], port));
         if UdpSocket::bind(addr).is_ok() && TcpListener::bind(addr).is_ok() {
             return addr;

@@ -1,21 +1,20 @@
-//! Real faults on real processes, and the same faults in the simulator beside them.
+//! Injects the same faults into real processes and into the simulator, and compares the results.
 //!
-//! `cargo test -p haulout-sim --test faults -- --run` takes each scenario of `scenarios/` through both: processes of the example service, each on
-//! a host of its own (a network namespace with its own address, all joined by a bridge), and simulated nodes. Whether the
-//! promises of the README were kept is judged from the monitors' own journals. The README beside this file says what is
-//! measured and how to add a fault.
+//! `cargo test -p haulout-sim --test faults -- --run` runs each scenario in `scenarios/` on simulated nodes and on processes of the example
+//! service. Each process has its own host: a network namespace with its own address, connected to a bridge. The guarantees are checked
+//! against the monitors' own journals. The README next to this file describes what is measured and how to add a fault.
 
-#[allow(dead_code, reason = "it is the example's, which uses more of it")]
+#[allow(dead_code, reason = "shared with the example, which uses more of it")]
 #[path = "../../../examples/service_monitor/clock.rs"]
 mod clock;
 #[path = "../../../examples/service_monitor/control.rs"]
 mod control;
-#[allow(dead_code, reason = "its tests, which are run with the example")]
+#[allow(dead_code, reason = "its tests run with the example")]
 #[path = "../../../examples/service_monitor/journal.rs"]
 mod journal;
 #[path = "../../../examples/service_monitor/node.rs"]
 mod node;
-#[allow(dead_code, reason = "it is the example's, which uses more of it")]
+#[allow(dead_code, reason = "shared with the example, which uses more of it")]
 #[path = "../../../examples/service_monitor/process.rs"]
 mod process;
 #[cfg(target_os = "linux")]
@@ -28,5 +27,5 @@ fn main() -> std::process::ExitCode {
 
 #[cfg(not(target_os = "linux"))]
 fn main() {
-    println!("skipped: hosts are made of network namespaces, which only Linux has");
+    println!("skipped: this suite needs Linux network namespaces");
 }

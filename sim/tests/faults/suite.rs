@@ -1,4 +1,4 @@
-//! The suite: each scenario through the simulator and on processes, several at a time, and the table of what came of it.
+//! Runs each scenario in the simulator and on processes, several at a time, and prints a table of the results.
 
 mod cluster;
 mod delay;
@@ -24,15 +24,15 @@ use tokio::sync::Semaphore;
 use tokio::task::{JoinSet, spawn_blocking};
 
 use crate::node::{self, NodeOptions};
-use measurements::{Figures, Row, Table};
+use measurements::{Measurements, Row, Table};
 
-/// Clusters at a time. Their processes rest most of the time, and two processors are enough for them.
+/// The number of concurrent clusters. Their processes are mostly idle, so two cores are enough.
 const CLUSTERS_AT_ONCE: usize = 4;
 
 /// Seeds of each scenario in the simulator.
 const SEEDS: std::ops::Range<u64> = 1..10;
 
-/// Takes clusters through real and simulated faults.
+/// Runs clusters through real and simulated faults.
 #[derive(Debug, Parser)]
 #[command(args_conflicts_with_subcommands = true)]
 struct Cli {
@@ -47,7 +47,7 @@ enum Part {
     /// One process of a cluster.
     #[command(hide = true)]
     Node(NodeOptions),
-    /// The suite itself, where it may do as it likes with the network.
+    /// The suite itself, inside its own namespaces.
     #[command(hide = true)]
     Inside(Options),
 }
@@ -56,10 +56,10 @@ enum Part {
 struct Options {
     /// Only the scenarios whose name contains one of these.
     only: Vec<String>,
-    /// Plays the faults; without it the suite only says that it was skipped.
+    /// Runs the suite. Without this flag it is skipped.
     #[arg(long)]
     run: bool,
-    /// Only says so where hosts can't be made, instead of failing.
+    /// Skips the suite instead of failing if network namespaces can't be created.
     #[arg(long)]
     if_possible: bool,
     /// Given by `cargo test -q`.
@@ -85,7 +85,7 @@ fn block_on(work: impl Future<Output = Result<ExitCode, BoxError>>) -> ExitCode 
         Err(error) => return fail(&error.into()),
     };
     let result = runtime.block_on(work);
-    // A read of stdin that nobody waits for any more must not hold up the end.
+    // A pending read of stdin must not delay the exit.
     runtime.shutdown_background();
     result.unwrap_or_else(|error| fail(&error))
 }
@@ -95,18 +95,18 @@ fn fail(error: &BoxError) -> ExitCode {
     ExitCode::FAILURE
 }
 
-/// Goes where networks can be made, if that is asked for, or says why it can't.
+/// Enters new namespaces if the suite was requested, or reports why that is not possible.
 fn begin(options: &Options) -> ExitCode {
     if !options.run {
         println!(
-            "skipped: real faults take two minutes and root; `cargo test -p haulout-sim --test faults -- --run` plays them"
+            "skipped: real faults need root and take two minutes; run them with `cargo test -p haulout-sim --test faults -- --run`"
         );
         return ExitCode::SUCCESS;
     }
     let mut args: Vec<OsString> = vec!["inside".into()];
     args.extend(options.only.iter().map(Into::into));
     match hosts::enter(&args) {
-        Ok(command) => block_on(stand_by(command)),
+        Ok(command) => block_on(supervise(command)),
         Err(why) if options.if_possible => {
             println!("skipped: {why}");
             ExitCode::SUCCESS
@@ -115,10 +115,9 @@ fn begin(options: &Options) -> ExitCode {
     }
 }
 
-/// Waits for the suite inside, and ends it where this process is told to end or loses its parent (`cargo test`, which hands on
-/// no signals). Neither INT nor TERM would do that by themselves: `unshare` ignores both, and so does who is the first process
-/// of a namespace.
-async fn stand_by(command: std::process::Command) -> Result<ExitCode, BoxError> {
+/// Waits for the suite inside the namespaces, and kills it if this process is signalled or loses its parent (`cargo test` forwards no
+/// signals). SIGINT and SIGTERM alone would not end it: both `unshare` and the first process of a PID namespace ignore them.
+async fn supervise(command: std::process::Command) -> Result<ExitCode, BoxError> {
     set_parent_process_death_signal(Some(Signal::TERM))?;
     let mut terminated = signal(SignalKind::terminate())?;
     let mut interrupted = signal(SignalKind::interrupt())?;
@@ -129,7 +128,7 @@ async fn stand_by(command: std::process::Command) -> Result<ExitCode, BoxError> 
         _ = interrupted.recv() => {}
     }
     suite.kill().await?;
-    Err("interrupted: every process and every host is gone with this one".into())
+    Err("interrupted: all processes and hosts of the suite end with this process".into())
 }
 
 async fn suite(options: Options) -> Result<ExitCode, BoxError> {
@@ -166,7 +165,7 @@ async fn suite(options: Options) -> Result<ExitCode, BoxError> {
     Ok(ExitCode::FAILURE)
 }
 
-/// The scenarios by name, without those that are not wanted.
+/// Returns the selected scenarios with their names.
 fn scenarios(only: &[String]) -> Result<Vec<(String, Scenario)>, BoxError> {
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/faults/scenarios");
     let mut files: Vec<PathBuf> =
@@ -182,15 +181,15 @@ fn scenarios(only: &[String]) -> Result<Vec<(String, Scenario)>, BoxError> {
     Ok(scenarios)
 }
 
-/// One scenario on both sides; what was broken, in words.
+/// Runs one scenario on processes and in the simulator. Returns its row and the violations.
 async fn try_out(name: &str, scenario: Scenario, number: u8, dir: &Path) -> Result<(Row, Vec<String>), BoxError> {
     let simulated = scenario.clone();
     let (simulated, mut broken) = spawn_blocking(move || simulate(&simulated)).await?;
     let real = match script::steps(&scenario) {
         Ok(steps) => {
-            let (figures, more) = runner::play(&scenario, &steps, number, dir).await?;
+            let (measurements, more) = runner::run_scenario(&scenario, &steps, number, dir).await?;
             broken.extend(more);
-            Ok(figures)
+            Ok(measurements)
         }
         Err(why) => Err(why),
     };
@@ -199,14 +198,14 @@ async fn try_out(name: &str, scenario: Scenario, number: u8, dir: &Path) -> Resu
     Ok((row, broken))
 }
 
-fn simulate(scenario: &Scenario) -> (Figures, Vec<String>) {
-    let (mut figures, mut broken) = (Vec::new(), Vec::new());
+fn simulate(scenario: &Scenario) -> (Measurements, Vec<String>) {
+    let (mut measurements, mut broken) = (Vec::new(), Vec::new());
     for seed in SEEDS {
         let ran = Scenario { seed, ..scenario.clone() }.run();
         if !matches!(ran.verdict, Verdict::Passed) {
             broken.push(format!("simulated with seed {seed}: {}", ran.headline()));
         }
-        figures.push(Figures::of_run(&ran));
+        measurements.push(Measurements::of_run(&ran));
     }
-    (Figures::median(&figures), broken)
+    (Measurements::median(&measurements), broken)
 }

@@ -1,9 +1,8 @@
-//! Why each rule of the protocols is there: for each one a small counterexample in virtual time.
+//! A small counterexample in virtual time for each protocol rule, which shows why the rule exists.
 //!
-//! A script is played twice, as it is and with the rule taken out. With the rule the promise holds; without it the
-//! promise is broken, which is judged from the children's own start and stop times, from listings and from users'
-//! calls. So a rule that gets lost from the code makes its test fail. Where two rules cover each other, both are taken
-//! out, and the test says so.
+//! Each script runs twice: with the rule, where a guarantee must hold, and without it, where the guarantee must be violated. The checks use
+//! only the children's start and stop times, listings, and the results of commands and calls. A test therefore fails if its rule is lost
+//! from the code. Where two rules cover for each other, the test disables both and says so.
 
 mod support;
 

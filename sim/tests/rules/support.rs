@@ -1,4 +1,4 @@
-//! What the scripts have in common: playing one with and without a rule, looking into packets, judging.
+//! Shared helpers: running a script with and without a rule, inspecting packets, and checking guarantees.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -11,17 +11,17 @@ use haulout::{ChildId, ChildInfo, ChildSpec, Config};
 use haulout_sim::journal::Run;
 use haulout_sim::{Cluster, NodeIdx, Options, Packet, Plan, Range, Request, Scenario, Verdict};
 
-/// What a script ends with: whether the promise held, and if not, what was seen instead.
-pub(crate) type Promise = Result<(), String>;
+/// The result of a script: `Ok` if the guarantee held, or else what was observed.
+pub(crate) type Guarantee = Result<(), String>;
 
 /// The first three nodes of a cluster; they are named a, b and c.
 pub(crate) const A: NodeIdx = NodeIdx(0);
 pub(crate) const B: NodeIdx = NodeIdx(1);
 pub(crate) const C: NodeIdx = NodeIdx(2);
 
-/// Long enough for a cluster to come to rest whatever has happened to it.
-pub(crate) const REST: Duration = Duration::from_secs(90);
-/// Long enough for anything that is acted on at once.
+/// Long enough for a cluster to become idle after any fault.
+pub(crate) const RECOVERY: Duration = Duration::from_secs(90);
+/// Long enough for any immediate reaction.
 pub(crate) const SOON: Duration = Duration::from_secs(1);
 
 pub(crate) const fn millis(millis: u64) -> Duration {
@@ -32,17 +32,17 @@ pub(crate) const fn secs(secs: u64) -> Duration {
     Duration::from_secs(secs)
 }
 
-/// Asserts that the promise holds with every rule in place, and breaks without this one.
+/// Asserts that the guarantee holds with all rules enabled, and is violated without this one.
 #[track_caller]
-pub(crate) fn needs(rule: Rule, script: impl Fn(Rules) -> Promise) {
-    script(Rules::default()).unwrap_or_else(|seen| panic!("with every rule in place: {seen}"));
+pub(crate) fn needs(rule: Rule, script: impl Fn(Rules) -> Guarantee) {
+    script(Rules::default()).unwrap_or_else(|seen| panic!("with all rules enabled: {seen}"));
     match script(Rules::without(rule)) {
         Err(seen) => println!("without {rule:?}: {seen}"),
-        Ok(()) => panic!("the promise holds without {rule:?} too: the rule does nothing here"),
+        Ok(()) => panic!("the guarantee also holds without {rule:?}: the rule has no effect here"),
     }
 }
 
-/// As [`needs`], for a rule whose smallest counterexample is a file in `regressions/`. The invariants judge the run.
+/// Like [`needs`], for a rule whose smallest counterexample is a file in `regressions/`. The invariants check the run.
 #[track_caller]
 pub(crate) fn scenario_needs(rule: Rule, name: &str) {
     let scenario =
@@ -55,19 +55,19 @@ pub(crate) fn scenario_needs(rule: Rule, name: &str) {
     });
 }
 
-/// Asserts that each of two rules keeps the promise alone, and that it breaks without both.
+/// Asserts that either of two rules is enough to keep the guarantee, and that it is violated without both.
 #[track_caller]
-pub(crate) fn needs_one_of(one: Rule, other: Rule, script: impl Fn(Rules) -> Promise) {
+pub(crate) fn needs_one_of(one: Rule, other: Rule, script: impl Fn(Rules) -> Guarantee) {
     for rules in [Rules::default(), Rules::without(one), Rules::without(other)] {
         script(rules).unwrap_or_else(|seen| panic!("without {rules:?}: {seen}"));
     }
     match script(Rules::without(one).and(other)) {
         Err(seen) => println!("without {one:?} and {other:?}: {seen}"),
-        Ok(()) => panic!("the promise holds without {one:?} and {other:?} too: they do nothing here"),
+        Ok(()) => panic!("the guarantee also holds without {one:?} and {other:?}: they have no effect here"),
     }
 }
 
-/// A cluster of these nodes, at rest.
+/// Returns an idle cluster of these nodes.
 #[track_caller]
 pub(crate) fn cluster(rules: Rules, names: &[&str]) -> Cluster {
     cluster_with(Options { sabotage: rules, ..Options::default() }, names)
@@ -79,7 +79,7 @@ pub(crate) fn cluster_with(options: Options, names: &[&str]) -> Cluster {
     for name in names {
         cluster.add_node(name);
     }
-    cluster.converge(REST);
+    cluster.converge(RECOVERY);
     cluster
 }
 
@@ -87,12 +87,12 @@ pub(crate) fn spec(id: &str, args: &'static str) -> ChildSpec {
     ChildSpec::raw(id, "kind", args.as_bytes()).expect("a spec")
 }
 
-/// A run that takes so long to stop.
+/// Returns the plan of a run that takes `delay` to stop.
 pub(crate) fn stopping_in(delay: Duration) -> Plan {
     Plan { stop_delay: Range::fixed(delay), ..Plan::default() }
 }
 
-/// An id that belongs to `owners[i]` as long as only the first `sizes[i]` of the nodes are there.
+/// Returns an id such that, for each `(size, name)` in `owners`, `name` owns it among the first `size` nodes.
 #[track_caller]
 pub(crate) fn id_owned(names: &[&str], owners: &[(usize, &str)]) -> String {
     let candidates: Vec<_> = names.iter().map(|name| (placement::Candidate::new(*name, 100), *name)).collect();
@@ -104,7 +104,7 @@ pub(crate) fn id_owned(names: &[&str], owners: &[(usize, &str)]) -> String {
     ids.find(|id| owners.iter().all(|&(size, name)| owner(id, size) == Some(name))).expect("an id with these owners")
 }
 
-/// So many ids that belong to one of these nodes.
+/// Returns `count` ids that `owner` owns among these nodes.
 #[track_caller]
 pub(crate) fn ids_owned(names: &[&str], owner: &str, count: usize) -> Vec<String> {
     let candidates: Vec<_> = names.iter().map(|name| (placement::Candidate::new(*name, 100), *name)).collect();
@@ -113,7 +113,7 @@ pub(crate) fn ids_owned(names: &[&str], owner: &str, count: usize) -> Vec<String
     (0..).map(|number| format!("child-{number}")).filter(is_owned).take(count).collect()
 }
 
-/// Makes a call that must succeed.
+/// Waits for a command that must succeed.
 #[track_caller]
 pub(crate) fn accepted(cluster: &mut Cluster, request: Request) {
     match cluster.wait(request) {
@@ -135,7 +135,7 @@ pub(crate) fn child(id: &str) -> ChildId {
     ChildId::new(id).expect("an id")
 }
 
-/// Every run of a child so far.
+/// Returns every run of a child so far.
 pub(crate) fn runs(cluster: &Cluster, id: &str) -> Vec<Run> {
     cluster.journal().of(&child(id)).cloned().collect()
 }
@@ -151,17 +151,17 @@ pub(crate) fn lists(cluster: &mut Cluster, node: NodeIdx, id: &str) -> bool {
     cluster.listing(node).is_some_and(|children| children.iter().any(|child| child.id == id))
 }
 
-/// The listing on which all nodes agree for good: what looks like rest may have a packet on its way.
-fn at_rest(cluster: &mut Cluster) -> Result<Vec<ChildInfo>, String> {
+/// Returns the listing on which all nodes finally agree. A cluster that looks idle may still have a packet in flight.
+fn final_listing(cluster: &mut Cluster) -> Result<Vec<ChildInfo>, String> {
     cluster.run_for(SOON);
-    cluster.try_converge(REST)?;
+    cluster.try_converge(RECOVERY)?;
     cluster.run_for(secs(10));
-    cluster.try_converge(REST)
+    cluster.try_converge(RECOVERY)
 }
 
-/// Promise 1: a desired child runs exactly once, with these arguments, and every node lists it.
-pub(crate) fn runs_once(cluster: &mut Cluster, id: &str, args: &str) -> Promise {
-    let children = at_rest(cluster)?;
+/// Guarantee 1: a desired child runs exactly once, with these arguments, and every node lists it.
+pub(crate) fn runs_once(cluster: &mut Cluster, id: &str, args: &str) -> Guarantee {
+    let children = final_listing(cluster)?;
     if !children.iter().any(|info| info.id == child(id)) {
         return Err(format!("{id} was started, and nobody lists it"));
     }
@@ -172,23 +172,23 @@ pub(crate) fn runs_once(cluster: &mut Cluster, id: &str, args: &str) -> Promise 
     }
 }
 
-/// Promise 2: a terminated child runs nowhere, and nobody lists it.
-pub(crate) fn is_gone(cluster: &mut Cluster, id: &str) -> Promise {
-    let children = at_rest(cluster)?;
+/// Guarantee 2: a terminated child runs nowhere, and no node lists it.
+pub(crate) fn is_gone(cluster: &mut Cluster, id: &str) -> Guarantee {
+    let children = final_listing(cluster)?;
     let alive = runs(cluster, id).iter().any(Run::is_alive);
     let listed = children.iter().any(|info| info.id == child(id));
     if alive || listed { Err(format!("{id} was terminated; alive: {alive}, listed: {listed}")) } else { Ok(()) }
 }
 
-/// Promise 3: no child was ever on two nodes.
-pub(crate) fn no_overlap(cluster: &Cluster) -> Promise {
+/// Guarantee 3: no child ever ran on two nodes at once.
+pub(crate) fn no_overlap(cluster: &Cluster) -> Guarantee {
     match cluster.journal().overlaps().first() {
         Some(overlap) => Err(format!("{overlap:?}")),
         None => Ok(()),
     }
 }
 
-/// What a packet says.
+/// Decodes the messages of a packet.
 pub(crate) fn messages(packet: Packet<'_>) -> Vec<Message> {
     let (codec, mut opened) = (Codec::plaintext(&Config::default().cluster), Vec::new());
     let mut rest = codec.peek(packet.bytes, &mut opened).map_or(&[][..], |opened| opened.messages);
@@ -200,8 +200,8 @@ pub(crate) fn messages(packet: Packet<'_>) -> Vec<Message> {
     messages
 }
 
-/// Whether a packet says such a thing about a scope.
-pub(crate) fn says(packet: Packet<'_>, what: impl Fn(&ScopeMessage) -> bool) -> bool {
+/// Whether a packet contains a scope message that matches `what`.
+pub(crate) fn has_message(packet: Packet<'_>, what: impl Fn(&ScopeMessage) -> bool) -> bool {
     messages(packet).iter().any(|message| matches!(message, Message::Scoped(scoped) if what(scoped)))
 }
 
@@ -212,8 +212,8 @@ pub(crate) fn swim(packet: Packet<'_>) -> Vec<u8> {
     if packet.is_stream { Vec::new() } else { swim.to_vec() }
 }
 
-/// Whether a message brings a record of a child, in whatever way.
-pub(crate) fn brings(message: &ScopeMessage, id: &str) -> bool {
+/// Whether a message of any type carries a record of a child.
+pub(crate) fn carries_record(message: &ScopeMessage, id: &str) -> bool {
     match message {
         ScopeMessage::Put(key, _) | ScopeMessage::PutDirect(key, _) => *key.id() == child(id),
         ScopeMessage::Ask(ask) => *ask.key.id() == child(id),
@@ -226,7 +226,7 @@ pub(crate) fn removes(message: &ScopeMessage, id: &str) -> bool {
     matches!(message, ScopeMessage::Del { key, .. } if *key.id() == child(id))
 }
 
-/// Whether a message says what its sender does with a child.
+/// Whether a message carries a claim for a child.
 pub(crate) fn claims(message: &ScopeMessage, id: &str) -> bool {
     match message {
         ScopeMessage::PutOwned(key, _) | ScopeMessage::DelOwned(key, _) => {
@@ -241,12 +241,12 @@ pub(crate) fn asks(message: &ScopeMessage, id: &str) -> bool {
     matches!(message, ScopeMessage::Ask(ask) if *ask.key.id() == child(id))
 }
 
-/// Whether a message answers that.
+/// Whether a message answers an Ask for a child.
 pub(crate) fn answers(message: &ScopeMessage, id: &str) -> bool {
     matches!(message, ScopeMessage::Answer(answer) if *answer.key.id() == child(id))
 }
 
-/// Something that a script switches while a hook looks at it.
+/// A flag that a script sets and a packet hook reads.
 #[derive(Clone, Default)]
 pub(crate) struct Switch(Rc<Cell<bool>>);
 
@@ -266,7 +266,7 @@ impl Switch {
     }
 }
 
-/// The first packet that a hook kept, to be delivered when the script wants it.
+/// The first packet that a hook held back, for the script to deliver later.
 #[derive(Clone, Default)]
 pub(crate) struct Kept(Rc<RefCell<Option<Vec<u8>>>>);
 

@@ -1,5 +1,5 @@
-//! The tests of a service that embeds haulout, as its authors would write them: only what is public, and nothing of
-//! the command line (`haulout-sim` with `default-features = false` as a dev-dependency).
+//! Tests as the authors of a service that embeds haulout would write them. They use only the public API, without the command line
+//! (`haulout-sim` as a dev-dependency with `default-features = false`).
 
 use std::panic::catch_unwind;
 use std::time::Duration;
@@ -21,7 +21,7 @@ const DEPLOYED: &str = r#"
 "#;
 
 fn deployed() -> Config {
-    toml::from_str(DEPLOYED).expect("the file is right")
+    toml::from_str(DEPLOYED).expect("the file is valid")
 }
 
 fn secs(secs: u64) -> Duration {
@@ -87,7 +87,7 @@ fn a_scenario_file_of_the_repository_is_one_line() {
     Scenario::read("scenarios/flapping-link.toml").expect("it is there").run().assert_passed();
 }
 
-/// Goal: whoever sees the test fail has what is needed to understand it. Method: an expectation that can't hold.
+/// Goal: a failure contains what is needed to understand it. Method: an expectation that can't hold.
 #[test]
 fn a_failure_comes_with_its_seed_and_the_scenario_as_a_file() {
     let impossible = Expect { count: Some(7), ..Expect::default() };
@@ -96,7 +96,7 @@ fn a_failure_comes_with_its_seed_and_the_scenario_as_a_file() {
             mail(seed).lasting(secs(10)).expecting(impossible.clone()).run().assert_passed();
         });
     });
-    let panic = failing.expect_err("a hundred are not seven");
+    let panic = failing.expect_err("the expectation fails");
     let text = panic.downcast_ref::<String>().expect("a message");
     assert!(text.starts_with("seed 3 of 3..=4: seed 3: FAILED expectation"), "{text}");
     let (_, file) = text.split_once("FILE`:\n\n").expect("the scenario is shown");
@@ -104,7 +104,7 @@ fn a_failure_comes_with_its_seed_and_the_scenario_as_a_file() {
     assert_eq!(scenario, mail(3).lasting(secs(10)).expecting(impossible));
 }
 
-/// Goal: what no scenario can say can be done by hand. Method: a cluster step by step, judged from its journal.
+/// Goal: a test can do directly what no scenario can express. Method: a cluster is driven step by step and checked against its journal.
 #[test]
 fn a_cluster_can_be_driven_step_by_step() {
     let options = Options { config: deployed(), kinds: vec!["mailer".into()], ..Options::seeded(7) };

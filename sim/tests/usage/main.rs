@@ -1,4 +1,4 @@
-//! The simulator as its users meet it: the manual, the scenario files, and tests that embed it.
+//! The simulator from the user's side: the manual, the scenario files, and tests that embed it.
 
 mod embedding;
 mod readme;

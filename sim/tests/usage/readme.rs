@@ -1,4 +1,4 @@
-//! README.md and SCENARIOS.md say what is true: their scenarios can be run, their tables name every key, their commands exist.
+//! Checks README.md and SCENARIOS.md: their scenarios run, their tables name every key, and their commands exist.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -10,13 +10,13 @@ fn page(name: &str) -> String {
     std::fs::read_to_string(file).expect("the page is there")
 }
 
-/// The blocks of this language.
+/// Returns the code blocks of this language.
 fn blocks<'a>(page: &'a str, language: &str) -> Vec<&'a str> {
     let fence = format!("```{language}\n");
     page.split(&fence).skip(1).map(|rest| rest.split("```").next().unwrap_or_default()).collect()
 }
 
-/// What stands below this heading, up to the next one of its level.
+/// Returns the text below this heading, up to the next heading of its level.
 fn section<'a>(page: &'a str, heading: &str) -> &'a str {
     let (_, rest) = page.split_once(&format!("\n## {heading}\n")).unwrap_or_else(|| panic!("no section {heading}"));
     rest.split("\n## ").next().unwrap_or_default()
@@ -33,19 +33,19 @@ fn every_scenario_in_the_manual_passes() {
     }
 }
 
-/// The names that a file may use where this one is refused: the reader of files lists them.
+/// Returns the names that the parser's error lists as valid for this invalid file.
 fn expected(text: &str) -> BTreeSet<String> {
     let error = toml::from_str::<Scenario>(text).expect_err(text).to_string();
     if error.contains("there are no fields") {
         return BTreeSet::new();
     }
     let (_, names) = error.split_once("expected").unwrap_or_else(|| panic!("{text}: {error}"));
-    // Names stand between backticks: every second part. Further lines say where in the file it is.
+    // Names are in backticks, so they are every second part. Later lines give the position in the file.
     names.lines().next().unwrap_or_default().split('`').skip(1).step_by(2).map(str::to_owned).collect()
 }
 
-/// Goal: a key that is added must be described where it belongs. Method: wherever a file has keys or fixed values, an unknown
-/// one is tried, and what is expected instead is looked for in the section of that table.
+/// Goal: every key is documented in the right section. Method: wherever a file has keys or fixed values, the test tries an unknown one, and
+/// searches that table's section for the names that the parser expects.
 #[test]
 fn the_tables_name_every_key_and_every_value() {
     let page = page("SCENARIOS.md");
@@ -75,13 +75,13 @@ fn the_tables_name_every_key_and_every_value() {
         let names = expected(&format!("duration = \"1s\"\n{text}"));
         let section = section(&page, heading);
         let missing: Vec<&String> = names.iter().filter(|name| !section.contains(&format!("`{name}`"))).collect();
-        assert!(missing.is_empty(), "the section {heading} of SCENARIOS.md says nothing of {missing:?}");
+        assert!(missing.is_empty(), "the section {heading} of SCENARIOS.md does not mention {missing:?}");
         named += names.len();
     }
     assert!(named > 80, "{named}");
 }
 
-/// Goal: whoever looks an event up finds all its keys in its row. Method: as above, with the row in place of the section.
+/// Goal: the row of each event lists all its keys. Method: as above, with the row in place of the section.
 #[test]
 fn every_event_has_a_row_with_its_keys() {
     let page = page("SCENARIOS.md");
@@ -96,12 +96,12 @@ fn every_event_has_a_row_with_its_keys() {
         let row = section(&page, "`events`").lines().find(is_about).unwrap_or_else(|| panic!("no row for {act}"));
         let keys = expected(&event(&format!("do = \"{act}\", zzz = 1")));
         let missing: Vec<&String> = keys.iter().filter(|key| !row.contains(&format!("`{key}`"))).collect();
-        assert!(missing.is_empty(), "the row of {act} in SCENARIOS.md says nothing of {missing:?}");
+        assert!(missing.is_empty(), "the row of {act} in SCENARIOS.md does not mention {missing:?}");
     }
 }
 
-/// Goal: what the manual says to type can be typed. Method: each line is given to the binary with `--help` behind it,
-/// which looks at everything before it.
+/// Goal: every command in the manual is valid. Method: each is passed to the binary followed by `--help`, which validates the arguments
+/// before it.
 #[test]
 fn every_command_in_the_manual_exists() {
     let Some(binary) = option_env!("CARGO_BIN_EXE_haulout-sim") else { return };

@@ -30,7 +30,7 @@ fn failure(file: &Path) -> Result<(), String> {
     let name = file.display();
     let scenario = Scenario::read(file).map_err(|error| error.to_string())?;
     if scenario.about.trim().is_empty() {
-        return Err(format!("{name} does not say what it is about"));
+        return Err(format!("{name} has no description"));
     }
     let ran = scenario.run();
     match &ran.verdict {

@@ -1,4 +1,4 @@
-//! Every scenario in `scenarios/` does what it expects.
+//! Every scenario in `scenarios/` meets its expectations.
 
 #[test]
 fn every_scenario_passes() {

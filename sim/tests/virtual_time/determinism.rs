@@ -9,8 +9,8 @@ use haulout_sim::{Cluster, Link, NodeIdx, Options, Plan, Range, Settings, run};
 
 use crate::support::*;
 
-/// Set to 1 to write the golden file anew, after a change of the protocol:
-/// `HAULOUT_UPDATE_GOLDEN=1 cargo test --workspace --test virtual_time determinism`.
+/// Set to 1 to regenerate the golden file after a protocol change: `HAULOUT_UPDATE_GOLDEN=1 cargo test --workspace --test virtual_time
+/// determinism`.
 pub(crate) const UPDATE: &str = "HAULOUT_UPDATE_GOLDEN";
 /// Set for the other process, which then only prints its digests.
 const PRINT: &str = "HAULOUT_PRINT_DIGESTS";
@@ -20,7 +20,7 @@ pub(crate) fn is_set(name: &str) -> bool {
     std::env::var(name).is_ok_and(|value| value == "1")
 }
 
-/// Everything that the others test, in one run: starts, crashes, loss, a pause, a leave, a split.
+/// Runs a script that covers starts, crashes, loss, a pause, a leave and a partition.
 fn scripted(seed: u64, trace: TraceText) -> Cluster {
     let link = Link { loss: 0.05, duplicate: 0.05, delay: Range::millis(1, 20), ..Link::default() };
     let mut cluster = cluster_with(Options { link, trace, ..Options::seeded(seed) }, 4);
@@ -61,8 +61,7 @@ fn digests() -> String {
     lines
 }
 
-/// Goal: nothing but the seed decides.
-/// Method: the same run twice; the first line of the traces that differs is shown.
+/// Goal: a run depends only on its seed. Method: the same run twice. A failure shows the first line in which the traces differ.
 #[test]
 fn the_same_seed_gives_the_same_events_twice_in_one_process() {
     let [one, two] = [0, 1].map(|_| scripted(7, TraceText::Keep));
@@ -72,12 +71,12 @@ fn the_same_seed_gives_the_same_events_twice_in_one_process() {
     assert_ne!(scripted(8, TraceText::Off).digest(), one.digest(), "another seed gives other events");
 }
 
-/// Goal: no process has a say either (addresses, hash seeds, environment).
-/// Method: this executable is run again as a child process, which prints its digests.
+/// Goal: a run does not depend on the process (addresses, hash seeds, environment). Method: this executable runs again as a child process,
+/// which prints its digests.
 #[test]
 fn the_same_seed_gives_the_same_events_in_two_processes() {
     if is_set(PRINT) {
-        // A harness with one thread has begun the line with the name of the test.
+        // With one test thread, the harness has already printed the test's name on this line.
         println!("\n{}", digests());
         return;
     }
@@ -91,8 +90,8 @@ fn the_same_seed_gives_the_same_events_in_two_processes() {
     assert_eq!(theirs, digests().lines().collect::<Vec<_>>(), "{printed}");
 }
 
-/// Goal: every build gives the same events: debug, release, and those of others.
-/// Method: the digests are committed beside this file; a protocol change writes them anew on purpose.
+/// Goal: every build gives the same events: debug, release, and on other machines. Method: the digests are committed next to this file, and
+/// regenerated after an intended protocol change.
 #[test]
 fn the_same_seed_gives_the_same_events_in_debug_and_release() {
     let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/virtual_time/digests.txt");

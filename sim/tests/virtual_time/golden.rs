@@ -1,4 +1,4 @@
-//! Every message that travels, as bytes in a file: what is released once is read for ever, or refused by its version.
+//! Golden files with the bytes of every message. A released format must stay readable, or be rejected by its version.
 
 mod calls;
 mod samples;
@@ -21,7 +21,7 @@ use variants::variants;
 
 use crate::determinism::{UPDATE, is_set};
 use crate::input::invalid_messages::refused;
-use crate::single_node::Lone;
+use crate::single_node::SingleNode;
 
 fn golden(version: u8, file: &str) -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join(format!("tests/golden/v{version}/{file}.txt"))
@@ -29,7 +29,7 @@ fn golden(version: u8, file: &str) -> PathBuf {
 
 fn hex(bytes: &[u8]) -> String {
     bytes.iter().fold(String::new(), |mut text, byte| {
-        write!(text, "{byte:02x}").expect("a string takes everything");
+        write!(text, "{byte:02x}").expect("writing to a string cannot fail");
         text
     })
 }
@@ -39,7 +39,7 @@ fn bytes_of(hex: &str) -> Vec<u8> {
     (0..hex.len()).step_by(2).map(byte).collect()
 }
 
-/// The lines of a golden file, written anew if that is asked for.
+/// Compares lines with a golden file, or regenerates the file on request. Returns its entries.
 #[track_caller]
 fn compared(file: &str, lines: &str) -> Vec<(String, Vec<u8>)> {
     let path = golden(WIRE_VERSION, file);
@@ -72,19 +72,19 @@ fn packet_of(messages: &[u8]) -> Vec<u8> {
     packet
 }
 
-/// A message as a node takes it: behind the name of its scope, if it is about one.
-fn heard(lone: &mut Lone, message: &[u8]) {
+/// Delivers a message to a node, preceded by the name of its scope if it has one.
+fn deliver(single: &mut SingleNode, message: &[u8]) {
     let mut messages = encoded(&Message::Scope(scope()));
     messages.extend_from_slice(message);
     let from = SocketAddr::from(([10, 0, 0, 2], 7946));
-    lone.node.handle_datagram(lone.now, from, &packet_of(&messages));
-    lone.drain();
+    single.node.handle_datagram(single.now, from, &packet_of(&messages));
+    single.drain();
 }
 
-/// Goal: nothing travels without a sample.
-/// Method: the code that reads each enum is asked for its variants; each must have a sample that says its name.
+/// Goal: every message variant has a sample. Method: each enum's `Deserialize` implementation lists its variants, and each needs a sample
+/// with its name.
 #[test]
-fn every_variant_of_what_travels_has_a_golden_message() {
+fn every_wire_variant_has_a_golden_message() {
     let samples = samples();
     let enums = [
         ("Message", variants::<Message>()),
@@ -113,10 +113,10 @@ fn every_variant_of_what_travels_has_a_golden_message() {
     }
 }
 
-/// Goal: what travels does not change unnoticed.
-/// Method: each sample is written and compared with the file of this wire version, which is then read.
+/// Goal: the wire format does not change unnoticed. Method: each sample is encoded and compared with the file of this wire version, which
+/// is then decoded.
 #[test]
-fn messages_are_written_and_read_as_the_golden_files_have_them() {
+fn messages_match_the_golden_files() {
     let samples = samples();
     let lines: String = samples.iter().map(|(name, message)| format!("{name} {}\n", hex(&encoded(message)))).collect();
     for ((name, bytes), (_, message)) in compared("messages", &lines).iter().zip(&samples) {
@@ -124,54 +124,52 @@ fn messages_are_written_and_read_as_the_golden_files_have_them() {
     }
 }
 
-/// Goal: a message that was cut off is none.
-/// Method: every sample at every length.
+/// Goal: a truncated message is an error. Method: every sample at every length.
 #[test]
 fn messages_cut_off_at_any_length_are_errors() {
-    let mut lone = Lone::new();
+    let mut single = SingleNode::new();
     for (name, message) in samples() {
         let bytes = encoded(&message);
         for len in 0..bytes.len() {
             assert!(postcard::from_bytes::<Message>(&bytes[..len]).is_err(), "{name} of {len} bytes");
-            let before = refused(lone.node.stats());
-            heard(&mut lone, &bytes[..len]);
-            assert_eq!(refused(lone.node.stats()) - before, u64::from(len > 0), "{name} of {len} bytes");
+            let before = refused(single.node.stats());
+            deliver(&mut single, &bytes[..len]);
+            assert_eq!(refused(single.node.stats()) - before, u64::from(len > 0), "{name} of {len} bytes");
         }
     }
-    lone.assert_works();
+    single.assert_works();
 }
 
-/// Goal: whatever a member says, its hearer goes on, and runs and lists its own child.
-/// Method: every sample with each bit flipped, from somebody who seals it as an honest member does; then any two bytes
-/// exchanged for the ends of the scale.
+/// Goal: whatever a member sends, the receiver keeps running and listing its own child. Method: every sample with each bit flipped, in an
+/// otherwise valid packet. Then any two bytes are replaced with extreme values.
 #[test]
 fn messages_with_any_bit_flipped_crash_nothing() {
     let mut random = Random::stream(1, "flips");
     for (_, message) in samples() {
-        let mut lone = Lone::new();
+        let mut single = SingleNode::new();
         let bytes = encoded(&message);
         let mut changed = bytes.clone();
         for bit in 0..bytes.len() * 8 {
             changed[bit / 8] ^= 1 << (bit % 8);
-            heard(&mut lone, &changed);
+            deliver(&mut single, &changed);
             changed.clone_from(&bytes);
         }
         for _ in 0..100 {
             for _ in 0..2 {
                 changed[random.below(bytes.len())] = [0, 1, 0x7f, 0x80, 0xff][random.below(5)];
             }
-            heard(&mut lone, &changed);
+            deliver(&mut single, &changed);
             changed.clone_from(&bytes);
         }
-        lone.run_for(1);
-        lone.assert_works();
+        single.run_for(1);
+        single.assert_works();
     }
 }
 
 /// The text of a key that is used for nothing else.
 const KEY: &str = "BwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwc=";
 
-/// A datagram that brings roots, put together by somebody with these keys.
+/// Returns a datagram with roots, encrypted with these keys.
 fn datagram(keys: &[Key]) -> Vec<u8> {
     let sender = Sender { instance: identity(2).instance, salt: [9; 8] };
     let (mut codec, mut packet) = (Codec::keyed("haulout", keys, sender), Vec::new());
@@ -182,18 +180,20 @@ fn datagram(keys: &[Key]) -> Vec<u8> {
     packet
 }
 
-/// Goal: the layout of packets does not change unnoticed, and nothing that was changed on its way reaches a keyed node.
-/// Method: a packet in plaintext and a sealed one are compared with their file. The sealed one is given to a node that has
-/// the key, cut to every length and with every bit flipped, each from another host, so that none is refused for its rate: it
-/// believes what it did before, answers nothing, and tells its user at most that it refused something. The whole one is opened: its sender is asked whether it lives.
+/// Goal: the packet layout does not change unnoticed, and a node with a keyring accepts no modified packet. Method: a plaintext and an
+/// encrypted packet are compared with the golden file. A node with the key receives the encrypted one truncated to every length and with
+/// every bit flipped, each from another host to avoid the rate limit. It must not change its state or answer, and may only report
+/// rejections. It decrypts the intact packet and challenges the sender.
 #[test]
-fn sealed_packets_with_any_bit_flipped_change_nothing() {
+fn encrypted_packets_with_any_bit_flipped_change_nothing() {
     let key: Key = KEY.parse().expect("a key");
     let sealed = datagram(std::slice::from_ref(&key));
     compared("packets", &format!("plaintext {}\nsealed {}\n", hex(&datagram(&[])), hex(&sealed)));
-    let mut lone = Lone::secured_by(Security::Keyring { keys: vec![key], file: None, env: None });
-    let view = |lone: &Lone| (lone.node.active(), lone.node.root(scope()), lone.node.sizes(), lone.node.poll_timeout());
-    let before = view(&lone);
+    let mut single = SingleNode::secured_by(Security::Keyring { keys: vec![key], file: None, env: None });
+    let view = |single: &SingleNode| {
+        (single.node.active(), single.node.root(scope()), single.node.sizes(), single.node.poll_timeout())
+    };
+    let before = view(&single);
     let flipped = (0..sealed.len() * 8).map(|bit| {
         let mut changed = sealed.clone();
         changed[bit / 8] ^= 1 << (bit % 8);
@@ -202,16 +202,16 @@ fn sealed_packets_with_any_bit_flipped_change_nothing() {
     let cut = (0..sealed.len()).map(|len| sealed[..len].to_vec());
     for (number, changed) in flipped.chain(cut).enumerate() {
         let from = SocketAddr::from(([10, 2, (number / 256) as u8, number as u8], 7946));
-        lone.node.handle_datagram(lone.now, from, &changed);
-        assert!(lone.node.poll_transmit(lone.now).is_none(), "{}", hex(&changed));
-        while let Some(output) = lone.node.poll_output() {
+        single.node.handle_datagram(single.now, from, &changed);
+        assert!(single.node.poll_transmit(single.now).is_none(), "{}", hex(&changed));
+        while let Some(output) = single.node.poll_output() {
             let is_notice = matches!(output, Output::Event { event: Event::InputRefused { .. }, .. });
             assert!(is_notice, "{output:?}");
         }
-        assert_eq!(view(&lone), before, "{}", hex(&changed));
+        assert_eq!(view(&single), before, "{}", hex(&changed));
     }
-    assert_eq!(lone.node.stats().refused_unproven, 0);
-    lone.node.handle_datagram(lone.now, identity(2).addr, &sealed);
-    assert!(lone.node.poll_transmit(lone.now).is_some());
-    assert_eq!(lone.node.stats().refused_unproven, 1);
+    assert_eq!(single.node.stats().refused_unproven, 0);
+    single.node.handle_datagram(single.now, identity(2).addr, &sealed);
+    assert!(single.node.poll_transmit(single.now).is_some());
+    assert_eq!(single.node.stats().refused_unproven, 1);
 }

@@ -1,7 +1,6 @@
-//! Behaviour of the whole library in virtual time: real nodes, no sockets, every run repeatable from its seed.
+//! Behaviour of the whole library in virtual time: real nodes, no sockets, and every run reproducible from its seed.
 //!
-//! One file per subject. Everything is judged from outside: from the children's own start and stop times, from
-//! listings and from events.
+//! The checks use only observable behaviour: the children's start and stop times, listings and events.
 
 mod determinism;
 mod golden;

@@ -1,4 +1,4 @@
-//! One node that is driven by hand, for input that no other node would send.
+//! A single node that the test drives directly, for input that no other node would send.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -15,8 +15,8 @@ use crate::support::*;
 /// The id of its child.
 const CHILD: &str = "child";
 
-/// A node that is driven by hand, with one child that runs. Others that it is talked into starting never come up.
-pub(crate) struct Lone {
+/// A directly driven node with one running child. Other children that its input starts never come up.
+pub(crate) struct SingleNode {
     pub(crate) node: Node,
     pub(crate) now: Time,
     pub(crate) closed: usize,
@@ -27,13 +27,13 @@ pub(crate) struct Lone {
     streams: u64,
 }
 
-impl Lone {
+impl SingleNode {
     pub(crate) fn new() -> Self {
-        Lone::secured_by(Security::Plaintext { allow_beyond_loopback: true })
+        SingleNode::secured_by(Security::Plaintext { allow_beyond_loopback: true })
     }
 
     pub(crate) fn secured_by(security: Security) -> Self {
-        Lone::of(Config { security, ..Config::default() })
+        SingleNode::of(Config { security, ..Config::default() })
     }
 
     pub(crate) fn of(config: Config) -> Self {
@@ -50,7 +50,7 @@ impl Lone {
         };
         let node = Node::new(&config, birth, Time::ZERO).expect("a node");
         let random = Random::stream(9, "frames");
-        let mut lone = Lone {
+        let mut single = SingleNode {
             node,
             now: Time::ZERO,
             closed: 0,
@@ -69,14 +69,14 @@ impl Lone {
             children: vec![spec(CHILD)],
             members_min: 1,
         };
-        lone.node.command(lone.now, RequestId(1), Command::JoinScope(setup));
-        lone.run_for(3);
-        lone.node.handle_child(lone.now, lone.run.expect("it is started"), ChildEvent::Started);
-        lone.drain();
-        lone
+        single.node.command(single.now, RequestId(1), Command::JoinScope(setup));
+        single.run_for(3);
+        single.node.handle_child(single.now, single.run.expect("it is started"), ChildEvent::Started);
+        single.drain();
+        single
     }
 
-    /// Does what the node asks; its child may neither be stopped nor started again.
+    /// Handles the node's outputs, and asserts that its child is neither stopped nor restarted.
     pub(crate) fn drain(&mut self) {
         while self.node.poll_transmit(self.now).is_some() {}
         while let Some(output) = self.node.poll_output() {
@@ -105,14 +105,14 @@ impl Lone {
         self.now = until;
     }
 
-    /// Somebody dials and sends these frames.
+    /// Accepts a connection that sends these frames and closes.
     pub(crate) fn dialled_with(&mut self, frames: &[&[u8]]) {
         let conn = self.held_with(frames);
         self.node.handle_stream(self.now, conn, StreamEvent::Closed);
         self.drain();
     }
 
-    /// Somebody dials, sends these frames and keeps the stream open.
+    /// Accepts a connection that sends these frames and stays open.
     pub(crate) fn held_with(&mut self, frames: &[&[u8]]) -> ConnId {
         let conn = self.accepted_from(1);
         for frame in frames {
@@ -122,7 +122,7 @@ impl Lone {
         conn
     }
 
-    /// A host dials and says nothing yet.
+    /// Accepts a connection from a host that has sent nothing yet.
     pub(crate) fn accepted_from(&mut self, host: u8) -> ConnId {
         self.streams += 1;
         let conn = ConnId::accepted(self.streams);
@@ -135,20 +135,20 @@ impl Lone {
         self.node.sizes().into_iter().find(|size| size.name == name).expect("it is counted").len
     }
 
-    pub(crate) fn standing_streams(&self) -> usize {
+    pub(crate) fn persistent_connections(&self) -> usize {
         self.size("standing streams")
     }
 
-    /// What was told of refused input: each reason and count.
+    /// Returns the reason and count of each report of rejected input.
     pub(crate) fn refusals(&self) -> Vec<(RefusalReason, u64)> {
-        let told = |event: &Event| match event {
+        let reported = |event: &Event| match event {
             Event::InputRefused { reason, count, .. } => Some((*reason, *count)),
             _ => None,
         };
-        self.events.iter().filter_map(told).collect()
+        self.events.iter().filter_map(reported).collect()
     }
 
-    /// Its child runs, and it still starts and stops others.
+    /// Asserts that its child runs, and that it can still start and stop children.
     pub(crate) fn assert_works(&mut self) {
         self.run_for(1);
         let list = Command::WhichChildren { scope: ScopeId::of("scope"), which: Which::Global };

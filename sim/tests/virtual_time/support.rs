@@ -1,4 +1,4 @@
-//! What the tests have in common: clusters, specs, calls that must succeed, and questions to the journal.
+//! Shared helpers: clusters, specs, commands that must succeed, and queries of the journal.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -13,18 +13,18 @@ pub(crate) const A: NodeIdx = NodeIdx(0);
 pub(crate) const B: NodeIdx = NodeIdx(1);
 pub(crate) const C: NodeIdx = NodeIdx(2);
 
-/// Long enough for anything that is acted on at once, and far below failure detection.
+/// Long enough for any immediate reaction, and far shorter than failure detection.
 pub(crate) const SOON: Duration = Duration::from_secs(1);
 
 /// The slowest round trip of the default link.
 pub(crate) const ROUND_TRIP: Duration = Duration::from_millis(3);
 
-/// How soon the nodes of the lan profile notice a death: a probe that fails, a suspicion that expires, both with the
-/// luck of who probes whom, and then the hand-over.
+/// An upper bound for failover with the `lan` profile: a failed probe and an expired suspicion, in an unlucky probe order, and then the
+/// start round.
 pub(crate) const DETECTION_MAX: Duration = Duration::from_secs(12);
 
-/// Long enough for a cluster to come to rest whatever has happened to it.
-pub(crate) const REST: Duration = Duration::from_secs(90);
+/// Long enough for a cluster to become idle after any fault.
+pub(crate) const RECOVERY: Duration = Duration::from_secs(90);
 
 pub(crate) const fn secs(secs: u64) -> Duration {
     Duration::from_secs(secs)
@@ -34,24 +34,24 @@ pub(crate) const fn millis(millis: u64) -> Duration {
     Duration::from_millis(millis)
 }
 
-/// A cluster of so many nodes, named a, b, c, ..., at rest.
+/// Returns an idle cluster of `nodes` nodes, named a, b, c and so on.
 #[track_caller]
 pub(crate) fn cluster(seed: u64, nodes: usize) -> Cluster {
     cluster_with(Options::seeded(seed), nodes)
 }
 
-/// The same with other options.
+/// Like [`cluster`], with other options.
 #[track_caller]
 pub(crate) fn cluster_with(options: Options, nodes: usize) -> Cluster {
     let mut cluster = Cluster::new(options);
     for number in 0..nodes {
         cluster.add_node(&name(number));
     }
-    cluster.converge(REST);
+    cluster.converge(RECOVERY);
     cluster
 }
 
-/// Asserts that no promise was broken so far.
+/// Asserts that no invariant has been violated so far.
 #[track_caller]
 pub(crate) fn assert_invariants(cluster: &Cluster) {
     if let Err(violation) = haulout_sim::invariants::check_safety(cluster) {
@@ -67,13 +67,13 @@ pub(crate) fn name(number: usize) -> String {
     }
 }
 
-/// A child of the kind that every node knows; its arguments are its id, so that a plan can be made for it alone.
+/// Returns a spec of the kind that every node knows. Its arguments are its id, so that it can have its own plan.
 #[track_caller]
 pub(crate) fn spec(id: &str) -> ChildSpec {
     ChildSpec::raw(id, "kind", id.as_bytes().to_vec()).expect("a spec")
 }
 
-/// A child of some kind.
+/// Returns a spec of the given kind.
 #[track_caller]
 pub(crate) fn spec_of(id: &str, kind: &str) -> ChildSpec {
     ChildSpec::raw(id, kind, id.as_bytes().to_vec()).expect("a spec")
@@ -86,7 +86,7 @@ pub(crate) fn add(cluster: &mut Cluster, name: &str, kinds: &[&str]) -> NodeIdx 
     cluster.add_node_with(name, options)
 }
 
-/// So many ids.
+/// Returns `count` ids.
 pub(crate) fn ids(count: usize) -> Vec<String> {
     (0..count).map(|number| format!("child-{number:03}")).collect()
 }
@@ -96,7 +96,7 @@ pub(crate) fn id(text: &str) -> ChildId {
     ChildId::new(text).expect("an id")
 }
 
-/// Starts a child; says whether it is new.
+/// Starts a child. Returns whether it is new.
 #[track_caller]
 pub(crate) fn start(cluster: &mut Cluster, node: NodeIdx, spec: ChildSpec) -> bool {
     let request = cluster.start(node, spec);
@@ -106,14 +106,14 @@ pub(crate) fn start(cluster: &mut Cluster, node: NodeIdx, spec: ChildSpec) -> bo
     }
 }
 
-/// Starts so many children through all nodes in turn and waits until they run.
+/// Starts `count` children through all nodes in turn and waits until they run.
 #[track_caller]
 pub(crate) fn start_many(cluster: &mut Cluster, count: usize) -> Vec<String> {
     let (nodes, ids) = (cluster.up(), ids(count));
     for (number, id) in ids.iter().enumerate() {
         assert!(start(cluster, nodes[number % nodes.len()], spec(id)));
     }
-    converge_to(cluster, REST, &ids);
+    converge_to(cluster, RECOVERY, &ids);
     ids
 }
 
@@ -164,20 +164,20 @@ pub(crate) fn running_on(cluster: &Cluster, node: NodeIdx) -> BTreeSet<String> {
     cluster.journal().alive().filter(|run| run.node == node).map(|run| run.id.to_string()).collect()
 }
 
-/// What a node lists about one child.
+/// Returns a node's listing entry for one child.
 #[track_caller]
 pub(crate) fn info(cluster: &mut Cluster, node: NodeIdx, child: &str) -> Option<ChildInfo> {
     let child = id(child);
     cluster.which(node, Which::Global).into_iter().find(|info| info.id == child)
 }
 
-/// What a node lists as the state of one child.
+/// Returns the state that a node lists for one child.
 #[track_caller]
 pub(crate) fn state(cluster: &mut Cluster, node: NodeIdx, child: &str) -> Option<ChildState> {
     info(cluster, node, child).map(|info| info.state)
 }
 
-/// When a node told an event, and the event, from `from` on.
+/// Returns a node's events since `from`, with their times.
 pub(crate) fn events_from(cluster: &Cluster, node: NodeIdx, from: Time) -> Vec<(Time, Event)> {
     let events = cluster.events(node).iter().filter(|(at, ..)| *at >= from);
     events.map(|(at, _, event)| (*at, event.clone())).collect()
@@ -190,9 +190,9 @@ pub(crate) fn assert_no_overlap(cluster: &Cluster) {
     assert!(overlaps.is_empty(), "seed {}: {overlaps:?}", cluster.options().seed);
 }
 
-/// Asserts that nothing begins or ends for a while: a cluster at rest stays at rest.
+/// Asserts that no run begins or ends for `during`.
 #[track_caller]
-pub(crate) fn assert_rests(cluster: &mut Cluster, during: Duration) {
+pub(crate) fn assert_stays_idle(cluster: &mut Cluster, during: Duration) {
     let shape = |cluster: &Cluster| (cluster.journal().runs().len(), cluster.journal().alive().count());
     let before = shape(cluster);
     cluster.run_for(during);

@@ -1,10 +1,10 @@
-//! The page of the manual about the configuration says what the code does.
+//! Checks `docs/configuration.md` against the code.
 
 use haulout::{Config, Security};
 
 const MANUAL: &str = include_str!("../../../docs/configuration.md");
 
-/// Goal: the configuration that the manual shows is one. Method: find the block of TOML that names a cluster.
+/// Goal: the example configuration in the manual is valid. Method: parse the TOML block that names a cluster.
 #[test]
 fn the_file_in_the_manual_is_read_and_can_be_used() {
     let blocks = MANUAL.split("```toml\n").skip(1);
@@ -14,7 +14,7 @@ fn the_file_in_the_manual_is_read_and_can_be_used() {
     assert_eq!(config.seeds.len(), 3);
 }
 
-/// Every value of a configuration with the names that lead to it.
+/// Collects every value of a configuration with its path.
 fn fields(value: &serde_json::Value, path: &[&str], found: &mut Vec<(Vec<String>, serde_json::Value)>) {
     for (name, value) in value.as_object().into_iter().flatten() {
         let path = [path, &[name]].concat();
@@ -26,8 +26,8 @@ fn fields(value: &serde_json::Value, path: &[&str], found: &mut Vec<(Vec<String>
     }
 }
 
-/// Goal: whoever looks a field up finds its variable and its default. Method: each field of a configuration that was written, in
-/// either mode of security, has the row that the code asks for; and no row is left over.
+/// Goal: the manual lists every field with its variable and default. Method: each field of a serialized configuration, in either security
+/// mode, must have a matching row, and no row may be left over.
 #[test]
 fn the_manual_has_every_field_with_its_variable_and_default() {
     let keyring = Security::Keyring { keys: Vec::new(), file: None, env: None };
@@ -44,11 +44,11 @@ fn the_manual_has_every_field_with_its_variable_and_default() {
         let row = rows.iter().find(|row| row.len() > 4 && row[1..3] == [field.as_str(), variable.as_str()]);
         let row =
             row.unwrap_or_else(|| panic!("docs/configuration.md has no row | {field} | {variable} | `{default}` |"));
-        // Numbers are written so that people can read them, and what is derived from other fields in words.
+        // Numbers are formatted for readability, and derived defaults are described in words.
         let written = row[3].split('`').nth(1).unwrap_or_default().replace('_', "");
         let expected = default.to_string();
         assert!(default.is_null() || written == expected, "{field}: `{default}`, not {}", row[3]);
-        assert!(row[4].len() > 10, "{field} has no meaning");
+        assert!(row[4].len() > 10, "{field} has no description");
     }
     assert_eq!(rows.iter().filter(|row| row.len() > 4 && row[2].contains("HAULOUT_")).count(), found.len());
 }

@@ -1,18 +1,18 @@
-//! Mistakes as people make them, each with the first line of what they are told.
+//! Common configuration mistakes, each with the first line of its error.
 
 use haulout::Config;
 
 use super::secrets::KEY;
 
-/// What is said of a file: by whoever reads it, or by the check.
-fn told(text: &str) -> String {
+/// Returns the error for a file, from the parser or from the check.
+fn error_of(text: &str) -> String {
     match toml::from_str::<Config>(text) {
         Err(error) => error.message().to_owned(),
         Ok(config) => config.check().expect_err(text).reasons.swap_remove(0),
     }
 }
 
-/// Goal: the first line names the cause, and what to write. Method: one mistake a file.
+/// Goal: the first line names the cause and the remedy. Method: one mistake per file.
 #[test]
 fn the_first_line_names_the_cause() {
     let url_safe = KEY.replace('A', "-");
@@ -56,6 +56,6 @@ fn the_first_line_names_the_cause() {
         ),
         (&keys(&KEY[..43]), "security.keys has an invalid key in entry 1: a key must end with =: add it"),
     ] {
-        assert_eq!(told(text), expected, "{text}");
+        assert_eq!(error_of(text), expected, "{text}");
     }
 }

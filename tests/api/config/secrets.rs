@@ -1,10 +1,10 @@
-//! No configuration makes anybody print a key.
+//! No configuration causes a key to be printed.
 
 use haulout::{Config, Key};
 
 pub(crate) const KEY: &str = "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=";
 
-/// Numbers from a seed, which a failure prints.
+/// A random number generator whose seed is printed on failure.
 struct Random(u64);
 
 impl Random {
@@ -18,7 +18,7 @@ impl Random {
     }
 }
 
-/// A key as people write it down, with their slips.
+/// Returns a key as people write it, possibly with a mistake.
 fn written(random: &mut Random) -> (String, String) {
     let key = Key::new(std::array::from_fn(|_| random.below(256) as u8)).to_base64();
     let text = match random.below(6) {
@@ -32,9 +32,9 @@ fn written(random: &mut Random) -> (String, String) {
     (key, text)
 }
 
-/// Goal: a key that stands in a wrong place is in no message, with the line of the file that readers show, and in no `Debug`.
-/// Method: keys in every field and as the name of one, of every type and in every table, each in a line of its own. What was
-/// read is also written and read again.
+/// Goal: a misplaced key appears in no error message, including the source line that parsers quote, and in no `Debug` output. Method: keys
+/// as the value and as the name of every field, of every type and in every table, each on its own line. Each parsed configuration is also
+/// serialized and parsed again.
 #[test]
 fn no_field_shows_a_key() {
     const TABLES: [&str; 3] = ["", "[security]\n", "[limits]\n"];

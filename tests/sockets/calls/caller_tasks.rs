@@ -13,8 +13,8 @@ use tokio::sync::mpsc;
 use crate::support::accounts::*;
 use crate::support::{DEADLINE, Member, config, require, soon, until};
 
-/// Goal: a child with a full inbox lets its replies go out as it works. Method: on one thread, 50 requests that block it for 3 ms each,
-/// which is far within tokio's budget of operations; when the first reply arrives, most of them must still wait.
+/// Goal: a child with a full inbox lets its replies be sent while it works. Method: on one thread, 50 requests block it for 3 ms each,
+/// which is well within tokio's cooperative budget. Most of them must still be waiting when the first reply arrives.
 #[tokio::test]
 async fn a_busy_child_yields_between_requests() {
     let done = Arc::new(AtomicUsize::new(0));
@@ -23,7 +23,7 @@ async fn a_busy_child_yields_between_requests() {
         let (done, mut inbox) = (counted.clone(), ctx.inbox());
         async move {
             while let Some(mut received) = inbox.next().await {
-                #[allow(clippy::disallowed_methods, reason = "stands for work")]
+                #[allow(clippy::disallowed_methods, reason = "simulates work")]
                 thread::sleep(Duration::from_millis(3));
                 received.read::<Picky>().ok_or("another request")?.1.send(done.fetch_add(1, Ordering::Relaxed) as u32);
             }
@@ -49,9 +49,10 @@ async fn yields(what: &str, mut step: impl AsyncFnMut()) {
     assert!(other.is_finished(), "{what} does not yield");
 }
 
-/// Goal: no loop over a future of the library starves the other tasks of its thread. Method: each that can be ready at once.
+/// Goal: no loop over a future of the library starves the other tasks of its thread. Method: a loop over each future that can be ready at
+/// once.
 #[tokio::test]
-async fn whatever_is_always_ready_spends_the_budget() {
+async fn futures_that_are_always_ready_spend_the_budget() {
     let (contexts, mut started) = mpsc::unbounded_channel();
     let idle = move |ctx: ChildContext, _| {
         contexts.send(ctx.clone()).ok();
@@ -113,8 +114,8 @@ fn a_caller_needs_no_runtime() {
     assert_eq!(timeless.block_on(child.call(Deposit(1)).into_future()), Ok(Ok(4)));
 }
 
-/// Goal: a child can send to itself without stalling, in order, within a bound, and a later failure is counted. Method: it detaches as
-/// many sends as it may before it reads its inbox, and fails none but one of a name that it does not know.
+/// Goal: a child can send to itself without stalling, in order and up to a limit, and a later failure is counted. Method: it detaches as
+/// many sends as it may before it reads its inbox. Only one fails, because its request name is unknown.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_child_sends_to_itself_without_waiting() {
     let (results, mut result) = mpsc::unbounded_channel();
@@ -122,7 +123,7 @@ async fn a_child_sends_to_itself_without_waiting() {
         let results = results.clone();
         async move {
             let (me, mut inbox, mut taken) = (ctx.child(ctx.id()), ctx.inbox(), Vec::new());
-            me.send(Unheard).detach()?;
+            me.send(UnknownRequest).detach()?;
             let refused = (0..2_000).find_map(|n| me.send(Deposit(n)).detach().err().map(|error| (n, error)));
             while let Some(mut received) = inbox.next().await {
                 taken.extend(received.read().map(|(Deposit(n), _)| n));

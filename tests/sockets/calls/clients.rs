@@ -1,4 +1,4 @@
-//! Clients, which use a cluster from outside. How their calls end is in `calls.rs`, what they watch in `watches.rs`.
+//! Clients, which use a cluster from outside. `delivery.rs` tests the results of their calls, and `watches.rs` their watches.
 
 use std::time::Duration;
 
@@ -15,14 +15,15 @@ use crate::support::cluster::SCOPE;
 use crate::support::{Act, Cluster, DEADLINE, Member, config, free_addr, require, soon, until};
 
 async fn connect(config: &Config) -> Client {
-    Client::connect(config.clone(), SCOPE).await.expect("it is let in")
+    Client::connect(config.clone(), SCOPE).await.expect("the client is admitted")
 }
 
 async fn refusal(config: Config, scope: &str) -> String {
     Client::connect(config, scope).await.expect_err("it is refused").to_string()
 }
 
-/// Goal: a client does what a supervisor does, and is no member. Method: each of its calls, and more children than one part of a listing.
+/// Goal: a client offers the commands of a supervisor without being a member. Method: each command, with more children than fit in one part
+/// of a listing.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_client_starts_updates_lists_and_terminates() {
     let cluster = accounts(2, keyring(1)).await;
@@ -62,9 +63,9 @@ async fn a_client_starts_updates_lists_and_terminates() {
     cluster.know_each_other().await;
 }
 
-/// Goal: a client that is not let in is told why. Method: each mistake in turn.
+/// Goal: a client that is refused gets the reason. Method: each mistake in turn.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_client_is_told_why_it_is_refused() {
+async fn a_refused_client_gets_the_reason() {
     let cluster = accounts(1, keyring(1)).await;
     let good = || Config { seeds: vec![cluster[0].node.addr().to_string()], ..cluster.config.clone() };
     for (config, scope, expected) in [
@@ -80,9 +81,10 @@ async fn a_client_is_told_why_it_is_refused() {
     }
 }
 
-/// Goal: clients shut no member out, and one that is dropped makes room. Method: as many as a node takes, then a second node, which calls.
+/// Goal: clients do not lock members out, and dropping a client frees its slot. Method: as many clients as a node accepts, then a second
+/// node that makes a call.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn clients_have_places_of_their_own() {
+async fn clients_have_their_own_connection_limit() {
     let mut cluster = Cluster::empty();
     cluster.config.limits = Limits { streams_max: 8, ..Limits::default() };
     let first = Member::start(cluster.config_of(0), |scope| scope.kind::<Account>()).await;
@@ -103,11 +105,11 @@ async fn clients_have_places_of_their_own() {
         .await;
 }
 
-/// Goal: a client notices neither a new key nor a deployment, and says so when all nodes are gone. Method: it deposits all the time,
-/// while the key is rotated and then each node is replaced.
+/// Goal: a client is unaffected by a key rotation or a deployment, and reports an error when all nodes are gone. Method: it deposits
+/// continuously while the key is rotated and each node is replaced.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow"]
-async fn a_client_goes_on_while_keys_and_nodes_are_replaced() {
+async fn a_client_keeps_working_while_keys_and_nodes_are_replaced() {
     let mut cluster = accounts(2, keyring(1)).await;
     let client = connect(&cluster.config).await;
     client.start_child(account("a")).await.unwrap();
@@ -142,8 +144,8 @@ async fn a_client_goes_on_while_keys_and_nodes_are_replaced() {
     assert!(matches!(called, Err(CallError::Undelivered(Undelivered::NoNode(_)))), "{called:?}");
 }
 
-/// Goal: handles outlive a restart of the whole cluster, and harm nobody in the new one. Method: a start-up child and a started one have
-/// replied from their second runs; the new cluster starts them in another order, and numbers its runs from the beginning.
+/// Goal: handles survive a restart of the whole cluster, and do no harm in the new one. Method: a start-up child and a dynamic child reply
+/// from their second runs. The new cluster starts them in another order, and numbers its runs from the beginning.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn handles_of_a_client_outlive_the_cluster() {
     let mut cluster = Cluster::empty();
@@ -174,10 +176,10 @@ async fn handles_of_a_client_outlive_the_cluster() {
     }
 }
 
-/// Goal: a watch of a client outlasts a node that falls silent. Method: its only node is stopped after a second one has joined.
+/// Goal: a client's watch survives a node that goes silent. Method: its only node is paused after a second one has joined.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow"]
-async fn a_client_leaves_a_node_that_stands_still() {
+async fn a_client_leaves_a_paused_node() {
     let mut processes = Processes::of(2, config()).await;
     processes.take("p1").leave().await;
     let client =

@@ -15,7 +15,7 @@ use crate::support::{DEADLINE, Member, config, free_addr, soon};
 /// Longer than a connection lingers when nothing is in flight.
 const SLOW: Duration = Duration::from_millis(1_500);
 
-/// A node that runs nothing, and joins through the given one.
+/// Starts a node that runs no children and joins through `host`.
 async fn caller_beside(host: &Member, config: Config) -> Member {
     let seeds = vec![host.node.addr().to_string()];
     let caller = Member::start(Config { name: Some("caller".into()), seeds, ..config }, |scope| scope).await;
@@ -33,7 +33,7 @@ async fn client_of(member: &Member, config: Config) -> Client {
     Client::connect(Config { seeds: vec![member.node.addr().to_string()], ..config }, SCOPE).await.unwrap()
 }
 
-/// A call that the child has taken, and answers after so long.
+/// Makes a call and waits until the child has taken it. The child replies after `time`.
 async fn slow_call(child: &ChildRef, time: Duration) -> JoinHandle<Result<bytes::Bytes, CallError>> {
     let mut call = child.call(Odd::Later(time)).within(time + DEADLINE).into_future();
     tokio::select! {
@@ -44,8 +44,8 @@ async fn slow_call(child: &ChildRef, time: Duration) -> JoinHandle<Result<bytes:
     tokio::spawn(call)
 }
 
-/// Goal: a gateway that leaves answers the calls in flight, its own and its clients', and does not wait for a watch. Method: each takes
-/// longer than a connection lingers; the leave has far more time than the test.
+/// Goal: a leaving gateway completes its own and its clients' calls in flight, and does not wait for a watch. Method: each call takes
+/// longer than a connection lingers, and `leave_timeout` is far longer than the test.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_leaves_drains_its_calls() {
     let host = host(config()).await;
@@ -64,7 +64,7 @@ async fn a_node_that_leaves_drains_its_calls() {
 
 /// Goal: `leave_timeout` bounds the drain. Method: a call that would take longer than the test.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_drain_ends_with_the_time_to_leave() {
+async fn leave_timeout_ends_the_drain() {
     let host = host(config()).await;
     let gateway = caller_beside(&host, Config { leave_timeout: Duration::from_millis(200), ..config() }).await;
     let call = slow_call(&client_of(&gateway, config()).await.child("a"), 10 * DEADLINE).await;
@@ -72,8 +72,8 @@ async fn the_drain_ends_with_the_time_to_leave() {
     assert_eq!(soon("the call ends", call).await.unwrap(), Err(InDoubt::Lost.into()));
 }
 
-/// Goal: dropping a key ends no call in flight, and a call that takes long holds up no later one. Method: a member and a client each have
-/// a slow call and an endless one on connections under the old key.
+/// Goal: removing a key aborts no call in flight, and a slow call does not delay later ones. Method: a member and a client each have a slow
+/// call and an endless call on connections that use the old key.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_last_step_of_a_key_rotation_drains() {
     let config = || Config { security: keyring(1), ..config() };
@@ -99,7 +99,7 @@ async fn the_last_step_of_a_key_rotation_drains() {
     }
 }
 
-/// Goal: no number of large replies closes a connection, of a member or through a gateway. Method: 320 MiB are asked for at once.
+/// Goal: large replies never close a connection, whether to a member or through a gateway. Method: 320 MiB are requested at once.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow"]
 async fn many_large_replies_all_arrive() {
@@ -120,8 +120,7 @@ async fn many_large_replies_all_arrive() {
     }
 }
 
-/// Goal: a connection that carries nothing any more is replaced long before TCP would notice. Method: a relay freezes it, while datagrams
-/// and new connections pass.
+/// Goal: a dead connection is replaced long before TCP would notice. Method: a relay freezes it, while datagrams and new connections pass.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow"]
 async fn a_dead_connection_is_replaced() {

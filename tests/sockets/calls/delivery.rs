@@ -1,4 +1,4 @@
-//! Calls to children, between nodes in one process that speak over real sockets.
+//! Calls to children, between nodes in one process over real sockets.
 
 use std::time::Duration;
 
@@ -9,8 +9,8 @@ use crate::support::accounts::*;
 use crate::support::cluster::SCOPE;
 use crate::support::{Cluster, DEADLINE, Member, config, require, soon, until};
 
-/// Goal: every node reaches every child, wherever it runs, sealed or not, and hears what the child says. Method: some accounts on three
-/// nodes, each called from each and by a client; small requests, large ones, odd ones and unknown ones.
+/// Goal: every node can call every child, with or without encryption. Method: several accounts on three nodes, each called from every node
+/// and from a client, with small, large, unusual and unknown requests.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_node_reaches_every_child() {
     for security in [Security::default(), keyring(7)] {
@@ -40,23 +40,23 @@ async fn every_node_reaches_every_child() {
 
 async fn calls_end_as_they_should(handle: impl Fn(&str) -> ChildRef) {
     let child = handle("a0");
-    // Ten frames. An unoptimised build seals a few megabytes a second, and far less on a busy machine.
+    // Ten frames. An unoptimised build encrypts a few megabytes a second, and far less on a busy machine.
     assert_eq!(child.call(Odd::Long(300_000)).within(DEADLINE).await.map(|reply| reply.len()), Ok(300_000));
     assert_eq!(child.call(Odd::Forget).await, Err(InDoubt::Dropped.into()));
     assert_eq!(child.call(Odd::Refuse).await, Err(Undelivered::Refused("it is odd".into()).into()));
     let elsewhere = handle("a1").call(Place).await.map(|(node, _)| node.into());
     assert_eq!(child.call(Odd::Pass("a1".into())).await, elsewhere);
     let is_even = |run: u32| run.is_multiple_of(2);
-    assert_eq!(handle("odd").call(Picky).await.map(is_even), Ok(true), "the next run gets what one has not read");
-    assert_eq!(child.call(Unheard).await, Err(Undelivered::UnknownRequest.into()));
+    assert_eq!(handle("odd").call(Picky).await.map(is_even), Ok(true), "the next run gets the unread request");
+    assert_eq!(child.call(UnknownRequest).await, Err(Undelivered::UnknownRequest.into()));
     assert_eq!(child.send(Deposit(0)).await, Ok(()));
     assert_eq!(handle("nobody").call(Place).await, Err(Undelivered::NotFound.into()));
     assert!(matches!(handle("").call(Place).await, Err(CallError::Undelivered(Undelivered::Spec(_)))));
 }
 
-/// Goal: a request that a run fails over ends that run only. Method: every run returns `Err` without reading it.
+/// Goal: a request that makes a run fail ends only that run. Method: every run returns `Err` without reading it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_request_that_a_failed_run_has_had_is_not_handed_out_again() {
+async fn a_request_that_a_failed_run_took_is_not_redelivered() {
     let cluster = accounts(1, Security::default()).await;
     cluster[0].start_running(account("a")).await;
     let child = cluster[0].supervisor.child("a");
@@ -68,8 +68,8 @@ async fn a_request_that_a_failed_run_has_had_is_not_handed_out_again() {
     assert_eq!(next.unwrap().1, "1.2");
 }
 
-/// Goal: the same holds for a request that is dropped only after the inbox was closed. Method: a run that is told to stop has one in hand,
-/// and returns `Err` or `Ok`.
+/// Goal: the same holds for a request that is dropped after the inbox was closed. Method: a run holds a request when it gets the stop
+/// signal, and returns `Err` or `Ok`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_outcome_of_a_stopped_run_decides_over_its_unread_request() {
     let (taken, mut takes) = mpsc::unbounded_channel();
@@ -98,8 +98,8 @@ async fn the_outcome_of_a_stopped_run_decides_over_its_unread_request() {
     }
 }
 
-/// Goal: a handle stays good when its child crashes or moves, and the money stays. Method: an account panics over a request; then its node
-/// leaves while others deposit.
+/// Goal: a handle stays valid when its child crashes or moves, and no deposit is lost. Method: an account panics on a request. Then its
+/// node leaves while others deposit.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_handle_outlives_crashes_and_moves() {
     let mut cluster = accounts(2, Security::default()).await;
@@ -131,8 +131,8 @@ async fn a_handle_outlives_crashes_and_moves() {
     assert_ne!(callers.await.expect("no call fails"), node);
 }
 
-/// Goal: a call ends in time, whatever its child does, and says whether anything was done. Method: a child that never reads its inbox, and one
-/// that can run nowhere.
+/// Goal: a call returns within its timeout whatever the child does, and reports whether it may have been executed. Method: a child that
+/// never reads its inbox, and one that no node can run.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_call_ends_in_time() {
     let deaf = |ctx: ChildContext, _| async move {
@@ -156,9 +156,10 @@ async fn every_call_ends_in_time() {
     }
 }
 
-/// Goal: users notice nothing of a new key. Method: both nodes go through the three steps of a rotation, while calls go on both ways.
+/// Goal: a key rotation does not affect callers. Method: both nodes go through the three steps of a rotation, with calls in both
+/// directions.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn calls_go_on_while_the_key_changes() {
+async fn calls_continue_during_a_key_rotation() {
     let [old, new] = [1, 2].map(|n| Key::new([n; 32]));
     let cluster = accounts(2, Security::Keyring { keys: vec![old.clone()], file: None, env: None }).await;
     for n in 0..6 {
@@ -171,7 +172,7 @@ async fn calls_go_on_while_the_key_changes() {
             member.node.set_keyring(ring.clone()).await.unwrap();
         }
         let child = cluster[0].supervisor.child("a0");
-        until("calls go on", async || {
+        until("calls continue", async || {
             let before = child.call(Deposit(1)).await.map_err(|error| error.to_string())?.unwrap();
             let after = child.call(Deposit(1)).await.map_err(|error| error.to_string())?.unwrap();
             require(after > before, || format!("{before}, {after}"))
@@ -195,8 +196,8 @@ async fn deposit_until(member: Member, enough: u64) {
     }
 }
 
-/// Goal: one request reaches just the children that are meant, only so many at once, and each has a result of its own. Method: children
-/// hand their requests to the test, which replies to one after the other and drops the last.
+/// Goal: a request to many children reaches exactly the selected ones, with bounded concurrency and one result for each. Method: the
+/// children pass their requests to the test, which replies to them one by one and drops the last.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn many_children_are_asked_a_few_at_a_time() {
     let (taken, mut requests) = mpsc::unbounded_channel();
@@ -233,9 +234,10 @@ async fn many_children_are_asked_a_few_at_a_time() {
     assert_eq!(replies.next().await, None);
 }
 
-/// Goal: limits that are chosen hold and are named. Method: a request, a reply and a state above small ones; limits that can't be.
+/// Goal: configured limits are enforced and named in errors. Method: a request, a reply and a state that exceed small limits, and limits
+/// that are invalid.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_keeps_to_the_limits_of_its_builder() {
+async fn a_node_enforces_the_limits_of_its_builder() {
     let node = Node::builder(config()).call_bytes_max(100).state_bytes_max(3).start().await.unwrap();
     let heavy = |ctx: ChildContext, _| async move { Ok(ctx.hand_over("four")?) };
     let supervisor = node.scope(SCOPE).kind::<Account>().kind_fn("heavy", heavy).join().await.unwrap();

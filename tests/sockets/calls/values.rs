@@ -50,7 +50,7 @@ async fn gateway_and_host() -> (Cluster, Client) {
     cluster.members.push(gateway);
     add_host(&mut cluster, 1).await;
     let config = haulout::Config { seeds, ..cluster.config.clone() };
-    (cluster, Client::connect(config, SCOPE).await.expect("it is let in"))
+    (cluster, Client::connect(config, SCOPE).await.expect("the client is admitted"))
 }
 
 async fn add_host(cluster: &mut Cluster, number: usize) {
@@ -59,10 +59,10 @@ async fn add_host(cluster: &mut Cluster, number: usize) {
     cluster.know_each_other().await;
 }
 
-/// Goal: a generated value is the same after each way that it can take. Method: it is given as arguments, comes back as a reply, is sent as a
-/// request, moves to another node as state, and comes back again; half of them from a node, and half from a client.
+/// Goal: a generated value survives every path unchanged. Method: it is passed as arguments, returned as a reply, sent as a request,
+/// transferred as state and returned again. Half of the values come from a node and half from a client.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn generated_values_survive_every_way() {
+async fn generated_values_survive_every_path() {
     let (mut cluster, client) = gateway_and_host().await;
     let supervisor = cluster[0].supervisor.clone();
     let samples = (0..120).map(|seed| (seed, sample(seed))).filter(|(_, sample)| sample.can_travel);
@@ -89,8 +89,8 @@ async fn generated_values_survive_every_way() {
     cluster.end().await;
 }
 
-/// Goal: the order of a map makes no other child, raw callers get plain MessagePack, and a request that can't travel is refused by its
-/// field before it is sent.
+/// Goal: the order of a map does not change a spec, raw callers get plain MessagePack, and a request that can't be encoded is rejected
+/// before it is sent, with the name of the field.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn order_raw_bytes_and_refusals() {
     let (mut cluster, client) = gateway_and_host().await;

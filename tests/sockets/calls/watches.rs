@@ -9,32 +9,32 @@ use crate::support::accounts::*;
 use crate::support::cluster::SCOPE;
 use crate::support::{Cluster, Member, soon};
 
-/// The next run that is told of.
+/// Returns the next run that the watch reports.
 pub(crate) async fn next_run(watch: &mut ChildWatch) -> Location {
     loop {
         match soon("the child changes", watch.next()).await {
             Ok(ChildStatus::Running(location)) => return location,
             Ok(ChildStatus::NotRunning(_)) => {}
-            other => panic!("it should run, and {other:?} is told"),
+            other => panic!("expected a run, but the watch reported {other:?}"),
         }
     }
 }
 
-/// Of a client, then of each node.
+/// Returns a handle from a client, followed by one from each node.
 async fn handles(cluster: &Cluster, id: &str) -> Vec<ChildRef> {
     let client = Client::connect(cluster.config.clone(), SCOPE).await.unwrap();
     [client.child(id)].into_iter().chain(cluster.members.iter().map(|member| member.supervisor.child(id))).collect()
 }
 
-/// Where all of them are told next that the child runs.
+/// Returns the location that all watches report next.
 async fn agreed(watches: &mut [ChildWatch]) -> Location {
-    let mut told = Vec::new();
+    let mut reported = Vec::new();
     for watch in watches {
-        told.push(next_run(watch).await);
+        reported.push(next_run(watch).await);
     }
-    told.dedup();
-    assert_eq!(told.len(), 1, "{told:?}");
-    told.remove(0)
+    reported.dedup();
+    assert_eq!(reported.len(), 1, "{reported:?}");
+    reported.remove(0)
 }
 
 /// Goal: every watcher follows a child through its life. Method: it is started, crashes, loses its node and is terminated.
@@ -44,7 +44,7 @@ async fn watchers_follow_a_child() {
     let children = handles(&cluster, "a").await;
     let mut watches: Vec<_> = children.iter().map(ChildRef::watch).collect();
     for watch in &mut watches {
-        assert_eq!(soon("it is told", watch.next()).await, Ok(ChildStatus::Gone));
+        assert_eq!(soon("the watch reports it", watch.next()).await, Ok(ChildStatus::Gone));
     }
     cluster[0].start_running(account("a")).await;
     let first = agreed(&mut watches).await;
@@ -60,10 +60,10 @@ async fn watchers_follow_a_child() {
     assert_eq!(soon("it ends", children[0].ended()).await, Ok(None));
 }
 
-/// Goal: the outcome of a job is told everywhere, however short it was. Method: jobs that fail at once are started on one node after the
-/// other, under one id, and awaited through all.
+/// Goal: the outcome of a job is reported on every node, however short the job was. Method: jobs with the same id that fail at once are
+/// started on each node in turn, and awaited on all.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn everybody_hears_how_a_job_has_ended() {
+async fn every_watcher_learns_the_outcome_of_a_job() {
     let job = |_: ChildContext, args: bytes::Bytes| async move { Err(String::from_utf8_lossy(&args).into()) };
     let mut cluster = Cluster::empty();
     for number in 0..3 {

@@ -8,7 +8,7 @@ use crate::support::accounts::{Account, Place};
 use crate::support::cluster::SCOPE;
 use crate::support::{Cluster, DEADLINE, Member};
 
-/// An account that asks another one something before it opens.
+/// An account that calls another account in its `init`.
 #[derive(Serialize, Deserialize)]
 struct Link {
     next: Option<String>,
@@ -50,8 +50,8 @@ async fn start(supervisor: &Supervisor, id: String, child: &impl Child) {
     supervisor.start_child(ChildSpec::new(id, child).unwrap()).await.unwrap();
 }
 
-/// Goal: a client's calls get chains of children started, across nodes, past a queue that does not move. Method: two nodes with one
-/// slot each, behind 60 stuck children, which would take minutes; then more chains of three than one level of the reserve holds.
+/// Goal: a client's calls get chains of children started across nodes, although the start queue is stuck. Method: two nodes with one slot
+/// each have 60 stuck children queued, which would take minutes. Then more chains of three are called than one level of the reserve holds.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn calls_start_chains_of_children_from_the_reserve() {
     const CHAINS: usize = 80;

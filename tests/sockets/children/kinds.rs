@@ -1,4 +1,4 @@
-//! Nodes run only what they know, and understand.
+//! Nodes run only children whose kind they know and whose arguments they can decode.
 
 use haulout::{ChildSpec, ChildState, Unplaced};
 
@@ -30,7 +30,7 @@ async fn a_kind_that_only_some_nodes_know_runs_only_there() {
     assert!(places.values().all(|node| node == "n2"), "{places:?}");
     assert_eq!(cluster.journal.runs().len(), ids.len());
     cluster[0].supervisor.terminate_child("rare-0").await.unwrap();
-    // Who knows the kind leaves: the rest is unplaced, not lost.
+    // The only node that knows the kind leaves. The children become unplaced, but are not lost.
     cluster.take("n2").node.leave().await.unwrap();
     cluster[0].lists("rare-1", |state| *state == ChildState::Unplaced(Unplaced::UnknownKind)).await;
     add_expert(&mut cluster, 2).await;
@@ -57,10 +57,10 @@ async fn a_child_whose_kind_nobody_knows_is_unplaced_until_a_node_that_knows_it_
     cluster.end().await;
 }
 
-/// Goal: arguments that a node does not understand go to the next, and to nobody if nobody does. Method: a spec of a
-/// known kind with bytes that do not decode; every node must show the reason; an update puts it right.
+/// Goal: a child whose arguments a node can't decode goes to the next node, and is unplaced if no node can. Method: a spec of a known kind
+/// with invalid bytes. Every node must show the reason, and an update repairs it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn arguments_that_nobody_understands_leave_the_child_unplaced_with_the_reason() {
+async fn undecodable_arguments_leave_the_child_unplaced_with_the_reason() {
     let mut cluster = Cluster::of(3).await;
     let odd = ChildSpec::raw("odd", "worker", vec![0xff; 40]).unwrap();
     cluster[0].supervisor.start_child(odd).await.unwrap();

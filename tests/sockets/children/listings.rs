@@ -1,4 +1,4 @@
-//! What users are told: listings, locations, members, events.
+//! Listings, locations, members and events.
 
 use std::time::{Duration, SystemTime};
 
@@ -7,13 +7,13 @@ use haulout::{ChildState, Event, WaitError, Which};
 use crate::support::cluster::{event, ids};
 use crate::support::{Act, Cluster, DEADLINE, soon};
 
-/// The time that is shown is read from the wall once, and goes on by another clock.
+/// The displayed time is read from the wall clock once, and then advances with the monotonic clock.
 const CLOCKS_DIFFER: Duration = Duration::from_secs(1);
 
-/// Goal: once quiet every node lists the same, with all particulars. Method: children that live and that failed
-/// before; [`Cluster::quiet`] compares whole listings, the rest is compared with the journal.
+/// Goal: in an idle cluster, every node returns the same complete listing. Method: healthy children and children that have failed before.
+/// [`Cluster::quiet`] compares whole listings, and the details are compared with the journal.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn which_children_agrees_on_every_node_and_says_everything() {
+async fn which_children_agrees_on_every_node_and_is_complete() {
     let mut cluster = Cluster::of(3).await;
     let before = now();
     let mut ids = ids(9);
@@ -43,7 +43,7 @@ async fn which_children_agrees_on_every_node_and_says_everything() {
     cluster.end().await;
 }
 
-#[allow(clippy::disallowed_methods, reason = "compared with the time that is shown to people")]
+#[allow(clippy::disallowed_methods, reason = "compared with the displayed time")]
 fn now() -> SystemTime {
     SystemTime::now()
 }
@@ -75,9 +75,9 @@ async fn whereis_and_wait_until_running_work_from_any_node() {
     cluster.end().await;
 }
 
-/// Goal and method: a third node joins and leaves; the other two must be told of both, in events and in `members`.
+/// Goal and method: a third node joins and leaves. The other two must report both, in events and in `members`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn members_and_events_tell_who_comes_and_goes() {
+async fn members_and_events_report_joins_and_leaves() {
     let mut cluster = Cluster::of(2).await;
     let mut events: Vec<_> = cluster.members.iter().map(|member| member.supervisor.events()).collect();
     cluster.grow(1).await;
@@ -100,9 +100,9 @@ async fn members_and_events_tell_who_comes_and_goes() {
     cluster.end().await;
 }
 
-/// Goal and method: the node that runs a child tells its users that it started and how it ended.
+/// Goal and method: the node that runs a child reports in events that it started and how it ended.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn events_tell_what_children_do_on_the_node_that_runs_them() {
+async fn events_report_starts_and_exits_on_the_runner() {
     let mut cluster = Cluster::of(2).await;
     let mut events = [cluster[0].supervisor.events(), cluster[1].supervisor.events()];
     cluster[0].start_running(cluster.journal.spec("seal", Act::Live)).await;

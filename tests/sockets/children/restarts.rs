@@ -1,11 +1,11 @@
-//! What becomes of children that crash, fail to start, or are done.
+//! Children that crash, fail to start, or complete.
 
 use haulout::{ChildState, Event, Restart};
 
 use crate::support::cluster::event;
 use crate::support::{Act, Cluster, require, until};
 
-/// Goal: a crash is repaired where it happened. Method: children that fail, or panic, in their first two runs.
+/// Goal: a crashed child is restarted on the same node. Method: children that fail or panic in their first two runs.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_crashed_or_panicking_child_is_restarted_in_place_with_a_higher_epoch() {
     let mut cluster = Cluster::of(3).await;
@@ -14,7 +14,7 @@ async fn a_crashed_or_panicking_child_is_restarted_in_place_with_a_higher_epoch(
         cluster[0].supervisor.start_child(cluster.journal.spec(id, act)).await.unwrap();
     }
     until("both have come up at last", async || {
-        // A run that is about to fail runs too.
+        // A run that is about to fail also counts as running.
         let runs = ["fails", "panics"].map(|id| cluster.journal.runs_of(id).len());
         require(runs == [3, 3] && cluster.journal.running().len() == 3, || format!("{runs:?} runs"))
     })
@@ -33,8 +33,8 @@ async fn a_crashed_or_panicking_child_is_restarted_in_place_with_a_higher_epoch(
     cluster.end().await;
 }
 
-/// Goal: failure is seen by everyone and hurts nobody. Method: children that fail in `init`, or exit at once, for
-/// ever, beside healthy siblings; every node must list them as backing off, with the reason where there is one.
+/// Goal: a failure is visible on every node and affects no sibling. Method: next to healthy siblings, children always fail in `init` or
+/// exit at once. Every node must list them as backing off, with the error if there is one.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_child_that_fails_for_ever_backs_off_visibly_and_disturbs_no_sibling() {
     let mut cluster = Cluster::of(3).await;
@@ -68,8 +68,8 @@ async fn a_child_that_fails_for_ever_backs_off_visibly_and_disturbs_no_sibling()
     cluster.end().await;
 }
 
-/// Goal: done is done. Method: a Transient child that succeeds and Temporary ones that succeed and fail; then every
-/// node leaves and comes back, one after the other, so that no node is left that saw them run.
+/// Goal: a completed child never runs again. Method: a Transient child succeeds, and Temporary children succeed and fail. Then the nodes
+/// restart in turn, so that no node remains that saw them run.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn transient_and_temporary_children_that_are_done_stay_done_after_everyone_restarted() {
     let mut cluster = Cluster::of(3).await;
@@ -105,18 +105,18 @@ async fn transient_and_temporary_children_that_are_done_stay_done_after_everyone
     cluster.end().await;
 }
 
-/// Goal: a Transient child that fails is not done. Method: it fails twice, then lives.
+/// Goal: a Transient child that fails is restarted. Method: it fails twice, then keeps running.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_transient_child_that_fails_is_restarted() {
     let mut cluster = Cluster::of(2).await;
     let spec = cluster.journal.spec("seal", Act::Fail(2)).restart(Restart::Transient);
     cluster[0].supervisor.start_child(spec).await.unwrap();
-    until("it lives", async || require(cluster.journal.runs().len() == 3, || "not yet".into())).await;
+    until("it keeps running", async || require(cluster.journal.runs().len() == 3, || "not yet".into())).await;
     cluster.quiet(&["seal"]).await;
     cluster.end().await;
 }
 
-/// Whichever ends first.
+/// Returns the result of the first future that completes.
 async fn first_of<T>(mut futures: Vec<std::pin::Pin<Box<impl Future<Output = T>>>>) -> T {
     std::future::poll_fn(|cx| {
         for future in &mut futures {

@@ -36,7 +36,7 @@ async fn every_node_may_apply_its_list() {
     assert_eq!(applied.to_string(), "0 started, 3 updated, 0 terminated, 0 unchanged");
     cluster.quiet(&["mail/b", "mail/c", "mail/d", &beside]).await;
     assert_eq!(cluster.journal.runs_of(&beside).len(), 1);
-    // It was there in both versions, and was never interrupted before its arguments changed.
+    // It is in both revisions, and restarted only when its arguments changed.
     assert_eq!(cluster.journal.runs_of("mail/b").len(), 2);
     cluster.journal.assert_no_overlap();
     cluster.end().await;

@@ -5,8 +5,8 @@ use haulout::{StartError, Started, UpdateError};
 use crate::support::cluster::ids;
 use crate::support::{Act, Cluster, DEADLINE, soon};
 
-/// Goal: concurrent requests for one thing are one thing. Method: every node starts the same 20 children at the same
-/// moment, twice; the children's journal must hold one run of each.
+/// Goal: concurrent starts of the same spec result in one child. Method: every node starts the same 20 children at the same moment, twice.
+/// The journal must have one run of each.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_child_requested_on_every_node_at_the_same_moment_runs_once_and_nothing_restarts() {
     let mut cluster = Cluster::of(3).await;
@@ -27,7 +27,7 @@ async fn a_child_requested_on_every_node_at_the_same_moment_runs_once_and_nothin
     assert_eq!(cluster.journal.runs_of("child-0").len(), 1 + moves(&cluster, "child-0"));
 }
 
-/// How often a child moved because nodes left at the end of a test.
+/// Returns how often a child moved because nodes left at the end of a test.
 fn moves(cluster: &Cluster, id: &str) -> usize {
     cluster.journal.runs_of(id).windows(2).filter(|pair| pair[0].node != pair[1].node).count()
 }
@@ -49,8 +49,8 @@ async fn the_same_spec_again_is_a_no_op_and_another_one_is_refused_and_shows_the
     cluster.end().await;
 }
 
-/// Goal: an update is one stop and one start, and `running` waits for the new run, whoever asks. Method: each node in
-/// turn replaces the spec and looks at the journal as soon as its call returns.
+/// Goal: an update from any node causes one stop and one start, and `running` waits for the new run. Method: each node in turn replaces the
+/// spec, and checks the journal as soon as the command returns.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_update_from_any_node_is_one_stop_and_one_start() {
     let mut cluster = Cluster::of(3).await;
@@ -74,10 +74,10 @@ async fn an_update_from_any_node_is_one_stop_and_one_start() {
     cluster.end().await;
 }
 
-/// Goal: a terminated life is over, and its id free. Method: terminate on one node, start another spec under the id
-/// on the same node at once, several times; the last spec must be the one that runs, and no earlier one comes back.
+/// Goal: a terminated version never returns, and its id can be reused. Method: a node terminates a child and at once starts another spec
+/// with the same id, several times. Only the last spec may run.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn after_terminate_the_id_can_be_used_anew_and_the_old_spec_never_comes_back() {
+async fn an_id_can_be_reused_after_terminate_and_the_old_spec_never_returns() {
     let mut cluster = Cluster::of(3).await;
     let mut notes = Vec::new();
     for (round, member) in cluster.members.iter().cycle().take(6).enumerate() {
@@ -90,7 +90,7 @@ async fn after_terminate_the_id_can_be_used_anew_and_the_old_spec_never_comes_ba
         notes.push(note);
         cluster.quiet(&["seal"]).await;
         if round < 5 {
-            // The next start comes from another node, which must have heard of this.
+            // The next start comes from another node, which must have received this terminate.
             member.supervisor.terminate_child("seal").replicated(2).await.unwrap();
         }
     }
@@ -100,9 +100,9 @@ async fn after_terminate_the_id_can_be_used_anew_and_the_old_spec_never_comes_ba
     cluster.end().await;
 }
 
-/// Goal: no waiting for the old life. Method: as above, on one node and without any pause between the two calls.
+/// Goal: a start need not wait for the old version to stop. Method: as above, on one node and with no delay between the two commands.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_id_can_be_used_anew_at_once_while_the_old_child_still_stops() {
+async fn an_id_can_be_reused_while_the_old_child_is_still_stopping() {
     let mut cluster = Cluster::of(3).await;
     let lingering = Act::Linger(std::time::Duration::from_millis(300));
     cluster[0].start_running(cluster.journal.noted("seal", lingering, "old")).await;
@@ -116,8 +116,8 @@ async fn an_id_can_be_used_anew_at_once_while_the_old_child_still_stops() {
     cluster.end().await;
 }
 
-/// Goal: one of two different specs wins everywhere, and the loser's caller is told. Method: two nodes start
-/// different specs under 10 ids at the same moment.
+/// Goal: of two different specs, the same one wins everywhere, and the loser's caller is notified. Method: two nodes start different specs
+/// for 10 ids at the same moment.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn of_two_different_specs_started_at_once_one_wins_on_every_node() {
     let mut cluster = Cluster::of(3).await;

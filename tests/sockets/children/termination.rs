@@ -5,7 +5,7 @@ use haulout::{ChildSpec, ChildState, TerminateError};
 use crate::support::cluster::ids;
 use crate::support::{Act, Cluster, require, until};
 
-/// Waits until every node has forgotten a child and nothing of it runs.
+/// Waits until no node lists a child and none runs it.
 async fn gone(cluster: &Cluster, id: &str) {
     for member in &cluster.members {
         member.lists_no(id).await;
@@ -17,8 +17,8 @@ async fn gone(cluster: &Cluster, id: &str) {
     .await;
 }
 
-/// Goal: where a child runs does not matter to who terminates it. Method: every node terminates children that run on
-/// each of the nodes; all must have run exactly once.
+/// Goal: any node can terminate a child, wherever it runs. Method: every node terminates children on each of the nodes. Each must have run
+/// exactly once.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn terminate_works_from_any_node_for_a_child_that_runs_elsewhere() {
     let mut cluster = Cluster::of(3).await;
@@ -75,8 +75,8 @@ async fn terminate_works_from_any_node_for_a_child_that_is_unplaced() {
     cluster.end().await;
 }
 
-/// Goal: a terminate never loses against its start. Method: start on one node and terminate, at once, on the same or
-/// on another; nothing may be left, however far the start had come.
+/// Goal: a terminate always wins over the start before it. Method: a start is followed at once by a terminate on the same or another node.
+/// Nothing may remain, however far the start had got.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn terminate_works_right_after_start_here_and_elsewhere() {
     let mut cluster = Cluster::of(3).await;
@@ -93,9 +93,9 @@ async fn terminate_works_right_after_start_here_and_elsewhere() {
     cluster.end().await;
 }
 
-/// Goal and method: ids that never lived, and one that has been terminated already, from every node.
+/// Goal and method: every node terminates ids that never existed, and one that is already terminated.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_terminate_of_something_unknown_says_so() {
+async fn a_terminate_of_an_unknown_child_reports_that() {
     let mut cluster = Cluster::of(3).await;
     cluster[0].start_running(cluster.journal.spec("seal", Act::Live)).await;
     cluster[1].supervisor.terminate_child("seal").replicated(2).await.unwrap();

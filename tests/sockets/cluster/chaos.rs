@@ -1,4 +1,4 @@
-//! Everything at once, over real sockets.
+//! Random operations on a cluster, over real sockets.
 
 use std::collections::BTreeSet;
 
@@ -11,27 +11,27 @@ const NODES: usize = 20;
 const CHILDREN: usize = 150;
 const STEPS: usize = 150;
 
-/// A sequence that is the same in every run.
-struct Dice(u64);
+/// A deterministic random number generator.
+struct Rng(u64);
 
-impl Dice {
+impl Rng {
     fn below(&mut self, count: usize) -> usize {
         self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
         (self.0 >> 33) as usize % count
     }
 }
 
-/// Goal: whatever is done in whatever order, exactly the desired children run in the end, once each, and all agree.
-/// Method: nodes leave and join, children are started, replaced and terminated at random, without waiting for one
-/// another; at the end the journal and every node's listing must show what was asked for.
+/// Goal: after any sequence of operations, exactly the desired children run, once each, and all nodes agree. Method: nodes leave and join
+/// while children are started, updated and terminated, randomly and concurrently. At the end, the journal and every listing must match the
+/// desired children.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow"]
 async fn nodes_and_children_that_come_and_go_at_random_end_with_exactly_what_is_desired() {
     let seed = 20_240_607;
     println!("seed {seed}");
-    let mut dice = Dice(seed);
+    let mut rng = Rng(seed);
     let mut cluster = Cluster::empty();
-    // A node that comes back must find one of them, whoever is away.
+    // A node that restarts must find a seed, whichever nodes are away.
     cluster.seed_all(NODES);
     cluster.grow(NODES).await;
     let mut desired: BTreeSet<String> = BTreeSet::new();
@@ -39,10 +39,10 @@ async fn nodes_and_children_that_come_and_go_at_random_end_with_exactly_what_is_
     let mut leaving: JoinSet<usize> = JoinSet::new();
     let mut started = 0;
     for _ in 0..STEPS {
-        let member = cluster[dice.below(cluster.members.len())].clone();
-        match dice.below(10) {
+        let member = cluster[rng.below(cluster.members.len())].clone();
+        match rng.below(10) {
             0 if cluster.members.len() > NODES / 2 => {
-                let leaver = cluster.members.remove(dice.below(cluster.members.len()));
+                let leaver = cluster.members.remove(rng.below(cluster.members.len()));
                 leaving.spawn(leave(leaver));
             }
             1 => {
@@ -53,7 +53,7 @@ async fn nodes_and_children_that_come_and_go_at_random_end_with_exactly_what_is_
                 }
             }
             2 | 3 if !desired.is_empty() => {
-                let id = desired.iter().nth(dice.below(desired.len())).cloned().expect("it is one of them");
+                let id = desired.iter().nth(rng.below(desired.len())).cloned().expect("it is one of them");
                 desired.remove(&id);
                 soon("a terminate", member.supervisor.terminate_child(id)).await.expect("it is known");
             }

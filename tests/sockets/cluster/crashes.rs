@@ -1,6 +1,6 @@
-//! A process that is killed is noticed by what its kernel does, and not by its silence; one that is stopped is not.
+//! A killed process is detected through its closed connections, without waiting for a timeout. A paused process is not.
 //!
-//! With the profile `wan`, where silence takes half a minute to judge: nothing here waits for it.
+//! These tests use the `wan` profile, where detection by silence takes half a minute. None of them waits that long.
 
 use std::net::SocketAddr;
 
@@ -16,10 +16,10 @@ use crate::support::cluster::ids;
 use crate::support::process::Counts;
 use crate::support::{config, require, soon, until};
 
-/// Processes that have opened the standing streams by which they watch each other.
+/// Starts processes and waits until they have opened the persistent connections by which they watch each other.
 async fn watching(count: usize) -> Processes {
     let mut processes = Processes::of(count, Config { profile: Profile::Wan, ..config() }).await;
-    until("everybody is watched by all others", async || {
+    until("every node is watched by all others", async || {
         for process in &mut processes.all {
             let Counts { watches_opened, .. } = process.counts().await;
             // One to each other member, and one from each.
@@ -31,8 +31,8 @@ async fn watching(count: usize) -> Processes {
     processes
 }
 
-/// Goal: the death of a process is noticed at once. Method: SIGKILL one of `count`; its children must run elsewhere,
-/// which by silence would take as long as this test waits for anything, and are told of the crash; a survivor must say that it saw it.
+/// Goal: the death of a process is detected at once. Method: SIGKILL one of `count` processes. Its children must fail over before the
+/// deadline, which detection by silence would not achieve. Their start reason must name the crash, and a survivor must have declared it.
 async fn the_death_of_one_of(count: usize) {
     let ids = ids(12);
     let mut processes = watching(count).await;
@@ -44,8 +44,8 @@ async fn the_death_of_one_of(count: usize) {
     for id in &ids {
         let runs = processes.journal.runs_of(id);
         assert_eq!(runs.len(), 1 + usize::from(lost.contains(id)), "{id}");
-        let told = runs.get(1).map(|run| &*run.start_reason);
-        assert!(told.is_none_or(|told| told == "taken over from p1, which crashed"), "{id}: {told:?}");
+        let reported = runs.get(1).map(|run| &*run.start_reason);
+        assert!(reported.is_none_or(|reported| reported == "taken over from p1, which crashed"), "{id}: {reported:?}");
     }
     let mut declared = 0;
     for process in &mut processes.all {
@@ -68,7 +68,7 @@ async fn a_killed_process_is_noticed_at_once_by_the_only_other_one() {
     the_death_of_one_of(2).await;
 }
 
-/// A standing stream from a member that did not ask for it.
+/// Opens a persistent connection in the name of a member.
 async fn forged_watch(watcher: SocketAddr, watched: Identity) -> TcpStream {
     let mut frame = Vec::new();
     let cluster = Config::default().cluster;
@@ -83,18 +83,18 @@ async fn forged_watch(watcher: SocketAddr, watched: Identity) -> TcpStream {
     };
     frame = postcard::to_extend(&Message::Hello(hello), frame).expect("a Hello can be written");
     seal_plaintext(&mut frame, 0);
-    let mut stream = soon("the watcher takes a stream", TcpStream::connect(watcher)).await.expect("it listens");
+    let mut stream = soon("the watcher accepts a connection", TcpStream::connect(watcher)).await.expect("it listens");
     let length = u32::try_from(frame.len()).expect("it is short").to_be_bytes();
     stream.write_all(&[&length[..], &frame].concat()).await.expect("it can be sent");
     soon("the watcher greets", stream.read_u32()).await.expect("a greeting");
     stream
 }
 
-/// Goal: a stopped process is not taken for a dead one, whatever becomes of its streams. Method: SIGSTOP one of three and
-/// let a stream that stands in its name end at both others: they look at it, find that its kernel accepts, and leave it
-/// a member. It goes on as if nothing had been.
+/// Goal: a paused process is not considered crashed, whatever happens to its connections. Method: SIGSTOP one of three processes, and close
+/// a connection in its name to both others. Their crash checks find that its kernel accepts connections, so it stays a member and resumes
+/// normally.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_stopped_process_is_not_taken_for_a_dead_one() {
+async fn a_paused_process_is_not_considered_crashed() {
     let ids = ids(6);
     let mut processes = watching(3).await;
     let before = processes.run_children(&ids).await;
@@ -103,10 +103,10 @@ async fn a_stopped_process_is_not_taken_for_a_dead_one() {
     let streams = [forged_watch(processes.addrs[0], identity).await, forged_watch(processes.addrs[2], identity).await];
     stopped.pause();
     drop(streams);
-    until("both have looked and found a process", async || {
+    until("both crash checks have found the process alive", async || {
         for process in &mut processes.all {
             let Counts { looks, looks_alive, .. } = process.counts().await;
-            require(looks > 0 && looks == looks_alive, || format!("{looks} looks, {looks_alive} with a process"))?;
+            require(looks > 0 && looks == looks_alive, || format!("{looks} checks, {looks_alive} found it alive"))?;
         }
         Ok(())
     })

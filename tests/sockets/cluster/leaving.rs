@@ -10,10 +10,10 @@ use crate::support::cluster::ids;
 use crate::support::journal::Run;
 use crate::support::{Act, Cluster, Member, Worker, require, soon, until};
 
-/// Goal: nothing is lost with the last handle. Method: drop all handles of one of three nodes; its children must move
-/// without overlap, while it is still there to hand them over.
+/// Goal: dropping the last handle loses no child. Method: all handles of one of three nodes are dropped. The node must drain its children
+/// without overlap.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn dropping_every_handle_hands_the_children_over_in_the_background() {
+async fn dropping_every_handle_drains_the_node_in_the_background() {
     let mut cluster = Cluster::of(3).await;
     let ids = ids(12);
     cluster.run_children(&ids, &Act::Live).await;
@@ -35,8 +35,8 @@ async fn start_on(runtime: &Runtime, config: Config) -> Member {
     starting.await.expect("the node starts")
 }
 
-/// Goal: a node without its runtime says that it is gone, and others run its children. Method: one node lives on a
-/// runtime of its own, which is shut down.
+/// Goal: a node whose runtime is shut down reports that it is gone, and its children fail over. Method: one node has its own runtime, which
+/// is shut down.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn shutting_the_runtime_of_a_node_down_gives_its_children_to_the_others() {
     let mut cluster = Cluster::of(2).await;
@@ -49,7 +49,7 @@ async fn shutting_the_runtime_of_a_node_down_gives_its_children_to_the_others() 
     cluster.run_children(&ids, &Act::Live).await;
     own.shutdown_background();
     let gone = cluster.take("n2");
-    // First that it has gone: until it notices that its runtime did, everything looks as it was.
+    // Wait until the node has gone. Nothing changes until it notices that its runtime was shut down.
     cluster.know_each_other().await;
     let places = cluster.quiet(&ids).await;
     assert!(places.values().all(|node| node != "n2"), "{places:?}");
@@ -61,10 +61,10 @@ async fn shutting_the_runtime_of_a_node_down_gives_its_children_to_the_others() 
     cluster.end().await;
 }
 
-/// Goal: the last node of a cluster leaves too. Method: nobody can take its children over, so they are stopped at
-/// once, not after `leave_timeout`; the default of 10 s would not matter to the deadline, so it is set to more.
+/// Goal: the last node of a cluster can leave. Method: no node can take its children over, so they must stop at once and not after
+/// `leave_timeout`. The timeout is raised, because the default of 10 s is within the test's deadline.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_last_node_stops_its_children_and_leaves_without_waiting_for_heirs() {
+async fn the_last_node_stops_its_children_and_leaves_without_waiting() {
     let mut cluster = Cluster::empty();
     cluster.config.leave_timeout = 4 * crate::support::DEADLINE;
     cluster.grow(2).await;
@@ -73,7 +73,7 @@ async fn the_last_node_stops_its_children_and_leaves_without_waiting_for_heirs()
     cluster.journal.assert_no_overlap();
 }
 
-/// Goal: two that leave at once do not wait for each other. Method: all three nodes leave in the same moment.
+/// Goal: nodes that leave concurrently do not wait for each other. Method: all three nodes leave at the same moment.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn all_nodes_can_leave_in_the_same_moment() {
     let mut cluster = Cluster::empty();
@@ -91,8 +91,8 @@ async fn all_nodes_can_leave_in_the_same_moment() {
     cluster.journal.assert_no_overlap();
 }
 
-/// Goal: a node that leaves takes no more work, and others do. Method: a child that takes long to stop keeps a leave
-/// going; meanwhile a start is refused there and accepted elsewhere, and a second leave is told of the first.
+/// Goal: a leaving node accepts no more starts, but the others do. Method: a child that is slow to stop prolongs a leave. Meanwhile a start
+/// is refused there and accepted elsewhere, and a second leave reports that the node is already leaving.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leaving_node_refuses_new_starts_and_names_the_reason() {
     let mut cluster = Cluster::of(2).await;
@@ -116,8 +116,8 @@ async fn a_leaving_node_refuses_new_starts_and_names_the_reason() {
     cluster.end().await;
 }
 
-/// Goal: children that others need on their node go after them, and whoever calls `leave` can follow how far it is. Method: consumers that take
-/// 0.3 s to stop, and writers that stop at once, on two nodes of which one leaves.
+/// Goal: children stop after the children that depend on them, and the caller of `leave` can follow the progress. Method: consumers take
+/// 0.3 s to stop and writers stop at once. One of two nodes leaves.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn children_of_lower_stages_go_first() {
     let mut cluster = Cluster::of(2).await;
@@ -134,16 +134,16 @@ async fn children_of_lower_stages_go_first() {
     let leaver = cluster.take("n1");
     let mut events = leaver.supervisor.events();
     soon("it leaves", leaver.node.leave()).await.unwrap();
-    let mut told = Vec::new();
+    let mut reported = Vec::new();
     loop {
         match soon("its events end with it", events.recv()).await {
-            Ok(Event::LeaveUnderWay { left, of, waits_for }) => told.push((left, of, waits_for)),
+            Ok(Event::LeaveUnderWay { left, of, waits_for }) => reported.push((left, of, waits_for)),
             Ok(_) => {}
             Err(RecvError::Closed) => break,
             Err(lagged) => panic!("{lagged}"),
         }
     }
-    assert_eq!((told.first(), told.last()), (Some(&(of, of, None)), Some(&(0, of, None))), "{told:?}");
+    assert_eq!((reported.first(), reported.last()), (Some(&(of, of, None)), Some(&(0, of, None))), "{reported:?}");
     cluster.quiet(&ids).await;
     cluster.journal.assert_no_overlap();
     let ran_there = cluster.journal.runs().into_iter().filter(|run| run.node == "n1");

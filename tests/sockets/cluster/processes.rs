@@ -1,4 +1,4 @@
-//! Clusters of separate processes, some of which are killed, restarted or stopped.
+//! Clusters of separate processes, some of which are killed, restarted or paused.
 //!
 //! Failing tests leave their journal and the logs of their processes in the temporary directory.
 
@@ -13,7 +13,7 @@ use crate::support::journal::now;
 use crate::support::process::{Listed, Process, serve};
 use crate::support::{Act, Journal, config, free_addr, require, until};
 
-/// Not a test by itself: what the processes of the tests below run.
+/// Not a test: the entry point of the processes that the tests below start.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_in_a_process_of_its_own() {
     serve().await;
@@ -53,7 +53,7 @@ impl Processes {
 
     pub(crate) async fn know_each_other(&mut self) {
         let names: Vec<String> = self.all.iter().map(|process| process.name.clone()).collect();
-        until("all know all", async || {
+        until("all nodes know each other", async || {
             for process in &mut self.all {
                 let known = process.members().await;
                 require(known == names, || format!("{} knows {known:?}", process.name))?;
@@ -93,9 +93,9 @@ impl Processes {
         .await
     }
 
-    /// Stops a process until the others run all children, and waits until it has found out and is a member again. Returns
-    /// when it was stopped and when it was let go on.
-    async fn stand_still(&mut self, name: &str) -> (u64, u64) {
+    /// Pauses a process until the others run all children, resumes it, and waits until it has rejoined. Returns the times of the pause and
+    /// the resumption.
+    async fn pause_until_taken_over(&mut self, name: &str) -> (u64, u64) {
         let mut paused = self.take(name);
         let stopped = now();
         paused.pause();
@@ -110,13 +110,13 @@ impl Processes {
         .await;
         let resumed = now();
         paused.resume();
-        until("it finds out", async || require(paused.counts().await.rejoins > 0, || "it has not".into())).await;
+        until("it rejoins", async || require(paused.counts().await.rejoins > 0, || "it has not".into())).await;
         self.all.push(paused);
         self.know_each_other().await;
         (stopped, resumed)
     }
 
-    /// How many members each process has given up.
+    /// Returns how many members each process has declared down.
     async fn downs(&mut self) -> Vec<u64> {
         let mut downs = Vec::new();
         for process in &mut self.all {
@@ -167,8 +167,8 @@ async fn the_children_of_a_killed_process_run_elsewhere_once() {
     processes.end().await;
 }
 
-/// Goal: a start that one node acknowledged to be replicated, and a terminate, survive the node. Method: the killed
-/// process is the one that was asked; a child that was terminated through it must not come back.
+/// Goal: a start and a terminate that were acknowledged as replicated survive the node that took them. Method: that process is killed. The
+/// terminated child must not return.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_a_killed_process_acknowledged_is_not_undone() {
     let mut ids = ids(8);
@@ -185,9 +185,9 @@ async fn what_a_killed_process_acknowledged_is_not_undone() {
     processes.end().await;
 }
 
-/// Goal: a restart on the same address is proof that the old instance is gone; nobody waits for failure detection.
-/// Method: with the profile `wan`, where that takes some twelve seconds, a process is killed and started again at once. Its
-/// children must run again long before; another node may have them until the new instance has settled.
+/// Goal: a restart on the same address proves that the old instance is gone, without failure detection. Method: with the `wan` profile,
+/// where detection takes about twelve seconds, a process is killed and restarted at once. Its children must run again long before that.
+/// Another node may run them until the new instance has settled.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_children_of_a_process_that_restarts_quickly_run_again_at_once_and_once() {
     let ids = ids(12);
@@ -212,16 +212,16 @@ async fn the_children_of_a_process_that_restarts_quickly_run_again_at_once_and_o
     processes.end().await;
 }
 
-/// Goal: a process that stood still finds out, gives up what others took over, and is a member again under its name,
-/// with no child lost. Method: SIGSTOP one of three until the others run its children, then SIGCONT. Two copies
-/// during the pause and until the resumed node has learnt of it are not forbidden; at the end there is one of each.
+/// Goal: a process that was paused and declared down stops the children that were taken over and rejoins under its name. No child is lost.
+/// Method: SIGSTOP one of three until the others run its children, then SIGCONT. Two copies are allowed until the resumed node learns of
+/// the takeover. At the end there is one of each.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_process_that_stood_still_longer_than_failure_detection_rejoins_and_no_child_is_lost() {
+async fn a_process_paused_longer_than_failure_detection_rejoins_and_no_child_is_lost() {
     let ids = ids(12);
     let mut processes = Processes::of(3, config()).await;
     let before = processes.run_children(&ids).await;
     let lost = Processes::of_node(&before, "p2");
-    processes.stand_still("p2").await;
+    processes.pause_until_taken_over("p2").await;
     processes.quiet_as(&before).await;
     for id in &ids {
         let (runs, moves) = (processes.journal.runs_of(id).len(), if lost.contains(id) { 3 } else { 1 });
@@ -230,17 +230,17 @@ async fn a_process_that_stood_still_longer_than_failure_detection_rejoins_and_no
     processes.end().await;
 }
 
-/// Goal: a process that stood still reads what it missed before it acts, runs nothing again that others took over before its
-/// own copy has ended, accuses nobody, and says for how long it stood still, in its log and in its figures. Method: as above,
-/// seen from outside: the journal of the children, the counters of all, and the log of the process.
+/// Goal: after a pause, a process reads its pending input before it acts, and restarts no child that was taken over until its own copy has
+/// ended. It declares no member down, and reports the length of the pause in its log and metrics. Method: as above, checking the journal,
+/// the counters of all nodes and the log of the process.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_process_that_stood_still_ends_what_was_taken_over_accuses_nobody_and_says_how_long_it_was() {
+async fn a_paused_process_stops_its_old_runs_accuses_nobody_and_reports_the_pause() {
     let ids = ids(12);
     let mut processes = Processes::of(3, config()).await;
     let before = processes.run_children(&ids).await;
     let lost = Processes::of_node(&before, "p2");
     let downs_before = processes.downs().await;
-    let (stopped, resumed) = processes.stand_still("p2").await;
+    let (stopped, resumed) = processes.pause_until_taken_over("p2").await;
     processes.quiet_as(&before).await;
     for id in &lost {
         let runs: Vec<_> = processes.journal.runs_of(id).into_iter().filter(|run| run.node == "p2").collect();
@@ -248,7 +248,7 @@ async fn a_process_that_stood_still_ends_what_was_taken_over_accuses_nobody_and_
         assert!(old.ended.is_some_and(|ended| ended >= resumed && ended <= new.began), "{runs:?}");
     }
     let downs: Vec<u64> = processes.downs().await.into_iter().zip(downs_before).map(|(after, it)| after - it).collect();
-    assert_eq!(downs, [1, 1, 0], "only p2 was given up, and it gave up nobody");
+    assert_eq!(downs, [1, 1, 0], "only p2 was declared down, and it declared no member down");
     let log = std::fs::read_to_string(processes.journal.dir().join("p2")).unwrap();
     assert!(log.contains("woken late; reading what waits before any timer fires"), "{log}");
     let line = log.lines().find(|line| line.contains("this process stood still")).expect("it is logged");
@@ -256,7 +256,7 @@ async fn a_process_that_stood_still_ends_what_was_taken_over_accuses_nobody_and_
     let lateness: f64 = lateness.split('s').next().and_then(|secs| secs.parse().ok()).expect("some seconds");
     let counts = processes.all.last_mut().expect("p2").counts().await;
     assert!(counts.wakeups_late_500ms > 0, "{counts:?}");
-    // Before the stop a timer may have been due only some while later.
+    // The first timer may have been due only some time after the pause began.
     let stood_still = (resumed - stopped) as f64 / 1e9;
     for late in [lateness, counts.wakeup_late_nanos_max as f64 / 1e9] {
         assert!(late > stood_still - 1.0 && late < stood_still + 5.0, "{late} s instead of {stood_still} s");
@@ -264,8 +264,8 @@ async fn a_process_that_stood_still_ends_what_was_taken_over_accuses_nobody_and_
     processes.end().await;
 }
 
-/// Goal: done is done, also after a failover. Method: Transient and Temporary children end by themselves; when all
-/// know, the process that ran them is killed, and then each of the others is killed and started anew.
+/// Goal: a completed child stays completed after a failover. Method: Transient and Temporary children end by themselves. When all nodes
+/// know, their process is killed, and then each of the others is killed and restarted.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn children_that_are_done_stay_done_after_failovers() {
     let mut processes = Processes::of(3, config()).await;
@@ -304,8 +304,8 @@ async fn a_temporary_child_dies_with_its_process() {
     processes.end().await;
 }
 
-/// Goal: whoever comes back after all have gone is a new cluster. Method: all processes are killed at once and started
-/// again; nothing is listed, and the ids are free.
+/// Goal: nodes that start after all have died form a new cluster. Method: all processes are killed at once and restarted. Nothing is
+/// listed, and the ids are free.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn when_all_processes_die_at_once_dynamic_children_are_gone_and_the_cluster_starts_anew() {
     let ids = ids(6);
@@ -318,7 +318,7 @@ async fn when_all_processes_die_at_once_dynamic_children_are_gone_and_the_cluste
         processes.start(number).await;
     }
     processes.know_each_other().await;
-    // What is not on disk is gone; only the last of those killed may have had a moment alone with it.
+    // Nothing is stored on disk. At most, the last process to be killed ran the children alone for a moment.
     processes.quiet(&[]).await;
     processes.run_children(&ids).await;
     tokio::time::timeout(Duration::from_secs(30), processes.end()).await.expect("all leave");

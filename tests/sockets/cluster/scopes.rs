@@ -36,8 +36,8 @@ async fn scopes_do_not_see_each_other() {
     cluster.end().await;
 }
 
-/// Goal: a cold start of all nodes at once settles without a deadlock, and start-up children run once. Method: four
-/// nodes with the same start-up children join in the same moment, with calls waiting for them to settle.
+/// Goal: a cold start of all nodes at once settles without a deadlock, and start-up children run once. Method: four nodes with the same
+/// start-up children join at the same moment, while commands wait for them to settle.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cold_start_of_all_nodes_at_once_settles_and_runs_start_up_children_once() {
     let mut cluster = Cluster::empty();
@@ -63,8 +63,8 @@ async fn a_cold_start_of_all_nodes_at_once_settles_and_runs_start_up_children_on
     cluster.end().await;
 }
 
-/// Goal: a user's terminate counts more than a list in the code, until the whole cluster starts anew. Method:
-/// terminate a start-up child, restart each node in turn; then end all nodes and start them again.
+/// Goal: a terminate overrides the list of start-up children until the whole cluster restarts. Method: terminate a start-up child and
+/// restart each node in turn. Then stop all nodes and start them again.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn start_up_children_stay_terminated_until_the_whole_cluster_restarts() {
     let mut cluster = Cluster::empty();
@@ -102,7 +102,7 @@ async fn start_up_children_behave_like_dynamic_ones() {
     let newer = cluster.journal.noted("seal", Act::Live, "newer");
     cluster[1].supervisor.update_child(newer).running(DEADLINE).await.unwrap();
     cluster.quiet(&["seal"]).await;
-    // A third node lists the old spec among its start-up children: what the users want stays.
+    // A third node lists the old spec among its start-up children. The user's update stays in effect.
     let mut events = Vec::new();
     cluster.grow(1).await;
     for member in &cluster.members {
@@ -112,7 +112,7 @@ async fn start_up_children_behave_like_dynamic_ones() {
     let last = cluster.journal.runs_of("seal").pop().unwrap();
     assert_eq!(last.note, "newer");
     let differs = |event: &haulout::Event| matches!(event, haulout::Event::StartupDiffers { .. });
-    crate::support::cluster::event(&mut events[2], "it is told", differs).await;
+    crate::support::cluster::event(&mut events[2], "the difference is reported", differs).await;
     cluster.journal.assert_no_overlap();
     cluster.end().await;
 }

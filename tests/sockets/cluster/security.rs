@@ -18,7 +18,7 @@ fn keyring(keys: &[u8]) -> Security {
     Security::Keyring { keys: keys.iter().map(|&n| key(n)).collect(), file: None, env: None }
 }
 
-/// A cluster of so many nodes with this security.
+/// Starts a cluster of `count` nodes with these security settings.
 async fn secured(security: Security, count: usize) -> Cluster {
     let mut cluster = Cluster::empty();
     cluster.config.security = security;
@@ -26,7 +26,7 @@ async fn secured(security: Security, count: usize) -> Cluster {
     cluster
 }
 
-/// A node that is told to join a cluster, and why it was not let in.
+/// Starts a node that tries to join the cluster. Returns it with the reason why it was refused.
 async fn refused(cluster: &mut Cluster, security: Security) -> (Member, String) {
     let config = Config { security, ..cluster.config_of(9) };
     let node = Node::builder(config).start().await.expect("it starts");
@@ -42,9 +42,9 @@ async fn refused(cluster: &mut Cluster, security: Security) -> (Member, String) 
     }
 }
 
-/// Goal: keys are read from a file and from an environment variable, and nodes that have them from different places hear
-/// each other. Method: two processes with one key from a file and one from a variable, and a node here that seals with the
-/// second; a process is killed, and its children are taken over.
+/// Goal: keys can come from a file, an environment variable or the configuration, and such nodes form one cluster. Method: two processes
+/// have one key from a file and one from a variable, and a local node encrypts with the second. A process is killed, and its children fail
+/// over.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nodes_with_keys_from_a_file_a_variable_and_a_configuration_are_one_cluster() {
     let file = std::env::temp_dir().join(format!("haulout-test-keys-{}", std::process::id()));
@@ -74,9 +74,9 @@ async fn nodes_with_keys_from_a_file_a_variable_and_a_configuration_are_one_clus
     here.node.leave().await.expect("it leaves");
 }
 
-/// Goal: a node in plaintext beside a keyed cluster, and one with another key, stay out, are told why, and are counted.
+/// Goal: a node without encryption and a node with another key are refused, get the reason, and are counted.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn whoever_lacks_the_key_stays_out_and_is_told_why() {
+async fn a_node_without_the_key_is_refused_with_the_reason() {
     let mut cluster = secured(keyring(&[1]), 2).await;
     for (security, expected) in [
         (Security::default(), "it has a keyring and this node has none"),
@@ -98,10 +98,10 @@ async fn whoever_lacks_the_key_stays_out_and_is_told_why() {
     cluster.end().await;
 }
 
-/// Goal: the handle takes a cluster to another key while children run. Method: the three steps on every node; then a node
-/// with the new key alone joins, and one with the old key does not.
+/// Goal: the key can be rotated through the handle while children run. Method: the three steps on every node. Then a node with only the new
+/// key joins, and one with the old key can't.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_key_is_changed_through_the_handle_without_a_gap() {
+async fn a_key_is_rotated_through_the_handle_without_downtime() {
     let mut cluster = secured(keyring(&[1]), 3).await;
     let ids = ids(6);
     cluster.run_children(&ids, &Act::Live).await;
@@ -117,7 +117,7 @@ async fn a_key_is_changed_through_the_handle_without_a_gap() {
     let (late, reason) = refused(&mut cluster, keyring(&[1])).await;
     assert!(reason.contains("does not have the first key"), "{reason}");
     late.node.set_keyring(vec![key(2)]).await.expect("it is a keyring");
-    until("it is let in with the new key", async || {
+    until("it is admitted with the new key", async || {
         let members = late.supervisor.members().borrow().len();
         require(members == 5, || format!("it knows {members}"))
     })

@@ -1,4 +1,4 @@
-//! What users, operators and strangers get wrong. See also `tests/api/`.
+//! Invalid input from users, operators and the network. See also `tests/api/`.
 
 use std::future::IntoFuture;
 use std::net::SocketAddr;
@@ -10,7 +10,7 @@ use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use crate::support::cluster::{event, ids};
 use crate::support::{Act, Cluster, Member, Worker, require, soon, until};
 
-/// Noise that is the same in every run.
+/// A deterministic source of random bytes.
 struct Noise(u64);
 
 impl Noise {
@@ -24,8 +24,8 @@ impl Noise {
     }
 }
 
-/// Goal: what cannot be accepted is refused at the call with the reason; what just can is. Method: ids, kinds and
-/// arguments one byte above the limit, and at it; the largest must run and move.
+/// Goal: a spec above a limit is rejected with the reason, and one at the limit is accepted. Method: ids, kinds and arguments at the limit
+/// and one byte above it. The largest spec must run and move.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn specs_above_the_limits_are_refused_and_the_largest_allowed_one_runs_and_moves() {
     let mut cluster = Cluster::of(2).await;
@@ -49,8 +49,8 @@ async fn specs_above_the_limits_are_refused_and_the_largest_allowed_one_runs_and
     cluster.end().await;
 }
 
-/// Goal and method: a port that another node, a stranger's TCP or a stranger's UDP socket has is refused by name, and
-/// the cluster next to it does not notice.
+/// Goal and method: binding a port that another node, or another program's TCP or UDP socket, already uses fails with an error that names
+/// it. The running cluster is unaffected.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_occupied_port_is_refused_by_name() {
     let mut cluster = Cluster::of(2).await;
@@ -65,13 +65,12 @@ async fn an_occupied_port_is_refused_by_name() {
     cluster.end().await;
 }
 
-/// Goal: one good seed is enough, whatever the others are. Method: beside a good one, seeds that do not resolve, that
-/// nobody listens on, that speak HTTP, and that stay silent.
+/// Goal: one good seed is enough. Method: the other seeds do not resolve, refuse connections, speak HTTP, or stay silent.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_joins_although_other_seeds_do_not_resolve_or_are_not_haulout() {
     let mut cluster = Cluster::of(1).await;
     let (http, silent) = (stranger(b"HTTP/1.1 400 Bad Request\r\n\r\n").await, stranger(b"").await);
-    // A label of 64 letters is no name, so nobody is asked for it.
+    // A label of 64 letters is not a valid name, so no DNS query is sent.
     let unresolvable = format!("{}.invalid:7946", "a".repeat(64));
     let closed = crate::support::free_addr();
     let bad = [unresolvable, closed.to_string(), http.to_string(), silent.to_string()];
@@ -82,7 +81,7 @@ async fn a_node_joins_although_other_seeds_do_not_resolve_or_are_not_haulout() {
     cluster.end().await;
 }
 
-/// Listens, greets whoever comes with these bytes, and keeps the stream open.
+/// Starts a listener that sends these bytes on each connection and keeps it open.
 async fn stranger(greeting: &'static [u8]) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let addr = listener.local_addr().unwrap();
@@ -108,8 +107,8 @@ async fn a_node_whose_seeds_are_all_wrong_settles_alone() {
     cluster.end().await;
 }
 
-/// Goal: noise hurts nobody. Method: random bytes, empty frames and huge announced lengths on both ports of every node
-/// of a cluster at work; children must not restart, members must not go, and the refusals must be counted.
+/// Goal: random bytes do no harm. Method: random bytes, empty frames and huge length prefixes are sent to the TCP and UDP ports of every
+/// node. No child may restart, no member may go down, and the rejections must be counted.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn random_bytes_on_both_ports_of_every_node_lose_nothing() {
     let mut cluster = Cluster::of(3).await;
@@ -128,8 +127,8 @@ async fn random_bytes_on_both_ports_of_every_node_lose_nothing() {
             bytes.extend(noise.bytes(300));
             let _ = stream.write_all(&bytes).await;
             let _ = stream.shutdown().await;
-            // An end or a reset, but something.
-            let _ = soon("the stream is closed", stream.read_to_end(&mut Vec::new())).await;
+            // Either a clean close or a reset.
+            let _ = soon("the connection is closed", stream.read_to_end(&mut Vec::new())).await;
         }
     }
     for member in &cluster.members {
@@ -146,7 +145,7 @@ async fn random_bytes_on_both_ports_of_every_node_lose_nothing() {
     cluster.end().await;
 }
 
-/// What a node says when it joins through this address: its first bytes on a stream, and datagrams.
+/// Records what a node sends to a seed: the first bytes on its connection, and its datagrams.
 async fn recorded(cluster: &Cluster) -> (Vec<u8>, Vec<Vec<u8>>) {
     let tcp = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let addr = tcp.local_addr().unwrap();
@@ -160,7 +159,7 @@ async fn recorded(cluster: &Cluster) -> (Vec<u8>, Vec<Vec<u8>>) {
     let speaker = Member::start(config, |scope| scope.kind::<Worker>()).await;
     let (mut stream, _) = soon("it joins", tcp.accept()).await.unwrap();
     let mut first = vec![0; 4_096];
-    let length = soon("it speaks", stream.read(&mut first)).await.unwrap();
+    let length = soon("it sends", stream.read(&mut first)).await.unwrap();
     first.truncate(length);
     let mut datagrams = Vec::new();
     let mut datagram = vec![0; 4_096];
@@ -171,8 +170,8 @@ async fn recorded(cluster: &Cluster) -> (Vec<u8>, Vec<Vec<u8>>) {
     (first, datagrams)
 }
 
-/// Goal: damaged packets of the real protocol hurt nobody either. Method: record what a joining node says; send it to
-/// a cluster of the same name, each byte damaged in turn, and cut off after each byte.
+/// Goal: corrupted packets of the real protocol do no harm. Method: the traffic of a joining node is recorded and sent to a cluster of the
+/// same name, with each byte corrupted in turn, and truncated after each byte.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow"]
 async fn damaged_copies_of_real_packets_lose_nothing() {
@@ -208,9 +207,8 @@ async fn damaged_copies_of_real_packets_lose_nothing() {
     cluster.end().await;
 }
 
-/// Goal: clusters of another name on the same machine stay apart, and a node that was configured for the wrong one runs nothing.
-/// Method: a node of another cluster has the seeds of this one. It is refused, says by whom and why, and may leave; a child that
-/// it was to start is started by nobody.
+/// Goal: clusters with different names stay apart, and a node that is configured for the wrong one runs nothing. Method: a node of another
+/// cluster has the seeds of this one. It is refused, reports by whom and why, and can leave. A child that it was asked to start never runs.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_of_another_cluster_is_kept_out() {
     let mut cluster = Cluster::of(2).await;
@@ -220,9 +218,9 @@ async fn a_node_of_another_cluster_is_kept_out() {
     let mut events = other.supervisor.events();
     let refused = |event: &Event| matches!(event, Event::Standing(Standing::Refused { .. }));
     let said = event(&mut events, "it is refused", refused).await;
-    let Event::Standing(standing) = said else { unreachable!("it was asked for") };
+    let Event::Standing(standing) = said else { unreachable!("the filter selects this variant") };
     soon("the watch says the same", other.node.standing().wait_for(|now| *now == standing)).await.unwrap();
-    let Standing::Refused { by, reason } = standing else { unreachable!("it was asked for") };
+    let Standing::Refused { by, reason } = standing else { unreachable!("the filter selects this variant") };
     assert!(cluster.members.iter().any(|member| member.node.addr() == by), "{by} refused it");
     assert!(reason.contains("cluster"), "{reason}");
     let starting = tokio::spawn(other.supervisor.start_child(cluster.journal.spec("alone", Act::Live)).into_future());
@@ -234,7 +232,7 @@ async fn a_node_of_another_cluster_is_kept_out() {
     .await;
     cluster.know_each_other().await;
     assert_eq!(cluster[1].list().await.len(), 1);
-    assert!(!starting.is_finished(), "the call waits for this node to be let in");
+    assert!(!starting.is_finished(), "the command waits until this node is admitted");
     soon("it leaves", other.node.leave()).await.unwrap();
     soon("the call fails", starting).await.unwrap().unwrap_err();
     assert!(cluster.journal.runs_of("alone").is_empty());

@@ -8,12 +8,12 @@ use tokio::runtime::Builder;
 use crate::support::cluster::nanos;
 use crate::support::{Act, Cluster, Member, Worker};
 
-/// Longer than a silent node is given by the profile `local`.
+/// Longer than failure detection takes with the `local` profile.
 const TOO_LONG: Duration = Duration::from_secs(3);
 
-/// Goal: a child that blocks its thread, even all threads, does not hold up the node that runs it. Method: a node on
-/// a runtime of its own with two threads runs two children that block for longer than failure detection takes; no
-/// other node may declare it down, and starts elsewhere, for which it is asked, go on before the block ends.
+/// Goal: children that block their threads, even all threads, do not block their node. Method: a node with its own two-thread runtime runs
+/// two children that block for longer than failure detection takes. No node may declare it down, and starts elsewhere, which need its
+/// permission, must proceed meanwhile.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow"]
 async fn a_child_that_never_yields_disturbs_neither_membership_nor_starts_elsewhere() {

@@ -1,4 +1,4 @@
-//! Users who hold, block or are slow at what the library shares with them: nothing of that stops a node.
+//! User code that holds or blocks resources shared with the library never stops a node.
 
 use std::net::SocketAddr;
 use std::sync::mpsc;
@@ -15,14 +15,13 @@ use crate::support::journal::now;
 use crate::support::process::Process;
 use crate::support::{Act, Cluster, Member, config, free_addr, require, soon, until};
 
-/// Several times as long as a silent node is given by the profile `local`.
+/// Several times as long as failure detection takes with the `local` profile.
 const HELD: Duration = Duration::from_secs(10);
 
-/// Far more than a call takes on a loaded machine, and less than anything is held.
+/// Far longer than a command takes on a loaded machine, and shorter than [`HELD`].
 const ANSWERED: Duration = Duration::from_secs(4);
 
-/// Uses a node in which something is held, until that has lasted for [`HELD`]: it answers, runs a child that is started, and
-/// learns of a member that joins meanwhile.
+/// Uses a node for [`HELD`] while user code blocks a shared resource. The node must answer, start a child, and see a new member join.
 async fn use_for_a_while(cluster: &mut Cluster, name: &str) {
     let began = now();
     let newcomer = cluster.start(cluster.members.len()).await;
@@ -45,7 +44,7 @@ async fn use_for_a_while(cluster: &mut Cluster, name: &str) {
     }
 }
 
-/// Fails if any node was given up meanwhile, or a child ran twice.
+/// Asserts that no node was declared down and no child ran twice.
 async fn nobody_has_noticed(cluster: &Cluster, ids: &[String]) {
     cluster.know_each_other().await;
     cluster.quiet(ids).await;
@@ -56,8 +55,8 @@ async fn nobody_has_noticed(cluster: &Cluster, ids: &[String]) {
     }
 }
 
-/// Goal: whoever keeps the list of members borrowed, even across a call to the same node, stops nobody. Method: the test itself
-/// keeps it for ten seconds, while it makes such calls and another member joins. Then the list is up to date.
+/// Goal: borrowing the member list, even across a command to the same node, stops no node. Method: the test borrows it for ten seconds,
+/// while it sends commands and another member joins. Afterwards the list is up to date.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow"]
 async fn a_borrowed_list_of_members_stops_no_node() {
@@ -73,20 +72,20 @@ async fn a_borrowed_list_of_members_stops_no_node() {
     cluster.end().await;
 }
 
-/// Blocks whoever drops it, until it is told to go on.
-struct Reluctant {
+/// A value whose `drop` blocks until the test releases it.
+struct BlockingDrop {
     dropping: Option<oneshot::Sender<()>>,
     go_on: mpsc::Receiver<()>,
 }
 
-impl Drop for Reluctant {
+impl Drop for BlockingDrop {
     fn drop(&mut self) {
         let _ = self.dropping.take().expect("it is dropped once").send(());
         let _ = self.go_on.recv();
     }
 }
 
-/// Goal: what a user's closure has captured may take its time to be dropped. Method: a scope is joined a second time, which is
+/// Goal: a value that a user's closure has captured may block when it is dropped. Method: a scope is joined a second time, which is
 /// refused, with a closure that holds such a value.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow"]
@@ -95,24 +94,24 @@ async fn a_captured_value_that_blocks_when_it_is_dropped_stops_no_node() {
     let ids = ids(12);
     cluster.run_children(&ids, &Act::Live).await;
     let (dropping, is_dropped) = oneshot::channel();
-    let (go_on, told) = mpsc::channel();
-    let captured = std::sync::Mutex::new(Reluctant { dropping: Some(dropping), go_on: told });
+    let (go_on, released) = mpsc::channel();
+    let captured = std::sync::Mutex::new(BlockingDrop { dropping: Some(dropping), go_on: released });
     let again = cluster.named("n1").node.scope(SCOPE).kind_fn("other", move |_, _| {
         let _captured = &captured;
         async { Ok(()) }
     });
     let refused = timeout(ANSWERED, again.join()).await.expect("it is answered").expect_err("it is refused");
     assert!(matches!(refused, JoinScopeError::AlreadyJoined(_)), "{refused}");
-    soon("the value is dropped", is_dropped).await.expect("somebody drops it");
+    soon("the value is dropped", is_dropped).await.expect("it is dropped");
     use_for_a_while(&mut cluster, "n1").await;
     go_on.send(()).expect("it is still being dropped");
     nobody_has_noticed(&cluster, &ids).await;
     cluster.end().await;
 }
 
-/// Goal: a log that takes nothing stops no node, and loses nobody an event. Method: one of three processes logs into a pipe that
-/// is full and not read for ten seconds, while another one joins. Then it is read, and the log goes on. Once more it is full, and the node
-/// leaves all the same.
+/// Goal: a blocked log stops no node and loses no event. Method: one of three processes logs to a full pipe that is not read for ten
+/// seconds, while another process joins. When the pipe is read, the log continues. Then the pipe is filled again, and the node still
+/// leaves.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow"]
 async fn a_blocked_log_stops_no_node() {
@@ -140,7 +139,7 @@ async fn a_blocked_log_stops_no_node() {
         assert_eq!(listed.len(), ids.len());
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
-    // Still blocked: it knows the newcomer all the same.
+    // The log is still blocked, but the process knows the new member.
     processes.know_each_other().await;
     processes.quiet(&ids).await;
     for process in &mut processes.all {
@@ -150,14 +149,14 @@ async fn a_blocked_log_stops_no_node() {
     processes.journal.assert_no_overlap();
 
     let mut text = String::new();
-    let is_told = async {
+    let is_reported = async {
         let mut part = vec![0; 1 << 16];
         while !text.contains("member=p3") {
             let length = log.read(&mut part).await.expect("a pipe can be read");
             text.push_str(&String::from_utf8_lossy(&part[..length]));
         }
     };
-    soon("the newcomer is in the log once that is read", is_told).await;
+    soon("the newcomer is in the log once that is read", is_reported).await;
 
     let mut blocked = processes.take("p2");
     blocked.fill_log().await;
@@ -169,12 +168,12 @@ async fn a_blocked_log_stops_no_node() {
     processes.end().await;
 }
 
-/// The threads of a node, by their names.
+/// Returns the names of a node's threads.
 #[cfg(target_os = "linux")]
 fn threads_of(node: &haulout::Node) -> Vec<String> {
     let name = format!("haulout-{}", node.addr().port());
     let threads = std::fs::read_dir("/proc/self/task").expect("this process").flatten();
-    // One that ends meanwhile has no name any more.
+    // A thread that has ended meanwhile has no name.
     let names = threads.filter_map(|thread| std::fs::read_to_string(thread.path().join("comm")).ok());
     names.map(|it| it.trim_end().to_owned()).filter(|it| *it == name || it.starts_with(&format!("{name}-"))).collect()
 }

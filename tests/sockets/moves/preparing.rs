@@ -8,12 +8,12 @@ use tokio::sync::Semaphore;
 
 use crate::support::{Cluster, Member, Worker, require, until};
 
-/// What the runs of all children tell.
+/// What the runs of all children have recorded.
 #[derive(Debug, Default)]
-struct Told {
-    /// Whose `init` has begun, and where.
+struct Records {
+    /// The children whose `init` has begun, with their nodes.
     prepared: Vec<(String, String)>,
-    /// Which runs have begun, with what each was told.
+    /// The runs that have begun, with what each saw in its context.
     runs: Vec<(String, String, Epoch, StartReason, Option<String>)>,
     /// How many `init`s may return.
     gate: Option<Arc<Semaphore>>,
@@ -23,7 +23,7 @@ struct Told {
 #[derive(Serialize, Deserialize)]
 struct Model {
     #[serde(skip)]
-    told: Arc<Mutex<Told>>,
+    records: Arc<Mutex<Records>>,
 }
 
 impl Child for Model {
@@ -31,9 +31,9 @@ impl Child for Model {
 
     async fn init(&mut self, ctx: &ChildContext) -> Result<(), BoxError> {
         let gate = {
-            let mut told = self.told.lock().unwrap();
-            told.prepared.push((ctx.id().to_string(), ctx.node().into()));
-            told.gate.clone()
+            let mut records = self.records.lock().unwrap();
+            records.prepared.push((ctx.id().to_string(), ctx.node().into()));
+            records.gate.clone()
         };
         if let Some(gate) = gate {
             gate.acquire().await?.forget();
@@ -43,54 +43,54 @@ impl Child for Model {
 
     async fn run(self, ctx: ChildContext) -> Result<(), BoxError> {
         let (id, node, reason) = (ctx.id().to_string(), ctx.node().to_owned(), ctx.start_reason().clone());
-        self.told.lock().unwrap().runs.push((id, node, ctx.epoch(), reason, ctx.inherited()?));
+        self.records.lock().unwrap().runs.push((id, node, ctx.epoch(), reason, ctx.inherited()?));
         ctx.stopping().await;
         ctx.hand_over(ctx.node())?;
         Ok(())
     }
 }
 
-async fn add(cluster: &mut Cluster, number: usize, told: &Arc<Mutex<Told>>) {
-    let (config, told) = (cluster.config_of(number), told.clone());
-    let equip = move |model: &mut Model| model.told = told.clone();
+async fn add(cluster: &mut Cluster, number: usize, records: &Arc<Mutex<Records>>) {
+    let (config, records) = (cluster.config_of(number), records.clone());
+    let equip = move |model: &mut Model| model.records = records.clone();
     let member = Member::start(config, |scope| scope.kind::<Worker>().kind_with(equip)).await;
     cluster.members.push(member);
     cluster.know_each_other().await;
 }
 
-/// Goal: a child goes on where it is for as long as its new node prepares it, and its next run is told the truth. Method: a node joins whose
-/// `init`s wait for the test.
+/// Goal: a child keeps running on its old node while the new one prepares it, and the next run sees the correct context. Method: a node
+/// joins whose `init`s wait for the test.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_child_runs_on_while_its_new_node_prepares_it() {
-    let told = Arc::new(Mutex::new(Told::default()));
+    let records = Arc::new(Mutex::new(Records::default()));
     let mut cluster = Cluster::of(0).await;
-    add(&mut cluster, 0, &told).await;
+    add(&mut cluster, 0, &records).await;
     for number in 0..12 {
-        let model = Model { told: Arc::default() };
+        let model = Model { records: Arc::default() };
         let spec = ChildSpec::new(format!("model-{number}"), &model).unwrap().init_first().unwrap();
         cluster[0].start_running(spec).await;
     }
     let gate = Arc::new(Semaphore::new(0));
-    told.lock().unwrap().gate = Some(gate.clone());
-    add(&mut cluster, 1, &told).await;
+    records.lock().unwrap().gate = Some(gate.clone());
+    add(&mut cluster, 1, &records).await;
     let id = until("one is prepared on the newcomer", async || {
-        let told = told.lock().unwrap();
-        let prepared = told.prepared.iter().find(|(_, node)| node == "n1");
-        prepared.map(|(id, _)| id.clone()).ok_or_else(|| format!("{told:?}"))
+        let records = records.lock().unwrap();
+        let prepared = records.prepared.iter().find(|(_, node)| node == "n1");
+        prepared.map(|(id, _)| id.clone()).ok_or_else(|| format!("{records:?}"))
     })
     .await;
     let listed = cluster[1].list().await;
     assert!(listed.values().all(|child| child.node.as_deref() == Some("n0")), "{listed:?}");
     gate.add_permits(1_000);
     let (epoch, reason, inherited) = until("it runs there", async || {
-        let told = told.lock().unwrap();
-        let run = told.runs.iter().find(|(child, node, ..)| *child == id && node == "n1");
-        let (_, _, epoch, reason, inherited) = run.ok_or_else(|| format!("{told:?}"))?;
+        let records = records.lock().unwrap();
+        let run = records.runs.iter().find(|(child, node, ..)| *child == id && node == "n1");
+        let (_, _, epoch, reason, inherited) = run.ok_or_else(|| format!("{records:?}"))?;
         Ok((*epoch, reason.clone(), inherited.clone()))
     })
     .await;
     assert_eq!((reason, inherited.as_deref()), (StartReason::Moved { from: "n0".into() }, Some("n0")));
-    assert!(epoch > told.lock().unwrap().runs.iter().find(|(child, ..)| *child == id).unwrap().2);
+    assert!(epoch > records.lock().unwrap().runs.iter().find(|(child, ..)| *child == id).unwrap().2);
     until("all run once", async || {
         let listed = cluster[0].list().await;
         require(listed.values().all(|child| child.state == haulout::ChildState::Running), || format!("{listed:?}"))

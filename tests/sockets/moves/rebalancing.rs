@@ -8,15 +8,15 @@ use haulout::proto::placement::{Candidate, hash_key, owner};
 use crate::support::cluster::{ids, nanos};
 use crate::support::{Act, Cluster, soon};
 
-/// Longer than the hand-over of a child may take beside its own stop time, on a machine that does other things too.
+/// An upper bound for the downtime of a move, excluding the child's stop time, on a busy machine.
 const FEW_ROUND_TRIPS: Duration = Duration::from_secs(1);
 
-/// The ids of those that are in another place.
+/// Returns the ids of the children whose node has changed.
 fn moved(before: &BTreeMap<String, String>, after: &BTreeMap<String, String>) -> Vec<String> {
     before.iter().filter(|(id, node)| after.get(*id) != Some(node)).map(|(id, _)| id.clone()).collect()
 }
 
-/// Each child ran once before the move; those that moved ran once more, the moment after they had stopped.
+/// Asserts that each child ran once, and that those that moved ran once more, right after they had stopped.
 fn assert_clean_moves(cluster: &Cluster, ids: &[String], moved: &[String]) {
     cluster.journal.assert_no_overlap();
     for id in ids {
@@ -29,8 +29,8 @@ fn assert_clean_moves(cluster: &Cluster, ids: &[String], moved: &[String]) {
     }
 }
 
-/// Goal: a node that joins gets its share, and nothing else moves. Method: children that take a while to stop, so
-/// that a node that does not wait for it is caught.
+/// Goal: a node that joins gets its share, and nothing else moves. Method: the children are slow to stop, which exposes a node that does
+/// not wait for them.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn children_move_to_a_node_that_joins_and_only_to_it_without_overlap() {
     let mut cluster = Cluster::of(3).await;
@@ -38,8 +38,7 @@ async fn children_move_to_a_node_that_joins_and_only_to_it_without_overlap() {
     cluster.run_children(&ids, &Act::Linger(Duration::from_millis(50))).await;
     let before = cluster.quiet(&ids).await;
     cluster.grow(1).await;
-    // The moves take as long as they take; it is quiet when the newcomer has got what rendezvous gives it.
-    // It tries a few children first, and the cluster may look quiet before it takes the rest.
+    // Wait until the new node runs its whole share. It tries a few children first, so the cluster may look idle before it takes the rest.
     let nodes = ["n0", "n1", "n2", "n3"].map(|name| (Candidate::new(name, 100), name));
     let owner_of = |id: &str| owner(hash_key(id.as_bytes()), nodes.iter().map(|(node, name)| (node, *name)));
     let after = crate::support::until("the newcomer runs its share", async || {
@@ -54,8 +53,8 @@ async fn children_move_to_a_node_that_joins_and_only_to_it_without_overlap() {
     cluster.end().await;
 }
 
-/// Goal: a node that leaves hands over everything before it goes, and nothing else moves. Method: as above; when
-/// `leave` returns, the children must already run elsewhere.
+/// Goal: a leaving node drains all its children before it exits, and nothing else moves. Method: as above. When `leave` returns, the
+/// children must already run elsewhere.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn children_move_away_from_a_node_that_leaves_before_it_is_gone() {
     let mut cluster = Cluster::of(4).await;

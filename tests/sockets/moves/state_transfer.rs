@@ -1,4 +1,4 @@
-//! What children leave to their next run.
+//! State that children hand over to their next run.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -11,68 +11,70 @@ use tokio::sync::mpsc;
 use crate::support::cluster::{SCOPE, ids};
 use crate::support::{Cluster, DEADLINE, Member, Worker, config, require, soon, until};
 
-/// The nodes on which each child has run, as its last run was told by those before.
-type Ways = Arc<Mutex<BTreeMap<String, Vec<String>>>>;
+/// The nodes on which each child has run, according to the state that its last run inherited.
+type Routes = Arc<Mutex<BTreeMap<String, Vec<String>>>>;
 
-/// A child that takes along where it has been, with some ballast.
-async fn wander(ctx: ChildContext, ways: Ways) -> Result<(), BoxError> {
-    let (mut way, ballast): (Vec<String>, Vec<u8>) = ctx.inherited()?.unwrap_or((Vec::new(), vec![7; 10_000]));
+/// A child whose state is the list of nodes where it has run, plus some padding.
+async fn wander(ctx: ChildContext, routes: Routes) -> Result<(), BoxError> {
+    let (mut route, ballast): (Vec<String>, Vec<u8>) = ctx.inherited()?.unwrap_or((Vec::new(), vec![7; 10_000]));
     assert_eq!(ballast, [7; 10_000]);
-    way.push(ctx.node().to_owned());
-    ways.lock().unwrap().insert(ctx.id().to_string(), way.clone());
+    route.push(ctx.node().to_owned());
+    routes.lock().unwrap().insert(ctx.id().to_string(), route.clone());
     ctx.stopping().await;
-    ctx.hand_over(&(way, ballast))?;
+    ctx.hand_over(&(route, ballast))?;
     Ok(())
 }
 
-async fn add(cluster: &mut Cluster, number: usize, ways: &Ways) {
-    let (config, ways) = (cluster.config_of(number), ways.clone());
+async fn add(cluster: &mut Cluster, number: usize, routes: &Routes) {
+    let (config, routes) = (cluster.config_of(number), routes.clone());
     let member = Member::start(config, |scope| {
-        scope.kind::<Worker>().kind_fn("wanderer", move |ctx, _| wander(ctx, ways.clone()))
+        scope.kind::<Worker>().kind_fn("wanderer", move |ctx, _| wander(ctx, routes.clone()))
     });
     cluster.members.push(member.await);
     cluster.know_each_other().await;
 }
 
-/// Goal: a child goes on with what it had, wherever it moves. Method: a node joins, and leaves again; each child tells where it has been.
+/// Goal: a child keeps its state wherever it moves. Method: a node joins and leaves again, and each child reports where it has run.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn state_goes_along_with_a_child_that_moves() {
-    let ways = Ways::default();
+async fn a_child_that_moves_keeps_its_state() {
+    let routes = Routes::default();
     let mut cluster = Cluster::of(0).await;
-    add(&mut cluster, 0, &ways).await;
+    add(&mut cluster, 0, &routes).await;
     let ids = ids(12);
     for id in &ids {
         cluster[0].start_running(ChildSpec::raw(id.as_str(), "wanderer", "").unwrap()).await;
     }
-    add(&mut cluster, 1, &ways).await;
+    add(&mut cluster, 1, &routes).await;
     let moved = until("the newcomer runs its share", async || {
-        let ways = ways.lock().unwrap();
-        let moved: Vec<String> = ways.iter().filter(|(_, way)| way.len() == 2).map(|(id, _)| id.clone()).collect();
-        require(moved.len() > 1, || format!("{ways:?}"))?;
+        let routes = routes.lock().unwrap();
+        let moved: Vec<String> =
+            routes.iter().filter(|(_, route)| route.len() == 2).map(|(id, _)| id.clone()).collect();
+        require(moved.len() > 1, || format!("{routes:?}"))?;
         Ok(moved)
     })
     .await;
     soon("it leaves", cluster.take("n1").node.leave()).await.unwrap();
     until("all have come back", async || {
-        let ways = ways.lock().unwrap();
-        require(moved.iter().all(|id| ways[id] == ["n0", "n1", "n0"]), || format!("{ways:?}"))
+        let routes = routes.lock().unwrap();
+        require(moved.iter().all(|id| routes[id] == ["n0", "n1", "n0"]), || format!("{routes:?}"))
     })
     .await;
     cluster.end().await;
 }
 
-/// Goal: the time for a state is the user's choice. Method: a node that gives it none leaves.
+/// Goal: the state timeout is configurable. Method: a node with a timeout of zero leaves.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_child_moves_without_its_state_if_that_has_no_time() {
-    let (ways, mut cluster) = (Ways::default(), Cluster::empty());
+async fn a_child_moves_without_its_state_if_the_timeout_is_zero() {
+    let (routes, mut cluster) = (Routes::default(), Cluster::empty());
     let node = Node::builder(cluster.config_of(0)).state_timeout(Duration::ZERO).start().await.unwrap();
-    let supervisor = node.scope(SCOPE).kind_fn("wanderer", |ctx, _| wander(ctx, Ways::default())).join().await.unwrap();
+    let supervisor =
+        node.scope(SCOPE).kind_fn("wanderer", |ctx, _| wander(ctx, Routes::default())).join().await.unwrap();
     cluster.members.push(Member { node, supervisor });
     cluster[0].start_running(ChildSpec::raw("w", "wanderer", "").unwrap()).await;
-    add(&mut cluster, 1, &ways).await;
+    add(&mut cluster, 1, &routes).await;
     soon("it leaves", cluster.take("n0").node.leave()).await.unwrap();
-    let way = until("it has moved", async || ways.lock().unwrap().remove("w").ok_or_else(String::new)).await;
-    assert_eq!(way, ["n1"]);
+    let route = until("it has moved", async || routes.lock().unwrap().remove("w").ok_or_else(String::new)).await;
+    assert_eq!(route, ["n1"]);
     assert_eq!(cluster[0].node.stats().await.unwrap().states_lost, 1);
 }
 
@@ -80,7 +82,7 @@ async fn a_child_moves_without_its_state_if_that_has_no_time() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow"]
 async fn the_largest_state_arrives() {
-    /// With the five bytes that say its length, it has 64 MiB.
+    /// With its five-byte header, the state has 64 MiB.
     fn state() -> String {
         "0123456789a".repeat((64 << 20) / 11 + 1)[..(64 << 20) - 5].to_owned()
     }
@@ -113,13 +115,13 @@ async fn the_largest_state_arrives() {
     assert_eq!(soon("it has moved", result.recv()).await, Some(true));
 }
 
-/// What a version of [`Reader`] does with the state of the one before, which is a text.
+/// How a version of [`Reader`] decodes the previous version's state, which is a string.
 #[derive(Clone, Copy, PartialEq, Serialize, Deserialize)]
 enum Reads {
     Text,
     NumberInInit,
     NumberInRun,
-    /// Tries a number, falls back to a text, and fails its first start for another reason.
+    /// Tries a number, falls back to a string, and fails its first start for another reason.
     BothAndFailsOnce,
 }
 
@@ -154,7 +156,7 @@ impl Child for Reader {
 }
 
 /// Goal: a state that a new version can't decode is dropped and counted once, and one that it can decode is kept. Method: updates with
-/// `keep_state` from a version that hands over a text; each run reports what it is told.
+/// `keep_state` from a version that hands over a string. Each run reports its state status.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_unreadable_state_is_dropped_and_a_readable_one_kept() {
     use StateStatus::{Inherited, Lost, NoState};
@@ -178,8 +180,8 @@ async fn an_unreadable_state_is_dropped_and_a_readable_one_kept() {
     }
 }
 
-/// Goal: a run is told "no state" only if the one before chose to hand over none. Method: a child ends in another way each time, on
-/// a node that allows 16 bytes.
+/// Goal: a run sees "no state" only if the previous run chose to hand over none. Method: a child ends in a different way each time, on a
+/// node that allows 16 bytes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_run_learns_why_it_has_no_state() {
     use StateStatus::{Inherited, Lost, NoState, Unknown};

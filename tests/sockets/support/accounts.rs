@@ -1,4 +1,4 @@
-//! Children that take calls, and what they can be asked.
+//! Children that serve calls, and their requests.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ impl Request for Deposit {
     type Reply = Result<u64, String>;
 }
 
-/// Where the account is, and in which epoch.
+/// Requests the node and the epoch of the account.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Place;
 
@@ -24,19 +24,19 @@ impl Request for Place {
     type Reply = (String, String);
 }
 
-/// The account panics, or replies with so many bytes.
+/// Requests for unusual behaviour.
 #[derive(Serialize, Deserialize)]
 pub(crate) enum Odd {
     Panic,
     Forget,
-    /// It refuses.
+    /// Refuses the request.
     Refuse,
-    /// It asks another child where that is, and replies with the length of the answer.
+    /// Asks another child for its location, and replies with the length of the answer.
     Pass(String),
     Long(usize),
-    /// It replies after so long, and serves others meanwhile.
+    /// Replies after this delay, and serves other requests meanwhile.
     Later(Duration),
-    /// It blocks its thread for so long.
+    /// Blocks the thread for this long.
     Block(Duration),
 }
 
@@ -63,11 +63,11 @@ impl Request for Poison {
     type Reply = ();
 }
 
-/// Nobody knows it.
+/// A request that no child knows.
 #[derive(Serialize, Deserialize)]
-pub(crate) struct Unheard;
+pub(crate) struct UnknownRequest;
 
-impl Request for Unheard {
+impl Request for UnknownRequest {
     const NAME: &'static str = "unheard";
     type Reply = ();
 }

@@ -30,7 +30,7 @@ impl Member {
         self.node.name()
     }
 
-    /// The children as this node lists them, by id.
+    /// Returns this node's listing, by id.
     pub(crate) async fn list(&self) -> BTreeMap<String, ChildInfo> {
         let children = self.supervisor.which_children(Which::Global).await.expect("the node is there");
         children.into_iter().map(|child| (child.id.to_string(), child)).collect()
@@ -69,7 +69,7 @@ impl Member {
     }
 }
 
-/// The next event that is wanted.
+/// Waits for the next event that matches `wanted`.
 pub(crate) async fn event(events: &mut Receiver<Event>, what: &str, wanted: impl Fn(&Event) -> bool) -> Event {
     let search = async {
         loop {
@@ -94,7 +94,7 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    /// No node yet; the first two are the seeds.
+    /// Returns a cluster without nodes. The first two nodes will be the seeds.
     pub(crate) fn empty() -> Cluster {
         show_logs();
         let addrs = vec![free_addr(), free_addr()];
@@ -102,20 +102,20 @@ impl Cluster {
         Cluster { journal: Journal::new(), config, startup: Vec::new(), members: Vec::new(), addrs }
     }
 
-    /// So many nodes that know each other.
+    /// Starts `count` nodes and waits until they know each other.
     pub(crate) async fn of(count: usize) -> Cluster {
         let mut cluster = Cluster::empty();
         cluster.grow(count).await;
         cluster
     }
 
-    /// Makes seeds of the first so many nodes.
+    /// Makes the first `count` nodes the seeds.
     pub(crate) fn seed_all(&mut self, count: usize) {
         self.addrs.resize_with(count, free_addr);
         self.config.seeds = self.addrs.iter().map(SocketAddr::to_string).collect();
     }
 
-    /// Starts so many more at once and waits until all know all.
+    /// Starts `count` more nodes at once and waits until all know each other.
     pub(crate) async fn grow(&mut self, count: usize) {
         let first = self.members.len();
         for number in first..first + count {
@@ -161,14 +161,14 @@ impl Cluster {
         self.quiet(ids).await;
     }
 
-    /// Waits until exactly these children run, each once, and all nodes agree on where. Returns where.
+    /// Waits until exactly these children run, once each, and all nodes agree on where. Returns their nodes.
     pub(crate) async fn quiet<S: AsRef<str>>(&self, ids: &[S]) -> BTreeMap<String, String> {
         let mut ids: Vec<&str> = ids.iter().map(AsRef::as_ref).collect();
         ids.sort_unstable();
-        until("the cluster is quiet", async || self.look(&ids).await).await
+        until("the cluster is quiet", async || self.check(&ids).await).await
     }
 
-    async fn look(&self, ids: &[&str]) -> Result<BTreeMap<String, String>, String> {
+    async fn check(&self, ids: &[&str]) -> Result<BTreeMap<String, String>, String> {
         let first = self.members.first().ok_or("there is no node")?.list().await;
         require(first.keys().eq(ids), || format!("{:?} are listed", first.keys()))?;
         for child in first.values() {
@@ -196,13 +196,13 @@ impl Cluster {
         self.members.iter().find(|member| member.name() == name).expect("a member of this name")
     }
 
-    /// Takes a member out of the list; the caller decides how it goes.
+    /// Removes a member from the list, for the caller to shut down.
     pub(crate) fn take(&mut self, name: &str) -> Member {
         let place = self.members.iter().position(|member| member.name() == name).expect("a member of this name");
         self.members.remove(place)
     }
 
-    /// Every node leaves, one after the other.
+    /// Makes every node leave, one after the other.
     pub(crate) async fn end(&mut self) {
         for member in self.members.drain(..) {
             soon("a node leaves", member.node.leave()).await.expect("it leaves cleanly");
@@ -219,12 +219,12 @@ impl Index<usize> for Cluster {
     }
 }
 
-/// So many ids.
+/// Returns `count` ids.
 pub(crate) fn ids(count: usize) -> Vec<String> {
     (0..count).map(|number| format!("child-{number}")).collect()
 }
 
-/// Nanoseconds, for what is read from journals.
+/// Converts a duration to nanoseconds, the unit of the journal.
 pub(crate) fn nanos(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos()).expect("no test takes centuries")
 }

@@ -1,7 +1,7 @@
-//! Children that write down when they run, and the judge of what they wrote.
+//! Children that record when they run, and checks of that record.
 //!
-//! A journal is a file, so that it outlives a process that is killed and serves many of them. Each line is written
-//! with one call, so that lines of several writers do not mix.
+//! A journal is a file, so that it outlives a killed process and can be shared by several processes. Each line is written with one system
+//! call, so that the lines of different writers do not interleave.
 
 use std::collections::BTreeMap;
 use std::fs::OpenOptions;
@@ -16,7 +16,7 @@ use rustix::time::{ClockId, clock_gettime};
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
-/// Nanoseconds by a clock that all processes of the machine share.
+/// Returns the time in nanoseconds, from a clock that all processes of the machine share.
 pub(crate) fn now() -> u64 {
     let now = clock_gettime(ClockId::Monotonic);
     now.tv_sec.unsigned_abs() * 1_000_000_000 + now.tv_nsec.unsigned_abs()
@@ -27,7 +27,7 @@ pub(crate) fn now() -> u64 {
 pub(crate) enum Act {
     /// Runs until it is stopped.
     Live,
-    /// Like `Live`, and takes so long to stop.
+    /// Like `Live`, but takes this long to stop.
     Linger(Duration),
     /// Never gets past its `init`.
     NeverStart,
@@ -35,11 +35,11 @@ pub(crate) enum Act {
     FailToStart,
     /// Ends at once, with success.
     Finish,
-    /// Ends with an error in its first so many runs, then lives.
+    /// Returns an error in this many runs, then behaves like `Live`.
     Fail(u32),
-    /// The same, by a panic.
+    /// Like `Fail`, but panics.
     Panic(u32),
-    /// Blocks its thread for so long, then lives.
+    /// Blocks its thread for this long, then behaves like `Live`.
     Block(Duration),
 }
 
@@ -47,16 +47,16 @@ pub(crate) enum Act {
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Worker {
     journal: PathBuf,
-    /// Tells specs of one id apart.
+    /// Distinguishes specs with the same id.
     note: String,
     act: Act,
-    /// Written from the beginning of `init`: from then on this run must be the only one.
+    /// Written when `init` begins. From then on, this run must be the only one.
     #[serde(skip)]
     entry: Option<Arc<Entry>>,
 }
 
 impl Worker {
-    /// The same, doing something else.
+    /// Returns a copy with another behaviour.
     pub(crate) fn with(&self, act: Act) -> Worker {
         Worker { act, ..self.clone() }
     }
@@ -93,7 +93,7 @@ impl Child for Worker {
     }
 }
 
-#[allow(clippy::disallowed_methods, reason = "it is about a child that blocks its thread")]
+#[allow(clippy::disallowed_methods, reason = "simulates a child that blocks its thread")]
 fn block(time: Duration) {
     std::thread::sleep(time);
 }
@@ -131,7 +131,7 @@ fn write(path: &Path, line: &Line) {
     }
 }
 
-/// A run that goes on. Its end is written when it is dropped, however that comes about.
+/// A run in progress. Dropping it records the end of the run.
 struct Entry {
     journal: PathBuf,
     key: (u32, u64),
@@ -166,9 +166,9 @@ pub(crate) struct Run {
     pub(crate) note: String,
     pub(crate) began: u64,
     pub(crate) ended: Option<u64>,
-    /// Why it began, as it was told.
+    /// The start reason that the run saw.
     pub(crate) start_reason: String,
-    /// Why it was to end, if it was told that.
+    /// The stop reason, if the run saw one.
     pub(crate) stop_reason: Option<String>,
 }
 
@@ -204,17 +204,17 @@ impl Journal {
         ChildSpec::new(id, &self.worker(act)).expect("a good spec")
     }
 
-    /// Another spec for the same id, told apart by its note.
+    /// Another spec for the same id, distinguished by its note.
     pub(crate) fn noted(&self, id: &str, act: Act, note: &str) -> ChildSpec {
         ChildSpec::new(id, &Worker { note: note.into(), ..self.worker(act) }).expect("a good spec")
     }
 
-    /// Notes that a process is gone, and its children with it.
+    /// Records that a process and its children are gone.
     pub(crate) fn killed(&self, pid: u32) {
         write(&self.path(), &Line::Killed { pid, at: now() });
     }
 
-    /// All runs in the order of their beginning.
+    /// Returns all runs, ordered by start time.
     pub(crate) fn runs(&self) -> Vec<Run> {
         let text = std::fs::read_to_string(self.path()).unwrap_or_default();
         // The last line may be half written.
@@ -246,7 +246,7 @@ impl Journal {
         self.runs().into_iter().filter(|run| run.id == id).collect()
     }
 
-    /// Where each child runs now; more than one place is wrong.
+    /// Returns the nodes on which each child runs now. More than one is an error.
     pub(crate) fn running(&self) -> BTreeMap<String, Vec<String>> {
         let mut running: BTreeMap<String, Vec<String>> = BTreeMap::new();
         for run in self.runs().into_iter().filter(|run| run.ended.is_none()) {
@@ -255,7 +255,7 @@ impl Journal {
         running
     }
 
-    /// Fails if a child ever was in two places, or ran under an epoch that was not higher than the one before.
+    /// Asserts that no child ever ran on two nodes at once, and that the epochs of its runs increase.
     pub(crate) fn assert_no_overlap(&self) {
         let mut last: BTreeMap<String, Run> = BTreeMap::new();
         for run in self.runs() {
@@ -272,7 +272,7 @@ impl Journal {
 impl Drop for Journal {
     fn drop(&mut self) {
         if !std::thread::panicking() {
-            // What cannot be removed is left to the system's own cleaning.
+            // If this fails, the system cleans up the temporary directory.
             let _ = std::fs::remove_dir_all(&self.dir);
         }
     }

@@ -18,10 +18,10 @@ pub(crate) use cluster::{Cluster, Member};
 pub(crate) use journal::{Act, Journal, Worker};
 pub(crate) use ports::free_addr;
 
-/// How long anything may take before a test gives up on it. Far more than it should take, for loaded machines.
+/// The timeout of every wait. It is generous, for loaded machines.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(30);
 
-/// A node that settles soon and tells its members of changes often.
+/// Returns the configuration of a node that settles soon and gossips often.
 pub(crate) fn config() -> Config {
     Config {
         profile: Profile::Local,
@@ -31,21 +31,21 @@ pub(crate) fn config() -> Config {
     }
 }
 
-/// Waits until a condition holds; what kept it from holding is in the panic of a test that waited in vain.
-pub(crate) async fn until<T>(what: &str, mut look: impl AsyncFnMut() -> Result<T, String>) -> T {
-    let mut obstacle = String::from("it was not looked at once");
+/// Waits until a condition holds. Panics after the deadline, with the last reason why it did not hold.
+pub(crate) async fn until<T>(what: &str, mut check: impl AsyncFnMut() -> Result<T, String>) -> T {
+    let mut reason = String::from("the condition was never checked");
     let watch = async {
         loop {
-            match look().await {
+            match check().await {
                 Ok(found) => return found,
-                Err(why) => obstacle = why,
+                Err(why) => reason = why,
             }
             sleep(Duration::from_millis(5)).await;
         }
     };
     match timeout(DEADLINE, watch).await {
         Ok(found) => found,
-        Err(_) => panic!("{what}: not within {DEADLINE:?}; at last {obstacle}"),
+        Err(_) => panic!("{what}: not within {DEADLINE:?}; last reason: {reason}"),
     }
 }
 
@@ -57,7 +57,7 @@ pub(crate) async fn soon<T>(what: &str, future: impl IntoFuture<Output = T>) -> 
     }
 }
 
-/// `Ok` if it holds, for [`until`].
+/// Converts a condition into a result for [`until`].
 pub(crate) fn require(holds: bool, why: impl FnOnce() -> String) -> Result<(), String> {
     if holds { Ok(()) } else { Err(why()) }
 }

@@ -1,7 +1,7 @@
-//! Nodes in processes of their own: this test executable, started again.
+//! Nodes in separate processes, which run this test executable.
 //!
-//! A process is asked by a line on its stdin and answers by a line on its stdout. It ends when its stdin does, and is
-//! killed, by its own id, when its [`Process`] is dropped: nothing outlives the test.
+//! A process reads requests from stdin and writes answers to stdout, one per line. It exits when stdin is closed, and is killed when its
+//! [`Process`] is dropped, so nothing outlives the test.
 
 use std::fs::File;
 use std::io::Write as _;
@@ -15,15 +15,15 @@ use tokio::process::{Child, ChildStderr, ChildStdin, ChildStdout, Command};
 
 use super::{Act, Journal, Member, Worker, soon};
 
-/// The argument by which a process is told its configuration; see [`crate::cluster::processes`].
+/// The environment variable that carries a process's configuration; see [`crate::cluster::processes`].
 const VARIABLE: &str = "HAULOUT_TEST_NODE";
 
-/// The variable from which a process may take this key, and the key.
+/// Returns the name of an environment variable that holds a key in each process, and that key.
 pub(crate) fn variable_key() -> (&'static str, Key) {
     ("HAULOUT_TEST_KEYS", Key::new([2; 32]))
 }
 
-/// What marks a line as an answer, among those of the test harness.
+/// The prefix that distinguishes an answer from the output of the test harness.
 const MARK: &str = "answer: ";
 
 /// More than any pipe holds.
@@ -52,7 +52,7 @@ enum Answer {
     Refused(String),
 }
 
-/// How often some things have happened to a node.
+/// Some counters of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Counts {
     pub(crate) rejoins: u64,
@@ -75,7 +75,7 @@ pub(crate) struct Listed {
 }
 
 #[derive(Serialize, Deserialize)]
-struct Orders {
+struct Parameters {
     config: Config,
     worker: Worker,
 }
@@ -91,14 +91,14 @@ pub(crate) struct Process {
 }
 
 impl Process {
-    /// Starts one and waits until it listens.
+    /// Starts a process and waits until it listens.
     pub(crate) async fn start(config: Config, journal: &Journal) -> Process {
         let name = config.name.as_ref().expect("nodes of tests have names");
         let log = File::options().append(true).create(true).open(journal.dir().join(name)).expect("a log");
         Process::start_logging_to(log.into(), config, journal).await
     }
 
-    /// The same, with a pipe for its log. Whoever gets its end has to read it.
+    /// Like [`Process::start`], but logs to a pipe, which the caller must read.
     pub(crate) async fn start_with_piped_log(config: Config, journal: &Journal) -> (Process, ChildStderr) {
         let mut process = Process::start_logging_to(Stdio::piped(), config, journal).await;
         let log = process.child.stderr.take().expect("it is piped");
@@ -107,11 +107,11 @@ impl Process {
 
     async fn start_logging_to(log: Stdio, config: Config, journal: &Journal) -> Process {
         let name = config.name.clone().expect("nodes of tests have names");
-        let orders = Orders { config, worker: journal.worker(Act::Live) };
+        let parameters = Parameters { config, worker: journal.worker(Act::Live) };
         let (variable, key) = variable_key();
         let mut child = Command::new(std::env::current_exe().expect("this executable"))
             .args(["--exact", "cluster::processes::a_node_in_a_process_of_its_own", "--nocapture", "--test-threads=1"])
-            .env(VARIABLE, serde_json::to_string(&orders).expect("orders can be written"))
+            .env(VARIABLE, serde_json::to_string(&parameters).expect("the parameters can be serialized"))
             .env(variable, key.to_base64())
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
@@ -132,7 +132,7 @@ impl Process {
         loop {
             let line = soon("a process answers", self.stdout.next_line()).await.expect("stdout can be read");
             let line = line.unwrap_or_else(|| panic!("{} ended", self.name));
-            // What the harness writes first is on the same line.
+            // The output of the harness precedes it on the same line.
             if let Some((_, answer)) = line.split_once(MARK) {
                 return serde_json::from_str(answer).expect("answers are JSON");
             }
@@ -176,12 +176,12 @@ impl Process {
         }
     }
 
-    /// Has it write more into its log than a pipe holds. Until that is read, nothing else can be written there.
+    /// Makes the process log more than a pipe holds, which blocks its log until the pipe is read.
     pub(crate) async fn fill_log(&mut self) {
         assert_eq!(self.ask(Request::FillLog).await, Answer::Done);
     }
 
-    /// The number of this life of it.
+    /// Returns the instance id of the node.
     pub(crate) async fn instance(&mut self) -> u64 {
         match self.ask(Request::Instance).await {
             Answer::Instance(number) => number,
@@ -194,7 +194,7 @@ impl Process {
         self.end().await;
     }
 
-    /// Its node leaves, and the process is still there.
+    /// Makes the node leave, without ending the process.
     pub(crate) async fn leave_cluster(&mut self) {
         assert_eq!(self.ask(Request::Leave).await, Answer::Done);
     }
@@ -205,7 +205,7 @@ impl Process {
         assert!(status.success(), "{status}");
     }
 
-    /// SIGKILL; the journal is told when the process is certainly gone.
+    /// Sends SIGKILL, and records the death in the journal once the process has exited.
     pub(crate) async fn kill(mut self, journal: &Journal) {
         let pid = self.pid.as_raw_nonzero().get().unsigned_abs();
         self.child.kill().await.expect("it can be killed");
@@ -221,18 +221,18 @@ impl Process {
     }
 }
 
-/// The other side: what a process does, if it was started as a node.
+/// Runs the node, if this process was started as one.
 pub(crate) async fn serve() {
-    #[allow(clippy::disallowed_methods, reason = "the harness leaves no other way to tell the process what it is")]
-    let Ok(orders) = std::env::var(VARIABLE) else { return };
-    let orders: Orders = serde_json::from_str(&orders).expect("orders are JSON");
+    #[allow(clippy::disallowed_methods, reason = "the test harness allows no other way to pass parameters")]
+    let Ok(parameters) = std::env::var(VARIABLE) else { return };
+    let parameters: Parameters = serde_json::from_str(&parameters).expect("orders are JSON");
     let _ = tracing_subscriber::fmt().with_writer(std::io::stderr).with_max_level(tracing::Level::DEBUG).try_init();
-    let member = Member::start(orders.config, |scope| scope.kind::<Worker>()).await;
+    let member = Member::start(parameters.config, |scope| scope.kind::<Worker>()).await;
     answer(&Answer::Ready);
     let mut requests = BufReader::new(tokio::io::stdin()).lines();
     while let Some(line) = requests.next_line().await.expect("stdin can be read") {
         let request = serde_json::from_str(&line).expect("requests are JSON");
-        let result = act(&member, &orders.worker, request).await;
+        let result = act(&member, &parameters.worker, request).await;
         answer(&result.unwrap_or_else(|error| Answer::Refused(error.to_string())));
     }
 }
@@ -247,8 +247,8 @@ async fn act(member: &Member, worker: &Worker, request: Request) -> Result<Answe
         Request::Terminate(id) => supervisor.terminate_child(id).replicated(1).await?,
         Request::Leave => member.node.leave().await?,
         Request::FillLog => drop(tokio::task::spawn_blocking(|| {
-            // In one call, which keeps the lock of the standard error output until all of it is written.
-            std::io::stderr().write_all(&[b'.'; LOG_FILLING]).expect("somebody reads it in the end");
+            // A single call, which holds the lock on stderr until everything is written.
+            std::io::stderr().write_all(&[b'.'; LOG_FILLING]).expect("it is read eventually");
         })),
         Request::List => {
             let listed = member.list().await.into_iter().map(|(id, child)| Listed {
@@ -280,7 +280,7 @@ async fn act(member: &Member, worker: &Worker, request: Request) -> Result<Answe
         Request::Instance => {
             let members = supervisor.members().borrow().clone();
             let name = member.node.name();
-            let me = members.iter().find(|info| &*info.name == name).ok_or("this node is no member")?;
+            let me = members.iter().find(|info| &*info.name == name).ok_or("this node is not a member")?;
             return Ok(Answer::Instance(me.instance.get()));
         }
     }

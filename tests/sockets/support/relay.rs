@@ -11,7 +11,7 @@ use tokio::task::JoinSet;
 
 use super::free_addr;
 
-/// Passes connections, and the datagrams of one other node, until it is dropped.
+/// Forwards connections, and the datagrams of one other node, until it is dropped.
 pub(crate) struct Relay {
     pub(crate) addr: SocketAddr,
     faults: Arc<Faults>,
@@ -33,7 +33,7 @@ impl Relay {
         Relay { addr, faults, _tasks: tasks }
     }
 
-    /// The connections that are open now stay open, and carry nothing any more. New ones work.
+    /// Stops forwarding on the open connections without closing them. New connections work.
     pub(crate) fn freeze(&self) {
         self.faults.freeze.notify_waiters();
     }

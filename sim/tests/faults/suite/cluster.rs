@@ -1,4 +1,4 @@
-//! A cluster of processes, each on a host of its own: what its operator does to it, and the journals of its monitors.
+//! A cluster of processes, each on its own host: the operations on it, and the journals of its monitors.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -11,7 +11,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use tokio::task::JoinSet;
 
 use super::delay::Delay;
-use super::hosts::{Host, Lab};
+use super::hosts::{Bridge, Host};
 use super::links::{Links, rules};
 use crate::control::{Answer, Listed, Request};
 use crate::journal::{Entry, Follower};
@@ -20,12 +20,12 @@ use crate::process::Process;
 /// How long a node may take to answer, to be ready, and to leave.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// What monitors watch: nobody listens there, so that each check is over at once.
+/// The target of the monitors. Nothing listens there, so each check ends at once.
 const TARGET: &str = "127.0.0.1:9";
 const CHECK_INTERVAL: &str = "1s";
 
 /// A host, and the process on it if one runs.
-struct Seat {
+struct Slot {
     host: Host,
     process: Option<Process>,
     is_paused: bool,
@@ -34,90 +34,90 @@ struct Seat {
 }
 
 /// A cluster of processes.
-pub(crate) struct Stage {
+pub(crate) struct Testbed {
     dir: PathBuf,
-    /// What all nodes have in common, seeds included.
+    /// The configuration that all nodes share, including the seeds.
     config: Config,
-    seats: BTreeMap<String, Seat>,
+    slots: BTreeMap<String, Slot>,
     entries: Vec<Entry>,
-    /// The processes that were killed, and when they were certainly gone.
+    /// The killed processes, with the time at which each had exited.
     kills: Vec<(u32, u64)>,
 }
 
-impl Stage {
-    /// The hosts of a scenario, without processes.
-    pub(crate) async fn build(scenario: &Scenario, number: u8, dir: &Path) -> Result<Stage, BoxError> {
+impl Testbed {
+    /// Creates the hosts of a scenario, without processes.
+    pub(crate) async fn build(scenario: &Scenario, number: u8, dir: &Path) -> Result<Testbed, BoxError> {
         std::fs::create_dir_all(dir)?;
-        let lab = Lab::new(number).await?;
-        let mut seats = BTreeMap::new();
+        let bridge = Bridge::new(number).await?;
+        let mut slots = BTreeMap::new();
         let mut seeds = Vec::new();
         for (node, place) in scenario.nodes().into_iter().zip(1..) {
-            let host = lab.connect(place).await?;
+            let host = bridge.connect(place).await?;
             if seeds.len() < scenario.cluster.seeds {
                 seeds.push(host.socket_addr().to_string());
             }
             let follower = Follower::new(dir, &node.name);
-            seats.insert(node.name, Seat { host, process: None, is_paused: false, delay: None, follower });
+            slots.insert(node.name, Slot { host, process: None, is_paused: false, delay: None, follower });
         }
         let security = Security::Keyring { keys: vec![Key::generate()], file: None, env: None };
         let config = Config { seeds, security, ..scenario.config.clone() };
-        Ok(Stage { dir: dir.to_owned(), config, seats, entries: Vec::new(), kills: Vec::new() })
+        Ok(Testbed { dir: dir.to_owned(), config, slots, entries: Vec::new(), kills: Vec::new() })
     }
 
     pub(crate) fn names(&self) -> Vec<String> {
-        self.seats.keys().cloned().collect()
+        self.slots.keys().cloned().collect()
     }
 
-    fn seat(&mut self, name: &str) -> Result<&mut Seat, BoxError> {
-        self.seats.get_mut(name).ok_or_else(|| format!("there is no {name}").into())
+    fn slot(&mut self, name: &str) -> Result<&mut Slot, BoxError> {
+        self.slots.get_mut(name).ok_or_else(|| format!("there is no {name}").into())
     }
 
     /// Starts the processes of these nodes at once, where none runs, and waits until they listen.
     pub(crate) async fn start(&mut self, names: &[String]) -> Result<(), BoxError> {
         let mut started = Vec::new();
         for name in names {
-            if self.seat(name)?.process.is_none() {
+            if self.slot(name)?.process.is_none() {
                 self.launch(name)?;
                 started.push(name);
             }
         }
         for name in started {
-            let process = self.seat(name)?.process.as_mut().ok_or("it was just started")?;
+            let process = self.slot(name)?.process.as_mut().ok_or("it was just started")?;
             match process.receive(ANSWER_TIMEOUT).await? {
                 Answer::Ready { .. } => {}
-                other => return Err(format!("{name} said {other:?} instead of being ready").into()),
+                other => return Err(format!("{name} sent {other:?} instead of reporting that it is ready").into()),
             }
         }
         Ok(())
     }
 
     fn launch(&mut self, name: &str) -> Result<(), BoxError> {
-        let bind = self.seat(name)?.host.socket_addr();
+        let bind = self.slot(name)?.host.socket_addr();
         let config = Config { name: Some(name.into()), bind, ..self.config.clone() };
         let file = self.dir.join(format!("{name}.toml"));
         std::fs::write(&file, toml::to_string(&config)?)?;
-        let mut command = self.seat(name)?.host.command(std::env::current_exe()?.as_os_str());
+        let mut command = self.slot(name)?.host.command(std::env::current_exe()?.as_os_str());
         command.args(["node", "--check-interval", CHECK_INTERVAL]);
         command.arg("--config").arg(file).arg("--journals").arg(&self.dir);
         let log = self.dir.join(format!("{name}.log"));
-        self.seat(name)?.process = Some(Process::run(name, command, &log)?);
+        self.slot(name)?.process = Some(Process::run(name, command, &log)?);
         Ok(())
     }
 
-    /// A node goes, if it is there.
-    pub(crate) async fn go(&mut self, name: &str, how: How) -> Result<(), BoxError> {
-        let seat = self.seat(name)?;
-        if seat.is_paused {
+    /// Takes a node down, if it is running.
+    pub(crate) async fn take_down(&mut self, name: &str, how: How) -> Result<(), BoxError> {
+        let slot = self.slot(name)?;
+        if slot.is_paused {
             return Ok(());
         }
-        let Some(mut process) = seat.process.take() else { return Ok(()) };
+        let Some(mut process) = slot.process.take() else { return Ok(()) };
         let pid = process.pid();
         match how {
             How::Leave => {
                 process.call::<Answer>(&Request::Leave, ANSWER_TIMEOUT).await?;
                 return process.stop(ANSWER_TIMEOUT).await;
             }
-            How::Power => seat.host.plug(false).await?,
+            How::Power => slot.host.plug(false).await?,
             How::Crash => {}
         }
         let gone = process.kill().await?;
@@ -125,65 +125,65 @@ impl Stage {
         Ok(())
     }
 
-    /// Those of these nodes that went come back.
-    pub(crate) async fn back(&mut self, names: &[String]) -> Result<(), BoxError> {
+    /// Restarts those of these nodes that are down.
+    pub(crate) async fn restart(&mut self, names: &[String]) -> Result<(), BoxError> {
         for name in names {
-            self.seat(name)?.host.plug(true).await?;
+            self.slot(name)?.host.plug(true).await?;
         }
         self.start(names).await
     }
 
-    /// The host of a node that is down gets another address.
+    /// Gives the host of a stopped node another address.
     pub(crate) async fn readdress(&mut self, name: &str) -> Result<(), BoxError> {
-        self.seat(name)?.host.readdress().await
+        self.slot(name)?.host.readdress().await
     }
 
-    /// Stops a process (SIGSTOP), or lets it continue; whether anything came of it.
+    /// Pauses a process (SIGSTOP) or resumes it. Returns whether that changed anything.
     pub(crate) fn pause(&mut self, name: &str, paused: bool) -> Result<bool, BoxError> {
-        let seat = self.seat(name)?;
-        let Some(process) = seat.process.as_ref().filter(|_| seat.is_paused != paused) else { return Ok(false) };
+        let slot = self.slot(name)?;
+        let Some(process) = slot.process.as_ref().filter(|_| slot.is_paused != paused) else { return Ok(false) };
         let pid = Pid::from_raw(process.pid().try_into()?).ok_or("no process id")?;
         kill_process(pid, if paused { Signal::STOP } else { Signal::CONT })?;
-        seat.is_paused = paused;
+        slot.is_paused = paused;
         Ok(true)
     }
 
-    /// The links are like this from now on.
+    /// Applies these link faults.
     pub(crate) async fn link(&mut self, links: &Links) -> Result<(), BoxError> {
-        let addrs: BTreeMap<String, _> = self.seats.iter().map(|(name, seat)| (name.clone(), seat.host.addr)).collect();
+        let addrs: BTreeMap<String, _> = self.slots.iter().map(|(name, slot)| (name.clone(), slot.host.addr)).collect();
         let mut filters = JoinSet::new();
-        for (name, seat) in &mut self.seats {
+        for (name, slot) in &mut self.slots {
             let delay = links.iter().filter(|((_, to), _)| to == name).find_map(|(_, way)| way.delay);
-            seat.delay = delay.map(|range| Delay::start(&seat.host, range)).transpose()?;
+            slot.delay = delay.map(|range| Delay::start(&slot.host, range)).transpose()?;
             let rules = rules(links, name, |from| addrs.get(from).copied());
-            let host = seat.host.clone();
+            let host = slot.host.clone();
             filters.spawn(async move { host.filter(&rules).await });
         }
         filters.join_all().await.into_iter().collect()
     }
 
-    /// Asks a node as its user; `None` if it is not there or refuses.
+    /// Sends a request to a node. Returns `None` if the node is down or refuses it.
     pub(crate) async fn call(&mut self, name: &str, request: Request) -> Result<Option<Answer>, BoxError> {
-        let seat = self.seat(name)?;
-        let Some(process) = seat.process.as_mut().filter(|_| !seat.is_paused) else { return Ok(None) };
+        let slot = self.slot(name)?;
+        let Some(process) = slot.process.as_mut().filter(|_| !slot.is_paused) else { return Ok(None) };
         let answer = process.call(&request, ANSWER_TIMEOUT).await?;
         Ok(Some(answer).filter(|answer| !matches!(answer, Answer::Refused(_))))
     }
 
-    /// What starts the monitor with this id.
+    /// Returns the request that starts the monitor with this id.
     pub(crate) fn start_of(id: &str) -> Request {
         Request::Start { id: id.into(), target: TARGET.into() }
     }
 
-    /// What is new in the journals.
-    pub(crate) fn look(&mut self) -> Result<(), BoxError> {
-        for seat in self.seats.values_mut() {
-            self.entries.extend(seat.follower.read()?);
+    /// Reads new entries from the journals.
+    pub(crate) fn read_journals(&mut self) -> Result<(), BoxError> {
+        for slot in self.slots.values_mut() {
+            self.entries.extend(slot.follower.read()?);
         }
         Ok(())
     }
 
-    /// What the journals have said so far.
+    /// Returns the journal entries read so far.
     pub(crate) fn entries(&self) -> &[Entry] {
         &self.entries
     }
@@ -192,8 +192,7 @@ impl Stage {
         &self.kills
     }
 
-    /// `Ok` if every node names all others, and lists exactly these monitors, as running, all in the same places. Returns
-    /// these.
+    /// Checks that every node knows all others, and lists exactly these monitors as running on the same nodes. Returns their locations.
     pub(crate) async fn agree(&mut self, wanted: &BTreeSet<String>) -> Result<BTreeMap<String, String>, String> {
         let names = self.names();
         let mut first: Option<Vec<Listed>> = None;
@@ -213,17 +212,17 @@ impl Stage {
                 return Err(format!("{name} lists {} monitors of {}", listed.len(), wanted.len()));
             }
             if first.get_or_insert_with(|| listed.clone()) != &listed {
-                return Err(format!("{name} lists other places than {}", names[0]));
+                return Err(format!("{name} lists other locations than {}", names[0]));
             }
         }
         let places = first.unwrap_or_default().into_iter().map(|child| (child.id, child.node));
         Ok(places.collect())
     }
 
-    /// Ends all processes in order.
+    /// Shuts all processes down gracefully.
     pub(crate) async fn end(&mut self) -> Result<(), BoxError> {
         let mut stopping = JoinSet::new();
-        for process in self.seats.values_mut().filter_map(|seat| seat.process.take()) {
+        for process in self.slots.values_mut().filter_map(|slot| slot.process.take()) {
             stopping.spawn(process.stop(2 * ANSWER_TIMEOUT));
         }
         stopping.join_all().await.into_iter().collect()

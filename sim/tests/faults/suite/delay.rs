@@ -1,5 +1,5 @@
-//! Holds packets back, where the kernel has no queueing discipline that does: its packet filter hands each over, and
-//! takes it back later. It keeps its addresses, and never leaves the kernel.
+//! Delays packets on kernels without a queueing discipline for that. The packet filter queues each packet until this module releases it.
+//! Packets keep their addresses and never leave the kernel.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -19,25 +19,25 @@ use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 use super::hosts::Host;
 use crate::clock;
 
-/// How late a packet may be let go beyond its time, or be taken in.
+/// The polling interval, which bounds how late a packet is picked up or released.
 const TICK: Duration = Duration::from_micros(200);
 
-/// Packets that wait at most.
+/// The maximum number of queued packets.
 const PACKETS_MAX: u32 = 10_000;
 
-/// Holds back what the filter of one host queues, until it is dropped. What waits then is lost.
+/// Delays the packets that one host's filter queues. Dropping it discards the packets that are still queued.
 pub(crate) struct Delay {
     over: Arc<AtomicBool>,
     thread: Option<JoinHandle<io::Result<()>>>,
 }
 
 impl Delay {
-    /// Each packet waits for a time of this range.
+    /// Starts delaying each packet by a time from this range.
     pub(crate) fn start(host: &Host, range: Range) -> Result<Delay, BoxError> {
         let netns = File::open(host.netns_path())?;
         let over = Arc::new(AtomicBool::new(false));
         let until = over.clone();
-        #[allow(clippy::disallowed_methods, reason = "a thread enters a namespace alone; its end is waited for")]
+        #[allow(clippy::disallowed_methods, reason = "namespaces are entered per thread; the thread is joined")]
         let thread = Builder::new().name("delay".into()).spawn(move || {
             move_into_link_name_space(netns.as_fd(), Some(LinkNameSpaceType::Network))?;
             hold(range, &until)
@@ -80,7 +80,7 @@ fn hold(range: Range, over: &AtomicBool) -> io::Result<()> {
         }
         #[allow(
             clippy::disallowed_methods,
-            reason = "the queue keeps its descriptor to itself, so nothing can wait for it until a packet is due"
+            reason = "the queue does not expose its descriptor, so it can't be polled with a timeout"
         )]
         std::thread::sleep(TICK);
     }

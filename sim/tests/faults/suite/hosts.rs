@@ -1,8 +1,7 @@
-//! Hosts with addresses of their own: network namespaces, joined by a bridge.
+//! Hosts with their own addresses: network namespaces connected by a bridge.
 //!
-//! All of it is made inside namespaces that this process has entered first, of networks, mounts and processes: nothing of
-//! the machine's own network is touched or even seen, names need no care, and however the suite ends, by a panic, a signal
-//! or SIGKILL, the kernel takes away every process, host and filter with it.
+//! The suite first enters its own network, mount and PID namespaces and creates everything there. It neither touches nor sees the machine's
+//! network, and names can't collide. However the suite ends, even by SIGKILL, the kernel removes all its processes, hosts and filters.
 
 use std::ffi::{OsStr, OsString};
 use std::net::{Ipv4Addr, SocketAddr};
@@ -13,22 +12,22 @@ use rustix::process::geteuid;
 use tokio::io::AsyncWriteExt;
 use tokio::process::Command;
 
-/// Namespaces of its own, gone with the one process that is in them. The last words keep `ip netns` from leaving names on
-/// the machine.
+/// Creates namespaces that end with their first process. `OWN_RUN` keeps `ip netns` from leaving names on the machine.
 const UNSHARE: &[&str] = &["--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"];
 const OWN_RUN: &str = "mount -t tmpfs none /run && exec \"$@\"";
 
-/// What is done to find out whether anything can be done: the kinds of links and filters that hosts are made of.
+/// A script that checks whether the machine supports the links and filters that hosts need.
 const PROBE: &str = "ip netns add probe && ip link add probe-br type bridge \
     && ip link add probe-veth type veth peer name eth0 netns probe && ip netns exec probe iptables -A INPUT -p udp \
     -m statistic --mode random --probability 0.1 -j DROP && ip netns exec probe iptables -A INPUT -j NFQUEUE --queue-bypass";
 
 const PORT: u16 = 7946;
 
-/// This executable again, with these arguments, in namespaces of its own.
+/// Returns a command that runs this executable with these arguments in new namespaces.
 ///
 /// # Errors
-/// Why it may not, or lacks what it needs.
+///
+/// Fails if a permission or a tool is missing.
 pub(crate) fn enter(args: &[OsString]) -> Result<StdCommand, String> {
     let probed = unshare().args(["sh", "-c", PROBE]).stdin(Stdio::null()).output();
     let probed = probed.map_err(|error| format!("unshare can't be started: {error}"))?;
@@ -43,10 +42,10 @@ pub(crate) fn enter(args: &[OsString]) -> Result<StdCommand, String> {
 }
 
 fn unshare() -> StdCommand {
-    // However this process ends, it takes `unshare` with it, and that the rest.
+    // However this process ends, `unshare` ends with it, and everything else with `unshare`.
     let mut command = StdCommand::new("setpriv");
     command.args(["--pdeathsig", "KILL", "unshare"]);
-    // Whoever is not root is root in a namespace of users, where the kernel allows that.
+    // Other users become root in a user namespace, if the kernel allows that.
     command.args((!geteuid().is_root()).then_some(["--user", "--map-root-user"]).into_iter().flatten());
     command.args(UNSHARE).args(["sh", "-c", OWN_RUN, "sh"]);
     command
@@ -54,8 +53,8 @@ fn unshare() -> StdCommand {
 
 /// The hosts of one cluster.
 #[derive(Debug)]
-pub(crate) struct Lab {
-    /// The third byte of all addresses, and what its names begin with.
+pub(crate) struct Bridge {
+    /// The third byte of all its addresses, which is also part of its names.
     number: u8,
 }
 
@@ -64,16 +63,16 @@ pub(crate) struct Lab {
 pub(crate) struct Host {
     /// The name of its namespace.
     netns: String,
-    /// The end of its cable at the bridge.
+    /// The bridge end of its veth pair.
     port: String,
     pub(crate) addr: Ipv4Addr,
 }
 
-impl Lab {
+impl Bridge {
     /// A bridge without hosts.
-    pub(crate) async fn new(number: u8) -> Result<Lab, BoxError> {
+    pub(crate) async fn new(number: u8) -> Result<Bridge, BoxError> {
         ip(&[], &format!("link add br{number} type bridge\nlink set br{number} up\n")).await?;
-        Ok(Lab { number })
+        Ok(Bridge { number })
     }
 
     /// Connects another host, with the address of this number.
@@ -98,25 +97,25 @@ impl Host {
         (self.addr, PORT).into()
     }
 
-    /// A command that runs there; the process that is started becomes it.
+    /// Returns a command that runs on this host. The spawned process executes the program directly.
     pub(crate) fn command(&self, program: &OsStr) -> Command {
         let mut command = Command::new("ip");
         command.args(["netns", "exec", &self.netns]).arg(program);
         command
     }
 
-    /// The file by which its namespace is entered.
+    /// Returns the path of its network namespace.
     pub(crate) fn netns_path(&self) -> String {
         format!("/run/netns/{}", self.netns)
     }
 
-    /// Pulls its cable, or plugs it in again.
+    /// Disconnects the host from the bridge, or reconnects it.
     pub(crate) async fn plug(&self, plugged: bool) -> Result<(), BoxError> {
         let Host { port, .. } = self;
         ip(&[], &format!("link set {port} {}\n", if plugged { "up" } else { "down" })).await
     }
 
-    /// Gives it another address instead of the one it has.
+    /// Replaces its address.
     pub(crate) async fn readdress(&mut self) -> Result<(), BoxError> {
         let [a, b, c, host] = self.addr.octets();
         let new = Ipv4Addr::new(a, b, c, host ^ 128);
@@ -125,7 +124,7 @@ impl Host {
         Ok(())
     }
 
-    /// Replaces its packet filter by these rules for what comes in.
+    /// Replaces its input filter with these rules.
     pub(crate) async fn filter(&self, rules: &str) -> Result<(), BoxError> {
         let text = format!("*filter\n:INPUT ACCEPT [0:0]\n{rules}COMMIT\n");
         feed(self.command("iptables-restore".as_ref()), &text).await
@@ -142,7 +141,7 @@ async fn ip(options: &[&str], batch: &str) -> Result<(), BoxError> {
     feed(command, batch).await
 }
 
-/// Runs a command that takes its orders from its stdin.
+/// Runs a command with `text` on its stdin.
 async fn feed(mut command: Command, text: &str) -> Result<(), BoxError> {
     command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped()).kill_on_drop(true);
     let mut child = command.spawn()?;

@@ -1,4 +1,4 @@
-//! What the faults under way do to the links between hosts, and the packet filters that make it so.
+//! The effect of the active faults on the links between hosts, and the packet filter rules that implement it.
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
@@ -8,20 +8,21 @@ use haulout_sim::{Link, PacketClass, Range};
 
 /// What happens to packets from one node to another.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub(crate) struct Way {
+pub(crate) struct LinkFault {
     pub(crate) cut: Option<PacketClass>,
     refuses_streams: bool,
     loss: f64,
     pub(crate) delay: Option<Range>,
 }
 
-/// The ways that are not as they should be, by sender and receiver.
-pub(crate) type Links = BTreeMap<(String, String), Way>;
+/// The faulty links, by sender and receiver.
+pub(crate) type Links = BTreeMap<(String, String), LinkFault>;
 
-/// What these faults do together.
+/// Returns the combined effect of these faults.
 ///
 /// # Errors
-/// What packet filters can't do.
+///
+/// Fails for a fault that packet filters can't implement.
 pub(crate) fn links(acts: &[&Act], nodes: &[String]) -> Result<Links, String> {
     let mut links = Links::new();
     for act in acts {
@@ -41,7 +42,7 @@ pub(crate) fn links(acts: &[&Act], nodes: &[String]) -> Result<Links, String> {
                 worsen(&mut links, between(&sides), link)?;
             }
             Act::Degrade { links: names, link, .. } => worsen(&mut links, named(names), link)?,
-            other => return Err(format!("no packet filter does {other:?}")),
+            other => return Err(format!("packet filters can't implement {other:?}")),
         }
     }
     Ok(links)
@@ -60,7 +61,7 @@ fn named(names: &[LinkName]) -> Ends {
     ends
 }
 
-/// From every node of a side to every node of the others.
+/// Returns all links between nodes of different sides.
 fn between(sides: &[Vec<String>]) -> Ends {
     let mut ends = Ends::new();
     for (number, side) in sides.iter().enumerate() {
@@ -81,7 +82,7 @@ fn cut(links: &mut Links, ends: Ends, class: PacketClass) {
 fn worsen(links: &mut Links, ends: Ends, link: &Link) -> Result<(), String> {
     let Link { loss, delay, .. } = *link;
     if *link != (Link { loss, delay, ..Link::default() }) {
-        return Err(format!("packet filters lose and delay, and that is all: {link:?}"));
+        return Err(format!("packet filters support only loss and delay: {link:?}"));
     }
     for ends in ends {
         let way = links.entry(ends).or_default();

@@ -1,4 +1,4 @@
-//! What is told of a fault: the same figures of both sides, and the table in which they stand beside each other.
+//! The measurements of a fault on processes and in the simulator, and the table that compares them.
 
 use std::fmt;
 use std::time::Duration;
@@ -10,24 +10,24 @@ use haulout_sim::journal::Journal;
 use haulout_sim::scenario::Expect;
 use haulout_sim::{Ran, Scenario, measures};
 
-/// What a fault came to.
+/// The measured effects of a fault.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Figures {
-    /// For how long monitors ran twice, added up, without the time in which one of the two was stopped.
+pub(crate) struct Measurements {
+    /// The total time that monitors ran twice, excluding time in which one of the copies was paused.
     pub(crate) duplicates: Duration,
-    /// For how long monitors ran nowhere, added up.
+    /// The total time that monitors ran nowhere.
     pub(crate) orphans: Duration,
-    /// From the first fault until the first node was told that a member is down.
+    /// The time from the first fault until the first node reported a member as down.
     pub(crate) detection: Option<Duration>,
-    /// From the end of all faults until all nodes agreed on what runs where, and it did.
+    /// The time from the end of all faults until all listings agreed with each other and with the journal.
     pub(crate) convergence: Option<Duration>,
 }
 
-impl Figures {
-    /// By the monitors' journal, and by when nodes were told that a member is down.
-    pub(crate) fn of(journal: &Journal, history: &History, now: Time, fault: Time, losses: &[Time]) -> Figures {
+impl Measurements {
+    /// Computes them from the monitors' journal and the times at which nodes reported a member as down.
+    pub(crate) fn of(journal: &Journal, history: &History, now: Time, fault: Time, losses: &[Time]) -> Measurements {
         let detected = losses.iter().filter(|at| **at >= fault).min();
-        Figures {
+        Measurements {
             duplicates: measures::duplicates(journal, history, now).iter().sum(),
             orphans: measures::orphans(journal, history).iter().sum(),
             detection: detected.map(|at| at.since(fault)),
@@ -35,33 +35,33 @@ impl Figures {
         }
     }
 
-    /// Of a simulated run.
-    pub(crate) fn of_run(ran: &Ran) -> Figures {
+    /// Computes them for a simulated run.
+    pub(crate) fn of_run(ran: &Ran) -> Measurements {
         let cluster = &ran.cluster;
-        let told = cluster.nodes().flat_map(|node| cluster.events(node));
+        let reported = cluster.nodes().flat_map(|node| cluster.events(node));
         let losses: Vec<Time> =
-            told.filter(|(_, _, event)| matches!(event, Event::MemberDown(_))).map(|(at, ..)| *at).collect();
+            reported.filter(|(_, _, event)| matches!(event, Event::MemberDown(_))).map(|(at, ..)| *at).collect();
         let fault = Time::ZERO + first_fault(&ran.scenario);
-        let figures = Figures::of(cluster.journal(), cluster.history(), cluster.now(), fault, &losses);
-        Figures { convergence: ran.tally.converged_in, ..figures }
+        let measurements = Measurements::of(cluster.journal(), cluster.history(), cluster.now(), fault, &losses);
+        Measurements { convergence: ran.tally.converged_in, ..measurements }
     }
 
-    /// Of each figure the median.
-    pub(crate) fn median(all: &[Figures]) -> Figures {
-        let of = |figure: fn(&Figures) -> Option<Duration>| {
+    /// Returns the median of each measurement.
+    pub(crate) fn median(all: &[Measurements]) -> Measurements {
+        let of = |figure: fn(&Measurements) -> Option<Duration>| {
             let mut sorted: Vec<_> = all.iter().filter_map(figure).collect();
             sorted.sort();
             sorted.get(sorted.len() / 2).copied()
         };
-        Figures {
-            duplicates: of(|figures| Some(figures.duplicates)).unwrap_or_default(),
-            orphans: of(|figures| Some(figures.orphans)).unwrap_or_default(),
-            detection: of(|figures| figures.detection),
-            convergence: of(|figures| figures.convergence),
+        Measurements {
+            duplicates: of(|measurements| Some(measurements.duplicates)).unwrap_or_default(),
+            orphans: of(|measurements| Some(measurements.orphans)).unwrap_or_default(),
+            detection: of(|measurements| measurements.detection),
+            convergence: of(|measurements| measurements.convergence),
         }
     }
 
-    /// What of this was not to be expected, in words.
+    /// Describes the measurements that exceed the expectations.
     pub(crate) fn beyond(&self, expect: &Expect) -> Vec<String> {
         let limits = [
             ("ran twice", Some(self.duplicates), expect.duplicate_max),
@@ -86,12 +86,12 @@ pub(crate) fn first_fault(scenario: &Scenario) -> Duration {
 #[derive(Clone, Debug)]
 pub(crate) struct Row {
     pub(crate) name: String,
-    /// On processes; otherwise why it can't be had there.
-    pub(crate) real: Result<Figures, String>,
-    pub(crate) simulated: Figures,
+    /// The result on processes, or the reason why the fault can only be simulated.
+    pub(crate) real: Result<Measurements, String>,
+    pub(crate) simulated: Measurements,
 }
 
-/// The rows under their heads, in Markdown.
+/// The table of results, in Markdown.
 pub(crate) struct Table(pub(crate) Vec<Row>);
 
 impl fmt::Display for Table {
@@ -114,8 +114,8 @@ impl fmt::Display for Table {
     }
 }
 
-fn cells(figures: &Figures) -> String {
-    let Figures { duplicates, orphans, detection, convergence } = *figures;
+fn cells(measurements: &Measurements) -> String {
+    let Measurements { duplicates, orphans, detection, convergence } = *measurements;
     let cells = [Some(duplicates), Some(orphans), detection, convergence];
     cells.map(|cell| cell.map_or("-".into(), show)).join(" | ")
 }

@@ -1,5 +1,4 @@
-//! What happened to a cluster of processes, written down as the simulator does it, so that the same code measures both;
-//! and whether it was as promised.
+//! The history of a cluster of processes, in the simulator's format so that the same code measures both, and the checks of the guarantees.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -14,22 +13,21 @@ use haulout_sim::journal::{Ending, Journal, Run};
 use super::links::Links;
 use crate::journal::{Entry, What};
 
-/// How long after a fault between two nodes an overlap of theirs may begin: each holds the other for dead until they have
-/// met again.
-const MEETING: Duration = Duration::from_secs(2);
+/// How long after a fault between two nodes an overlap between them may begin. Each considers the other dead until they reconnect.
+const RECONNECT_MAX: Duration = Duration::from_secs(2);
 
-/// A process that is killed so soon after it started a child, until it was found to be gone, may have told nobody of it. Epochs
-/// rise along failovers whose claims were seen; who takes over from it counts on from what it has heard of, to the same number.
-const UNTOLD_MAX: Duration = Duration::from_millis(50);
+/// A process that is killed this soon after it started a child may not have sent its claim. Epochs rise only across failovers whose claims
+/// were seen, so the next owner may reuse the run number.
+const UNREPORTED_MAX: Duration = Duration::from_millis(50);
 
 /// What happened to a cluster of processes.
 #[derive(Debug)]
 pub(crate) struct Record {
-    /// The clock of the machine when it began.
+    /// The machine's clock when the record began.
     began: u64,
     names: Vec<String>,
     history: History,
-    /// The monitors that are desired, by the answers that users got.
+    /// The desired monitors, according to the results of commands.
     pub(crate) desired: BTreeSet<String>,
 }
 
@@ -38,7 +36,7 @@ impl Record {
         Record { began, names, history: History::default(), desired: BTreeSet::new() }
     }
 
-    /// The time since it began.
+    /// Converts a time of the machine's clock to the time since the record began.
     pub(crate) fn time(&self, at: u64) -> Time {
         Time::from_nanos(at.saturating_sub(self.began))
     }
@@ -47,12 +45,12 @@ impl Record {
         NodeIdx(self.names.iter().position(|other| other == name).unwrap_or(usize::MAX))
     }
 
-    /// A start was accepted.
+    /// Records an accepted start.
     pub(crate) fn started(&mut self, id: &str) {
         self.desired.insert(id.to_owned());
     }
 
-    /// A terminate was accepted that was asked at this time.
+    /// Records an accepted terminate that was issued at `asked`.
     pub(crate) fn terminated(&mut self, id: &str, on: &str, asked: u64) -> Result<(), BoxError> {
         self.desired.remove(id);
         let command = Command::Terminate { scope: scope(), id: ChildId::new(id)?, replicated: 0 };
@@ -68,18 +66,18 @@ impl Record {
         Ok(())
     }
 
-    /// A process was stopped.
+    /// Records that a process was paused.
     pub(crate) fn paused(&mut self, name: &str, at: u64) {
         self.begin(FaultKind::Paused(self.node(name)), at);
     }
 
-    /// A process was continued.
+    /// Records that a process was resumed.
     pub(crate) fn resumed(&mut self, name: &str, at: u64) {
         let node = self.node(name);
         self.end_all(at, |kind| *kind == FaultKind::Paused(node));
     }
 
-    /// The links are like this from some moment between these two on; what they were like before was so until then.
+    /// Records that the links changed at some time between `after` and `before`.
     pub(crate) fn linked(&mut self, links: &Links, after: u64, before: u64) {
         self.end_all(before, |kind| matches!(kind, FaultKind::Cut(..) | FaultKind::Degraded(..)));
         for ((from, to), way) in links {
@@ -102,7 +100,7 @@ impl Record {
         }
     }
 
-    /// The runs of the monitors, by their own words and by who was killed.
+    /// Returns the runs of the monitors, from their journals and the times of kills.
     pub(crate) fn journal(&self, entries: &[Entry], kills: &[(u32, u64)]) -> Result<Journal, BoxError> {
         let mut entries: Vec<&Entry> = entries.iter().collect();
         entries.sort_by_key(|entry| entry.at);
@@ -115,7 +113,7 @@ impl Record {
                     alive.insert(key, journal.begin(self.run(entry)?));
                 }
                 What::Stop => {
-                    let run = alive.remove(&key).ok_or_else(|| format!("{entry:?} ends what never began"))?;
+                    let run = alive.remove(&key).ok_or_else(|| format!("{entry:?} ends a run that never began"))?;
                     journal.end(run, self.time(entry.at), Ending::Exited(Outcome::Stopped));
                 }
                 What::Check(_) | What::Lost => {}
@@ -138,7 +136,7 @@ impl Record {
             id: child.id().clone(),
             epoch: entry.epoch,
             spec: Arc::new(child.spec().clone()),
-            // Monitors do not write down what they were told.
+            // Monitors do not record their start reason.
             reason: StartReason::Unknown,
             began: self.time(entry.at),
             started: Some(self.time(entry.at)),
@@ -158,7 +156,7 @@ impl Record {
         running
     }
 
-    /// The promises that were broken, in words. `healed` is when the last fault was over.
+    /// Describes the violated guarantees. `healed` is the end of the last fault.
     pub(crate) fn broken(&self, journal: &Journal, healed: Time) -> Vec<String> {
         let overlaps = journal.overlaps();
         let mut broken = Vec::new();
@@ -175,7 +173,7 @@ impl Record {
         for run in journal.runs() {
             let before = last.insert(&run.id, run);
             let is_excused = |before: &Run| {
-                let is_counted_anew = before.epoch == run.epoch && is_untold(before);
+                let is_counted_anew = before.epoch == run.epoch && is_unreported(before);
                 is_counted_anew || self.were_touched([before.node, run.node], before.began, run.began)
             };
             if let Some(before) = before.filter(|before| before.epoch >= run.epoch && !is_excused(before)) {
@@ -188,31 +186,30 @@ impl Record {
         broken
     }
 
-    /// Whether a fault lay between two nodes, or touched one of them as a whole, until shortly before.
+    /// Whether a fault separated two nodes, or affected one of them as a whole, until shortly before `at`.
     fn were_kept_apart(&self, nodes: [NodeIdx; 2], at: Time) -> bool {
-        let mut faults = self.history.faults_between(at - MEETING, at);
+        let mut faults = self.history.faults_between(at - RECONNECT_MAX, at);
         faults.any(|fault| match fault.kind.link() {
             Some(ends) => ends.iter().all(|end| nodes.contains(end)),
             None => nodes.iter().any(|&node| fault.touches(node)),
         })
     }
 
-    /// Whether a fault touched one of two nodes, even if only a third was behind it: that one may know of runs that they
-    /// have not heard of.
+    /// Whether a fault affected either of two nodes, even if only on a link to a third node, which may know of runs that they do not.
     fn were_touched(&self, nodes: [NodeIdx; 2], from: Time, to: Time) -> bool {
         let mut faults = self.history.faults_between(from, to);
         faults.any(|fault| nodes.iter().any(|&node| fault.touches(node)))
     }
 
-    /// What users and faults did.
+    /// Returns the history of commands and faults.
     pub(crate) fn history(&self) -> &History {
         &self.history
     }
 }
 
-/// Whether a run was over before its process can be relied on to have told anybody of it.
-fn is_untold(run: &Run) -> bool {
-    run.ending == Some(Ending::Killed) && run.ended.is_some_and(|ended| ended.since(run.began) < UNTOLD_MAX)
+/// Whether a run ended too soon for its claim to have reliably reached another node.
+fn is_unreported(run: &Run) -> bool {
+    run.ending == Some(Ending::Killed) && run.ended.is_some_and(|ended| ended.since(run.began) < UNREPORTED_MAX)
 }
 
 fn scope() -> ScopeId {

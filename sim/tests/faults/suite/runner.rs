@@ -1,4 +1,4 @@
-//! A scenario on processes: its steps at their times, then the end of all faults, then convergence.
+//! Runs a scenario on processes: its timed steps, then the end of all faults, then convergence.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -9,63 +9,63 @@ use haulout::proto::Time;
 use haulout_sim::Scenario;
 use tokio::time::sleep;
 
-use super::cluster::Stage;
+use super::cluster::Testbed;
 use super::links::Links;
-use super::measurements::Figures;
+use super::measurements::Measurements;
 use super::record::Record;
 use super::script::Step;
 use crate::clock;
 use crate::control::Request;
 use crate::journal::What;
 
-/// How long everything may take to converge when all faults are over; far more than it should take, for loaded machines.
+/// The timeout for convergence after the last fault. It is generous, for loaded machines.
 const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(40);
 
-/// How often it is looked whether it has.
-const LOOK_INTERVAL: Duration = Duration::from_millis(20);
+/// How often convergence is checked.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// A scenario under way.
-struct Play {
-    stage: Stage,
+/// A running scenario.
+struct Runner {
+    testbed: Testbed,
     record: Record,
     began: u64,
     first_fault: Option<u64>,
 }
 
-/// Plays a scenario; its figures, and the promises that were broken, in words.
-pub(crate) async fn play(
+/// Runs a scenario. Returns its measurements and the violated guarantees.
+pub(crate) async fn run_scenario(
     scenario: &Scenario,
     steps: &[(Duration, Step)],
     number: u8,
     dir: &Path,
-) -> Result<(Figures, Vec<String>), BoxError> {
-    let mut stage = Stage::build(scenario, number, dir).await?;
-    let names = stage.names();
-    stage.start(&names).await?;
+) -> Result<(Measurements, Vec<String>), BoxError> {
+    let mut testbed = Testbed::build(scenario, number, dir).await?;
+    let names = testbed.names();
+    testbed.start(&names).await?;
     let began = clock::now();
-    let mut play = Play { stage, record: Record::new(began, names), began, first_fault: None };
+    let mut runner = Runner { testbed, record: Record::new(began, names), began, first_fault: None };
     for (at, step) in steps {
-        play.wait_until(*at).await;
-        play.take(step).await?;
+        runner.wait_until(*at).await;
+        runner.take(step).await?;
     }
-    play.wait_until(scenario.duration).await;
+    runner.wait_until(scenario.duration).await;
     let healing = clock::now();
-    play.heal().await?;
-    let healed = play.record.time(clock::now());
-    play.converge().await?;
+    runner.heal().await?;
+    let healed = runner.record.time(clock::now());
+    runner.converge().await?;
     let converged = Duration::from_nanos(clock::now() - healing);
-    let (figures, mut broken) = play.judge(healed)?;
-    let figures = Figures { convergence: Some(converged), ..figures };
-    broken.extend(figures.beyond(&scenario.expect));
-    let running = play.record.desired.len();
+    let (measurements, mut broken) = runner.check(healed)?;
+    let measurements = Measurements { convergence: Some(converged), ..measurements };
+    broken.extend(measurements.beyond(&scenario.expect));
+    let running = runner.record.desired.len();
     if let Some(count) = scenario.expect.count.filter(|count| *count != running) {
         broken.push(format!("{running} monitors run in the end instead of {count}"));
     }
-    play.stage.end().await?;
-    Ok((figures, broken))
+    runner.testbed.end().await?;
+    Ok((measurements, broken))
 }
 
-impl Play {
+impl Runner {
     async fn wait_until(&self, at: Duration) {
         let passed = Duration::from_nanos(clock::now() - self.began);
         sleep(at.saturating_sub(passed)).await;
@@ -77,19 +77,19 @@ impl Play {
             self.first_fault.get_or_insert(now);
         }
         match step {
-            Step::Go(name, how) => self.stage.go(name, *how).await?,
-            Step::Readdress(name) => self.stage.readdress(name).await?,
-            Step::Back(name) => self.stage.back(std::slice::from_ref(name)).await?,
+            Step::Go(name, how) => self.testbed.take_down(name, *how).await?,
+            Step::Readdress(name) => self.testbed.readdress(name).await?,
+            Step::Back(name) => self.testbed.restart(std::slice::from_ref(name)).await?,
             Step::Pause(name) => self.pause(name, true)?,
             Step::Resume(name) => self.pause(name, false)?,
             Step::Links(links) => self.link(links).await?,
             Step::Start { id, on } => {
-                if self.stage.call(on, Stage::start_of(id)).await?.is_some() {
+                if self.testbed.call(on, Testbed::start_of(id)).await?.is_some() {
                     self.record.started(id);
                 }
             }
             Step::Terminate { id, on } => {
-                if self.stage.call(on, Request::Terminate { id: id.clone() }).await?.is_some() {
+                if self.testbed.call(on, Request::Terminate { id: id.clone() }).await?.is_some() {
                     self.record.terminated(id, on, now)?;
                 }
             }
@@ -99,7 +99,7 @@ impl Play {
 
     fn pause(&mut self, name: &str, paused: bool) -> Result<(), BoxError> {
         let now = clock::now();
-        match (self.stage.pause(name, paused)?, paused) {
+        match (self.testbed.pause(name, paused)?, paused) {
             (true, true) => self.record.paused(name, now),
             (true, false) => self.record.resumed(name, now),
             (false, _) => {}
@@ -109,27 +109,27 @@ impl Play {
 
     async fn link(&mut self, links: &Links) -> Result<(), BoxError> {
         let before = clock::now();
-        self.stage.link(links).await?;
-        // Filters are set one host after the other: what there was lasts until all are, what comes begins before.
+        self.testbed.link(links).await?;
+        // Filters are set host by host, so old faults last until all are set, and new faults begin before the first is.
         self.record.linked(links, before, clock::now());
         Ok(())
     }
 
-    /// Ends every fault; what is down comes back.
+    /// Ends every fault and restarts the nodes that are down.
     async fn heal(&mut self) -> Result<(), BoxError> {
         self.link(&Links::new()).await?;
-        let names = self.stage.names();
+        let names = self.testbed.names();
         for name in &names {
             self.pause(name, false)?;
         }
-        self.stage.back(&names).await
+        self.testbed.restart(&names).await
     }
 
-    /// Waits until all agree, and until what they agree on is what really runs.
+    /// Waits until all listings agree with each other and with the journal.
     async fn converge(&mut self) -> Result<(), BoxError> {
         let deadline = clock::now() + CONVERGENCE_TIMEOUT.as_nanos() as u64;
         loop {
-            let obstacle = match self.stage.agree(&self.record.desired).await {
+            let obstacle = match self.testbed.agree(&self.record.desired).await {
                 Ok(places) => self.differs_from(places)?,
                 Err(obstacle) => Some(obstacle),
             };
@@ -138,14 +138,14 @@ impl Play {
                 Some(why) if clock::now() > deadline => {
                     return Err(format!("it had not converged after {CONVERGENCE_TIMEOUT:?}: {why}").into());
                 }
-                Some(_) => sleep(LOOK_INTERVAL).await,
+                Some(_) => sleep(POLL_INTERVAL).await,
             }
         }
     }
 
     fn differs_from(&mut self, places: BTreeMap<String, String>) -> Result<Option<String>, BoxError> {
-        self.stage.look()?;
-        let journal = self.record.journal(self.stage.entries(), self.stage.kills())?;
+        self.testbed.read_journals()?;
+        let journal = self.record.journal(self.testbed.entries(), self.testbed.kills())?;
         let running = self.record.running(&journal);
         let listed: BTreeMap<_, _> = places.into_iter().map(|(id, node)| (id, vec![node])).collect();
         let wrong = running.iter().find(|(id, nodes)| listed.get(*id) != Some(nodes));
@@ -157,15 +157,15 @@ impl Play {
         })
     }
 
-    fn judge(&mut self, healed: Time) -> Result<(Figures, Vec<String>), BoxError> {
-        self.stage.look()?;
-        let entries = self.stage.entries();
-        let journal = self.record.journal(entries, self.stage.kills())?;
+    fn check(&mut self, healed: Time) -> Result<(Measurements, Vec<String>), BoxError> {
+        self.testbed.read_journals()?;
+        let entries = self.testbed.entries();
+        let journal = self.record.journal(entries, self.testbed.kills())?;
         let losses: Vec<Time> =
             entries.iter().filter(|entry| entry.what == What::Lost).map(|entry| self.record.time(entry.at)).collect();
         let fault = self.record.time(self.first_fault.unwrap_or(self.began));
         let now = self.record.time(clock::now());
-        let figures = Figures::of(&journal, self.record.history(), now, fault, &losses);
-        Ok((figures, self.record.broken(&journal, healed)))
+        let measurements = Measurements::of(&journal, self.record.history(), now, fault, &losses);
+        Ok((measurements, self.record.broken(&journal, healed)))
     }
 }

@@ -1,4 +1,4 @@
-//! A scenario as the steps by which it is played on processes, each with its time.
+//! Translates a scenario into timed steps for processes.
 
 use std::time::Duration;
 
@@ -7,18 +7,18 @@ use haulout_sim::scenario::{Act, How};
 
 use super::links::{Links, links};
 
-/// Something that is done at a certain time.
+/// An action of a scenario.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Step {
-    /// A node goes.
+    /// A node goes down.
     Go(String, How),
-    /// A host that has lost its node gets another address.
+    /// The host of a stopped node gets another address.
     Readdress(String),
-    /// A node that went comes back.
+    /// A stopped node restarts.
     Back(String),
     Pause(String),
     Resume(String),
-    /// The links are like this from now on.
+    /// The link faults change to these.
     Links(Links),
     /// A user asks a node to start a child.
     Start {
@@ -39,10 +39,11 @@ impl Step {
     }
 }
 
-/// Everything that happens until the time of the scenario is over, in order.
+/// Returns all steps within the duration of the scenario, in order.
 ///
 /// # Errors
-/// What can't be done to a process.
+///
+/// Fails for an action that is not possible on real processes.
 pub(crate) fn steps(scenario: &Scenario) -> Result<Vec<(Duration, Step)>, String> {
     let nodes: Vec<String> = scenario.nodes().into_iter().map(|node| node.name).collect();
     let mut steps = Vec::new();
@@ -62,16 +63,16 @@ pub(crate) fn steps(scenario: &Scenario) -> Result<Vec<(Duration, Step)>, String
 fn impossible(act: &Act) -> String {
     match act {
         Act::SetWallClock { .. } => "all processes of a machine share its wall clock".into(),
-        Act::JumpClock { .. } => "a time namespace is given its clock before its first process, and never again".into(),
-        other => format!("nobody has written how a process does {other:?}"),
+        Act::JumpClock { .. } => "the clock of a time namespace can be set only before its first process starts".into(),
+        other => format!("{other:?} is not implemented for processes"),
     }
 }
 
-/// What is done to processes and by users; `None` if it is about something else.
+/// Returns the steps of a process fault or a command, or `None` for any other action.
 fn steps_of(act: &Act, at: Duration, nodes: &[String]) -> Option<Vec<(Duration, Step)>> {
     let away = |node: &String, how: How, at: Duration, lasting: Option<Duration>| {
-        let back = lasting.map(|lasting| (at + lasting, Step::Back(node.clone())));
-        [Some((at, Step::Go(node.clone(), how))), back].into_iter().flatten()
+        let restart = lasting.map(|lasting| (at + lasting, Step::Back(node.clone())));
+        [Some((at, Step::Go(node.clone(), how))), restart].into_iter().flatten()
     };
     Some(match act {
         Act::Start { id, on, .. } => vec![(at, Step::Start { id: id.clone(), on: on.clone() })],
@@ -111,7 +112,7 @@ fn steps_of(act: &Act, at: Duration, nodes: &[String]) -> Option<Vec<(Duration, 
     })
 }
 
-/// What the links are like, from each time at which that changes.
+/// Returns a step for each time at which the link faults change.
 fn link_steps(scenario: &Scenario, nodes: &[String]) -> Result<Vec<(Duration, Step)>, String> {
     let faults: Vec<(Duration, Option<Duration>, &Act)> = scenario
         .events

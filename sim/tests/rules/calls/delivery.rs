@@ -1,4 +1,4 @@
-//! Why calls to children do not simply send again.
+//! Rules for the delivery, order and retry of calls to children.
 
 use std::time::Duration;
 
@@ -9,25 +9,25 @@ use haulout_sim::{Ask, Cluster, NodeIdx, Options, Plan, Range};
 
 use crate::support::*;
 
-/// A cluster of a and b, and c if it is wanted, whose children reply; a child that runs on b.
+/// Returns a cluster of a, b and optionally c whose children reply to calls, and a child that runs on b.
 fn with_child(rules: Rules, names: &[&str]) -> (Cluster, ChildId) {
     with_planned(rules, names, Plan::default())
 }
 
-/// The same, where runs on b go like this.
+/// Like [`with_child`], but runs on b follow the given plan.
 fn with_planned(rules: Rules, names: &[&str], on_b: Plan) -> (Cluster, ChildId) {
     let mut cluster = Cluster::new(Options { sabotage: rules, ..Options::default() });
     cluster.let_children_reply();
     for name in names {
         let mut options = cluster.node_options();
-        // Who calls runs nothing.
+        // The calling node runs no children.
         if *name == "a" {
             options.kinds = vec!["another".into()];
         }
         cluster.add_node_with(name, options);
     }
     cluster.children().plan_with(move |node, _, _| (node == B).then(|| on_b.clone()));
-    cluster.converge(REST);
+    cluster.converge(RECOVERY);
     let id = ids_owned(names, "b", 1).remove(0);
     run_child(&mut cluster, A, spec(&id, ""));
     cluster.run_for(SOON);
@@ -39,14 +39,14 @@ fn ask(cluster: &mut Cluster, on: NodeIdx, id: &ChildId, within: Duration) {
     cluster.ask(on, scope, id, within);
 }
 
-/// How often each request was taken, in the order in which they were asked.
+/// Returns how often each request was taken, in the order in which they were sent.
 fn taken(cluster: &Cluster) -> Vec<usize> {
     cluster.asks().iter().map(|ask| ask.taken.len()).collect()
 }
 
-/// Goal: nothing that is asked is done twice. Method: the stream breaks while the child works on a request.
+/// Goal: no request is executed twice. Method: the connection breaks while the child processes a request.
 #[test]
-fn what_a_run_may_have_got_is_not_sent_again() {
+fn a_request_that_may_have_arrived_is_not_resent() {
     needs(Rule::SentIsNotRepeated, |rules| {
         let (mut cluster, id) = with_child(rules, &["a", "b"]);
         for _ in 0..40 {
@@ -61,10 +61,10 @@ fn what_a_run_may_have_got_is_not_sent_again() {
     });
 }
 
-/// Goal: no request overtakes one that was asked before it. Method: the child gets another spec now and then under a steady stream of requests,
-/// and is up again at once on the same node.
+/// Goal: no request overtakes an earlier one. Method: under a steady stream of requests, the child is updated repeatedly and restarts at
+/// once on the same node.
 #[test]
-fn a_request_that_comes_back_is_not_overtaken() {
+fn a_returned_request_is_not_overtaken() {
     needs(Rule::ReturnsKeepOrder, |rules| {
         let (mut cluster, id) = with_child(rules, &["a", "b"]);
         for number in 0..400 {
@@ -81,9 +81,10 @@ fn a_request_that_comes_back_is_not_overtaken() {
     });
 }
 
-/// Goal: who is told that nothing was done can rely on that. Method: a user gives up on a request while the child works on another one.
+/// Goal: a request that is reported as not executed is never executed. Method: a caller abandons a request while the child processes
+/// another one.
 #[test]
-fn what_nobody_waits_for_is_not_done() {
+fn an_abandoned_request_is_not_executed() {
     needs(Rule::WithdrawnIsNotTaken, |rules| {
         let (mut cluster, id) = with_child(rules, &["a", "b"]);
         for _ in 0..2_000 {
@@ -93,18 +94,18 @@ fn what_nobody_waits_for_is_not_done() {
         let is_undone = |result: &CallError| {
             matches!(result, CallError::Undelivered(Undelivered::NotTaken | Undelivered::InboxFull))
         };
-        let told = cluster
+        let abandoned = cluster
             .asks()
             .iter()
             .filter(|ask| ask.ended.as_ref().is_some_and(|(_, result)| result.as_ref().is_err_and(is_undone)));
-        let (told, done) = (told.clone().count(), told.filter(|ask| !ask.taken.is_empty()).count());
-        assert!(told > 0, "the child was too fast");
-        if done == 0 { Ok(()) } else { Err(format!("{done} of {told} requests that were given up were done")) }
+        let (abandoned, done) = (abandoned.clone().count(), abandoned.filter(|ask| !ask.taken.is_empty()).count());
+        assert!(abandoned > 0, "the child was too fast");
+        if done == 0 { Ok(()) } else { Err(format!("{done} of {abandoned} abandoned requests were executed")) }
     });
 }
 
-/// Goal: what a user has read is not undone by the next reply. Method: c is cut off and runs the child too, while it restarts often on b; then b
-/// dies, and c is back.
+/// Goal: a reply never comes from an older run than the previous reply. Method: c is partitioned and also runs the child, which restarts
+/// often on b. Then b dies and c rejoins.
 #[test]
 fn no_reply_is_older_than_the_one_before() {
     needs(Rule::OlderRunsAreSilent, |rules| {
@@ -124,11 +125,11 @@ fn no_reply_is_older_than_the_one_before() {
         let run_of = |ask: &Ask| Some(cluster.journal().runs()[*ask.ended.as_ref()?.1.as_ref().ok()?].epoch);
         let epochs: Vec<_> = cluster.asks().iter().filter_map(run_of).collect();
         assert!(epochs.len() > 60, "too few replies: {epochs:?}");
-        if epochs.is_sorted() { Ok(()) } else { Err(format!("replies of {epochs:?}")) }
+        if epochs.is_sorted() { Ok(()) } else { Err(format!("replies came from epochs {epochs:?}")) }
     });
 }
 
-/// The run that has replied to each call, or why none has; `None` while it waits.
+/// Returns for each call the run that replied or the error, or `None` if it is still pending.
 fn results(cluster: &Cluster) -> Vec<Option<Result<usize, CallError>>> {
     cluster.asks().iter().map(|ask| ask.ended.clone().map(|(_, result)| result)).collect()
 }
@@ -140,8 +141,8 @@ fn pause_until_down(cluster: &mut Cluster) {
     cluster.expect(secs(10), "b is declared down", is_down);
 }
 
-/// Goal: calls to a member that is declared down end at once, and later ones reach the successor. Method: b is paused with a call on its
-/// way, and another is made when a has declared it down.
+/// Goal: calls to a member that is declared down fail at once, and later calls reach the successor. Method: b is paused with a call in
+/// flight, and another call is made after a has declared b down.
 #[test]
 fn calls_to_a_member_that_is_down_end_at_once() {
     needs(Rule::DownEndsCalls, |rules| {
@@ -160,8 +161,8 @@ fn calls_to_a_member_that_is_down_end_at_once() {
     });
 }
 
-/// Goal: a run that was replaced gets no call when its node has rejoined. Method: b is cut off until the child starts slowly on c. It is
-/// back before that start has ended, and hears of it only afterwards.
+/// Goal: a replaced run receives no calls after its node has rejoined. Method: b is partitioned until the child begins a slow start on c.
+/// It rejoins before that start has finished, and learns of it only afterwards.
 #[test]
 fn calls_wait_for_the_run_that_survives() {
     needs(Rule::CallsAwaitLaterRun, |rules| {
@@ -210,8 +211,8 @@ fn a_node_that_was_paused_holds_requests_back() {
     });
 }
 
-/// Goal: requests are held after a pause for a round trip, for a bounded time if nobody answers, and not at all by a node that is alone.
-/// Method: both nodes are paused, and b is asked when it continues.
+/// Goal: after a pause, a node holds requests for one round trip, for a bounded time if no member answers, and not at all if it is alone.
+/// Method: both nodes are paused, and b is called when it resumes.
 #[test]
 fn requests_are_held_no_longer_than_needed() {
     let cases =
@@ -236,7 +237,7 @@ fn requests_are_held_no_longer_than_needed() {
     }
 }
 
-/// Goal: replies do not pile up on the node of the child. Method: it makes large ones faster than they can be sent.
+/// Goal: replies do not accumulate on the child's node. Method: the child produces large replies faster than they can be sent.
 #[test]
 fn requests_wait_while_replies_are_backed_up() {
     needs(Rule::BacklogHoldsRequests, |rules| {
@@ -253,7 +254,8 @@ fn requests_wait_while_replies_are_backed_up() {
     });
 }
 
-/// Goal: calls in flight are answered although their node leaves. Method: a leaves while seconds of its requests wait in an inbox.
+/// Goal: calls in flight are answered although their node leaves. Method: a leaves while several seconds' worth of its requests wait in an
+/// inbox.
 #[test]
 fn a_node_that_leaves_waits_for_its_calls() {
     needs(Rule::LeaveDrainsCalls, |rules| {
@@ -266,7 +268,7 @@ fn a_node_that_leaves_waits_for_its_calls() {
     });
 }
 
-/// Goal: a call to a child that waits for its node to come back does not keep that node from leaving. Method: the node itself calls it
+/// Goal: a call to a child that waits for its node to return does not keep that node from leaving. Method: the node itself calls the child
 /// while it stops.
 #[test]
 fn a_call_that_needs_the_node_gone_does_not_delay_its_leave() {

@@ -1,4 +1,4 @@
-//! What whoever watches a child is told, and why members are asked for that.
+//! Rules for what is reported to the watcher of a child.
 
 use haulout::proto::{Rule, Rules};
 use haulout::{ChildStatus, Outcome, Restart};
@@ -8,14 +8,14 @@ use crate::support::*;
 
 const NAMES: [&str; 3] = ["a", "b", "c"];
 
-/// Three nodes, and the id of a child of b.
+/// Returns three nodes, and the id of a child that b owns.
 fn three(rules: Rules) -> (Cluster, String) {
     let mut cluster = cluster(rules, &NAMES);
     cluster.children().plan_args(b"job", Plan::ending(Range::fixed(millis(5)), Outcome::Error("no luck".into())));
     (cluster, ids_owned(&NAMES, "b", 1).remove(0))
 }
 
-/// The same, where that child was a job that has failed.
+/// Like [`three`], after that child has run as a job and failed.
 fn after_a_job(rules: Rules) -> (Cluster, String) {
     let (mut cluster, id) = three(rules);
     let start = cluster.start(C, spec(&id, "job").restart(Restart::Temporary));
@@ -29,10 +29,10 @@ fn watch(cluster: &mut Cluster, id: &str) {
     cluster.watch_child(A, scope, &child(id));
 }
 
-fn is_told(cluster: &mut Cluster, is_right: impl Fn(&ChildStatus) -> bool) -> Promise {
+fn last_status_is(cluster: &mut Cluster, is_right: impl Fn(&ChildStatus) -> bool) -> Guarantee {
     cluster.run_for(secs(2));
     let last = cluster.watches().last().and_then(Watch::last);
-    if last.is_some_and(is_right) { Ok(()) } else { Err(format!("the watcher knows {last:?}")) }
+    if last.is_some_and(is_right) { Ok(()) } else { Err(format!("the watcher last saw {last:?}")) }
 }
 
 fn has_failed(status: &ChildStatus) -> bool {
@@ -41,41 +41,42 @@ fn has_failed(status: &ChildStatus) -> bool {
 
 /// Goal: a watcher follows a child that runs elsewhere. Method: it is watched before it is started, and then its node is killed.
 #[test]
-fn a_watcher_hears_where_a_child_runs() {
+fn a_watcher_learns_where_a_child_runs() {
     needs(Rule::ClaimsWakeWatchers, |rules| {
         let (mut cluster, id) = three(rules);
         watch(&mut cluster, &id);
-        is_told(&mut cluster, |status| *status == ChildStatus::Gone)?;
+        last_status_is(&mut cluster, |status| *status == ChildStatus::Gone)?;
         run_child(&mut cluster, C, spec(&id, ""));
-        is_told(&mut cluster, |status| matches!(status, ChildStatus::Running(at) if &*at.node == "b"))?;
+        last_status_is(&mut cluster, |status| matches!(status, ChildStatus::Running(at) if &*at.node == "b"))?;
         cluster.crash(B);
-        is_told(&mut cluster, |status| matches!(status, ChildStatus::Running(at) if &*at.node != "b"))
+        last_status_is(&mut cluster, |status| matches!(status, ChildStatus::Running(at) if &*at.node != "b"))
     });
 }
 
-/// Goal: the outcome of a job is told on every node, and not taken back. Method: it is watched after its end and beside a silent
-/// member; then its last node is killed.
+/// Goal: the outcome of a job is reported on every node and is not retracted. Method: the job is watched after it has ended, while one
+/// member is silent. Then its last node is killed.
 #[test]
-fn a_watcher_hears_how_a_child_has_ended_elsewhere() {
+fn a_watcher_learns_the_outcome_from_another_node() {
     needs(Rule::EndsAreAsked, |rules| {
         let (mut cluster, id) = after_a_job(rules);
         cluster.pause(C);
         watch(&mut cluster, &id);
-        is_told(&mut cluster, has_failed)?;
+        last_status_is(&mut cluster, has_failed)?;
         cluster.crash(B);
-        cluster.run_for(REST);
-        is_told(&mut cluster, has_failed)
+        cluster.run_for(RECOVERY);
+        last_status_is(&mut cluster, has_failed)
     });
 }
 
-/// Goal: whoever starts a child on one node and watches it on another is not told that it is gone. Method: the start is late there.
+/// Goal: a child that is started on one node and watched on another is not reported as gone. Method: the start reaches the second node
+/// late.
 #[test]
-fn a_child_that_is_on_its_way_is_not_gone() {
+fn a_child_whose_start_is_in_flight_is_not_gone() {
     needs(Rule::EndsAreAsked, |rules| {
         let (mut cluster, id) = three(rules);
         let late = id.clone();
         cluster.on_packet(move |packet| {
-            let is_late = packet.to == A && says(packet, |message| brings(message, &late));
+            let is_late = packet.to == A && has_message(packet, |message| carries_record(message, &late));
             if is_late { Treatment::Hold } else { Treatment::Pass }
         });
         let start = cluster.start(C, spec(&id, ""));
@@ -83,21 +84,25 @@ fn a_child_that_is_on_its_way_is_not_gone() {
         watch(&mut cluster, &id);
         cluster.run_for(millis(20));
         cluster.no_hook();
-        is_told(&mut cluster, |status| matches!(status, ChildStatus::Running(_)))?;
-        let told = &cluster.watches()[0].told;
-        if told.iter().any(|(_, status)| *status == ChildStatus::Gone) { Err(format!("{told:?}")) } else { Ok(()) }
+        last_status_is(&mut cluster, |status| matches!(status, ChildStatus::Running(_)))?;
+        let reported = &cluster.watches()[0].told;
+        if reported.iter().any(|(_, status)| *status == ChildStatus::Gone) {
+            Err(format!("{reported:?}"))
+        } else {
+            Ok(())
+        }
     });
 }
 
-/// Goal: an outcome belongs to one life. Method: after a job its id is used again, for a child that is terminated.
+/// Goal: an outcome belongs to one version. Method: the id of a finished job is reused for a child that is then terminated.
 #[test]
-fn a_terminated_child_has_no_outcome_of_an_earlier_life() {
+fn a_terminated_child_has_no_outcome_of_an_earlier_version() {
     needs(Rule::NewLifeEndsOutcome, |rules| {
         let (mut cluster, id) = after_a_job(rules);
         run_child(&mut cluster, C, spec(&id, ""));
         let terminate = cluster.terminate(C, &id);
         accepted(&mut cluster, terminate);
         watch(&mut cluster, &id);
-        is_told(&mut cluster, |status| *status == ChildStatus::Gone)
+        last_status_is(&mut cluster, |status| *status == ChildStatus::Gone)
     });
 }

@@ -1,4 +1,4 @@
-//! What has to be seen before a member is taken for crashed: each sign alone has another explanation.
+//! The evidence that is required to declare a crash. Each symptom alone has other possible causes.
 
 use haulout::Event;
 use haulout::proto::Rule;
@@ -8,32 +8,32 @@ use crate::support::*;
 
 const D: NodeIdx = NodeIdx(3);
 
-/// Nodes at rest that watch each other: watchers are chosen a moment after the members have changed.
+/// Returns idle nodes that watch each other. Watchers are chosen shortly after a membership change.
 fn watching(rules: haulout::proto::Rules, names: &[&str]) -> Cluster {
     let mut cluster = cluster(rules, names);
     cluster.run_for(SOON);
     cluster
 }
 
-/// Nobody was said to have crashed, for all live.
-fn no_crash(cluster: &Cluster) -> Promise {
+/// Checks that no crash was reported, since all nodes are alive.
+fn no_crash(cluster: &Cluster) -> Guarantee {
     let said =
         cluster.nodes().flat_map(|node| cluster.events(node).iter().map(move |(at, _, event)| (node, at, event)));
     let mut crashes = said.filter(|(.., event)| matches!(event, Event::MemberCrashed(_)));
-    crashes.next().map_or(Ok(()), |(node, at, event)| Err(format!("{node} said at {at:?}: {event:?}")))
+    crashes.next().map_or(Ok(()), |(node, at, event)| Err(format!("{node} reported at {at:?}: {event:?}")))
 }
 
-/// Nothing gets from one node to the other or back: streams seem to be refused, datagrams are lost.
+/// Blocks all traffic between two nodes: connections are refused and datagrams are dropped.
 fn reject_all(cluster: &mut Cluster, from: NodeIdx, to: NodeIdx) {
     cluster.cut_class(from, to, PacketClass::Datagrams);
     cluster.cut_class(to, from, PacketClass::Datagrams);
     cluster.reject(from, to);
 }
 
-/// Goal: a member behind a firewall is not taken for crashed.
-/// Method: the firewall comes up, breaks every stream to one of three nodes and refuses new ones; datagrams pass.
+/// Goal: a member behind a firewall is not considered crashed. Method: a firewall breaks all connections to one of three nodes and refuses
+/// new ones, but lets datagrams pass.
 #[test]
-fn whoever_answers_has_not_crashed_though_its_port_refuses() {
+fn a_member_that_answers_probes_has_not_crashed() {
     needs(Rule::CrashIsSilent, |rules| {
         let mut cluster = watching(rules, &["a", "b", "c"]);
         [A, B].into_iter().for_each(|from| cluster.reject(from, C));
@@ -42,10 +42,10 @@ fn whoever_answers_has_not_crashed_though_its_port_refuses() {
     });
 }
 
-/// Goal: a process that is stopped is not taken for crashed.
-/// Method: it is stopped for a second, which is too short for a suspicion to end, and meanwhile its streams break.
+/// Goal: a paused process is not considered crashed. Method: its connections break while it is paused for a second, which is less than the
+/// suspicion timeout.
 #[test]
-fn whoever_listens_has_not_crashed_though_it_is_silent() {
+fn a_silent_member_that_accepts_connections_has_not_crashed() {
     needs(Rule::CrashIsRefused, |rules| {
         let mut cluster = watching(rules, &["a", "b", "c"]);
         cluster.pause(C);
@@ -57,30 +57,30 @@ fn whoever_listens_has_not_crashed_though_it_is_silent() {
     });
 }
 
-/// One of three nodes has a broken network of its own: whatever it dials seems to refuse, and no datagram gets through.
-fn unwell(rules: haulout::proto::Rules) -> Promise {
+/// Breaks the network of one of three nodes: all its connections are refused and all its datagrams are dropped.
+fn isolated(rules: haulout::proto::Rules) -> Guarantee {
     let mut cluster = watching(rules, &["a", "b", "c"]);
     [B, C].into_iter().for_each(|other| reject_all(&mut cluster, A, other));
     cluster.run_for(secs(2));
     no_crash(&cluster)
 }
 
-/// Goal: what one member sees alone is not believed.
+/// Goal: a single witness is not enough to declare a crash.
 #[test]
-fn one_who_sees_a_crash_alone_is_not_believed() {
-    needs(Rule::CrashHasTwoWitnesses, unwell);
+fn one_witness_of_a_crash_is_not_enough() {
+    needs(Rule::CrashHasTwoWitnesses, isolated);
 }
 
-/// Goal: a member that hears nothing from those it asks does not judge.
+/// Goal: a member that gets no answer from any witness declares no crash.
 #[test]
-fn one_who_reaches_nobody_accuses_nobody() {
-    needs(Rule::UnwellAccusesNobody, unwell);
+fn an_isolated_node_accuses_nobody() {
+    needs(Rule::UnwellAccusesNobody, isolated);
 }
 
-/// Goal: two members that share a broken network do not accuse those whom neither of them reaches.
-/// Method: two of five nodes can't reach the other three. They reach each other, and see the same.
+/// Goal: two members that share a broken network do not accuse the members that neither can reach. Method: two of five nodes reach only
+/// each other, and make the same observations.
 #[test]
-fn two_who_reach_nobody_else_accuse_nobody() {
+fn two_isolated_nodes_accuse_nobody() {
     needs(Rule::UnwellAccusesNobody, |rules| {
         let mut cluster = watching(rules, &["a", "b", "c", "d", "e"]);
         for other in [C, D, NodeIdx(4)] {
@@ -91,10 +91,10 @@ fn two_who_reach_nobody_else_accuse_nobody() {
     });
 }
 
-/// Goal: two members behind the same broken line do not bring down one that the others reach.
-/// Method: two of four nodes can't reach a third one. The fourth one can.
+/// Goal: two members behind the same broken link do not bring down a member that others can reach. Method: two of four nodes can't reach a
+/// third, but the fourth can.
 #[test]
-fn whoever_is_reached_by_one_has_not_crashed() {
+fn a_member_that_one_witness_reaches_has_not_crashed() {
     needs(Rule::OneWhoReachesItSuffices, |rules| {
         let mut cluster = watching(rules, &["a", "b", "c", "d"]);
         [A, B].into_iter().for_each(|from| reject_all(&mut cluster, from, D));
@@ -103,10 +103,10 @@ fn whoever_is_reached_by_one_has_not_crashed() {
     });
 }
 
-/// Goal: the only one that reaches a member is waited for, so that a word that is lost or late brings down nobody. Method: three of five
-/// nodes can't reach another one for 179 ms, and the fifth one needs 110 ms to find out that it can.
+/// Goal: a crash check waits for the only witness that reaches the member, even if its report is lost or late. Method: three of five nodes
+/// can't reach a member for 179 ms, and the fifth needs 110 ms to find out that it can.
 #[test]
-fn the_only_one_who_reaches_a_member_is_heard() {
+fn the_only_witness_that_reaches_a_member_is_awaited() {
     needs(Rule::WitnessIsHeard, |rules| {
         for seed in 0..20 {
             let options = Options { sabotage: rules, ..Options::seeded(seed) };
@@ -127,11 +127,11 @@ fn the_only_one_who_reaches_a_member_is_heard() {
     });
 }
 
-/// Goal: where nobody else can contradict, bad luck with a few answers is not enough. Method: streams between two nodes are refused and
-/// three in ten datagrams are lost, so that in some looks no probe is answered. Both look.
+/// Goal: without witnesses, a few lost answers are not enough to declare a crash. Method: connections between two nodes are refused and 30
+/// % of datagrams are lost, so that some crash checks get no answer. Both nodes run checks.
 #[test]
 #[ignore = "slow"]
-fn whoever_looks_at_a_node_has_not_crashed() {
+fn a_member_that_sends_probes_has_not_crashed() {
     needs(Rule::WhoLooksLives, |rules| {
         let crashed = (0..100).filter(|&seed| {
             let mut cluster = cluster_with(Options { sabotage: rules, ..Options::seeded(seed) }, &["a", "b"]);
@@ -144,14 +144,14 @@ fn whoever_looks_at_a_node_has_not_crashed() {
             no_crash(&cluster).is_err()
         });
         let crashed = crashed.count();
-        if crashed == 0 { Ok(()) } else { Err(format!("{crashed} of 100 said that the other had crashed")) }
+        if crashed == 0 { Ok(()) } else { Err(format!("{crashed} of 100 reported that the other had crashed")) }
     });
 }
 
-/// Goal: nobody is taken for crashed who has just been heard. Method: a firewall between two nodes opens after the last probe of
-/// their looks, and they start a child together.
+/// Goal: a member that has just sent a packet is not considered crashed. Method: a firewall between two nodes opens after the last probe of
+/// their crash checks, and they start a child together.
 #[test]
-fn whoever_speaks_during_a_look_is_probed_again() {
+fn a_member_that_sends_during_a_crash_check_is_probed_again() {
     needs(Rule::WhoSpeaksIsProbed, |rules| {
         let mut cluster = cluster(rules, &["a", "b"]);
         cluster.run_for(SOON);
@@ -164,12 +164,12 @@ fn whoever_speaks_during_a_look_is_probed_again() {
     });
 }
 
-/// Goal: a few that share a broken network do not, one after the other, replace all who could contradict them.
-/// Method: four of ten nodes can't reach the other six for less than silence takes to judge. By chance two witnesses are on
-/// their side for some; that all of the six are held for dead must not come of it.
+/// Goal: a minority with a broken network does not replace, one by one, every witness that could contradict it. Method: four of ten nodes
+/// can't reach the other six for less than the silence timeout. Some of the six happen to have two witnesses in the minority, but that must
+/// not lead to all six being declared down.
 #[test]
 #[ignore = "slow"]
-fn a_few_who_share_a_broken_network_do_not_bring_down_all_others() {
+fn an_isolated_minority_does_not_bring_down_all_others() {
     needs(Rule::MostLiveToReplace, |rules| {
         let names = ["a", "b", "c", "d", "e", "f", "g", "h", "i", "j"];
         let mut worst = 0;
@@ -185,7 +185,7 @@ fn a_few_who_share_a_broken_network_do_not_bring_down_all_others() {
             let left = few.iter().map(|&node| cluster.members(node).len()).min().unwrap_or_default();
             worst = worst.max(names.len() - left);
         }
-        if worst <= 4 { Ok(()) } else { Err(format!("{worst} of six were held for dead")) }
+        if worst <= 4 { Ok(()) } else { Err(format!("{worst} of six were declared down")) }
     });
 }
 

@@ -1,4 +1,4 @@
-//! The rules that keep a node that is not let in from doing harm.
+//! Rules that keep a node that was not admitted from doing harm.
 
 use haulout::proto::{Reply, Rule, Rules};
 use haulout::{Standing, Unavailable};
@@ -7,10 +7,10 @@ use haulout_sim::{FIRST_RELEASE, Firewall, NameService, NodeOptions, PacketClass
 
 use crate::support::*;
 
-/// Goal: a node that its cluster refuses runs nothing. Method: one with the name of another cluster has the same seeds and the
-/// same start-up child.
+/// Goal: a node that the cluster refuses runs nothing. Method: a node with another cluster name has the same seeds and the same start-up
+/// child.
 #[test]
-fn whoever_is_refused_begins_no_cluster() {
+fn a_refused_node_does_not_form_its_own_cluster() {
     needs(Rule::ShutOutWaits, |rules| {
         let mut cluster = cluster(rules, &["a", "b"]);
         run_child(&mut cluster, A, spec("seal", ""));
@@ -25,10 +25,10 @@ fn whoever_is_refused_begins_no_cluster() {
     });
 }
 
-/// Goal: a node whose datagrams are lost never becomes a member, since all would wait for its answers. Method: a newcomer with
-/// a firewall that lets streams pass alone; meanwhile a child starts on a healthy member.
+/// Goal: a node whose datagrams are lost never becomes a member, because all members would wait for its answers. Method: a new node is
+/// behind a firewall that passes only TCP, while a child starts on a healthy member.
 #[test]
-fn whoever_is_not_heard_is_not_waited_for() {
+fn a_node_without_udp_delays_no_start() {
     needs_one_of(Rule::DatagramsBeforeJoin, Rule::DiallersAreHeard, |rules| {
         let mut cluster = cluster(rules, &["a", "b"]);
         let newcomer = cluster.add_node("c");
@@ -46,10 +46,10 @@ fn whoever_is_not_heard_is_not_waited_for() {
     });
 }
 
-/// Goal: a node whom only answers reach becomes no member, since it would give all others up and run everything again. Method: it
-/// comes to a cluster of the first release, and its datagrams come from another address than it says.
+/// Goal: a node that can't receive unsolicited datagrams does not become a member, because it would declare all others down and run every
+/// child again. Method: it joins a cluster of 0.1.0 nodes, and its datagrams come from another address than it advertises.
 #[test]
-fn whoever_hears_answers_alone_is_not_let_in() {
+fn a_node_without_unsolicited_udp_is_not_admitted() {
     needs(Rule::GreetedBeforeJoin, |rules| {
         let mut cluster = cluster(FIRST_RELEASE, &["a", "b", "c"]);
         run_child(&mut cluster, A, spec("seal", ""));
@@ -62,10 +62,10 @@ fn whoever_hears_answers_alone_is_not_let_in() {
     });
 }
 
-/// Goal: a newcomer that has missed its seeds once tries them again before it begins alone, whatever the name service does.
-/// Method: its first streams are refused, and only its first lookup is answered in time.
+/// Goal: a new node that failed to reach its seeds retries before it settles alone, whatever DNS does. Method: its first connections are
+/// refused, and only its first lookup is answered in time.
 #[test]
-fn seeds_are_visited_again_while_the_name_service_is_silent() {
+fn seeds_are_retried_while_dns_does_not_answer() {
     needs(Rule::KnownSeedsAreVisited, |rules| {
         let mut cluster = cluster(rules, &["a", "b"]);
         run_child(&mut cluster, A, spec("seal", ""));
@@ -80,8 +80,8 @@ fn seeds_are_visited_again_while_the_name_service_is_silent() {
     });
 }
 
-/// Goal: a node whose seeds are all of the other IP version begins no cluster, and says why. Method: its seeds are its own address and
-/// two of IPv6, for longer than it waits for names.
+/// Goal: a node whose seeds all have the other IP version forms no cluster, and reports why. Method: its seeds are its own address and two
+/// IPv6 addresses, for longer than it waits for DNS.
 #[test]
 fn a_node_that_can_use_no_seed_runs_nothing() {
     needs(Rule::UnusableSeedsAreAwaited, |rules| {
@@ -99,8 +99,8 @@ fn a_node_that_can_use_no_seed_runs_nothing() {
     });
 }
 
-/// Goal: addresses of the other version do no harm beside usable ones, even if those come later. Method: the seeds have both, and the
-/// usable name of the other node resolves only after a minute.
+/// Goal: addresses of the other IP version do no harm next to usable ones, even if those resolve later. Method: the seeds have both
+/// versions, and the usable name of the other node resolves only after a minute.
 #[test]
 fn a_node_joins_as_soon_as_a_seed_has_a_usable_address() {
     let mut cluster = cluster(Rules::default(), &["a"]);

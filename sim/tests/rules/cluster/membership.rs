@@ -1,4 +1,4 @@
-//! The corrections that keep SWIM from giving up healthy members.
+//! The corrections that keep SWIM from declaring healthy members down.
 
 use std::time::Duration;
 
@@ -8,17 +8,17 @@ use haulout_sim::{Cluster, Link, NodeIdx, Options, PacketClass, Range, Resume};
 
 use crate::support::*;
 
-/// How often the members of a cluster took a new identity because others believed them dead.
+/// Returns how often members took a new identity because they were declared down.
 fn rejoins(cluster: &Cluster) -> u64 {
     cluster.nodes().map(|node| cluster.stats(node).rejoins).sum()
 }
 
 const FIVE: [&str; 5] = ["a", "b", "c", "d", "e"];
 
-/// Goal: a suspicion that was refuted in time ends in nothing.
-/// Method: one of five nodes stands still for 1.6 seconds, which is too short for a Down. Some seeds are enough.
+/// Goal: a suspicion that is refuted in time has no effect. Method: one of five nodes is paused for 1.6 seconds, which is too short to be
+/// declared down. A few seeds are enough.
 #[test]
-fn a_refuted_suspicion_ends_in_nothing() {
+fn a_refuted_suspicion_has_no_effect() {
     needs(Rule::SuspectTimerFilter, |rules| {
         let stalls = |seed| -> u64 {
             let mut cluster = cluster_with(Options { seed, sabotage: rules, ..Options::default() }, &FIVE);
@@ -36,11 +36,10 @@ fn a_refuted_suspicion_ends_in_nothing() {
     });
 }
 
-/// Goal: a suspect is told, so that it does not learn of it by chance.
-/// Method: one of three nodes hears little, and so answers few probes; all are healthy. (Where all links are equally
-/// bad, the long life of SWIM's updates is enough.)
+/// Goal: a suspect is notified directly instead of learning of the suspicion by chance. Method: one of three healthy nodes loses most
+/// incoming packets, and so answers few probes. (If all links are equally bad, SWIM's retransmissions are enough.)
 #[test]
-fn suspects_are_told() {
+fn suspects_are_notified() {
     needs(Rule::BuddyMessages, |rules| {
         let deaf = |seed| -> u64 {
             let mut cluster = cluster_with(Options { seed, sabotage: rules, ..Options::default() }, &["a", "b", "c"]);
@@ -56,10 +55,9 @@ fn suspects_are_told() {
     });
 }
 
-/// Goal: a node that finds nobody goes on looking.
-/// Method: it starts while the only seed can't be reached.
+/// Goal: a node that finds no member keeps trying. Method: it starts while the only seed is unreachable.
 #[test]
-fn a_node_without_members_goes_on_looking() {
+fn a_node_without_members_keeps_announcing() {
     needs(Rule::KeepSeeking, |rules| {
         let mut cluster = Cluster::new(Options { sabotage: rules, seed_nodes: 1, ..Options::default() });
         cluster.add_node("a");
@@ -67,28 +65,27 @@ fn a_node_without_members_goes_on_looking() {
         cluster.cut(A, B);
         cluster.run_for(secs(20));
         cluster.heal();
-        cluster.try_converge(REST).map(|_| ())
+        cluster.try_converge(RECOVERY).map(|_| ())
     });
 }
 
-/// Goal: an exchange carries the table of members, so that a Down that somebody missed is learnt with the next one and
-/// not by a probe and a suspicion of its own.
-/// Method: one of eight nodes dies, and whatever SWIM tells the third one about it is lost. How much later than the
-/// first it notices, over some seeds.
+/// Goal: an exchange carries the member table, so a node that missed a death learns of it there and needs no probe and suspicion of its
+/// own. Method: one of eight nodes dies, and the third node loses all SWIM messages about it. The test measures, over several seeds, how
+/// much later it notices than the first.
 #[test]
-fn an_exchange_tells_of_a_death_that_somebody_missed() {
+fn an_exchange_reports_a_missed_death() {
     let names = ["a", "b", "c", "d", "e", "f", "g", "h"];
     let lag = |rules, seed| -> Duration {
         let mut cluster = cluster_with(Options { seed, sabotage: rules, ..Options::default() }, &names);
         let dead = cluster.named("h").expect("there");
-        let instance = cluster.instance(dead).expect("it lives").get().to_be_bytes();
+        let instance = cluster.instance(dead).expect("it is running").get().to_be_bytes();
         cluster.drop_if(move |packet| packet.to == C && swim(packet).windows(8).any(|bytes| bytes == instance));
         cluster.crash(dead);
-        cluster.expect(REST, "somebody notices", |cluster| {
+        cluster.expect(RECOVERY, "a member notices", |cluster| {
             cluster.up().iter().any(|&node| cluster.members(node).len() < 8)
         });
         let first = cluster.now();
-        cluster.expect(REST, "the third one notices", |cluster| cluster.members(C).len() < 8);
+        cluster.expect(RECOVERY, "the third one notices", |cluster| cluster.members(C).len() < 8);
         cluster.now().since(first)
     };
     let total = |rules| -> Duration { (0..8).map(|seed| lag(rules, seed)).sum() };
@@ -97,8 +94,8 @@ fn an_exchange_tells_of_a_death_that_somebody_missed() {
     assert!(with * 3 < without * 2, "{with:?} with the rule, {without:?} without");
 }
 
-/// Whether one of five nodes that is deaf for so long gave anybody up meanwhile.
-fn deaf_for(duration: Duration, rules: Rules) -> Promise {
+/// Checks that one of five nodes declares no member down while it receives nothing for `duration`.
+fn deaf_for(duration: Duration, rules: Rules) -> Guarantee {
     let mut cluster = cluster_with(Options { sabotage: rules, ..Options::default() }, &FIVE);
     cluster.run_for(secs(5));
     let others: Vec<_> = cluster.nodes().filter(|&node| node != A).collect();
@@ -106,23 +103,22 @@ fn deaf_for(duration: Duration, rules: Rules) -> Promise {
     cluster.run_for(duration);
     match cluster.stats(A).members_down {
         0 => Ok(()),
-        downs => Err(format!("{downs} healthy members were given up by a deaf one")),
+        downs => Err(format!("a node that received nothing declared {downs} healthy members down")),
     }
 }
 
-/// Goal: a node that hears nothing takes nobody for dead as long as it may be its own fault.
-/// Method: one of five nodes is deaf for 15 seconds, three times as long as it otherwise takes.
+/// Goal: a node that receives nothing declares no member down while the fault may be its own. Method: one of five nodes receives nothing
+/// for 15 seconds, three times the usual detection time.
 #[test]
-fn whoever_hears_nobody_gives_nobody_up() {
+fn a_deaf_node_declares_nobody_down() {
     needs(Rule::DeafAccusesNobody, |rules| deaf_for(secs(15), rules));
 }
 
-/// Goal: a process that stood still takes nobody for dead before it has heard somebody.
-/// Method: one of five nodes stands still for 30 seconds, like a machine that is suspended, so that nothing waits in its
-/// sockets; when it goes on, with packets or with timers first, nothing reaches it for ten seconds more. That it was late, and gives
-/// others more time, would hide what the rule does.
+/// Goal: after a pause, a node declares no member down until it has received a packet. Method: one of five nodes is suspended for 30
+/// seconds, so its sockets are empty. It resumes with either packets or timers first, and receives nothing for another ten seconds. The
+/// timeouts that lag stretches would mask the rule.
 #[test]
-fn whoever_stood_still_gives_nobody_up_before_it_hears_somebody() {
+fn a_resumed_node_declares_nobody_down_before_it_receives_a_packet() {
     needs(Rule::DeafAccusesNobody, |rules| {
         for resume in [Resume::PacketsFirst, Resume::TimersFirst] {
             let sabotage = rules.and(Rule::LatenessStretches);
@@ -135,25 +131,25 @@ fn whoever_stood_still_gives_nobody_up_before_it_hears_somebody() {
             cluster.run_for(secs(10));
             match cluster.stats(A).members_down {
                 0 => {}
-                downs => return Err(format!("{downs} healthy members were given up after a pause, {resume:?}")),
+                downs => return Err(format!("{downs} healthy members were declared down after a pause, {resume:?}")),
             }
         }
         Ok(())
     });
 }
 
-/// Goal: a suspicion that nobody confirms lasts longer.
-/// Method: one of five nodes is deaf for three seconds, and judges all the same.
+/// Goal: an unconfirmed suspicion lasts longer. Method: one of five nodes receives nothing for three seconds, and is allowed to declare
+/// members down nevertheless.
 #[test]
-fn whoever_hears_nothing_alone_gives_nobody_up_soon() {
+fn an_unconfirmed_suspicion_lasts_longer() {
     needs(Rule::SilenceIsConfirmed, |rules| deaf_for(secs(3), rules.and(Rule::DeafAccusesNobody)));
 }
 
-/// Goal: whoever can talk to a member does not give it up because others do.
-/// Method: two of five nodes are cut off from the three others until each side has given up the other; then they meet, and
-/// each tells that the members of the other side are dead. Counted is who gives up anybody from then on.
+/// Goal: a node that can reach a member does not accept a report of its death. Method: two of five nodes are partitioned from the others
+/// until each side has declared the other down. After healing, each side reports the other as dead. The test counts the members that are
+/// declared down from then on.
 #[test]
-fn the_dead_of_the_other_side_of_a_split_live_on_this_side() {
+fn death_reports_from_the_other_side_of_a_partition_are_checked() {
     needs(Rule::ObituariesAreChecked, |rules| {
         let mut downs = 0;
         for seed in 0..5 {
@@ -164,19 +160,19 @@ fn the_dead_of_the_other_side_of_a_split_live_on_this_side() {
                 |cluster: &Cluster| -> u64 { cluster.nodes().map(|node| cluster.stats(node).members_down).sum() };
             let before = given_up(&cluster);
             cluster.heal();
-            cluster.converge(REST);
+            cluster.converge(RECOVERY);
             downs += given_up(&cluster) - before;
         }
         match downs {
             0 => Ok(()),
-            downs => Err(format!("{downs} times a member was given up by one that could talk to it")),
+            downs => Err(format!("a reachable member was declared down {downs} times")),
         }
     });
 }
 
 /// One node is paused four times, for `pause` or until the first node has declared it down, and runs for `between` in between. No
 /// later pause may take a quarter longer to be noticed than the slowest first one.
-fn pauses_are_noticed_alike(rules: Rules, names: &[&str], pause: Duration, between: Duration) -> Promise {
+fn pauses_are_noticed_alike(rules: Rules, names: &[&str], pause: Duration, between: Duration) -> Guarantee {
     let mut times = Vec::new();
     for seed in 0..4 {
         let mut cluster = cluster_with(Options { seed, sabotage: rules, ..Options::default() }, names);
@@ -199,7 +195,7 @@ fn pauses_are_noticed_alike(rules: Rules, names: &[&str], pause: Duration, betwe
     }
 }
 
-/// Goal: the answers that a paused node gives late do not make the others slow. Method: pauses of 7 s, 4 s apart.
+/// Goal: late answers from a paused node do not slow down the failure detection of the others. Method: pauses of 7 s, 4 s apart.
 #[test]
 fn a_second_pause_is_noticed_as_fast_as_the_first() {
     needs(Rule::OneLateMemberIsNoOverload, |rules| {
@@ -207,7 +203,7 @@ fn a_second_pause_is_noticed_as_fast_as_the_first() {
     });
 }
 
-/// Goal: nor do its heartbeats, which it slows down after pauses in quick succession. Method: pauses of 4 s, 3 s apart.
+/// Goal: the same holds for its heartbeats, which it slows down after pauses in quick succession. Method: pauses of 4 s, 3 s apart.
 #[test]
 fn a_member_that_announces_few_heartbeats_is_probed() {
     needs(Rule::HeartbeatsAreExpectedSoon, |rules| pauses_are_noticed_alike(rules, &FIVE, secs(4), secs(3)));
@@ -215,7 +211,7 @@ fn a_member_that_announces_few_heartbeats_is_probed() {
 
 /// All nodes are restarted in turn on their addresses, one or two at once. Members may contact a new process before it has joined, and
 /// only some of them remember the earlier one.
-fn restarts_quietly(rules: Rules, seed: u64) -> Promise {
+fn restarts_quietly(rules: Rules, seed: u64) -> Guarantee {
     let names = &FIVE[..3 + seed as usize % 3];
     let mut options = Options { seed, seed_nodes: names.len(), sabotage: rules, ..Options::default() };
     options.link.delay = Range::new(Duration::from_micros(100), millis(1 + seed % 4 * 5));
@@ -235,7 +231,7 @@ fn restarts_quietly(rules: Rules, seed: u64) -> Promise {
             cluster.run_for(millis([0, 30, 300, 1_000][(seed as usize / 4 + turn) % 4]));
             cluster.restart(node);
         }
-        cluster.try_converge(REST)?;
+        cluster.try_converge(RECOVERY)?;
         let stats = cluster.total_stats();
         if stats.rejoins + stats.address_conflicts > 0 {
             return Err(format!(
@@ -247,7 +243,7 @@ fn restarts_quietly(rules: Rules, seed: u64) -> Promise {
     Ok(())
 }
 
-/// Goal: a process that follows another at its address never reports that it was declared down. Method: rolling restarts.
+/// Goal: a process that replaces another at the same address never reports that it was declared down. Method: rolling restarts.
 #[test]
 fn a_restart_on_the_same_address_raises_no_alarm() {
     needs(Rule::RestartsRaiseNoAlarm, |rules| (0..4).try_for_each(|seed| restarts_quietly(rules, seed)));

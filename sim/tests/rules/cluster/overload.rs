@@ -1,4 +1,4 @@
-//! Rules for scarce processor time.
+//! Rules for nodes that are short of CPU time.
 
 use std::time::Duration;
 
@@ -8,10 +8,10 @@ use haulout_sim::{Cluster, Options, Range, Treatment};
 
 use crate::support::*;
 
-/// Goal: nodes that get too little processor time do not take each other for dead, and do not make it worse. Method:
-/// five nodes at rest share a processor for a minute.
+/// Goal: overloaded nodes do not declare each other down, and do not add to the load. Method: five idle nodes share a processor for a
+/// minute.
 #[test]
-fn who_shares_a_busy_processor_is_not_given_up() {
+fn an_overloaded_member_is_not_declared_down() {
     needs(Rule::LatenessStretches, |rules| {
         let mut cluster = cluster(rules, &["a", "b", "c", "d", "e"]);
         run_child(&mut cluster, A, spec("seal", ""));
@@ -21,28 +21,28 @@ fn who_shares_a_busy_processor_is_not_given_up() {
         cluster.run_for(secs(60));
         match cluster.total_stats().members_down {
             0 => Ok(()),
-            down => Err(format!("{down} living members were given up")),
+            down => Err(format!("{down} live members were declared down")),
         }
     });
 }
 
 const CHILDREN: usize = 1_000;
 
-fn apply_a_bulk(cluster: &mut Cluster) {
+fn apply_a_batch(cluster: &mut Cluster) {
     let specs = (0..CHILDREN).map(|number| spec(&format!("set/{number}"), ""));
     let (scope, set) = (cluster.scope(), ChildSet::new("set", 1, specs).expect("a set"));
     let _ = cluster.send(A, Command::Apply { scope, set });
 }
 
-/// Five nodes share a processor that gives them so much of what they need at rest, and are to start a thousand children.
-fn starts_a_bulk(rules: Rules, part: f64, within: Duration) -> Promise {
+/// Starts a thousand children on five nodes whose shared processor gives them `part` of what they need when idle.
+fn starts_a_batch(rules: Rules, part: f64, within: Duration) -> Guarantee {
     for seed in 0..4 {
         let mut cluster =
             cluster_with(Options { sabotage: rules, ..Options::seeded(seed) }, &["a", "b", "c", "d", "e"]);
         cluster.run_for(secs(60));
         let nodes: Vec<_> = cluster.nodes().collect();
         cluster.share_processor(&nodes, part);
-        apply_a_bulk(&mut cluster);
+        apply_a_batch(&mut cluster);
         cluster.run_for(within);
         let running = cluster.journal().runs().iter().filter(|run| run.is_alive()).count();
         if running < CHILDREN {
@@ -52,36 +52,36 @@ fn starts_a_bulk(rules: Rules, part: f64, within: Duration) -> Promise {
     Ok(())
 }
 
-/// Goal: members that are busy with a bulk are not kept busy by being asked everything three times. Method: they need seconds for what a
-/// thousand starts ask.
+/// Goal: members that are busy with a batch are not loaded further by repeated Asks. Method: they need seconds to answer the Asks of a
+/// thousand starts.
 #[test]
 #[ignore = "slow"]
-fn a_bulk_starts_though_members_are_busy() {
-    needs(Rule::BusyAreAskedOnce, |rules| starts_a_bulk(rules, 20.0, secs(25)));
+fn a_batch_starts_although_members_are_busy() {
+    needs(Rule::BusyAreAskedOnce, |rules| starts_a_batch(rules, 20.0, secs(25)));
 }
 
-/// Goal: a bulk starts though most permissions expire before they arrive. Method: as above, with a quarter of the processor time.
+/// Goal: a batch starts although most permissions expire before they arrive. Method: as above, with a quarter of the CPU time.
 #[test]
 #[ignore = "slow"]
-fn a_bulk_starts_though_answers_come_too_late() {
-    needs(Rule::LateAnswersTeach, |rules| starts_a_bulk(rules, 5.0, secs(80)));
+fn a_batch_starts_although_answers_arrive_too_late() {
+    needs(Rule::LateAnswersTeach, |rules| starts_a_batch(rules, 5.0, secs(80)));
 }
 
-/// Goal: a node that is behind with its input does not start a child against those whose answers it has not read. Method: the owner has
-/// been late for a while, and is later than `confirm_timeout` when a child is to start.
+/// Goal: a node that lags behind its input does not start a child without permission from members whose answers it has not read. Method:
+/// the owner has lagged for a while, and lags by more than `confirm_timeout` when a child is due to start.
 #[test]
-fn who_is_late_itself_takes_nobody_for_silent() {
+fn a_lagging_node_considers_no_member_silent() {
     needs(Rule::LatenessDelaysExcuses, |rules| {
         let names = ["a", "b", "c"];
         let (mut cluster, id) = (cluster(rules, &names), ids_owned(&names, "a", 1).remove(0));
         cluster.slow(A, Some(Range::millis(200, 200)));
         cluster.run_for(secs(5));
         let start = cluster.start(A, spec(&id, ""));
-        // As if they lay unread in its socket.
+        // The answers behave as if they were unread in its socket.
         let late = id.clone();
         cluster.on_packet(move |packet| {
             let is_relayed = messages(packet).iter().any(|message| matches!(message, Message::Relayed(..)));
-            if is_relayed || says(packet, |message| answers(message, &late)) {
+            if is_relayed || has_message(packet, |message| answers(message, &late)) {
                 Treatment::Hold
             } else {
                 Treatment::Pass
@@ -100,17 +100,17 @@ fn who_is_late_itself_takes_nobody_for_silent() {
     });
 }
 
-/// Goal: a node that is to take many children is not kept from it by its own questions. Method: five nodes with a thousand children
-/// share a scarce processor, and one of them stands still until it is given up.
+/// Goal: a node that takes over many children is not overloaded by its own Asks. Method: five nodes with a thousand children share an
+/// overloaded processor, and one of them is paused until it is declared down.
 #[test]
 #[ignore = "slow"]
 fn a_busy_node_gets_its_children_back() {
     needs(Rule::LatenessThinsAsks, |rules| (0..4).try_for_each(|seed| gets_its_children_back(rules, seed)));
 }
 
-fn gets_its_children_back(rules: Rules, seed: u64) -> Promise {
+fn gets_its_children_back(rules: Rules, seed: u64) -> Guarantee {
     let mut cluster = cluster_with(Options { sabotage: rules, ..Options::seeded(seed) }, &["a", "b", "c", "d"]);
-    apply_a_bulk(&mut cluster);
+    apply_a_batch(&mut cluster);
     cluster.run_for(secs(30));
     let last = cluster.add_node("e");
     cluster.run_for(secs(20));
@@ -124,9 +124,9 @@ fn gets_its_children_back(rules: Rules, seed: u64) -> Promise {
     let before = cluster.total_stats().asks_sent;
     cluster.run_for(secs(130));
     let (back, asks) = (running(&cluster), cluster.total_stats().asks_sent - before);
-    // Ten times what it takes to ask the four others once.
+    // Ten times the cost of asking the four others once.
     let is_kept = back == share && asks <= 40 * share as u64;
-    if is_kept { Ok(()) } else { Err(format!("seed {seed}: it has {back} of {share} after {asks} questions")) }
+    if is_kept { Ok(()) } else { Err(format!("seed {seed}: it runs {back} of {share} children after {asks} asks")) }
 }
 
 /// Goal: an overloaded node does not confirm a terminate before the others have it. Method: the node has been late for a while, and its
@@ -141,7 +141,7 @@ fn an_overloaded_node_waits_longer_before_it_confirms_a_terminate() {
         cluster.run_for(secs(5));
         let removed = id.clone();
         cluster.on_packet(move |packet| {
-            if says(packet, |message| removes(message, &removed)) { Treatment::Hold } else { Treatment::Pass }
+            if has_message(packet, |message| removes(message, &removed)) { Treatment::Hold } else { Treatment::Pass }
         });
         let terminate = cluster.terminate(A, &id);
         cluster.run_for(secs(3));

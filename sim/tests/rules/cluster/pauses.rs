@@ -1,4 +1,4 @@
-//! What a process must not go by that stood still: what it had found out of others before, and the time that went by.
+//! What a process must not rely on after a pause: its earlier observations of others, and the time that has elapsed.
 
 use std::time::Duration;
 
@@ -7,17 +7,17 @@ use haulout_sim::{Cluster, Link, Options, PacketClass, Plan, Range, Resume};
 
 use crate::support::*;
 
-/// What a process may see first when it goes on.
+/// What a process may handle first when it resumes.
 const RESUMES: [Resume; 2] = [Resume::PacketsFirst, Resume::TimersFirst];
 
-/// Plays a script with a few seeds.
-fn with_seeds(rules: Rules, script: impl Fn(Options) -> Promise) -> Promise {
+/// Runs a script with a few seeds.
+fn with_seeds(rules: Rules, script: impl Fn(Options) -> Guarantee) -> Guarantee {
     (0..4).try_for_each(|seed| script(Options { seed, sabotage: rules, ..Options::default() }))
 }
 
-/// The line between two nodes breaks, one of them is suspended soon after, and the line is whole again soon after it has gone
-/// on: neither time is long enough to give the other one up, and nobody listened in between.
-fn suspended_while_the_line_is_broken(rules: Rules) -> Promise {
+/// Breaks the link between two nodes, suspends one of them soon after, and repairs the link soon after it resumes. Neither period alone is
+/// long enough to declare the other node down.
+fn suspended_while_the_line_is_broken(rules: Rules) -> Guarantee {
     let names = ["a", "b"];
     let id = id_owned(&names, &[(2, "b")]);
     for resume in RESUMES {
@@ -33,7 +33,7 @@ fn suspended_while_the_line_is_broken(rules: Rules) -> Promise {
             cluster.heal();
             cluster.run_for(secs(10));
             match runs(&cluster, &id).iter().any(|run| run.node == A) {
-                true => Err(format!("{id} was taken over from a living node")),
+                true => Err(format!("{id} was taken over from a live node")),
                 false => Ok(()),
             }
         })?;
@@ -41,26 +41,26 @@ fn suspended_while_the_line_is_broken(rules: Rules) -> Promise {
     Ok(())
 }
 
-/// Goal: a member that SWIM suspects when the process stands still has all the time to be heard after it.
-/// Method: the suspicion would be over when a process goes on that was suspended.
+/// Goal: a member that is suspected when a pause begins gets the full time to refute that afterwards. Method: the suspicion would have
+/// expired when the suspended process resumes.
 #[test]
-fn a_suspicion_does_not_run_out_while_the_process_stands_still() {
+fn a_suspicion_does_not_expire_during_a_pause() {
     needs(Rule::PauseRenewsSuspicions, suspended_while_the_line_is_broken);
 }
 
-/// Goal: a member that was asked in vain before the process stood still is asked as often again before it is given up.
-/// Method: when the process goes on that was suspended, only some of the questions are left that a member may miss.
+/// Goal: probes that went unanswered before a pause do not count after it. Method: when the suspended process resumes, the member has
+/// already missed some of the probes that it may miss.
 #[test]
-fn questions_from_before_a_pause_count_no_more_after_it() {
-    // That it was late, and gives others more time, would hide what the rule does.
+fn unanswered_probes_from_before_a_pause_do_not_count() {
+    // The timeouts that lag stretches would mask the rule.
     needs(Rule::PauseRestartsDoubts, |rules| suspended_while_the_line_is_broken(rules.and(Rule::LatenessStretches)));
 }
 
-/// Goal: what was seen of a member before the process stood still accuses nobody after it.
-/// Method: two of three nodes can't reach the third one for 0.3 s. One has seen enough and waits for what the other one
-/// says, which takes long to arrive, when it stands still for a second; all reach each other again when it hears that.
+/// Goal: observations from before a pause do not prove a crash after it. Method: two of three nodes can't reach the third for 0.3 s. One
+/// has enough evidence and is waiting for the other's slow report when it is paused for a second. The network has healed when the report
+/// arrives.
 #[test]
-fn a_look_from_before_a_pause_finds_no_crash_after_it() {
+fn a_crash_check_from_before_a_pause_is_abandoned() {
     needs(Rule::PauseEndsLooks, |rules| {
         with_seeds(rules, |options| {
             let mut cluster = cluster_with(options, &["a", "b", "c"]);
@@ -81,17 +81,16 @@ fn a_look_from_before_a_pause_finds_no_crash_after_it() {
             cluster.run_for(secs(5));
             match cluster.total_stats().members_down {
                 0 => Ok(()),
-                downs => Err(format!("{downs} healthy members were given up")),
+                downs => Err(format!("{downs} healthy members were declared down")),
             }
         })
     });
 }
 
-/// Goal: a newcomer does not count the time as waiting for members in which it stood still.
-/// Method: it stands still right after its start, when it has heard nobody yet. It has a start-up child that the others
-/// run.
+/// Goal: a pause does not count as time that a new node has waited for members. Method: the node is paused right after it starts, before it
+/// has heard from any member. It has a start-up child that the others run.
 #[test]
-fn a_newcomer_that_stood_still_does_not_settle_beside_the_others() {
+fn a_paused_new_node_does_not_settle_alone() {
     needs(Rule::PauseRestartsWait, |rules| {
         for resume in RESUMES {
             with_seeds(rules, |options| {
@@ -102,7 +101,7 @@ fn a_newcomer_that_stood_still_does_not_settle_beside_the_others() {
                     cluster.add_node_with(name, options);
                 };
                 ["a", "b"].into_iter().for_each(|name| add(&mut cluster, name));
-                cluster.converge(REST);
+                cluster.converge(RECOVERY);
                 add(&mut cluster, "c");
                 cluster.run_for(millis(1));
                 cluster.pause(C);
@@ -116,13 +115,12 @@ fn a_newcomer_that_stood_still_does_not_settle_beside_the_others() {
     });
 }
 
-/// Goal: nor does it go by what others said before, who may have settled since: it would not know what they run.
-/// Method: a newcomer that waits no longer than for answers stands still at every stage of that; meanwhile the others settle,
-/// and a child is started. When it goes on, its next questions are lost. Once with members that count as many, so that all
-/// are asked once more.
+/// Goal: a new node does not rely on answers from before a pause, because the others may have settled and started children since. Method: a
+/// new node that waits only for answers is paused at every stage of that wait. Meanwhile the others settle and start a child. After it
+/// resumes, its next queries are lost. One variant uses the large-cluster path, where all members are asked once more.
 #[test]
 #[ignore = "slow"]
-fn a_newcomer_that_stood_still_does_not_go_by_old_answers() {
+fn a_paused_new_node_does_not_rely_on_old_answers() {
     let paused_after = (99..=105).chain([150, 200]).map(millis);
     let cases: Vec<_> = paused_after.flat_map(|after| RESUMES.map(|resume| (after, resume))).collect();
     needs(Rule::PauseRestartsWait, |rules| {
@@ -146,7 +144,7 @@ fn a_newcomer_that_stood_still_does_not_go_by_old_answers() {
                 cluster.resume(C);
                 cluster.run_for(millis(150));
                 cluster.heal();
-                cluster.expect(REST, "it has settled", |cluster| cluster.listing(C).is_some());
+                cluster.expect(RECOVERY, "it has settled", |cluster| cluster.listing(C).is_some());
                 match has_settled || lists(&mut cluster, C, "child") {
                     true => Ok(()),
                     false => {
@@ -159,9 +157,9 @@ fn a_newcomer_that_stood_still_does_not_go_by_old_answers() {
     });
 }
 
-/// A machine is suspended, so that nothing waits in its sockets when it goes on, and its children are taken over. Until `healed` after
-/// that it reaches only so many of the others. For how long do children run twice after it could hear of that?
-fn suspended_and_taken_over(rules: Rules, names: &[&str], healed: Duration, reached: usize) -> Promise {
+/// Suspends a machine, so that its sockets are empty when it resumes, until its children are taken over. For `healed` after that, it
+/// reaches only `reached` of the others. Checks how long children run twice once it could have learnt of the takeover.
+fn suspended_and_taken_over(rules: Rules, names: &[&str], healed: Duration, reached: usize) -> Guarantee {
     let id = id_owned(names, &[(names.len(), "a")]);
     for resume in RESUMES {
         with_seeds(rules, |options| {
@@ -179,10 +177,10 @@ fn suspended_and_taken_over(rules: Rules, names: &[&str], healed: Duration, reac
             cluster.resume(A);
             cluster.run_for(healed);
             cluster.heal();
-            cluster.run_for(REST);
+            cluster.run_for(RECOVERY);
             let overlaps = cluster.journal().overlaps();
             let last = overlaps.iter().map(|overlap| overlap.to.expect("it is over")).max().expect("it is taken over");
-            // Whoever reaches somebody asks at once. Otherwise somebody speaks to it before long.
+            // A node that reaches a member asks it at once. Otherwise a member contacts the node before long.
             let allowed = if reached == 0 { SOON } else { millis(10) };
             match last.since(hears) {
                 lasted if lasted <= allowed => Ok(()),
@@ -193,38 +191,39 @@ fn suspended_and_taken_over(rules: Rules, names: &[&str], healed: Duration, reac
     Ok(())
 }
 
-/// Goal: what others took over while the process stood still stops there as soon as it hears of that.
-/// Method: the time that the child runs twice after a suspended machine has gone on: a round trip, and what the child needs to stop.
+/// Goal: children that were taken over during a pause stop as soon as the node learns of it. Method: after a suspended machine resumes, the
+/// child may run twice for one round trip plus its stop time.
 #[test]
-fn what_was_taken_over_during_a_pause_stops_within_a_round_trip() {
+fn children_taken_over_during_a_pause_stop_within_a_round_trip() {
     needs(Rule::PauseEndsRuns, |rules| suspended_and_taken_over(rules, &["a", "b", "c"], Duration::ZERO, 2));
 }
 
-/// Goal: nor does it run on where that word takes long. Method: the same, and the node reaches nobody for twice the time in which a
-/// suspicion ends.
+/// Goal: they also stop if the node learns of it much later. Method: as above, but the node reaches no member for twice the suspicion
+/// timeout.
 #[test]
-fn what_was_taken_over_stops_though_the_word_of_it_takes_long() {
+fn children_taken_over_stop_although_the_report_is_late() {
     needs(Rule::PauseEndsRuns, |rules| suspended_and_taken_over(rules, &["a", "b", "c"], secs(8), 0));
 }
 
-/// Goal: that does not depend on whom the node happens to talk to first.
-/// Method: the same in a larger cluster, of which the node reaches a single member for the first three seconds.
+/// Goal: the result does not depend on which member the node contacts first. Method: as above in a larger cluster, where the node reaches
+/// only one member for the first three seconds.
 #[test]
 #[ignore = "slow"]
 fn several_members_are_asked_after_a_pause() {
     needs(Rule::PauseAsks, |rules| suspended_and_taken_over(rules, &["a", "b", "c", "d", "e", "f"], secs(3), 1));
 }
 
-/// Goal: nor on where the process was stopped. Method: the same, where the first thing that it does is to send what it had to say.
+/// Goal: the result does not depend on where the process was paused. Method: as above, but its first action after the pause is to send its
+/// pending output.
 #[test]
 fn a_pause_between_an_input_and_its_outputs_is_noticed() {
     needs(Rule::PauseInTurnCounts, |rules| suspended_and_taken_over(rules, &["a", "b", "c"], Duration::ZERO, 2));
 }
 
-/// Goal: a member that had declined a child may run it by now. Method: a child that could not start on a runs on b, which is
-/// suspended; a takes its decline back.
+/// Goal: a child also stops if all other members had declined it, because one of them may run it by now. Method: a child that could not
+/// start on a runs on b, which is suspended. Then a withdraws its decline.
 #[test]
-fn what_all_others_had_declined_stops_too() {
+fn a_child_that_all_others_had_declined_stops_too() {
     let id = id_owned(&["a", "b"], &[(2, "a")]);
     needs(Rule::PauseEndsRuns, |rules| {
         with_seeds(rules, |options| {
@@ -237,7 +236,7 @@ fn what_all_others_had_declined_stops_too() {
             cluster.run_for(secs(30));
             cluster.heal();
             cluster.resume(B);
-            cluster.expect(SOON, "b hears of it", |cluster| cluster.node(B).is_some_and(|b| b.stats().rejoins > 0));
+            cluster.expect(SOON, "b learns of it", |cluster| cluster.node(B).is_some_and(|b| b.stats().rejoins > 0));
             let runs = runs(&cluster, &id);
             let nodes: Vec<_> =
                 runs.iter().filter(|run| run.is_running() && run.signalled.is_none()).map(|run| run.node).collect();

@@ -1,4 +1,4 @@
-//! What is believed of sealed packets: that somebody with a key has made one says neither when nor that it is the first.
+//! Replay protection. Encryption proves that a key holder created a packet, but neither when nor that it is not a copy.
 
 use haulout::proto::{Rule, Rules};
 use haulout::{Config, Key, Security};
@@ -6,7 +6,7 @@ use haulout_sim::{Cluster, Datagram, Options};
 
 use crate::support::*;
 
-/// Three nodes with a keyring, at rest, and whatever they said.
+/// Returns three idle nodes with a keyring, with their traffic recorded.
 fn keyed(rules: Rules) -> Cluster {
     let security = Security::Keyring { keys: vec![Key::new([7; 32])], file: None, env: None };
     let config = Config { security, ..Config::default() };
@@ -16,15 +16,15 @@ fn keyed(rules: Rules) -> Cluster {
     cluster
 }
 
-/// What one node sent to another one.
+/// Returns the datagrams that one node sent to another.
 fn sent(cluster: &Cluster) -> Vec<Datagram> {
     cluster.captured().iter().filter(|sent| (sent.from, sent.to) == (C, A)).cloned().collect()
 }
 
-/// Goal: a datagram that was recorded is not answered a second time. Method: all that one node sent to another one is sent
-/// again at once, twice; the other one has no more to say than without.
+/// Goal: a replayed datagram is not answered again. Method: all datagrams from one node to another are replayed twice at once. The receiver
+/// sends no more than without the replay.
 #[test]
-fn a_repeated_datagram_is_not_answered() {
+fn a_replayed_datagram_is_not_answered() {
     needs(Rule::ReplayWindow, |rules| {
         let mut cluster = keyed(rules);
         let recorded = sent(&cluster);
@@ -37,16 +37,16 @@ fn a_repeated_datagram_is_not_answered() {
     });
 }
 
-/// Goal: a node that is gone is not taken for a member because of what it once said. Method: all nodes are killed, two come
-/// back, and hear the third one's recorded packets.
+/// Goal: replayed packets do not make a dead node a member. Method: all nodes are killed. Two restart and receive the recorded packets of
+/// the third.
 #[test]
-fn a_former_life_is_no_member() {
+fn a_replayed_instance_is_not_a_member() {
     needs(Rule::LivesProveThemselves, |rules| {
         let mut cluster = keyed(rules);
         let recorded = sent(&cluster);
         [A, B, C].into_iter().for_each(|node| cluster.crash(node));
         [A, B].into_iter().for_each(|node| cluster.restart(node));
-        cluster.converge(REST);
+        cluster.converge(RECOVERY);
         let ups = cluster.stats(A).members_up;
         recorded.iter().for_each(|datagram| cluster.inject(C, A, &datagram.bytes));
         cluster.run_for(SOON);

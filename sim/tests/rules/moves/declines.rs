@@ -9,7 +9,7 @@ use haulout_sim::{Cluster, NodeIdx, Plan, Range};
 
 use crate::support::*;
 
-/// Two nodes that run 30 children, and a third one that has joined and can start none of them.
+/// Returns two nodes that run 30 children, and a third that has joined and can start none of them.
 fn joined_by_a_broken_host(rules: Rules) -> Cluster {
     let mut cluster = cluster(rules, &["a", "b"]);
     for number in 0..30 {
@@ -22,9 +22,9 @@ fn joined_by_a_broken_host(rules: Rules) -> Cluster {
     cluster
 }
 
-/// Goal: children do not stay down on a host that can start none of their kind. Method: one joins.
+/// Goal: children do not stay down on a host that can start none of their kind. Method: such a host joins.
 #[test]
-fn what_fails_on_one_node_goes_to_another() {
+fn a_child_that_fails_on_one_node_moves_to_another() {
     needs(Rule::FailingIsDeclined, |rules| {
         let cluster = joined_by_a_broken_host(rules);
         let down =
@@ -36,9 +36,9 @@ fn what_fails_on_one_node_goes_to_another() {
     });
 }
 
-/// Goal: such a host interrupts few children. Method: the same.
+/// Goal: such a host interrupts only a few children. Method: as above.
 #[test]
-fn few_are_taken_over_before_one_is_up() {
+fn few_children_are_taken_over_until_one_is_up() {
     needs(Rule::FewAreTried, |rules| {
         let cluster = joined_by_a_broken_host(rules);
         let tried: BTreeSet<_> =
@@ -47,7 +47,8 @@ fn few_are_taken_over_before_one_is_up() {
     });
 }
 
-/// Goal: a child that can start nowhere does not wander through the cluster. Method: one, among five nodes that run others.
+/// Goal: a child that can't start anywhere does not keep moving through the cluster. Method: one such child, on five nodes that run other
+/// children.
 #[test]
 fn a_child_that_has_failed_on_two_nodes_stays() {
     needs(Rule::TroubleStays, |rules| {
@@ -65,10 +66,10 @@ fn a_child_that_has_failed_on_two_nodes_stays() {
     });
 }
 
-/// Goal: no child is left without a node because all have declined it. Method: one that could not start on a runs on b, which
+/// Goal: a child is never left unplaced because all nodes have declined it. Method: a child that could not start on a runs on b, which
 /// crashes.
 #[test]
-fn the_last_one_takes_its_refusal_back() {
+fn the_last_node_withdraws_its_decline() {
     needs(Rule::LastTakesBack, |rules| {
         let mut cluster = cluster(rules, &["a", "b"]);
         let id = id_owned(&["a", "b"], &[(2, "a")]);

@@ -1,10 +1,10 @@
-//! Why few heavy children have a group.
+//! The rule that spreads the children of a group.
 
 use haulout::proto::Rule;
 
 use crate::support::*;
 
-/// Goal: three children of a group run on three nodes, whatever their ids. Method: ids that placement alone would put on one node.
+/// Goal: three children of a group run on three nodes, whatever their ids. Method: ids that plain placement would put on one node.
 #[test]
 fn the_children_of_a_group_are_spread() {
     needs(Rule::GroupsAreSpread, |rules| {

@@ -1,4 +1,4 @@
-//! Why what a run has left goes before the permission to start the next one, and to no later one.
+//! Rules that deliver handed-over state to the next run before it may start, and never to a later run.
 
 use haulout::proto::wire::{ScopeMessage, Verdict};
 use haulout::proto::{Rule, Rules};
@@ -7,16 +7,16 @@ use haulout_sim::{Cluster, Options, PacketClass, Plan, Range};
 
 use crate::support::*;
 
-/// Whose states the runs of the cluster were given, by their places in its journal.
+/// Returns, for each run, the journal index of the run whose state it inherited.
 fn inherited(cluster: &Cluster) -> Vec<Option<usize>> {
     let journal = cluster.journal();
     (0..journal.runs().len()).map(|place| journal.inherited(place)).collect()
 }
 
-/// Goal: a child that moves goes on with what it had. Method: a node joins to which it belongs. What it has left is more than a datagram
-/// holds, and streams between the two are broken for half a second.
+/// Goal: a child that moves keeps its state. Method: its new owner joins. The state is larger than a datagram, and connections between the
+/// two nodes are broken for half a second.
 #[test]
-fn a_child_that_moves_takes_its_state_along() {
+fn a_child_that_moves_keeps_its_state() {
     needs(Rule::StateGoesFirst, |rules| {
         let mut cluster = cluster(rules, &["a"]);
         cluster.children().hand_over();
@@ -24,7 +24,7 @@ fn a_child_that_moves_takes_its_state_along() {
         cluster.children().plan(stopping_in(secs(2)));
         run_child(&mut cluster, A, spec(&id, "1"));
         let b = cluster.add_node("b");
-        cluster.expect(secs(10), "it is to stop", |cluster| runs(cluster, &id)[0].signalled.is_some());
+        cluster.expect(secs(10), "it gets the stop signal", |cluster| runs(cluster, &id)[0].signalled.is_some());
         cluster.run_for(SOON);
         cluster.cut_class(A, b, PacketClass::Streams);
         cluster.run_for(millis(1_500));
@@ -32,17 +32,17 @@ fn a_child_that_moves_takes_its_state_along() {
         runs_once(&mut cluster, &id, "1")?;
         match inherited(&cluster)[..] {
             [None, Some(0)] => Ok(()),
-            ref other => Err(format!("the runs were given the states of {other:?}")),
+            ref other => Err(format!("the runs inherited the states of {other:?}")),
         }
     });
 }
 
-/// Goal: nobody goes on with what is long over. Method: a child moves to a node of the first release, which takes no state, and back when that
-/// one is gone.
+/// Goal: no run resumes from an outdated state. Method: a child moves to a 0.1.0 node, which accepts no state, and back when that node is
+/// gone.
 #[test]
 fn a_child_that_has_run_elsewhere_gets_no_old_state() {
     needs(Rule::LastRunLeaves, |rules: Rules| {
-        // The safety net forgets it too.
+        // The periodic reconciliation would also discard the state.
         let config = Config { sync_interval: secs(60), ..Config::default() };
         let mut cluster = cluster_with(Options { sabotage: rules, config, ..Options::default() }, &["a"]);
         cluster.children().hand_over();
@@ -55,34 +55,34 @@ fn a_child_that_has_run_elsewhere_gets_no_old_state() {
         runs_once(&mut cluster, &id, "1")?;
         match inherited(&cluster)[..] {
             [None, None, None] => Ok(()),
-            ref other => Err(format!("the runs were given the states of {other:?}")),
+            ref other => Err(format!("the runs inherited the states of {other:?}")),
         }
     });
 }
 
-/// Goal: nobody waits for a state that does not come. Method: what a child has left is more than a datagram holds, and the new owner gets no
-/// stream from the old one.
+/// Goal: a start does not wait long for a state that never arrives. Method: the state is larger than a datagram, and the old owner can't
+/// connect to the new one.
 #[test]
-fn a_state_that_does_not_arrive_holds_nobody_up_for_long() {
+fn a_missing_state_delays_a_start_only_briefly() {
     let mut cluster = cluster(Rules::default(), &["a"]);
     cluster.children().hand_over();
     let id = id_owned(&["a", "b"], &[(1, "a"), (2, "b")]);
     cluster.children().plan(stopping_in(secs(1)));
     run_child(&mut cluster, A, spec(&id, "1"));
     let b = cluster.add_node("b");
-    cluster.expect(secs(10), "it is to stop", |cluster| runs(cluster, &id)[0].signalled.is_some());
+    cluster.expect(secs(10), "it gets the stop signal", |cluster| runs(cluster, &id)[0].signalled.is_some());
     cluster.cut_class(A, b, PacketClass::Streams);
     cluster.expect(secs(2), "it has stopped", |cluster| !runs(cluster, &id)[0].is_alive());
     assert!(!cluster.run_until(millis(1_900), |cluster| runs_on(cluster, &id, b)), "it did not wait");
-    cluster.expect(millis(400), "it runs without", |cluster| runs_on(cluster, &id, b));
+    cluster.expect(millis(400), "it runs without the state", |cluster| runs_on(cluster, &id, b));
     assert_eq!(inherited(&cluster), [None, None]);
     assert_eq!(cluster.journal().state_status(1), StateStatus::Lost);
     cluster.run_for(secs(10));
     assert_eq!([A, b].map(|node| cluster.stats(node).states_lost), [0, 1]);
 }
 
-/// Goal: a state is kept until a run that had it is up, and no update gets it. Method: a child fails, fails to start, and lives; then it is
-/// updated.
+/// Goal: a state is kept until a run that received it is up, and is not passed across an update. Method: a child fails, fails to start, and
+/// then runs. Then it is updated.
 #[test]
 fn a_state_outlasts_failed_starts() {
     let mut cluster = cluster(Rules::default(), &["a"]);
@@ -93,7 +93,7 @@ fn a_state_outlasts_failed_starts() {
         _ => None,
     });
     run_child(&mut cluster, A, spec("child", "1"));
-    cluster.expect(secs(30), "it lives", |cluster| runs(cluster, "child").len() == 3);
+    cluster.expect(secs(30), "it keeps running", |cluster| runs(cluster, "child").len() == 3);
     assert_eq!(inherited(&cluster), [None, Some(0), Some(0)]);
     cluster.children().plan_with(|_, _, _| None);
     let update = cluster.update(A, spec("child", "2"));
@@ -102,8 +102,8 @@ fn a_state_outlasts_failed_starts() {
     assert_eq!(inherited(&cluster), [None, Some(0), Some(0), None]);
 }
 
-/// Goal: a state reaches a node that was already given it once, before a start that failed. Method: updates send a child to b, which is
-/// kept from starting it, then back to a, where it fails, and to b again.
+/// Goal: a state is resent to a node that received it before a failed start. Method: updates move a child to b, which is kept from starting
+/// it, back to a, where it fails, and to b again.
 #[test]
 fn a_state_is_sent_again_after_a_failed_start() {
     needs(Rule::StateIsOfferedAgain, |rules| {
@@ -113,14 +113,14 @@ fn a_state_is_sent_again_after_a_failed_start() {
             options.labels = [("node".into(), name.into())].into();
             cluster.add_node_with(name, options);
         }
-        cluster.converge(REST);
+        cluster.converge(RECOVERY);
         cluster.children().hand_over();
         let on = |node: &str| spec("child", "").keep_state().and_then(|it| it.node_selector([("node", node)])).unwrap();
         run_child(&mut cluster, A, on("a"));
         cluster.children().lack(A, true);
         let is_free =
             |message: &ScopeMessage| matches!(message, ScopeMessage::Answer(it) if it.verdict == Verdict::Free);
-        cluster.drop_if(move |packet| packet.from == A && says(packet, is_free));
+        cluster.drop_if(move |packet| packet.from == A && has_message(packet, is_free));
         for node in ["b", "a", "b"] {
             let update = cluster.update(A, on(node));
             accepted(&mut cluster, update);
@@ -130,13 +130,13 @@ fn a_state_is_sent_again_after_a_failed_start() {
         runs_once(&mut cluster, "child", "")?;
         match inherited(&cluster)[..] {
             [None, Some(0), Some(0)] => Ok(()),
-            ref other => Err(format!("the runs were given the states of {other:?}")),
+            ref other => Err(format!("the runs inherited the states of {other:?}")),
         }
     });
 }
 
-/// Goal: the timeout for a state does not run out while nobody asks for it. Method: both nodes are paused for seven seconds, which
-/// the profile allows, and TCP works only a little later.
+/// Goal: the state timeout does not expire while no owner asks for the state. Method: both nodes are paused for seven seconds, which the
+/// profile allows, and TCP works only a little later.
 #[test]
 fn a_state_waits_for_an_owner_that_does_not_ask() {
     needs(Rule::StateTimeoutNeedsAsks, |rules| {
@@ -158,8 +158,8 @@ fn a_state_waits_for_an_owner_that_does_not_ask() {
     });
 }
 
-/// Goal: a state that the next version can't decode costs that state, and nothing else. Method: five children move to a node on which
-/// an `init` with a state fails.
+/// Goal: if the next version can't decode a state, only that state is lost. Method: five children move to a node on which `init` fails if
+/// it gets a state.
 #[test]
 fn an_unreadable_state_is_dropped() {
     needs(Rule::UnreadableStateIsDropped, |rules| {
@@ -195,7 +195,7 @@ fn a_start_up_child_keeps_its_state_in_both_directions() {
         }
         for args in ["2", "1", "2", "1"] {
             for node in [A, B] {
-                cluster.converge(REST);
+                cluster.converge(RECOVERY);
                 let leave = cluster.leave(node);
                 cluster.wait(leave);
                 cluster.relist(node, vec![spec("boot", args)]);
@@ -207,23 +207,23 @@ fn a_start_up_child_keeps_its_state_in_both_directions() {
     });
 }
 
-/// Each run but the first was given the state of the one before it.
-fn each_inherits(cluster: &Cluster) -> Promise {
+/// Checks that each run but the first inherited the state of the previous run.
+fn each_inherits(cluster: &Cluster) -> Guarantee {
     let inherited = inherited(cluster);
     let is_right =
         inherited.len() > 1 && inherited.iter().enumerate().all(|(place, from)| *from == place.checked_sub(1));
-    is_right.then_some(()).ok_or_else(|| format!("the runs were given the states of {inherited:?}"))
+    is_right.then_some(()).ok_or_else(|| format!("the runs inherited the states of {inherited:?}"))
 }
 
-/// Goal: `keep_state` carries a state across updates, also to another node and back to a spec without the option, but not across a
-/// terminate. Method: the second spec asks for a label that only the other node has.
+/// Goal: `keep_state` carries a state across updates, including to another node and back to a spec without the option, but not across a
+/// terminate. Method: the second spec requires a label that only the other node has.
 #[test]
 fn an_update_keeps_the_state_if_a_spec_says_so() {
     let mut cluster = cluster(Rules::default(), &["a"]);
     let mut options = cluster.node_options();
     options.labels = [("zone".into(), "b".into())].into();
     cluster.add_node_with("b", options);
-    cluster.converge(REST);
+    cluster.converge(RECOVERY);
     cluster.children().hand_over_bytes(50_000);
     cluster.children().plan(stopping_in(millis(100)));
     let id = id_owned(&["a", "b"], &[(2, "a")]);
@@ -246,8 +246,8 @@ fn an_update_keeps_the_state_if_a_spec_says_so() {
     assert_eq!((&inherited(&cluster)[4..], cluster.total_stats().states_lost), (&[None][..], 0));
 }
 
-/// Goal: a child that two nodes have started at once keeps its state when it moves. Method: the start that wins has a higher birth, and
-/// arrives when the other one runs.
+/// Goal: a child that two nodes started concurrently keeps its state when it moves. Method: the winning start has a higher logical clock,
+/// and arrives while the other one runs.
 #[test]
 fn a_state_outlasts_an_equal_start_that_wins() {
     needs(Rule::StateFollowsRecord, |rules| {
@@ -270,13 +270,13 @@ fn a_state_outlasts_an_equal_start_that_wins() {
         if inherited.last() == Some(&Some(0)) {
             Ok(())
         } else {
-            Err(format!("the runs were given the states of {inherited:?}"))
+            Err(format!("the runs inherited the states of {inherited:?}"))
         }
     });
 }
 
-/// Goal: a run keeps its state although a duplicate with a higher epoch has come and gone. Method: the other side of a split starts the
-/// child, and is still in `init` when the split heals.
+/// Goal: a run keeps its state although a duplicate with a higher epoch has come and gone. Method: the other side of a partition starts the
+/// child, and is still in `init` when the partition heals.
 #[test]
 fn a_run_that_outlives_a_duplicate_keeps_its_state() {
     needs(Rule::SurvivorHasNewestState, |rules| {
@@ -295,15 +295,15 @@ fn a_run_that_outlives_a_duplicate_keeps_its_state() {
         runs_once(&mut cluster, &id, "1")?;
         match inherited(&cluster)[..] {
             [None, None, Some(0)] => Ok(()),
-            ref other => Err(format!("the runs were given the states of {other:?}")),
+            ref other => Err(format!("the runs inherited the states of {other:?}")),
         }
     });
 }
 
-/// Goal: a state waits for a node that has declined the child and takes that back. Method: a child with `init_first` can't be prepared on
-/// the only other node, so it runs until `leave_timeout`.
+/// Goal: a state waits for a node that declines the child and later withdraws the decline. Method: a child with `init_first` can't be
+/// prepared on the only other node, so it runs until `leave_timeout`.
 #[test]
-fn a_state_reaches_a_node_that_takes_back_its_decline() {
+fn a_state_reaches_a_node_that_withdraws_its_decline() {
     let mut cluster = cluster(Rules::default(), &["a", "b"]);
     cluster.children().hand_over();
     let id = id_owned(&["a", "b"], &[(2, "a")]);

@@ -1,13 +1,13 @@
-//! Why a leave has stages.
+//! The rule that a leaving node drains its children in stages.
 
 use haulout::proto::{Reply, Rule};
 
 use crate::support::*;
 
-/// Goal: a database writer goes on until the consumers that need it have ended. Method: the node of both leaves; the consumers take a second to
-/// write their last.
+/// Goal: a database writer runs until the consumers that need it have ended. Method: the node of both leaves, and the consumers take a
+/// second for their last writes.
 #[test]
-fn a_leaving_node_gives_its_children_away_in_stages() {
+fn a_leaving_node_drains_its_children_in_stages() {
     needs(Rule::LeaveInStages, |rules| {
         let names = ["a", "b"];
         let mut cluster = cluster(rules, &names);

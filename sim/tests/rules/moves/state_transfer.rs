@@ -1,4 +1,4 @@
-//! Why states travel as they do: over links with a bandwidth, from nodes that leave, and with a report when they are lost.
+//! Rules for state transfer: over links with limited bandwidth, from leaving nodes, and the reporting of lost states.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use haulout_sim::{Cluster, Link, NodeIdx, Options, PacketClass, Plan, Range};
 
 use crate::support::*;
 
-/// 10 Mbit/s, behind a queue that holds as much as any sender puts into it.
+/// Returns a link of 10 Mbit/s with an unbounded queue.
 fn slow_link() -> Link {
     Link { bandwidth: Some(1_250_000), queue_bytes: 64 << 20, ..Link::default() }
 }
@@ -26,20 +26,21 @@ fn two_nodes(rules: Rules, count: usize, bytes: usize, leave_timeout: Duration) 
 
 fn leave(cluster: &mut Cluster, node: NodeIdx) -> Result<(), LeaveError> {
     let leave = cluster.leave(node);
-    let Reply::Left(result) = cluster.wait(leave) else { panic!("a leave is answered as one") };
+    let Reply::Left(result) = cluster.wait(leave) else { panic!("unexpected reply to a leave") };
     cluster.run_for(secs(3));
     result
 }
 
-/// How many runs were told this of their state.
-fn told(cluster: &Cluster, status: StateStatus) -> usize {
+/// Returns how many runs saw this state status.
+fn count_with_status(cluster: &Cluster, status: StateStatus) -> usize {
     let journal = cluster.journal();
     (0..journal.runs().len()).filter(|place| journal.state_status(*place) == status).count()
 }
 
 /// Every run but the first `count` has inherited a state, and no node has counted a loss.
-fn all_inherit(cluster: &Cluster, count: usize) -> Promise {
-    let (later, inherited) = (cluster.journal().runs().len() - count, told(cluster, StateStatus::Inherited));
+fn all_inherit(cluster: &Cluster, count: usize) -> Guarantee {
+    let (later, inherited) =
+        (cluster.journal().runs().len() - count, count_with_status(cluster, StateStatus::Inherited));
     let lost = cluster.total_stats().states_lost;
     let is_right = later > 0 && inherited == later && lost == 0;
     is_right
@@ -102,7 +103,8 @@ fn each_child_is_down_only_briefly() {
     });
 }
 
-/// Goal: children that wait for the link cost next to nothing. Method: 700 states that take six seconds together; the asks are counted.
+/// Goal: children that wait for the link cause almost no traffic. Method: 700 states that take six seconds in total. The test counts the
+/// Asks.
 #[test]
 #[ignore = "slow"]
 fn children_that_wait_for_the_link_are_not_asked_for() {
@@ -142,26 +144,26 @@ fn states_survive_several_nodes_that_leave() {
             cluster.run_for(millis(1 + 3 * seed));
         }
         cluster.expect(secs(5), "they have left", |cluster| cluster.up() == [A]);
-        cluster.converge(REST);
+        cluster.converge(RECOVERY);
         all_inherit(&cluster, 40).unwrap_or_else(|seen| panic!("seed {seed}: {seen}"));
     }
 }
 
-/// Goal: `leave_timeout` in the middle of a transfer is an error, and the node that stays counts and reports each loss once. Method: 20
-/// states that take 16 seconds, and two for the leave.
+/// Goal: reaching `leave_timeout` during a transfer is an error, and the remaining node counts and reports each loss once. Method: 20
+/// states that take 16 seconds, and a timeout of two seconds.
 #[test]
 fn states_that_outlast_the_leave_are_reported() {
     needs(Rule::StateIsAnnounced, |rules| {
         let mut cluster = two_nodes(rules, 20, 1_000_000, secs(2));
         let Err(LeaveError::StatesLost { children }) = leave(&mut cluster, A) else { panic!("no error") };
-        let lost = 20 - told(&cluster, StateStatus::Inherited);
+        let lost = 20 - count_with_status(&cluster, StateStatus::Inherited);
         let counted = [cluster.stats(B).states_lost, cluster.total_stats().states_lost].map(|count| count as usize);
-        let seen = (children.len(), told(&cluster, StateStatus::Lost), counted);
+        let seen = (children.len(), count_with_status(&cluster, StateStatus::Lost), counted);
         if lost > 10 && seen == (lost, lost, [lost; 2]) { Ok(()) } else { Err(format!("{lost} are lost: {seen:?}")) }
     });
 }
 
-/// Goal: a transfer without progress does not keep a node for long, and is no error. Method: TCP to the successor is cut.
+/// Goal: a stalled transfer delays a leave only briefly, and is not an error. Method: TCP to the successor is blocked.
 #[test]
 fn a_node_leaves_after_its_transfers_have_timed_out() {
     let mut cluster = two_nodes(Rules::default(), 12, 100_000, secs(10));
@@ -169,7 +171,7 @@ fn a_node_leaves_after_its_transfers_have_timed_out() {
     let began = cluster.now();
     assert_eq!(leave(&mut cluster, A), Ok(()));
     assert!(cluster.now().since(began) < secs(9), "it has waited for leave_timeout");
-    assert_eq!((told(&cluster, StateStatus::Lost), cluster.stats(B).states_lost), (12, 12));
+    assert_eq!((count_with_status(&cluster, StateStatus::Lost), cluster.stats(B).states_lost), (12, 12));
     assert_eq!(cluster.total_stats().states_lost, 12);
 }
 
@@ -196,17 +198,17 @@ fn a_state_without_a_successor_is_reported() {
     let mut options = cluster.node_options();
     options.kinds = vec!["other".into()];
     cluster.add_node_with("b", options);
-    cluster.converge(REST);
+    cluster.converge(RECOVERY);
     cluster.children().hand_over();
     run_child(&mut cluster, A, spec("child", ""));
     assert_eq!(leave(&mut cluster, A), Ok(()));
     assert_eq!([cluster.stats(B).states_lost, cluster.total_stats().states_lost], [1, 1]);
     cluster.restart(A);
     runs_once(&mut cluster, "child", "").unwrap();
-    assert_eq!((told(&cluster, StateStatus::Lost), cluster.total_stats().states_lost), (1, 1));
+    assert_eq!((count_with_status(&cluster, StateStatus::Lost), cluster.total_stats().states_lost), (1, 1));
 }
 
-/// Goal: a short pause of the sender costs no state. Method: it is paused in the middle of a transfer, for longer than `confirm_timeout`.
+/// Goal: a short pause of the sender loses no state. Method: it is paused during a transfer, for longer than `confirm_timeout`.
 #[test]
 fn a_start_waits_for_a_sender_that_is_paused() {
     needs(Rule::StateSenderIsAwaited, |rules| {
@@ -229,14 +231,17 @@ fn a_crash_makes_states_lost_or_unknown() {
     cluster.run_for(millis(300));
     let stopped = cluster.journal().runs().iter().filter(|run| !run.is_alive()).count();
     cluster.crash(A);
-    cluster.converge(REST);
+    cluster.converge(RECOVERY);
     assert!((1..10).contains(&stopped));
-    assert_eq!([StateStatus::Lost, StateStatus::Unknown].map(|status| told(&cluster, status)), [stopped, 10 - stopped]);
+    assert_eq!(
+        [StateStatus::Lost, StateStatus::Unknown].map(|status| count_with_status(&cluster, status)),
+        [stopped, 10 - stopped]
+    );
     assert_eq!(cluster.total_stats().states_lost, stopped as u64);
 }
 
-/// Goal: the next run is not told "no state" if the previous one had no chance to hand it over. Method: a child ignores its stop until it
-/// is aborted.
+/// Goal: the next run does not see "no state" if the previous one had no chance to hand it over. Method: a child ignores the stop signal
+/// until it is aborted.
 #[test]
 fn the_state_of_an_aborted_run_is_unknown() {
     let mut cluster = cluster(Rules::default(), &["a", "b"]);
@@ -244,10 +249,10 @@ fn the_state_of_an_aborted_run_is_unknown() {
     cluster.children().plan(stopping_in(secs(60)));
     run_child(&mut cluster, A, spec(&id_owned(&["a", "b"], &[(2, "a")]), ""));
     assert_eq!(leave(&mut cluster, A), Ok(()));
-    assert_eq!((told(&cluster, StateStatus::Unknown), cluster.total_stats().states_lost), (1, 0));
+    assert_eq!((count_with_status(&cluster, StateStatus::Unknown), cluster.total_stats().states_lost), (1, 0));
 }
 
-/// Goal: nodes of 0.1.1 get and give states up to 1 MiB, and no message that they do not know. A larger state is counted as lost.
+/// Goal: 0.1.1 nodes send and receive states up to 1 MiB, and get no message that they do not know. A larger state is counted as lost.
 /// Method: a child moves to such a node and back.
 #[test]
 fn a_node_of_0_1_1_gets_what_it_can_take() {
@@ -257,13 +262,19 @@ fn a_node_of_0_1_1_gets_what_it_can_take() {
         let id = id_owned(&["a", "b"], &[(1, "a"), (2, "b")]);
         run_child(&mut cluster, A, spec(&id, ""));
         cluster.drop_if(|packet| {
-            assert!(!says(packet, |it| matches!(it, ScopeMessage::StateChunk { .. } | ScopeMessage::StateReceipt(..))));
+            assert!(!has_message(packet, |it| matches!(
+                it,
+                ScopeMessage::StateChunk { .. } | ScopeMessage::StateReceipt(..)
+            )));
             false
         });
         cluster.deploy(Rules::without(Rule::StateIsChunked));
         let b = cluster.add_node("b");
         cluster.expect(secs(10), "it has moved", |cluster| runs_on(cluster, &id, b));
         assert_eq!(leave(&mut cluster, b), Ok(()));
-        assert_eq!((told(&cluster, StateStatus::Inherited), cluster.total_stats().states_lost), (inherited, lost));
+        assert_eq!(
+            (count_with_status(&cluster, StateStatus::Inherited), cluster.total_stats().states_lost),
+            (inherited, lost)
+        );
     }
 }

@@ -1,4 +1,4 @@
-//! Why a node of a new version takes the place of an older one.
+//! Rules by which a node with a new service version takes the place of an older node.
 
 use std::time::Duration;
 
@@ -7,18 +7,18 @@ use haulout_sim::{Cluster, NodeIdx};
 
 use crate::support::*;
 
-/// Goal: while a node is replaced, its children move once, and no others. Method: b comes with another version, then a leaves.
+/// Goal: when a node is replaced, its children move once and no others move. Method: b joins with another version, then a leaves.
 #[test]
 fn a_newcomer_takes_the_place_of_an_older_node() {
     needs(Rule::PlacesAreTaken, |rules| {
         let mut cluster = cluster(rules, &["a", "c"]);
-        // They belong to the newcomer under its own name, and not under that of the one that leaves.
+        // The new node owns them under its own name, but not under the name of the leaving node.
         let ids = ids_owned(&["a", "c", "b"], "b", 9);
         ids.iter().for_each(|id| run_child(&mut cluster, B, spec(id, "")));
         let stay = ids.iter().filter(|id| runs_on(&cluster, id, B)).cloned().collect::<Vec<_>>();
         cluster.set_version("2");
         cluster.add_node("b");
-        cluster.converge(REST);
+        cluster.converge(RECOVERY);
         let leave = cluster.leave(A);
         let _ = cluster.wait(leave);
         cluster.run_for(secs(5));
@@ -37,13 +37,13 @@ fn leave(cluster: &mut Cluster, node: NodeIdx) {
 fn add(cluster: &mut Cluster, name: &str, version: &str) -> NodeIdx {
     cluster.set_version(version);
     let node = cluster.add_node(name);
-    cluster.converge(REST);
+    cluster.converge(RECOVERY);
     node
 }
 
-/// Two of four nodes are replaced and a third new one waits. After so long the three leave in this order, those with children when a
-/// node of the version `back_to` is waiting.
-fn rolls_back(rules: Rules, order: [usize; 3], back_to: &str, after: Duration) -> Promise {
+/// Replaces two of four nodes while a third new node waits. After `after`, the three new nodes leave in `order`. Those with children leave
+/// only when a node of version `back_to` is waiting.
+fn rolls_back(rules: Rules, order: [usize; 3], back_to: &str, after: Duration) -> Guarantee {
     let mut cluster = cluster(rules, &["a", "b", "c", "d"]);
     (0..40).for_each(|number| run_child(&mut cluster, A, spec(&format!("child-{number}"), "")));
     let mut new = Vec::new();
@@ -71,8 +71,8 @@ fn rolls_back(rules: Rules, order: [usize; 3], back_to: &str, after: Duration) -
     }
 }
 
-/// Goal: when half a deployment is rolled back, only the children of its nodes move, once each. Method: every order in which the three
-/// new nodes can go.
+/// Goal: when a half-finished deployment is rolled back, only the children of its nodes move, once each. Method: every order in which the
+/// three new nodes can leave.
 #[test]
 fn a_rollback_moves_each_child_once() {
     let orders = [[0, 2, 1], [2, 0, 1], [0, 1, 2], [1, 0, 2], [1, 2, 0], [2, 1, 0]];
@@ -81,13 +81,13 @@ fn a_rollback_moves_each_child_once() {
     });
 }
 
-/// Goal: the same if a third version replaces the second, and if the waiting node's half minute ends meanwhile.
+/// Goal: the same holds if a third version replaces the second, and if the waiting node's 30 seconds expire meanwhile.
 #[test]
 fn a_late_rollback_to_a_third_version_moves_each_child_once() {
     assert_eq!(rolls_back(Rules::default(), [0, 1, 2], "3", secs(26)), Ok(()));
 }
 
-/// Goal: of two newer versions, the one that came last takes over. Method: a node of each waits when an old one leaves.
+/// Goal: of two newer versions, the one that joined last takes over. Method: a node of each version is waiting when an old node leaves.
 #[test]
 fn the_version_that_came_last_gets_the_place() {
     let mut cluster = cluster(Rules::default(), &["a", "b", "c"]);
@@ -100,8 +100,8 @@ fn the_version_that_came_last_gets_the_place() {
     assert!(runs_on(&cluster, &id, mended));
 }
 
-/// Goal: a successor keeps the place that it was given, whenever it is asked. Method: the old node leaves at each 10 ms of the second
-/// between two of the successor's checks.
+/// Goal: a successor keeps its assigned place, whenever it gets it. Method: the old node leaves at each 10 ms step of the second between
+/// two of the successor's checks.
 #[test]
 #[ignore = "slow"]
 fn a_successor_keeps_its_place_until_the_old_node_drains() {

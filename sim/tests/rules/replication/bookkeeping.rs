@@ -1,4 +1,4 @@
-//! Rules that are so plain that only a slip of the pen breaks them: what is claimed, counted and kept.
+//! Basic rules that only a coding mistake would break: what is claimed, counted and kept.
 
 use haulout::proto::wire::{Message, ScopeMessage};
 use haulout::proto::{Epoch, FaultSites, Reply, Rule, Rules, Site};
@@ -11,22 +11,23 @@ use crate::support::*;
 const ABC: [&str; 3] = ["a", "b", "c"];
 const ABCD: [&str; 4] = ["a", "b", "c", "d"];
 
-fn epochs_rise(cluster: &Cluster, id: &str) -> Promise {
+fn epochs_rise(cluster: &Cluster, id: &str) -> Guarantee {
     let epochs: Vec<Epoch> = runs(cluster, id).iter().map(|run| run.epoch).collect();
     if epochs.is_sorted_by(|earlier, later| earlier < later) { Ok(()) } else { Err(format!("{epochs:?}")) }
 }
 
-/// No packet that removes this child reaches the node, nor any that another one has passed on.
+/// Drops every packet to the node that removes this child, including forwarded ones.
 fn keep_removals_from(cluster: &mut Cluster, node: NodeIdx, id: &str) {
     let id = child(id);
     cluster.drop_if(move |packet| {
         let removes = |message: &ScopeMessage| matches!(message, ScopeMessage::Del { key, .. } if *key.id() == id);
         let is_relayed = || messages(packet).iter().any(|message| matches!(message, Message::Relayed(..)));
-        packet.to == node && (says(packet, removes) || is_relayed())
+        packet.to == node && (has_message(packet, removes) || is_relayed())
     });
 }
 
-/// Goal: a question that was sent is not an answer. Method: a newcomer owns a child whose runner takes its time.
+/// Goal: only an answer grants permission, not the Ask having been sent. Method: a new node owns a child that is slow to stop on its
+/// runner.
 #[test]
 fn only_answers_count() {
     needs(Rule::OnlyAnswersCount, |rules| {
@@ -40,7 +41,7 @@ fn only_answers_count() {
     });
 }
 
-/// Goal: nobody waits for what a dead member claimed. Method: a runner crashes, its child goes elsewhere.
+/// Goal: no node waits for the claims of a dead member. Method: a runner crashes, and its child fails over.
 #[test]
 fn a_down_voids_claims() {
     needs(Rule::DownVoidsClaims, |rules| {
@@ -52,9 +53,8 @@ fn a_down_voids_claims() {
     });
 }
 
-/// Goal: what is told of a member that is down already would never be taken back. Method: c sleeps while the runner
-/// dies, which the two others notice, and tells of its claim afterwards, if it does so before it hears of the death: some
-/// seeds are enough.
+/// Goal: claims of a member that is already down are ignored, since they would never be released. Method: c is paused while the runner dies
+/// and the other two notice. Afterwards c gossips the claim, unless it learns of the death first. A few seeds are enough.
 #[test]
 fn claims_of_active_members_only() {
     needs(Rule::ClaimsOfActiveOnly, |rules| {
@@ -85,12 +85,12 @@ fn a_run_outlives_its_claim() {
         run_child(&mut cluster, A, spec(&id, ""));
         cluster.run_for(secs(1));
         cluster.crash(B);
-        cluster.expect(REST, "a has taken it over", |cluster| runs_on(cluster, &id, A));
+        cluster.expect(RECOVERY, "a has taken it over", |cluster| runs_on(cluster, &id, A));
         epochs_rise(&cluster, &id)
     });
 }
 
-/// Goal: each run has a higher epoch, and one that fails too often waits. Method: a child fails after a moment.
+/// Goal: each run has a higher epoch, and a child that fails too often backs off. Method: a child fails shortly after each start.
 #[test]
 fn restarts_raise_the_epoch_and_are_limited() {
     let failing = |rules| {
@@ -107,7 +107,7 @@ fn restarts_raise_the_epoch_and_are_limited() {
     });
 }
 
-/// Goal: an update takes effect. Method: one.
+/// Goal: an update takes effect.
 #[test]
 fn an_update_ends_the_run_of_the_old_spec() {
     needs(Rule::UpdateEndsRun, |rules| {
@@ -119,7 +119,7 @@ fn an_update_ends_the_run_of_the_old_spec() {
     });
 }
 
-/// Goal: a leave lets children end. Method: a node that runs a child leaves.
+/// Goal: a leave waits for the children to stop. Method: a node that runs a child leaves.
 #[test]
 fn a_leave_waits_for_children() {
     needs(Rule::LeaveWaitsForChildren, |rules| {
@@ -135,7 +135,7 @@ fn a_leave_waits_for_children() {
     });
 }
 
-/// Goal: a newcomer knows what is there before it accepts anything. Method: an id that is taken is asked for at once.
+/// Goal: a new node knows the existing children before it accepts a command. Method: it is asked at once to start an id that is in use.
 #[test]
 fn settling_takes_an_exchange() {
     needs(Rule::SettleByExchange, |rules| {
@@ -150,10 +150,9 @@ fn settling_takes_an_exchange() {
     });
 }
 
-/// Goal: a start-up child that was terminated stays so, also where nobody holds its place. Method: another node of the first release
-/// brings it along.
+/// Goal: a terminated start-up child stays terminated, even without a placeholder. Method: another 0.1.0 node joins that lists it.
 #[test]
-fn a_start_up_child_is_one_life() {
+fn a_start_up_child_has_one_version() {
     needs(Rule::StartupIsOneLife, |rules| {
         let mut cluster = Cluster::new(Options { sabotage: rules.and(Rule::ListsAreFollowed), ..Options::default() });
         let with_children = |cluster: &mut Cluster, name| {
@@ -162,7 +161,7 @@ fn a_start_up_child_is_one_life() {
             cluster.add_node_with(name, options);
         };
         with_children(&mut cluster, "a");
-        cluster.converge(REST);
+        cluster.converge(RECOVERY);
         let terminate = cluster.terminate(A, "boot");
         accepted(&mut cluster, terminate);
         with_children(&mut cluster, "b");
@@ -170,16 +169,15 @@ fn a_start_up_child_is_one_life() {
     });
 }
 
-/// Goal: a start that came after a removal survives wherever the removal was not heard. Method: c misses a removal and
-/// hears of the next start.
+/// Goal: a start that follows a removal survives on nodes that missed the removal. Method: c misses a removal and receives the next start.
 #[test]
-fn the_higher_birth_wins() {
+fn the_higher_logical_clock_wins() {
     needs(Rule::HigherBirthWins, |rules| {
         let mut cluster = cluster(rules, &ABC);
         let id = id_owned(&ABC, &[(3, "a")]);
         run_child(&mut cluster, A, spec(&id, "old"));
         keep_removals_from(&mut cluster, C, &id);
-        // Nobody waits for c here, as after its silence.
+        // No node waits for c here, as if c had been silent.
         let _ = cluster.terminate(A, &id);
         cluster.run_for(millis(100));
         let start = cluster.start(B, spec(&id, "new"));
@@ -190,7 +188,8 @@ fn the_higher_birth_wins() {
     });
 }
 
-/// Goal: of two equal births one survives, everywhere the same. Method: both sides of a short cut start one id.
+/// Goal: of two starts with the same logical clock, the same one wins everywhere. Method: both sides of a short partition start the same
+/// id.
 #[test]
 fn ties_are_decided_by_dot() {
     needs(Rule::TiesByDot, |rules| {
@@ -204,10 +203,10 @@ fn ties_are_decided_by_dot() {
     });
 }
 
-/// Goal: a start that lost is kept until the one that won has come, which its node may not live to tell. Method: a and b
-/// start one id, only the answers of a reach b, then a crashes.
+/// Goal: a losing start is kept until the winning one arrives, because the winner's node may crash before it sends it. Method: a and b
+/// start the same id, b receives only a's answers, and then a crashes.
 #[test]
-fn what_was_replaced_is_not_gone() {
+fn a_replaced_version_is_kept_until_the_winner_arrives() {
     needs(Rule::ReplacedIsNotGone, |rules| {
         let fault_sites = FaultSites::seeded(1).with(Site::SingleBatch, 1.0);
         let mut cluster = cluster_with(Options { sabotage: rules, fault_sites, ..Options::default() }, &["a", "b"]);
@@ -215,10 +214,10 @@ fn what_was_replaced_is_not_gone() {
         cluster.drop_if(|packet| {
             let starts =
                 |message: &ScopeMessage| matches!(message, ScopeMessage::Put(..) | ScopeMessage::PutDirect(..));
-            // Nor do they compare their states.
-            packet.is_stream || packet.to == B && says(packet, starts)
+            // They do not run an exchange either.
+            packet.is_stream || packet.to == B && has_message(packet, starts)
         });
-        // Births beyond those that b has heard of, so that the start of a wins.
+        // Raise a's logical clock above what b has seen, so that a's start wins.
         for (node, id, args) in [(A, "other", ""), (A, &*id, "one"), (B, &*id, "two")] {
             let start = cluster.start(node, spec(id, args));
             accepted(&mut cluster, start);
@@ -230,10 +229,10 @@ fn what_was_replaced_is_not_gone() {
     });
 }
 
-/// Goal: an old copy of a start undoes no removal. Method: every packet that brought the child to b comes again. The
-/// answer of a, which would tell of the removal once more, is lost.
+/// Goal: a delayed copy of a start does not undo a removal. Method: every packet that brought the child to b is delivered again. The answer
+/// of a, which would repeat the removal, is lost.
 #[test]
-fn what_was_removed_stays_removed() {
+fn a_removed_child_stays_removed() {
     needs(Rule::RemovedStaysRemoved, |rules| {
         let mut cluster = cluster_with(Options { sabotage: rules, capture: true, ..Options::default() }, &["a", "b"]);
         let id = id_owned(&["a", "b"], &[(2, "b")]);
@@ -243,7 +242,7 @@ fn what_was_removed_stays_removed() {
         accepted(&mut cluster, terminate);
         cluster.run_for(SOON);
         let asked = id.clone();
-        cluster.drop_if(move |packet| says(packet, |message| answers(message, &asked)));
+        cluster.drop_if(move |packet| has_message(packet, |message| answers(message, &asked)));
         for sent in old.iter().filter(|sent| sent.to == B) {
             cluster.inject(A, B, &sent.bytes);
         }
@@ -257,9 +256,9 @@ fn what_was_removed_stays_removed() {
     });
 }
 
-/// Goal: a removal that was missed is learnt from an exchange. Method: c misses one.
+/// Goal: an exchange repairs a missed removal. Method: c misses a removal.
 #[test]
-fn an_exchange_tells_of_removals() {
+fn an_exchange_carries_removals() {
     needs(Rule::ExchangeRemoves, |rules: Rules| {
         let mut cluster = cluster(rules, &ABC);
         let id = id_owned(&ABC, &[(3, "a")]);
@@ -271,10 +270,9 @@ fn an_exchange_tells_of_removals() {
     });
 }
 
-/// Goal: a later life of a child has higher epochs, however fast it comes. Method: start, terminate and start in one
-/// instant.
+/// Goal: a later version of a child has higher epochs, however soon it follows. Method: start, terminate and start in the same instant.
 #[test]
-fn a_birth_is_no_time_of_a_clock() {
+fn the_logical_clock_is_not_a_wall_clock() {
     needs(Rule::BirthIsNoClock, |rules| {
         let mut cluster = cluster(rules, &["a"]);
         let calls =

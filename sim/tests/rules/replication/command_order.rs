@@ -1,4 +1,4 @@
-//! The rules by which calls keep their order.
+//! Rules that keep commands in order.
 
 use haulout::Config;
 use haulout::proto::wire::Message;
@@ -7,16 +7,17 @@ use haulout_sim::{NodeIdx, Options, Treatment};
 
 use crate::support::*;
 
-/// Goal: a call that begins after a terminate was answered finds the child gone, wherever it is made. Method: b terminates a child,
-/// and what it first tells c is lost; then c starts the child again.
+/// Goal: a command that begins after a terminate has returned finds the child gone, on any node. Method: b terminates a child, and its
+/// first message to c is lost. Then c starts the child again.
 #[test]
-fn a_terminate_is_answered_when_everybody_knows_of_it() {
+fn a_terminate_returns_when_all_members_know_of_it() {
     needs(Rule::CallsKeepOrder, |rules| {
         let mut cluster = cluster(rules, &["a", "b", "c"]);
         run_child(&mut cluster, A, spec("child", ""));
         let is_first = Switch::on();
         cluster.on_packet(move |packet| {
-            let is_lost = packet.to == C && is_first.is_on() && says(packet, |message| removes(message, "child"));
+            let is_lost =
+                packet.to == C && is_first.is_on() && has_message(packet, |message| removes(message, "child"));
             if is_lost {
                 is_first.set(false);
             }
@@ -30,9 +31,9 @@ fn a_terminate_is_answered_when_everybody_knows_of_it() {
     });
 }
 
-/// Goal: the same of an update: whoever calls next finds the new spec. Method: b replaces a spec, and c asks for the new one.
+/// Goal: likewise, a command that follows an update finds the new spec. Method: b replaces a spec, and c requests the new one.
 #[test]
-fn an_update_is_answered_when_everybody_has_it() {
+fn an_update_returns_when_all_members_have_it() {
     needs(Rule::CallsKeepOrder, |rules| {
         let mut cluster = cluster(rules, &["a", "b", "c"]);
         run_child(&mut cluster, A, spec("child", "old"));
@@ -45,51 +46,51 @@ fn an_update_is_answered_when_everybody_has_it() {
     });
 }
 
-/// Nobody hears of what c starts before b, which has heard of a's child, terminates it. Of that child nothing must be left.
-fn is_ended_by_b(rules: Rules, starts: &[(NodeIdx, &str)]) -> Promise {
+/// No node learns of c's starts before b, which knows a's child, terminates it. Checks that no version of the child remains.
+fn is_ended_by_b(rules: Rules, starts: &[(NodeIdx, &str)]) -> Guarantee {
     let mut cluster = cluster(rules, &["a", "b", "c"]);
     let is_quiet = Switch::on();
     let quiet = is_quiet.clone();
     cluster.drop_if(move |packet| {
-        let is_about = |id| says(packet, |message| brings(message, id) || asks(message, id));
+        let is_about = |id| has_message(packet, |message| carries_record(message, id) || asks(message, id));
         quiet.is_on() && (packet.from == C || packet.to == C) && (is_about("child") || is_about("other"))
     });
     for &(node, id) in starts {
         let start = cluster.start(node, spec(id, ""));
         accepted(&mut cluster, start);
     }
-    cluster.expect(millis(50), "b has heard of it", |cluster| lists(cluster, B, "child"));
+    cluster.expect(millis(50), "b knows of it", |cluster| lists(cluster, B, "child"));
     let terminate = cluster.terminate(B, "child");
     accepted(&mut cluster, terminate);
     is_quiet.set(false);
     is_gone(&mut cluster, "child")
 }
 
-/// Goal: a terminate ends all that was started before it, also by somebody of whom its node has not heard. Method: a and c start a
-/// child at once.
+/// Goal: a terminate ends all versions that were started before it, including those that its node has not seen. Method: a and c start a
+/// child concurrently.
 #[test]
-fn a_terminate_ends_the_lives_that_it_crosses() {
+fn a_terminate_ends_concurrent_versions() {
     needs(Rule::TerminateFollows, |rules| is_ended_by_b(rules, &[(A, "child"), (C, "child")]));
 }
 
-/// Goal: the same if the births of that life are higher than all that the terminate knows of. Method: c has started another child
+/// Goal: the same holds if that version's logical clock is higher than any that the terminate knows. Method: c has started another child
 /// before.
 #[test]
-fn a_terminate_ends_the_lives_that_it_crosses_whatever_their_births() {
+fn a_terminate_ends_concurrent_versions_with_a_higher_clock() {
     needs(Rule::TerminateFollows, |rules| is_ended_by_b(rules, &[(A, "child"), (C, "other"), (C, "child")]));
 }
 
-/// Goal: what is started by somebody who knows of a terminate stays, also while others do not know of it yet. Method: b terminates a
-/// child and hears no answer of c, which starts the child again meanwhile.
+/// Goal: a start by a node that knows of a terminate survives, even while other nodes do not know of the terminate yet. Method: b
+/// terminates a child and gets no answer from c, which starts the child again meanwhile.
 #[test]
-fn a_terminate_spares_what_follows_it() {
+fn a_terminate_spares_a_later_start() {
     let mut cluster = cluster(Rules::default(), &["a", "b", "c"]);
     run_child(&mut cluster, C, spec("child", ""));
     let is_deaf = Switch::on();
     let deaf = is_deaf.clone();
     cluster.drop_if(move |packet| deaf.is_on() && packet.from == C && packet.to == B);
     let terminate = cluster.terminate(B, "child");
-    cluster.expect(millis(50), "c has heard of it", |cluster| !lists(cluster, C, "child"));
+    cluster.expect(millis(50), "c knows of it", |cluster| !lists(cluster, C, "child"));
     let start = cluster.start(C, spec("child", ""));
     accepted(&mut cluster, start);
     cluster.run_for(millis(50));
@@ -98,23 +99,23 @@ fn a_terminate_spares_what_follows_it() {
     runs_once(&mut cluster, "child", "").unwrap();
 }
 
-/// Goal: a start that follows a removal stays, however its node learnt of the removal. Method: b terminates a child, and what it tells
-/// c of that is lost. c finds out when it compares states, and starts the child again. Then the terminate gets through.
+/// Goal: a start that follows a removal survives, however its node learnt of the removal. Method: b terminates a child, and its message to
+/// c is lost. c learns of the removal in an exchange and starts the child again. Then the terminate arrives.
 #[test]
 fn a_terminate_spares_a_start_that_knew_of_it_from_a_pull() {
     needs(Rule::IndirectRemovalsCount, |rules| {
         let config = Config { confirm_timeout: None, ..Config::default() };
         let mut cluster = cluster_with(Options { sabotage: rules, config, ..Options::default() }, &["a", "b", "c"]);
         run_child(&mut cluster, A, spec("child", ""));
-        cluster.converge(REST);
+        cluster.converge(RECOVERY);
         let is_lost = Switch::on();
         let lost = is_lost.clone();
         cluster.drop_if(move |packet| {
             let is_relayed = messages(packet).iter().any(|message| matches!(message, Message::Relay(..)));
-            lost.is_on() && (is_relayed || packet.to == C && says(packet, |message| removes(message, "child")))
+            lost.is_on() && (is_relayed || packet.to == C && has_message(packet, |message| removes(message, "child")))
         });
         let terminate = cluster.terminate(B, "child");
-        cluster.expect(secs(4), "c has heard of it", |cluster| !lists(cluster, C, "child"));
+        cluster.expect(secs(4), "c knows of it", |cluster| !lists(cluster, C, "child"));
         let start = cluster.start(C, spec("child", ""));
         accepted(&mut cluster, start);
         is_lost.set(false);

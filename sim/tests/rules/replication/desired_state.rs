@@ -9,19 +9,19 @@ use haulout_sim::{Cluster, Options, Treatment};
 
 use crate::support::*;
 
-/// Goal: a process that starts takes a new id, or its first start is taken for the first one of its earlier life.
-/// Method: a starts a child, crashes, comes back, with the same id or with a new one, and starts another child.
+/// Goal: each process generates a new instance id. Otherwise its first start is mistaken for that of the previous process. Method: a starts
+/// a child, crashes, restarts with the same or a new id, and starts another child.
 #[test]
 fn a_new_instance_id_per_process_start() {
-    let script = |instance: Option<InstanceId>| -> Promise {
+    let script = |instance: Option<InstanceId>| -> Guarantee {
         let mut cluster = Cluster::new(Options::default());
         let mut options = cluster.node_options();
         options.instance = instance;
         cluster.add_node_with("a", options);
         cluster.add_node("b");
-        cluster.converge(REST);
+        cluster.converge(RECOVERY);
         run_child(&mut cluster, A, spec("first", ""));
-        cluster.converge(REST);
+        cluster.converge(RECOVERY);
         cluster.crash(A);
         cluster.restart(A);
         let start = cluster.start(A, spec("second", ""));
@@ -32,8 +32,8 @@ fn a_new_instance_id_per_process_start() {
     assert!(script(Some(InstanceId::new(7))).is_err(), "the start survives under an old id too");
 }
 
-/// Goal: what was seen is remembered as ranges; with a maximum, a start that is overtaken counts as deleted.
-/// Method: of two starts on a the second one reaches b first.
+/// Goal: seen writes are stored as ranges. With only a maximum, a start that is overtaken counts as deleted. Method: of two starts on a,
+/// the second reaches b first.
 #[test]
 fn seen_serials_as_ranges_not_as_a_maximum() {
     needs(Rule::SeenAsRanges, |rules| {
@@ -41,7 +41,8 @@ fn seen_serials_as_ranges_not_as_a_maximum() {
         let id = id_owned(&["a", "b"], &[(2, "b")]);
         let slow = id.clone();
         cluster.on_packet(move |packet| {
-            let is_slow = packet.from == A && !packet.is_stream && says(packet, |message| brings(message, &slow));
+            let is_slow =
+                packet.from == A && !packet.is_stream && has_message(packet, |message| carries_record(message, &slow));
             if is_slow { Treatment::Hold } else { Treatment::Pass }
         });
         for spec in [spec(&id, ""), spec("overtakes", "")] {
@@ -55,19 +56,18 @@ fn seen_serials_as_ranges_not_as_a_maximum() {
     });
 }
 
-/// Goal: a start is greater than everything that its node has heard of. Otherwise the removed life beats it elsewhere,
-/// and is then removed itself.
-/// Method: b, which has written less than a, removes a's child and starts it anew; the start reaches a first.
+/// Goal: a start has a higher logical clock than any that its node has seen. Otherwise the removed version wins on other nodes and is then
+/// removed itself. Method: b, which has written less than a, removes a's child and starts it again. The start reaches a first.
 #[test]
-fn a_birth_above_every_birth_heard_of() {
+fn a_logical_clock_above_every_clock_seen() {
     needs(Rule::BirthAboveTop, |rules| {
         let mut cluster = cluster(rules, &["a", "b"]);
         for id in ["one", "two", "three", "child"] {
             run_child(&mut cluster, A, spec(id, "old"));
         }
-        cluster.converge(REST);
+        cluster.converge(RECOVERY);
         cluster.on_packet(|packet| {
-            let is_slow = !packet.is_stream && says(packet, |message| removes(message, "child"));
+            let is_slow = !packet.is_stream && has_message(packet, |message| removes(message, "child"));
             if is_slow { Treatment::Hold } else { Treatment::Pass }
         });
         // Another user of b does not wait for the answer.
@@ -82,32 +82,31 @@ fn a_birth_above_every_birth_heard_of() {
     });
 }
 
-/// Goal: an update names the life that it replaces, so that whoever sees only the update knows that the old life is
-/// over.
-/// Method: a starts a child and is cut off. b updates it; c hears only of the update, terminates it, and b crashes. a,
-/// which still holds the old life, comes back. A terminate that asks a what it holds would find out too.
+/// Goal: an update names the version that it replaces, so that a node that sees only the update knows that the old version has ended.
+/// Method: a starts a child and is partitioned. b updates it. c receives only the update and terminates the child, and b crashes. Then a,
+/// which still holds the old version, rejoins. A terminate that queries a would also find that version.
 #[test]
-fn an_update_names_the_life_that_it_replaces() {
+fn an_update_names_the_version_that_it_replaces() {
     needs_one_of(Rule::OverReplaced, Rule::TerminateFollows, |rules| {
         let mut cluster = cluster(rules, &["a", "b", "c"]);
         let id = id_owned(&["a", "b", "c"], &[(3, "a")]);
         cluster.cut(A, C);
-        // No exchange may tell c what b has seen, and b may not pass on what a asks.
+        // c must not learn from an exchange what b has seen, and b must not forward a's Asks.
         let (quiet, about) = (Switch::on(), id.clone());
         let is_quiet = quiet.clone();
         cluster.drop_if(move |packet| {
-            let is_asked = packet.to == C && says(packet, |message| asks(message, &about));
+            let is_asked = packet.to == C && has_message(packet, |message| asks(message, &about));
             is_quiet.is_on() && (packet.is_stream || is_asked)
         });
         let start = cluster.start(A, spec(&id, "old"));
         accepted(&mut cluster, start);
         let listed = id.clone();
-        cluster.expect(millis(20), "b has heard of it", move |cluster| lists(cluster, B, &listed));
+        cluster.expect(millis(20), "b knows of it", move |cluster| lists(cluster, B, &listed));
         cluster.cut(A, B);
         let update = Command::Update { scope: cluster.scope(), spec: spec(&id, "new"), replicated: 2 };
         let _ = cluster.send(B, update);
         let listed = id.clone();
-        cluster.expect(millis(20), "c has heard of the update", move |cluster| lists(cluster, C, &listed));
+        cluster.expect(millis(20), "c has the update", move |cluster| lists(cluster, C, &listed));
         let _ = cluster.terminate(C, &id);
         cluster.crash(B);
         quiet.set(false);
@@ -116,16 +115,16 @@ fn an_update_names_the_life_that_it_replaces() {
     });
 }
 
-/// Goal: a removal is remembered even where the child was never held, or a start that it overtakes runs for ever.
-/// Method: a starts a child for b and terminates it; the removal reaches b first, and then a is gone.
+/// Goal: a node remembers the removal of a child that it never held. Otherwise an overtaken start runs forever. Method: a starts a child
+/// that b owns and terminates it. The removal reaches b first, and then a is gone.
 #[test]
-fn a_removal_is_remembered_even_of_what_was_never_held() {
+fn a_removal_is_remembered_even_for_an_unknown_child() {
     needs(Rule::RememberUnheld, |rules| {
         let mut cluster = cluster(rules, &["a", "b", "c"]);
         let id = id_owned(&["a", "b", "c"], &[(3, "b")]);
         let slow = id.clone();
         cluster.on_packet(move |packet| {
-            let is_slow = packet.from == A && says(packet, |message| brings(message, &slow));
+            let is_slow = packet.from == A && has_message(packet, |message| carries_record(message, &slow));
             if is_slow { Treatment::Hold } else { Treatment::Pass }
         });
         let start = cluster.start(A, spec(&id, ""));
@@ -141,9 +140,9 @@ fn a_removal_is_remembered_even_of_what_was_never_held() {
     });
 }
 
-/// Goal: what a peer has seen is adopted only when everything that it holds has been told; otherwise what was not told
-/// yet counts as deleted, and the loss spreads.
-/// Method: b joins a, which holds ten children, and the stream of its pull breaks before the records come.
+/// Goal: a node adopts a peer's set of seen writes only after it has received all of the peer's records. Otherwise the missing records
+/// count as deleted, and the loss spreads. Method: b joins a, which holds ten children, and the connection of its pull breaks before the
+/// records arrive.
 #[test]
 fn what_a_peer_has_seen_is_adopted_only_at_the_end_of_a_pull() {
     needs(Rule::AdoptAtEnd, |rules| {
@@ -155,8 +154,9 @@ fn what_a_peer_has_seen_is_adopted_only_at_the_end_of_a_pull() {
         let broke = Switch::default();
         let breaks = broke.clone();
         cluster.drop_if(move |packet| {
-            let is_told = |message: &ScopeMessage| matches!(message, ScopeMessage::Exchange(Exchange::Spans { .. }));
-            let drops = packet.from == A && packet.is_stream && !breaks.is_on() && says(packet, is_told);
+            let is_reported =
+                |message: &ScopeMessage| matches!(message, ScopeMessage::Exchange(Exchange::Spans { .. }));
+            let drops = packet.from == A && packet.is_stream && !breaks.is_on() && has_message(packet, is_reported);
             breaks.set(breaks.is_on() || drops);
             drops
         });
@@ -166,9 +166,8 @@ fn what_a_peer_has_seen_is_adopted_only_at_the_end_of_a_pull() {
     });
 }
 
-/// Goal: while a pull is open, what the peer has seen is learnt from it alone. A copy that arrives behind the
-/// comparison would be held by somebody who then knows that it was deleted.
-/// Method: a late copy arrives before the end of the pull.
+/// Goal: while a pull is open, writes that the peer has seen are accepted only through the pull. Otherwise a copy that arrives after its
+/// key was compared is kept although it was deleted. Method: a late copy arrives before the end of the pull.
 #[test]
 fn direct_records_are_ignored_while_a_pull_that_has_seen_them_is_open() {
     needs(Rule::IgnoreWhilePulling, |rules| {
@@ -176,8 +175,8 @@ fn direct_records_are_ignored_while_a_pull_that_has_seen_them_is_open() {
     });
 }
 
-/// Goal: the same while it is not clear yet whether the peer has seen it.
-/// Method: so many have written that this is told only with the end of the pull, and a late copy arrives before that.
+/// Goal: the same holds while it is unknown whether the peer has seen the write. Method: there are so many writers that the seen set
+/// arrives only at the end of the pull, and a late copy arrives before that.
 #[test]
 fn direct_records_are_ignored_while_it_is_unclear_whether_the_peer_has_seen_them() {
     needs(Rule::IgnoreUnclear, |rules| {
@@ -185,19 +184,19 @@ fn direct_records_are_ignored_while_it_is_unclear_whether_the_peer_has_seen_them
     });
 }
 
-/// Goal: what arrives before the peer has taken its snapshot is compared with it, although the first sums were told
-/// before. Method: a late copy arrives after the question and before the answer.
+/// Goal: a record that arrives before the peer takes its snapshot is compared with it, although the first checksums were sent earlier.
+/// Method: a late copy arrives between the request and the answer.
 #[test]
 fn what_has_changed_since_a_pull_began_is_compared_again() {
     needs(Rule::CompareAgain, |rules| late_copy_during_pull(rules, 1, |step| matches!(step, Exchange::Snap { .. })));
 }
 
-/// a starts and terminates a child of which b hears nothing. b pulls from a; before this step of the pull arrives an old
-/// copy of the start, and after the pull a is gone. Both have heard of so many writers before.
-fn late_copy_during_pull(rules: Rules, writers: u64, holds: fn(&Exchange) -> bool) -> Promise {
+/// a starts and terminates a child without b's knowledge. b pulls from a, and an old copy of the start arrives before the step of the pull
+/// that `holds` selects. After the pull, a is gone. Both have seen `writers` other writers before.
+fn late_copy_during_pull(rules: Rules, writers: u64, holds: fn(&Exchange) -> bool) -> Guarantee {
     let mut cluster = cluster(rules, &["a", "b"]);
     let id = id_owned(&["a", "b"], &[(2, "a")]);
-    hear_of(&mut cluster, writers);
+    add_writers(&mut cluster, writers);
     let (copy, is_held, about) = (Kept::default(), Switch::on(), id.clone());
     let (kept, is_on) = (copy.clone(), is_held.clone());
     cluster.on_packet(move |packet| {
@@ -206,13 +205,13 @@ fn late_copy_during_pull(rules: Rules, writers: u64, holds: fn(&Exchange) -> boo
         }
         if packet.is_stream {
             let is_step = |message: &ScopeMessage| matches!(message, ScopeMessage::Exchange(step) if holds(step));
-            return if is_on.is_on() && says(packet, is_step) { Treatment::Hold } else { Treatment::Pass };
+            return if is_on.is_on() && has_message(packet, is_step) { Treatment::Hold } else { Treatment::Pass };
         }
-        if says(packet, |message| brings(message, &about)) {
+        if has_message(packet, |message| carries_record(message, &about)) {
             kept.keep(packet);
             return Treatment::Drop;
         }
-        if says(packet, |message| removes(message, &about)) { Treatment::Drop } else { Treatment::Pass }
+        if has_message(packet, |message| removes(message, &about)) { Treatment::Drop } else { Treatment::Pass }
     });
     let start = cluster.start(A, spec(&id, ""));
     accepted(&mut cluster, start);
@@ -228,8 +227,8 @@ fn late_copy_during_pull(rules: Rules, writers: u64, holds: fn(&Exchange) -> boo
     is_gone(&mut cluster, &id)
 }
 
-/// a and b hear of so many writers, whose children are gone.
-fn hear_of(cluster: &mut Cluster, writers: u64) {
+/// Makes a and b see `writers` writers whose children are gone.
+fn add_writers(cluster: &mut Cluster, writers: u64) {
     for (to, from) in [(A, B), (B, A)] {
         let instance = cluster.instance(from).expect("it is up");
         let sender = Identity { addr: cluster.addr(from), bump: 0, instance };
@@ -246,31 +245,31 @@ fn hear_of(cluster: &mut Cluster, writers: u64) {
             cluster.inject(from, to, &packet);
         }
     }
-    cluster.converge(REST);
+    cluster.converge(RECOVERY);
 }
 
-/// Goal: what a dead writer has written stays seen, or its deleted children come back from whoever was away.
-/// Method: c is cut off while b terminates a child of a, and a dies. Then c comes back.
+/// Goal: the writes of a dead node stay in the seen set. Otherwise its deleted children return from a node that was away. Method: c is
+/// partitioned while b terminates a child of a, and a dies. Then c rejoins.
 #[test]
 fn what_was_seen_of_a_dead_writer_is_not_forgotten() {
     needs(Rule::NeverPrune, |rules| {
         let mut cluster = cluster(rules, &["a", "b", "c"]);
         run_child(&mut cluster, A, spec("child", ""));
-        cluster.converge(REST);
+        cluster.converge(RECOVERY);
         cluster.split(&[C]);
         let terminate = cluster.terminate(B, "child");
         accepted(&mut cluster, terminate);
-        cluster.expect(SOON, "a hears of it", |cluster| !lists(cluster, A, "child"));
+        cluster.expect(SOON, "a learns of it", |cluster| !lists(cluster, A, "child"));
         cluster.crash(A);
-        cluster.expect(REST, "b is alone", |cluster| cluster.members(B).len() == 1);
+        cluster.expect(RECOVERY, "b is alone", |cluster| cluster.members(B).len() == 1);
         cluster.heal();
         is_gone(&mut cluster, "child")
     });
 }
 
-/// Goal: epochs rise when a concurrent start with the same birth replaces a life that has run.
+/// Goal: epochs rise when a concurrent start with the same logical clock replaces a version that has run.
 #[test]
 #[ignore = "slow"]
-fn the_winner_of_two_starts_numbers_its_runs_on() {
+fn the_winner_of_two_starts_continues_the_run_numbers() {
     scenario_needs(Rule::WinnerCountsOn, "concurrent-starts-with-one-birth");
 }

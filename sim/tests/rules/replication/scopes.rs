@@ -1,4 +1,4 @@
-//! Scopes share nodes, packets and streams, and nothing else.
+//! Scopes share nodes, packets and connections, and nothing else.
 
 use haulout::Kind;
 use haulout::proto::{Command, Rule, Rules, ScopeId, ScopeSetup};
@@ -13,9 +13,9 @@ fn start_in(cluster: &mut Cluster, scope: ScopeId, id: &str, args: &'static str)
     accepted(cluster, start);
 }
 
-/// Goal: what is said of one scope is not taken for another. Method: a child of one id is started in each of two scopes at
-/// once, and what their node says first is lost: it repeats both questions, which bring the specs along, in one packet. The
-/// one of the second scope, which has had a child before, looks newer.
+/// Goal: a message about one scope is never applied to another. Method: the same id is started in two scopes at once. The node's first
+/// packets are lost, so it repeats both Asks, with their specs, in one packet. The spec of the second scope, which has had a child before,
+/// looks newer.
 #[test]
 fn scopes_are_named() {
     needs(Rule::ScopesAreNamed, |rules| {
@@ -24,12 +24,12 @@ fn scopes_are_named() {
         let id = id_owned(&["a", "b"], &[(2, "a")]);
         let homes: Vec<_> = cluster.scopes().into_iter().zip(["mine", "theirs"]).collect();
         start_in(&mut cluster, homes[1].0, "earlier", "");
-        cluster.try_converge(REST)?;
+        cluster.try_converge(RECOVERY)?;
         cluster.drop_if(|packet| packet.from == A);
         homes.iter().for_each(|&(scope, args)| start_in(&mut cluster, scope, &id, args));
         cluster.run_for(millis(1));
         cluster.no_hook();
-        cluster.try_converge(REST)?;
+        cluster.try_converge(RECOVERY)?;
         let id = child(&id);
         let alive = cluster.journal().alive().filter(|run| run.id == id).map(|run| (run.scope, &run.spec.args[..]));
         let alive: Vec<_> = alive.collect();
@@ -38,7 +38,7 @@ fn scopes_are_named() {
     });
 }
 
-/// Adds a node that places no first child before there are three members.
+/// Adds a node that places no children until there are three members.
 fn add_one_of_three(cluster: &mut Cluster, name: &str) {
     let options = NodeOptions { joins: false, ..cluster.node_options() };
     let node = cluster.add_node_with(name, options);
@@ -54,8 +54,8 @@ fn add_one_of_three(cluster: &mut Cluster, name: &str) {
     let _ = cluster.send(node, Command::JoinScope(setup));
 }
 
-/// Goal: whoever starts first does not run everything until the others have come; from then on their number does not matter.
-/// Method: three nodes, ten seconds apart, then two of them crash.
+/// Goal: the first node does not run all children while it waits for the others. Afterwards the number of members does not matter. Method:
+/// three nodes start ten seconds apart, then two of them crash.
 #[test]
 fn the_first_child_waits_for_the_members_that_were_asked_for() {
     needs(Rule::MembersAreAwaited, |rules: Rules| {

@@ -1,4 +1,4 @@
-//! Why a revision of a set waits until nobody applies a lower one, and how its starts travel.
+//! Rules for the order in which revisions of a set are applied, and for the delivery of their starts.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -16,7 +16,8 @@ fn apply(cluster: &mut Cluster, node: NodeIdx, revision: u64, ids: &[&str]) -> R
     cluster.send(node, Command::Apply { scope, set })
 }
 
-/// Goal: nothing of a lower revision is left, however both are applied. Method: two users at the same moment, on different nodes.
+/// Goal: no child of a lower revision remains, however the two interleave. Method: two users apply revisions concurrently on different
+/// nodes.
 #[test]
 fn a_higher_revision_waits_for_a_lower_one() {
     needs(Rule::AppliedInTurn, |rules| {
@@ -32,8 +33,8 @@ fn a_higher_revision_waits_for_a_lower_one() {
     });
 }
 
-/// Goal: once a revision was applied, lower ones are refused everywhere, also where its record lost to that of a lower one. Method: two
-/// users at once; the node whose records win does not get through to the other one, which applies the higher revision.
+/// Goal: once a revision is applied, lower ones are refused everywhere, even if its record lost to that of a lower one. Method: two users
+/// apply concurrently. The node whose records win can't reach the node that applies the higher revision.
 #[test]
 fn a_revision_counts_also_where_its_record_loses() {
     let mut cluster = cluster(Rules::default(), &["a", "b", "c"]);
@@ -42,7 +43,7 @@ fn a_revision_counts_also_where_its_record_loses() {
     let [loser, _, winner] = nodes;
     let is_mark =
         |message: &ScopeMessage| matches!(message, ScopeMessage::PutDirect(key, _) if *key.id() == child("set/"));
-    cluster.drop_if(move |packet| packet.from == winner && packet.to == loser && says(packet, is_mark));
+    cluster.drop_if(move |packet| packet.from == winner && packet.to == loser && has_message(packet, is_mark));
     let _ = apply(&mut cluster, winner, 3, &["set/a"]);
     let higher = apply(&mut cluster, loser, 5, &[]);
     let applied = cluster.wait(higher);
@@ -53,15 +54,15 @@ fn a_revision_counts_also_where_its_record_loses() {
     assert!(matches!(refused, Some(Reply::Applied(Err(ApplyError::Outdated { revision: 5 })))), "{refused:?}");
 }
 
-/// Goal: the children of a set start at once, though what should have brought them to their owner is lost. Method: every packet is
-/// dropped that has a start which asks for no acknowledgement.
+/// Goal: the children of a set start promptly although the batch to their owner is lost. Method: every packet with a start that needs no
+/// acknowledgement is dropped.
 #[test]
-fn starts_that_are_lost_together_are_told_again() {
+fn a_lost_batch_of_starts_is_resent() {
     needs(Rule::ParcelsAreRepeated, |rules| {
         let mut cluster = cluster(rules, &["a", "b", "c"]);
         cluster.run_for(secs(5));
         cluster.drop_if(|packet| {
-            says(packet, |message| matches!(message, ScopeMessage::Put(key, _) if *key.id() != child("set/")))
+            has_message(packet, |message| matches!(message, ScopeMessage::Put(key, _) if *key.id() != child("set/")))
         });
         let ids: Vec<_> = (0..12).map(|number| format!("set/{number}")).collect();
         let call = apply(&mut cluster, A, 1, &ids.iter().map(String::as_str).collect::<Vec<_>>());
@@ -71,15 +72,15 @@ fn starts_that_are_lost_together_are_told_again() {
     });
 }
 
-/// Goal: a node of the first release reads all of a bulk, while the others use sequels among themselves. Method: 300 children, and
-/// what each node has refused.
+/// Goal: a 0.1.0 node can decode a whole batch, while the other nodes use deltas among themselves. Method: 300 children. The test counts
+/// the messages that each node rejects.
 #[test]
-fn sequels_go_only_to_those_who_read_them() {
+fn deltas_go_only_to_nodes_that_support_them() {
     needs(Rule::SequelsOnlyToReaders, |rules| {
         let mut cluster = cluster(rules, &["a", "b"]);
         cluster.deploy(rules.and(Rule::ListsAreFollowed));
         cluster.add_node("c");
-        cluster.converge(REST);
+        cluster.converge(RECOVERY);
         let deltas = Rc::new(Cell::new(0));
         let counted = deltas.clone();
         cluster.drop_if(move |packet| {

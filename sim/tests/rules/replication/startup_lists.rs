@@ -1,4 +1,4 @@
-//! Why start-up children follow the lists of the members as they do.
+//! Rules by which start-up children follow the lists of the members.
 
 use haulout::proto::{Rule, Rules};
 use haulout_sim::{Cluster, NodeIdx, Options};
@@ -13,11 +13,11 @@ fn two_listing(rules: Rules, id: &str) -> Cluster {
         options.children = vec![spec(id, "")];
         cluster.add_node_with(name, options);
     }
-    cluster.converge(REST);
+    cluster.converge(RECOVERY);
     cluster
 }
 
-/// Both nodes restart, one after the other, with this list.
+/// Restarts both nodes in turn with this list.
 fn deploy(cluster: &mut Cluster, ids: &[&str]) {
     for node in [A, B] {
         restart(cluster, node, ids);
@@ -43,9 +43,9 @@ fn start_up_children_follow_the_lists() {
     });
 }
 
-/// Goal: what a rollback lists again runs again. Method: a deploy that drops a child, and one that brings it back.
+/// Goal: a child that a rollback lists again runs again. Method: a deploy that drops a child, and one that brings it back.
 #[test]
-fn what_is_listed_again_is_a_new_life() {
+fn a_relisted_child_is_a_new_version() {
     needs(Rule::ListedAgainIsNew, |rules| {
         let mut cluster = two_listing(rules, "boot");
         deploy(&mut cluster, &[]);
@@ -54,9 +54,9 @@ fn what_is_listed_again_is_a_new_life() {
     });
 }
 
-/// Goal: what an operator has ended is not brought back by those who list it. Method: a terminate, and then nothing.
+/// Goal: nodes that list a child do not restart it after an operator has terminated it. Method: a terminate, followed by a wait.
 #[test]
-fn the_place_of_what_was_ended_is_held() {
+fn a_terminated_start_up_child_leaves_a_placeholder() {
     needs(Rule::EndedHoldsItsPlace, |rules| {
         let mut cluster = two_listing(rules, "boot");
         let terminate = cluster.terminate(A, "boot");
@@ -66,13 +66,13 @@ fn the_place_of_what_was_ended_is_held() {
     });
 }
 
-/// Goal: a terminated start-up child stays away while members disagree on whether a node of the first release is back.
+/// Goal: a terminated start-up child stays terminated while members disagree on whether a 0.1.0 node is back.
 #[test]
 fn a_member_that_is_last_to_see_an_old_node_return_starts_nothing() {
     scenario_needs(Rule::RelistAfterSync, "terminate-while-old-node-is-paused");
 }
 
-/// Goal: a node that has the removal of a start-up child, but not yet the record of its end, does not start it again.
+/// Goal: a node that has the removal of a start-up child, but not yet its placeholder, does not start it again.
 #[test]
 #[ignore = "slow"]
 fn a_listed_child_is_started_again_only_after_a_sync() {

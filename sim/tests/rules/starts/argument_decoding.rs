@@ -1,11 +1,10 @@
-//! Why arguments are read before a child is asked for.
+//! The rule that an owner decodes the arguments before it asks for a child.
 
 use haulout::proto::Rule;
 
 use crate::support::*;
 
-/// Goal: in a deployment nobody stops a child for a node that can't run it. Method: one joins that does not know its arguments, and to
-/// which it belongs.
+/// Goal: no child is stopped for a node that can't run it. Method: the child's new owner joins, but can't decode its arguments.
 #[test]
 fn arguments_are_read_before_a_child_is_stopped() {
     needs(Rule::ReadBeforeAsked, |rules| {
@@ -17,7 +16,7 @@ fn arguments_are_read_before_a_child_is_stopped() {
         runs_once(&mut cluster, &id, "new")?;
         match runs(&cluster, &id).len() {
             1 => Ok(()),
-            runs => Err(format!("{runs} runs of {id}, which could have gone on")),
+            runs => Err(format!("{runs} runs of {id}, which did not need to stop")),
         }
     });
 }

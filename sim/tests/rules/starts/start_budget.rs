@@ -11,7 +11,7 @@ use crate::support::*;
 
 const NAMES: [&str; 3] = ["a", "b", "c"];
 
-/// Three nodes with four start slots each, and so eight more for each level of the reserve.
+/// Returns three nodes with four start slots each, and so eight more for each level of the reserve.
 fn tight(rules: Rules) -> Cluster {
     let mut options = Options { sabotage: rules, ..Options::default() };
     options.config.limits.starting_max = 4;
@@ -31,7 +31,7 @@ fn call(cluster: &mut Cluster, node: NodeIdx, id: &str) {
     let _ = cluster.send(node, Command::Seek { scope: cluster.scope(), id: child(id), not: None });
 }
 
-fn all_run_within(cluster: &mut Cluster, count: usize, within: Duration) -> Promise {
+fn all_run_within(cluster: &mut Cluster, count: usize, within: Duration) -> Guarantee {
     match cluster.run_until(within, |cluster| running(cluster) == count) {
         true => no_overlap(cluster),
         false => Err(format!("{} of {count} children run after {within:?}", running(cluster))),
@@ -91,7 +91,7 @@ fn calls_from_outside_get_one_level_of_the_reserve() {
     assert_eq!(starting(&cluster), 4);
 
     let is_reminder = |message: &ScopeMessage| matches!(message, ScopeMessage::Wanted(..));
-    cluster.on_packet(move |packet| if says(packet, is_reminder) { Treatment::Drop } else { Treatment::Pass });
+    cluster.on_packet(move |packet| if has_message(packet, is_reminder) { Treatment::Drop } else { Treatment::Pass });
     ids.iter().for_each(|id| call(&mut cluster, B, id));
     cluster.run_for(millis(50));
     assert_eq!(starting(&cluster), 4);
@@ -105,7 +105,7 @@ fn calls_from_outside_get_one_level_of_the_reserve() {
     assert_eq!(cluster.node(A).expect("it runs").measured().starting_places_taken, 0);
 }
 
-/// Goal: children that fail slowly, again and again, do not hold up a new one. Method: twenty of them on a single node.
+/// Goal: children that keep failing slowly do not delay a new child. Method: twenty of them on a single node.
 #[test]
 fn retries_leave_slots_to_first_attempts() {
     needs(Rule::RetriesYield, |rules| {

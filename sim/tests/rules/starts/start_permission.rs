@@ -1,4 +1,4 @@
-//! The rules of hand-over: ask before start, stop when asked.
+//! Rules for start permission: an owner asks before it starts a child, and a runner stops when it is asked.
 
 use std::time::Duration;
 
@@ -10,8 +10,8 @@ use haulout_sim::{Cluster, NodeIdx, Options, Plan, Range, Treatment};
 
 use crate::support::*;
 
-/// A child that takes 300 ms to stop runs on a; b joins and is its owner. Runs until it has moved.
-fn moves_to_newcomer(rules: Rules) -> Promise {
+/// Runs a child that takes 300 ms to stop on a, adds its owner b, and waits until it has moved.
+fn moves_to_newcomer(rules: Rules) -> Guarantee {
     let mut cluster = cluster(rules, &["a"]);
     cluster.children().plan(stopping_in(millis(300)));
     let id = id_owned(&["a", "b"], &[(2, "b")]);
@@ -28,17 +28,16 @@ fn the_owner_asks_before_it_starts() {
     needs(Rule::Ask, moves_to_newcomer);
 }
 
-/// Goal: Free means that nothing runs any more, not that it will stop.
-/// Method: a child that takes its time to stop moves to a newcomer.
+/// Goal: Free means that the child has stopped, not that it will stop. Method: a child that is slow to stop moves to a new node.
 #[test]
-fn free_is_said_only_when_the_child_has_stopped() {
+fn free_is_sent_only_when_the_child_has_stopped() {
     needs(Rule::FreeOnlyWhenStopped, moves_to_newcomer);
 }
 
-/// Goal: every active member is asked, also one that may own nothing any more.
-/// Method: the runner drains, and its child takes its time to stop.
+/// Goal: every active member is asked, including one that can no longer own children. Method: the runner drains, and its child is slow to
+/// stop.
 #[test]
-fn every_member_is_asked_also_one_that_drains() {
+fn every_member_is_asked_even_one_that_drains() {
     needs(Rule::AskAll, |rules| {
         let mut cluster = cluster(rules, &["a", "b"]);
         cluster.children().plan(stopping_in(millis(300)));
@@ -50,9 +49,8 @@ fn every_member_is_asked_also_one_that_drains() {
     });
 }
 
-/// Goal: a runner stops only when it is asked. Stopping earlier is safe, but then nobody runs the child while the new
-/// owner still asks the others.
-/// Method: a child moves from a to b, and c takes 300 ms to hear what b asks. The gaps are compared.
+/// Goal: a runner stops only when it is asked. Stopping earlier is safe, but the child is then down while the new owner asks the others.
+/// Method: a child moves from a to b, and b's Ask takes 300 ms to reach c. The test compares the downtime.
 #[test]
 fn a_runner_stops_only_when_it_is_asked() {
     let gap = |rules| -> Duration {
@@ -61,7 +59,8 @@ fn a_runner_stops_only_when_it_is_asked() {
         let id = id_owned(&["a", "c", "b"], &[(2, "a"), (3, "b")]);
         let slow = id.clone();
         cluster.on_packet(move |packet| {
-            let is_asked = says(packet, |message| asks(message, &slow)) || messages(packet).iter().any(is_relayed);
+            let is_asked =
+                has_message(packet, |message| asks(message, &slow)) || messages(packet).iter().any(is_relayed);
             if packet.to == c && is_asked { Treatment::Delay(millis(300)) } else { Treatment::Pass }
         });
         run_child(&mut cluster, A, spec(&id, ""));
@@ -75,18 +74,17 @@ fn a_runner_stops_only_when_it_is_asked() {
     assert!(with < millis(10) && without > millis(200), "{with:?} with the rule, {without:?} without");
 }
 
-/// Goal: who answers tells whom it knows, and its Free counts only when they are known here too. Otherwise two
-/// newcomers that do not know each other are both told that nobody runs the child.
-/// Method: b and c join through a at the same moment, and a's gossip and tables do not get through to them. It takes
-/// luck that neither is in the table with which the other is welcomed, hence several seeds.
+/// Goal: an answer says which members its sender knows, and Free counts only when the owner knows them too. Otherwise two new nodes that do
+/// not know each other both get permission. Method: b and c join through a at the same moment, and a's gossip and member tables do not
+/// reach them. Only with some seeds is neither in the table that the other gets when it joins.
 #[test]
-fn answers_tell_two_newcomers_of_each_other() {
-    let script = |rules, seed| -> Promise {
+fn answers_introduce_two_new_nodes_to_each_other() {
+    let script = |rules, seed| -> Guarantee {
         let mut cluster = Cluster::new(Options { seed, sabotage: rules, seed_nodes: 1, ..Options::default() });
         let mut options = cluster.node_options();
         options.kinds = Vec::new();
         cluster.add_node_with("a", options);
-        cluster.converge(REST);
+        cluster.converge(RECOVERY);
         let start = cluster.start(A, spec("child", ""));
         accepted(&mut cluster, start);
         cluster.drop_if(|packet| {
@@ -104,11 +102,10 @@ fn answers_tell_two_newcomers_of_each_other() {
     needs(Rule::AnswersCarryMembers, |rules| (0..5).try_for_each(|seed| script(rules, seed)));
 }
 
-/// Goal: an answer tells that a life is over, or a child that has completed is started again by an owner that has not
-/// heard of it.
-/// Method: b joins and owns a's child, which completes just before b's question reaches a; b hears only the answer.
+/// Goal: an answer reports that a version has ended. Otherwise an owner that missed the completion starts the child again. Method: b joins
+/// and owns a's child, which completes just before b's Ask reaches a. b receives only the answer.
 #[test]
-fn answers_tell_that_a_child_has_completed() {
+fn answers_report_that_a_child_has_completed() {
     needs(Rule::AnswersCarryLife, |rules| {
         let mut cluster = cluster(rules, &["a"]);
         cluster.children().plan(Plan::ending(Range::fixed(secs(3)), Outcome::Success));
@@ -116,8 +113,8 @@ fn answers_tell_that_a_child_has_completed() {
         let (slow, about) = (Switch::on(), id.clone());
         let is_slow = slow.clone();
         cluster.drop_if(move |packet| {
-            let is_early = is_slow.is_on() && says(packet, |message| asks(message, &about));
-            is_early || packet.from == A && says(packet, |message| removes(message, &about))
+            let is_early = is_slow.is_on() && has_message(packet, |message| asks(message, &about));
+            is_early || packet.from == A && has_message(packet, |message| removes(message, &about))
         });
         run_child(&mut cluster, A, spec(&id, "").restart(Restart::Transient));
         cluster.run_for(millis(2_500));
@@ -129,15 +126,15 @@ fn answers_tell_that_a_child_has_completed() {
     });
 }
 
-/// Goal: an answer tells which runs there were, so that the next one is numbered higher.
-/// Method: a runs a child, b never hears its claim, and a leaves.
+/// Goal: an answer reports earlier runs, so that the next run gets a higher number. Method: a runs a child, b never receives its claim, and
+/// a leaves.
 #[test]
-fn answers_tell_which_runs_there_were() {
+fn answers_report_earlier_runs() {
     needs(Rule::AnswersCarryLife, |rules| {
         let mut cluster = cluster(rules, &["a", "b"]);
         let id = id_owned(&["a", "b"], &[(2, "a")]);
         let about = id.clone();
-        cluster.drop_if(move |packet| packet.from == A && says(packet, |message| claims(message, &about)));
+        cluster.drop_if(move |packet| packet.from == A && has_message(packet, |message| claims(message, &about)));
         run_child(&mut cluster, A, spec(&id, ""));
         let _ = cluster.leave(A);
         cluster.expect(secs(10), "it runs on b", |cluster| runs_on(cluster, &id, B));
@@ -145,9 +142,8 @@ fn answers_tell_which_runs_there_were() {
     });
 }
 
-/// Goal: an answer counts only in the round that it answers.
-/// Method: a asks c, which has not joined the scope; the answer is late. c joins and runs the child, then drains: a
-/// asks again, and now the old answer arrives while c's child is still stopping.
+/// Goal: an answer counts only in its own round. Method: a asks c, which has not joined the scope, and the answer is delayed. c joins, runs
+/// the child and then drains. a asks again, and the old answer arrives while the child is still stopping on c.
 #[test]
 fn an_answer_counts_only_in_the_round_that_it_answers() {
     needs(Rule::AnswersBoundToRound, |rules| {
@@ -163,7 +159,7 @@ fn an_answer_counts_only_in_the_round_that_it_answers() {
         let (late, about) = (Kept::default(), id.clone());
         let kept = late.clone();
         cluster.drop_if(move |packet| {
-            let is_late = packet.from == c && says(packet, |message| answers(message, &about));
+            let is_late = packet.from == c && has_message(packet, |message| answers(message, &about));
             if is_late {
                 kept.keep(packet);
             }
@@ -183,9 +179,9 @@ fn an_answer_counts_only_in_the_round_that_it_answers() {
     });
 }
 
-/// Goal: a member that goes without having answered may have changed everything, so all others are asked again.
-/// Method: b asks c, which permits, and d, which does not hear it. d's child completes; c hears that, b does not, and d
-/// is replaced by a new instance that knows nothing.
+/// Goal: if a member disappears without answering, all others are asked again, because it may have changed the child. Method: b asks c,
+/// which grants permission, and d, which does not receive the Ask. The child completes on d. c learns of that and b does not, and d is
+/// replaced by a new instance that knows nothing.
 #[test]
 fn a_member_that_goes_without_having_answered_voids_the_round() {
     needs(Rule::DownVoidsRound, |rules| {
@@ -197,16 +193,16 @@ fn a_member_that_goes_without_having_answered_voids_the_round() {
         let is_deaf = deaf.clone();
         let b = NodeIdx(2);
         cluster.drop_if(move |packet| {
-            let asks_d = packet.from == b && packet.to == d && says(packet, |message| asks(message, &about));
-            let tells_b = packet.from == d && packet.to == b && says(packet, |message| removes(message, &about));
+            let asks_d = packet.from == b && packet.to == d && has_message(packet, |message| asks(message, &about));
+            let tells_b = packet.from == d && packet.to == b && has_message(packet, |message| removes(message, &about));
             is_deaf.is_on() && (asks_d || tells_b || messages(packet).iter().any(is_relayed))
         });
         run_child(&mut cluster, c, spec(&id, "").restart(Restart::Transient));
         cluster.run_for(millis(2_500));
         cluster.add_node("b");
         cluster.expect(secs(1), "it completes", |cluster| runs(cluster, &id)[0].succeeded());
-        cluster.expect(millis(5), "c has heard that", |cluster| !lists(cluster, c, &id));
-        assert!(lists(&mut cluster, b, &id), "b has not heard it");
+        cluster.expect(millis(5), "c knows of the completion", |cluster| !lists(cluster, c, &id));
+        assert!(lists(&mut cluster, b, &id), "b does not know of the completion");
         cluster.crash(d);
         cluster.restart(d);
         deaf.set(false);
@@ -215,9 +211,9 @@ fn a_member_that_goes_without_having_answered_voids_the_round() {
     });
 }
 
-/// a has b's permission, c's is late, and a stands still until others have taken over. Then c's answer is the first
-/// thing that a hears.
-fn resumes_with_an_old_permission(rules: Rules) -> Promise {
+/// a has b's permission and is waiting for c's when it is paused until the others take over. c's answer is the first thing that a receives
+/// afterwards.
+fn resumes_with_an_old_permission(rules: Rules) -> Guarantee {
     let mut cluster = cluster(rules, &["a", "b", "c"]);
     let id = id_owned(&["a", "b", "c"], &[(3, "a")]);
     let late = late_answers(&mut cluster, &id);
@@ -228,18 +224,18 @@ fn resumes_with_an_old_permission(rules: Rules) -> Promise {
     cluster.pause(A);
     cluster.no_hook();
     late.deliver(&mut cluster, C, A);
-    cluster.expect(REST, "others take over", |cluster| runs_on(cluster, &id, B) || runs_on(cluster, &id, C));
+    cluster.expect(RECOVERY, "others take over", |cluster| runs_on(cluster, &id, B) || runs_on(cluster, &id, C));
     cluster.resume(A);
     cluster.run_for(secs(5));
     no_overlap(&cluster)
 }
 
-/// What c answers to a about a child is lost; the first answer is kept.
+/// Drops c's answers to a about a child, and keeps the first one.
 fn late_answers(cluster: &mut Cluster, id: &str) -> Kept {
     let (late, about) = (Kept::default(), id.to_owned());
     let kept = late.clone();
     cluster.drop_if(move |packet| {
-        let is_late = packet.from == C && packet.to == A && says(packet, |message| answers(message, &about));
+        let is_late = packet.from == C && packet.to == A && has_message(packet, |message| answers(message, &about));
         if is_late {
             kept.keep(packet);
         }
@@ -248,31 +244,29 @@ fn late_answers(cluster: &mut Cluster, id: &str) -> Kept {
     late
 }
 
-/// Goal: a node that stood still counts no permission from before.
-/// Method: a pause in the middle of a round, longer than failure detection. Two rules see to it: permissions expire
-/// before others can take over, and a pause voids every round.
+/// Goal: permissions from before a pause do not count. Method: a pause in the middle of a round, longer than failure detection takes. Two
+/// rules ensure this: permissions expire before others can take over, and a pause voids every round.
 #[test]
 fn a_paused_node_does_not_start_against_its_successor() {
     needs_one_of(Rule::FreeExpires, Rule::PauseVoidsRounds, resumes_with_an_old_permission);
 }
 
-/// Goal: a permission expires before its receiver can be declared down; here no pause tells the receiver that time has
-/// passed.
-/// Method: a is cut off in the middle of a round. As soon as b runs the child, because a is down, c's answer arrives.
+/// Goal: a permission expires before its receiver can be declared down, even without a pause. Method: a is partitioned in the middle of a
+/// round. c's answer arrives as soon as a is declared down and b runs the child.
 #[test]
 fn a_permission_expires_before_its_receiver_can_be_declared_down() {
     needs(Rule::FreeExpires, |rules| {
-        // Who gives the other up first is a matter of chance; it has to be the others.
-        let script = |seed| -> Option<Promise> {
+        // Which side declares the other down first is random. The test needs a seed where a is declared down first.
+        let script = |seed| -> Option<Guarantee> {
             let config = Config { confirm_timeout: None, ..Config::default() };
             let options = Options { seed, sabotage: rules, config, ..Options::default() };
             let mut cluster = Cluster::new(options);
             for name in ["a", "b", "c"] {
                 cluster.add_node(name);
-                // Each probes at times of its own.
+                // Varies the phase of the nodes' probes.
                 cluster.run_for(millis(100 * seed));
             }
-            cluster.converge(REST);
+            cluster.converge(RECOVERY);
             let id = id_owned(&["a", "b", "c"], &[(2, "a"), (3, "a")]);
             let late = late_answers(&mut cluster, &id);
             let start = cluster.start(A, spec(&id, ""));
@@ -281,7 +275,7 @@ fn a_permission_expires_before_its_receiver_can_be_declared_down() {
             cluster.run_for(millis(5));
             cluster.split(&[A]);
             let taken_over = |cluster: &mut Cluster| runs_on(cluster, &id, B) || runs_on(cluster, &id, C);
-            cluster.expect(REST, "somebody starts it", |cluster| !runs(cluster, &id).is_empty());
+            cluster.expect(RECOVERY, "a node starts it", |cluster| !runs(cluster, &id).is_empty());
             if !taken_over(&mut cluster) || cluster.members(A).len() < 3 {
                 return None;
             }
@@ -289,14 +283,13 @@ fn a_permission_expires_before_its_receiver_can_be_declared_down() {
             cluster.run_for(millis(20));
             Some(no_overlap(&cluster))
         };
-        (1..50).find_map(script).expect("a seed in which a is given up first")
+        (1..50).find_map(script).expect("a seed in which a is declared down first")
     });
 }
 
-/// Goal: after healing, the owner asks whoever else has the child. A run that is later than the owner's and never gets
-/// past its start would otherwise be started again and again for ever.
-/// Method: a split, in which a's child runs on b for a moment, and can't be started there again. Another child of its kind goes on
-/// running there, so b has no reason to doubt itself.
+/// Goal: after a partition heals, the owner asks every other node that has the child to stop it. Otherwise a run that is newer than the
+/// owner's and always fails to start is retried forever. Method: during a partition, a's child runs briefly on b and can't start there
+/// again. Another child of the same kind keeps running on b, so b does not decline the kind.
 #[test]
 fn the_owner_asks_others_that_have_its_child_to_stop() {
     needs(Rule::Challenge, |rules| {
@@ -312,19 +305,19 @@ fn the_owner_asks_others_that_have_its_child_to_stop() {
         run_child(&mut cluster, A, spec(&id, ""));
         cluster.cut(A, B);
         let tries = |cluster: &Cluster| runs(cluster, &id).iter().filter(|run| run.node == B).count();
-        cluster.expect(REST, "b has tried", |cluster| tries(cluster) > 3);
+        cluster.expect(RECOVERY, "b has tried", |cluster| tries(cluster) > 3);
         cluster.heal();
-        cluster.run_for(REST);
+        cluster.run_for(RECOVERY);
         let before = tries(&cluster);
         cluster.run_for(secs(200));
         match tries(&cluster) - before {
             0 => runs_once(&mut cluster, &id, ""),
-            more => Err(format!("b has started it {more} more times beside a")),
+            more => Err(format!("b has started it {more} more times while a ran it")),
         }
     });
 }
 
-/// Two sides of a split have both run a child, b's runs with higher numbers than a's, which owns it.
+/// Runs a child on both sides of a partition. b's runs have higher numbers than those of a, the owner.
 fn heals_with_two_runs(rules: Rules) -> Cluster {
     let mut cluster = cluster(rules, &["a", "b"]);
     let id = split_child();
@@ -336,7 +329,7 @@ fn heals_with_two_runs(rules: Rules) -> Cluster {
     });
     run_child(&mut cluster, A, spec(&id, ""));
     cluster.cut(A, B);
-    cluster.expect(REST, "b has restarted it", |cluster| runs(cluster, &id).len() == 5);
+    cluster.expect(RECOVERY, "b has restarted it", |cluster| runs(cluster, &id).len() == 5);
     cluster.run_for(secs(2));
     cluster.heal();
     cluster
@@ -346,8 +339,8 @@ fn split_child() -> String {
     id_owned(&["a", "b"], &[(2, "a")])
 }
 
-/// Goal: after healing, one of two runs ends.
-/// Method: a split. Two rules see to it: the owner asks the other one to stop, and a run yields to a later one.
+/// Goal: after a partition heals, one of two runs ends. Two rules ensure this: the owner asks the other node to stop, and a run yields to a
+/// later one.
 #[test]
 fn duplicates_end_after_healing() {
     needs_one_of(Rule::Challenge, Rule::YieldToLaterRun, |rules| {
@@ -355,9 +348,8 @@ fn duplicates_end_after_healing() {
     });
 }
 
-/// Goal: what runs after healing has the highest number of all runs, so that nothing that the other side wrote with
-/// its number shuts it out.
-/// Method: a split in which the side that does not own the child restarts it.
+/// Goal: the run that survives a partition has the highest number of all, so that writes fenced with the other side's number do not lock it
+/// out. Method: the side that does not own the child restarts it.
 #[test]
 fn a_run_yields_to_a_later_one() {
     needs(Rule::YieldToLaterRun, |rules| {
@@ -372,8 +364,7 @@ fn a_run_yields_to_a_later_one() {
     });
 }
 
-/// Goal: questions are repeated.
-/// Method: the first answer is lost.
+/// Goal: Asks are repeated. Method: the first answer is lost.
 #[test]
 fn a_lost_answer_is_asked_for_again() {
     needs(Rule::RetryAsks, |rules| {
@@ -381,19 +372,19 @@ fn a_lost_answer_is_asked_for_again() {
         let id = id_owned(&["a", "b"], &[(2, "a")]);
         let (lost, about) = (Switch::default(), id.clone());
         cluster.drop_if(move |packet| {
-            let drops = !lost.is_on() && says(packet, |message| answers(message, &about));
+            let drops = !lost.is_on() && has_message(packet, |message| answers(message, &about));
             lost.set(lost.is_on() || drops);
             drops
         });
         let start = cluster.start(A, spec(&id, ""));
         accepted(&mut cluster, start);
-        cluster.run_for(REST);
+        cluster.run_for(RECOVERY);
         runs_once(&mut cluster, &id, "")
     });
 }
 
-/// Goal: what gossip says of who runs a child never blocks its start.
-/// Method: a child moves to b; the release of a's claim is lost, and no stream comes about to make up for it.
+/// Goal: a stale claim never blocks a start. Method: a child moves to b. The release of a's claim is lost, and no connection can be opened
+/// to repair that.
 #[test]
 fn a_lost_release_blocks_nobody() {
     needs(Rule::ClaimsAreHints, |rules| {
@@ -404,7 +395,7 @@ fn a_lost_release_blocks_nobody() {
         cluster.drop_if(move |packet| {
             let is_release =
                 |message: &ScopeMessage| matches!(message, ScopeMessage::DelOwned(..)) && claims(message, &about);
-            let releases = says(packet, is_release);
+            let releases = has_message(packet, is_release);
             is_broken.set(is_broken.is_on() || releases);
             releases || packet.is_stream && is_broken.is_on()
         });
@@ -416,8 +407,8 @@ fn a_lost_release_blocks_nobody() {
     });
 }
 
-/// Goal: a Temporary child is never moved, because it can't be started again.
-/// Method: a runs one of which c does not know where it runs; b joins, hears of the child from c, and owns it.
+/// Goal: a Temporary child is never moved, because it can't be started again. Method: a runs one, and c does not know where it runs. Its
+/// new owner b joins and learns of it from c.
 #[test]
 fn a_temporary_child_never_yields() {
     needs(Rule::TemporaryStays, |rules| {
@@ -425,9 +416,9 @@ fn a_temporary_child_never_yields() {
         let id = id_owned(&["a", "c", "b"], &[(2, "a"), (3, "b")]);
         let about = id.clone();
         cluster.drop_if(move |packet| {
-            // Whoever compares its state with that of a learns it too.
+            // An exchange with a would also reveal it.
             let is_stream = packet.is_stream && [packet.from, packet.to].contains(&A);
-            is_stream || packet.from == A && says(packet, |message| claims(message, &about))
+            is_stream || packet.from == A && has_message(packet, |message| claims(message, &about))
         });
         run_child(&mut cluster, A, spec(&id, "").restart(Restart::Temporary));
         cluster.add_node("b");
@@ -439,8 +430,7 @@ fn a_temporary_child_never_yields() {
     });
 }
 
-/// Goal: a child that is to stay where it runs is not interrupted by a node that joins.
-/// Method: a runs one that belongs to b, which joins.
+/// Goal: a node that joins does not interrupt a child that stays where it runs. Method: a runs such a child, and its owner b joins.
 #[test]
 fn a_staying_child_never_yields() {
     needs(Rule::StayingStays, |rules| {
@@ -453,8 +443,7 @@ fn a_staying_child_never_yields() {
     });
 }
 
-/// Goal: a child whose `init` is slow is down for no longer than any other when it moves.
-/// Method: a runs one that belongs to b, which joins.
+/// Goal: a slow `init` adds no downtime to a move. Method: a runs such a child, and its owner b joins.
 #[test]
 fn a_slow_init_runs_first() {
     needs(Rule::InitFirst, |rules| {
@@ -474,8 +463,8 @@ fn a_slow_init_runs_first() {
     });
 }
 
-/// Goal: a child that waits for its node is not moved away and back when that is restarted.
-/// Method: its node leaves and comes back; then the same with another one, which its next owner has not known.
+/// Goal: a child that waits for its node is not moved away and back when the node restarts. Method: its node leaves and returns. Then the
+/// same happens with a node that the next owner has never known.
 #[test]
 fn a_child_waits_for_its_node() {
     needs(Rule::NodesAreAwaited, |rules| {
@@ -491,10 +480,10 @@ fn a_child_waits_for_its_node() {
     });
 }
 
-/// Goal: a node that joins does not start what waits for another one. Method: the two nodes to which a child belongs leave at once, and the
-/// second one is back first.
+/// Goal: a node that joins does not start children that wait for another node. Method: the first two candidates for a child leave at once,
+/// and the second returns first.
 #[test]
-fn newcomers_are_told_who_is_gone() {
+fn new_nodes_learn_which_nodes_are_absent() {
     needs(Rule::AbsencesAreTold, |rules| {
         let mut cluster = cluster(rules, &["a", "b", "c"]);
         let id = id_owned(&["a", "c", "b"], &[(2, "c"), (3, "b")]);
@@ -510,8 +499,7 @@ fn newcomers_are_told_who_is_gone() {
     });
 }
 
-/// Goal: a child that has completed is done for ever.
-/// Method: a Transient child succeeds.
+/// Goal: a completed child never runs again. Method: a Transient child succeeds.
 #[test]
 fn a_completed_child_is_done() {
     needs(Rule::CompletedIsDone, |rules| {
@@ -523,38 +511,39 @@ fn a_completed_child_is_done() {
     });
 }
 
-/// Whether a message takes the way through a third node.
+/// Whether a message is relayed through a third node.
 fn is_relayed(message: &Message) -> bool {
     matches!(message, Message::Relay(..) | Message::Relayed(..))
 }
 
-fn runs_were(cluster: &Cluster, id: &str, expected: usize) -> Promise {
+fn runs_were(cluster: &Cluster, id: &str, expected: usize) -> Guarantee {
     let runs = runs(cluster, id);
     if runs.len() == expected { Ok(()) } else { Err(format!("{} runs: {runs:?}", runs.len())) }
 }
 
-fn epochs_rise(cluster: &Cluster, id: &str) -> Promise {
+fn epochs_rise(cluster: &Cluster, id: &str) -> Guarantee {
     let epochs: Vec<Epoch> = runs(cluster, id).iter().map(|run: &Run| run.epoch).collect();
     if epochs.is_sorted_by(|earlier, later| earlier < later) { Ok(()) } else { Err(format!("{epochs:?}")) }
 }
 
-/// Goal: that a terminated child stops is left untold only if it is gone at once. Method: one that takes a second; when its node says so.
+/// Goal: the Stopping state of a terminated child is announced unless the child stops at once. Method: a child takes a second to stop. The
+/// test checks when its node announces that.
 #[test]
-fn a_slow_stop_is_told_after_a_moment() {
+fn a_slow_stop_is_announced_after_a_delay() {
     let mut cluster = cluster(Rules::default(), &["a", "b"]);
     cluster.children().plan(stopping_in(secs(1)));
     let id = id_owned(&["a", "b"], &[(2, "a")]);
     run_child(&mut cluster, A, spec(&id, ""));
     cluster.run_for(secs(5));
     let _ = cluster.terminate(A, &id);
-    let is_told = std::rc::Rc::new(std::cell::Cell::new(false));
-    let seen = is_told.clone();
+    let is_reported = std::rc::Rc::new(std::cell::Cell::new(false));
+    let seen = is_reported.clone();
     cluster.drop_if(move |packet| {
-        seen.set(seen.get() || says(packet, |message| claims(message, &id)));
+        seen.set(seen.get() || has_message(packet, |message| claims(message, &id)));
         false
     });
     cluster.run_for(millis(8));
-    assert!(!is_told.get());
+    assert!(!is_reported.get());
     cluster.run_for(millis(8));
-    assert!(is_told.get());
+    assert!(is_reported.get());
 }

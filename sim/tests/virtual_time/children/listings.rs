@@ -1,4 +1,4 @@
-//! What users are told: listings, locations, waits, members, events.
+//! Listings, locations, waits, members and events.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
@@ -12,10 +12,10 @@ use crate::support::*;
 /// 2025-01-01, where the wall clocks of the simulator begin.
 const EPOCH: Duration = Duration::from_millis(1_735_689_600_000);
 
-/// Goal: all nodes list the same once things are quiet, each child with all that is known of it.
-/// Method: one child crashed twice, one runs, one backs off, one is unplaced; every field on every node.
+/// Goal: in an idle cluster, all nodes return the same complete listing. Method: one child has crashed twice, one runs, one backs off and
+/// one is unplaced. The test checks every field on every node.
 #[test]
-fn which_children_global_agrees_on_every_node_and_says_everything_about_each_child() {
+fn which_children_global_agrees_on_every_node_and_is_complete() {
     let mut cluster = cluster(1, 4);
     cluster.children().plan_args(b"failing", Plan::failing("no disk"));
     cluster.children().plan_with(|_, start, _| {
@@ -41,8 +41,8 @@ fn which_children_global_agrees_on_every_node_and_says_everything_about_each_chi
     assert_eq!((steady.node.as_deref(), steady.epoch), (Some(cluster.name(quiet.node)), quiet.epoch));
     assert_eq!(steady.kind.as_str(), "kind");
     let since = SystemTime::UNIX_EPOCH + EPOCH + Duration::from_nanos(quiet.started.expect("it runs").as_nanos());
-    let told = steady.since.expect("it runs");
-    let off = told.duration_since(since).or_else(|_| since.duration_since(told)).expect("one of them");
+    let reported = steady.since.expect("it runs");
+    let off = reported.duration_since(since).or_else(|_| since.duration_since(reported)).expect("one of them");
     assert!(off < millis(5), "since is off by {off:?}");
     assert!(matches!(unplaced.state, ChildState::Unplaced(_)));
 }
@@ -63,11 +63,10 @@ fn which_children_local_lists_what_the_node_runs() {
     assert_eq!(listed, all.len());
 }
 
-/// Goal: a listing that is read in parts lacks no child that was there all the time, whatever comes and goes between two
-/// parts, and has none that had gone before. Method: parts of ten; between any two a child of the first, the middle or the
-/// last in memory goes, and sometimes another one comes.
+/// Goal: a listing that is read in parts contains every child that existed throughout, and none that was removed before. Method: parts of
+/// ten. Between any two parts, the first, a middle or the last child in memory is removed, and sometimes another is added.
 #[test]
-fn a_listing_in_parts_lacks_nobody() {
+fn a_listing_in_parts_misses_no_child() {
     let mut cluster = cluster(5, 1);
     let all = start_many(&mut cluster, 200);
     terminate(&mut cluster, A, &all[100]);
@@ -89,7 +88,7 @@ fn a_listing_in_parts_lacks_nobody() {
         if parts % 4 == 0 {
             start(&mut cluster, A, spec(&format!("newcomer-{parts}")));
         }
-        // Until the one is really gone.
+        // Wait until that child is gone.
         cluster.run_for(secs(1));
     }
     assert!(parts >= 18, "{parts} parts");
@@ -98,8 +97,8 @@ fn a_listing_in_parts_lacks_nobody() {
     assert!(!listed.contains(&all[100]));
 }
 
-/// How long it takes until all states are equal again, from when all children run again. Method: ten nodes that take themselves for many,
-/// of which four die with 2,800 children.
+/// Returns how long the replicas take to converge once all children run again. Four of ten nodes, which use the large-cluster paths, die
+/// with 2,800 children.
 fn time_to_agree(seed: u64) -> Duration {
     const CHILDREN: usize = 7_000;
     let mut cluster = cluster_with(Options { fanout: Fanout::at_most(1), ..Options::seeded(seed) }, 10);
@@ -111,7 +110,7 @@ fn time_to_agree(seed: u64) -> Duration {
         let root = |node| cluster.node(node).expect("it is up").root(cluster.scope());
         cluster.up().into_iter().map(root).collect::<BTreeSet<_>>().len() == 1
     };
-    cluster.expect(REST, "all run, and everybody knows", |cluster| all_run(cluster) && all_equal(cluster));
+    cluster.expect(RECOVERY, "all run, and all nodes know", |cluster| all_run(cluster) && all_equal(cluster));
     let dropped = cluster.total_stats().gossip_dropped;
     (0..4).for_each(|node| cluster.crash(NodeIdx(node)));
     cluster.expect(secs(3), "all run again", |cluster| all_run(cluster));
@@ -121,7 +120,7 @@ fn time_to_agree(seed: u64) -> Duration {
     cluster.now().since(from)
 }
 
-/// Goal: where more moves at once than gossip has room for, listings agree a few comparisons later, and not a few `sync_interval`s, of 5 s.
+/// Goal: if more children move at once than gossip can carry, listings converge within a few exchanges, not a few `sync_interval`s of 5 s.
 /// Method: the median of seven such clusters.
 #[test]
 fn listings_agree_soon_after_more_moves_than_gossip_has_room_for() {
@@ -189,8 +188,8 @@ fn wait_until_running_says_when_there_is_no_such_child() {
     }
 }
 
-/// Goal: a wait after an update is for the new life, not for the old run.
-/// Method: the old run takes two seconds to stop; nodes that wait meanwhile are told the new epoch.
+/// Goal: a wait after an update waits for the new version, not for the old run. Method: the old run takes two seconds to stop. Nodes that
+/// wait meanwhile get the new epoch.
 #[test]
 fn wait_until_running_after_an_update_waits_for_the_new_run() {
     let mut cluster = cluster(6, 3);
@@ -239,10 +238,10 @@ fn members_follow_joins_leaves_and_deaths() {
     assert_eq!((member.weight, member.draining), (100, false));
 }
 
-/// Goal: events tell starts, exits, members and settling, where and when they happen.
-/// Method: one child's life and one node's life, against the journal.
+/// Goal: events report starts, exits, members and settling, on the right node and at the right time. Method: the events of one child and
+/// one node are compared with the journal.
 #[test]
-fn events_tell_what_happens() {
+fn events_report_what_happens() {
     let mut cluster = cluster(8, 3);
     for node in cluster.up() {
         let settled = cluster.events(node).iter().filter(|(.., event)| *event == Event::Settled).count();
@@ -260,13 +259,13 @@ fn events_tell_what_happens() {
         }
         _ => None,
     };
-    let told: Vec<_> = events_from(&cluster, first.node, from)
+    let reported: Vec<_> = events_from(&cluster, first.node, from)
         .iter()
         .filter_map(|(at, event)| child(event).map(|(what, epoch)| (*at, what, epoch)))
         .take(2)
         .collect();
     let expected = [(first.started, "started"), (first.ended, "exited")];
-    assert_eq!(told, expected.map(|(at, what)| (at.expect("it did"), what, first.epoch)));
+    assert_eq!(reported, expected.map(|(at, what)| (at.expect("it did"), what, first.epoch)));
 
     let from = cluster.now();
     let victim = cluster.up().into_iter().find(|&node| node != first.node).expect("another");

@@ -1,4 +1,4 @@
-//! Children that fail: restarted in place, backing off, or done, and never to the harm of their siblings.
+//! Children that fail. They are restarted in place, back off or complete, and never affect their siblings.
 
 use haulout::proto::StartChild;
 use haulout::{ChildState, Event, Outcome, Restart};
@@ -6,7 +6,7 @@ use haulout_sim::{Cluster, NodeIdx, Options, Plan, Range, Start};
 
 use crate::support::*;
 
-/// Runs `child` so that its first `failures` runs go by `plan` and the later ones run for ever.
+/// Makes the first `failures` runs of `child` follow `plan`. Later runs never end.
 fn fail_first(cluster: &mut Cluster, failures: u32, plan: Plan) {
     cluster.children().plan_with(move |_, start: &StartChild, _| {
         (start.id == id("child") && start.epoch.run <= failures).then(|| plan.clone())
@@ -21,8 +21,8 @@ fn error() -> Outcome {
     Outcome::Error("connection lost".into())
 }
 
-/// Goal: a crash is repaired where it happened, at once, under a higher epoch.
-/// Method: the first two runs end by an error, a panic or success; the journal shows three runs on one node.
+/// Goal: a crashed child is restarted at once on the same node, with a higher epoch. Method: the first two runs end with an error, a panic
+/// or success. The journal shows three runs on one node.
 #[test]
 fn a_crashed_or_panicking_child_is_restarted_in_place_with_a_higher_epoch() {
     for outcome in [error(), panics(), Outcome::Success] {
@@ -65,7 +65,7 @@ fn epochs_strictly_rise_along_restarts_moves_and_failovers() {
     }
 }
 
-/// Starts siblings, then `child`, and asserts that it backs off visibly and that nothing happens to anything else.
+/// Starts siblings, then `child`, and asserts that it backs off visibly and affects no sibling.
 #[track_caller]
 fn assert_backs_off_alone(plan: Plan, reason: &str, at_once: usize) {
     let mut cluster = cluster(7, 3);
@@ -79,12 +79,12 @@ fn assert_backs_off_alone(plan: Plan, reason: &str, at_once: usize) {
     assert_epochs_rise(&runs);
     assert_no_overlap(&cluster);
 
-    // One that can't start is tried on two nodes, and stays on the second.
+    // A child that can't start is tried on two nodes, and stays on the second.
     let runner = runs.last().expect("it was tried").node;
     let runs: Vec<_> = runs.into_iter().filter(|run| run.node == runner).collect();
     assert!(runs.len() >= 4, "{} runs on {runner}", runs.len());
 
-    // The pauses: a few restarts at once as the spec allows, then half a second, doubling, with a quarter of jitter.
+    // The delays: none for as many restarts as the spec allows, then half a second, doubling, with 25 % jitter.
     let pauses: Vec<_> = runs.windows(2).map(|pair| pair[1].began.since(pair[0].ended.expect("ended"))).collect();
     assert!(pauses[..at_once].iter().all(|pause| pause.is_zero()), "{pauses:?}");
     for (number, pause) in pauses[at_once..].iter().enumerate() {
@@ -110,8 +110,7 @@ fn assert_backs_off_alone(plan: Plan, reason: &str, at_once: usize) {
     }
 }
 
-/// Goal: a child that can't start is retried ever more rarely, and everybody sees why.
-/// Method: its `init` fails for ever.
+/// Goal: a child that can't start is retried with growing delays, and every node lists the error. Method: its `init` always fails.
 #[test]
 fn a_child_that_cannot_start_backs_off_visibly_and_disturbs_no_sibling() {
     assert_backs_off_alone(Plan::failing("no disk"), "no disk", 0);
@@ -125,15 +124,13 @@ fn a_child_whose_init_panics_backs_off_visibly_and_disturbs_no_sibling() {
     assert_backs_off_alone(plan, "bad index", 0);
 }
 
-/// Goal: a crash loop slows down: three restarts at once as in OTP, then pauses.
-/// Method: it ends with an error as soon as it runs, for ever.
+/// Goal: a crash loop slows down after three immediate restarts, as in OTP. Method: every run returns an error at once.
 #[test]
 fn a_child_that_exits_at_once_for_ever_backs_off_visibly_and_disturbs_no_sibling() {
     assert_backs_off_alone(Plan::ending(Range::millis(1, 2), error()), "connection lost", 3);
 }
 
-/// Goal: success at once for ever is a crash loop too for a Permanent child.
-/// Method: the restarts within a minute are few.
+/// Goal: a Permanent child that always returns `Ok` at once also backs off. Method: the test counts the restarts in a minute.
 #[test]
 fn a_permanent_child_that_returns_at_once_for_ever_backs_off() {
     let mut cluster = cluster(8, 3);
@@ -157,8 +154,7 @@ fn an_init_that_hangs_is_a_failed_start() {
     assert!(runs[..2].iter().all(|run| run.ended == Some(run.began + secs(30))));
 }
 
-/// Runs a child with this policy to its end, then asserts that it is gone for good: here, after a failover, and
-/// after everyone else restarted.
+/// Runs a child with this policy to its end, then asserts that it never runs again, even after a failover and a restart of all other nodes.
 #[track_caller]
 fn assert_done_stays_done(seed: u64, restart: Restart, outcome: Outcome) {
     let mut cluster = cluster(seed, 3);
@@ -174,17 +170,17 @@ fn assert_done_stays_done(seed: u64, restart: Restart, outcome: Outcome) {
 
     cluster.crash(runner);
     cluster.run_for(DETECTION_MAX);
-    cluster.converge_to(REST, &[]);
+    cluster.converge_to(RECOVERY, &[]);
     cluster.restart(runner);
-    cluster.converge_to(REST, &[]);
+    cluster.converge_to(RECOVERY, &[]);
     let others: Vec<NodeIdx> = cluster.up().into_iter().filter(|&node| node != runner).collect();
     for node in others {
         cluster.crash(node);
         cluster.run_for(millis(200));
         cluster.restart(node);
-        cluster.converge_to(REST, &[]);
+        cluster.converge_to(RECOVERY, &[]);
     }
-    assert_rests(&mut cluster, secs(20));
+    assert_stays_idle(&mut cluster, secs(20));
     assert_eq!(runs(&cluster, "child").len(), 1, "{restart:?}, {outcome:?}: it was started again");
 }
 
@@ -229,13 +225,13 @@ fn a_temporary_child_is_not_restarted_when_its_node_dies() {
         let runner = runner(&cluster, "child");
         cluster.crash(runner);
         cluster.run_for(DETECTION_MAX);
-        cluster.converge_to(REST, &[]);
+        cluster.converge_to(RECOVERY, &[]);
         assert_eq!(runs(&cluster, "child").len(), 1, "seed {seed}");
     }
 }
 
-/// Goal: whoever is left alone finishes what that means for its children at once, and leaves nothing to the next input.
-/// Method: timers are late, so that a death and an audit often fall into one input; the audit finds nothing to repair.
+/// Goal: the last remaining node completes its Temporary children within the same input. Method: timers are late, so that a death and an
+/// audit often happen in one input. The audit must find nothing to repair.
 #[test]
 fn temporary_children_are_done_at_once_on_the_last_node() {
     for seed in 0..40 {

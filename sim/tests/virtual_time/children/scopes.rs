@@ -57,7 +57,7 @@ fn one_id_in_two_scopes_is_two_children() {
 
     terminate(&mut cluster, C, "child");
     cluster.converge_to(SOON, &["mine"]);
-    assert_rests(&mut cluster, secs(20));
+    assert_stays_idle(&mut cluster, secs(20));
     assert_eq!(list_other(&mut cluster, A), ["child", "theirs"]);
     assert_eq!(running_in(&cluster, other()).len(), 2);
 }
@@ -82,10 +82,10 @@ fn a_scope_runs_only_on_the_nodes_that_joined_it() {
     assert_no_overlap(&cluster);
 }
 
-/// Goal: a call on a scope that this node has not joined, or a second join, says so.
-/// Method: both, and the errors for a name that is empty or too long.
+/// Goal: a command on a scope that the node has not joined fails, and so does a second join. Method: both, and the errors for a name that
+/// is empty or too long.
 #[test]
-fn calls_on_a_scope_that_was_not_joined_and_bad_joins_are_refused() {
+fn commands_on_an_unjoined_scope_and_invalid_joins_are_refused() {
     let mut cluster = cluster(3, 2);
     let reply = cluster.call(A, Command::WhichChildren { scope: other(), which: Which::Global });
     assert!(matches!(reply, Reply::Unavailable(Unavailable::NodeGone)));
@@ -120,10 +120,10 @@ fn a_node_joins_at_most_as_many_scopes_as_its_limit_says() {
     cluster.converge_to(secs(5), &["child"]);
 }
 
-/// Goal: a failover in one scope and a drain reach all scopes of a node.
-/// Method: three scopes on three nodes; one node leaves, another one dies; all children of all scopes run.
+/// Goal: failover and draining cover all scopes of a node. Method: three scopes on three nodes. One node leaves and another dies, and all
+/// children must still run.
 #[test]
-fn all_scopes_of_a_node_are_handed_over_and_taken_over() {
+fn all_scopes_of_a_node_are_drained_and_taken_over() {
     let mut cluster = cluster(5, 3);
     for node in cluster.up() {
         join_other(&mut cluster, node, Vec::new());

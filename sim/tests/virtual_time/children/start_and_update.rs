@@ -1,4 +1,4 @@
-//! A child is started from any node and runs once; its spec is what was asked for last.
+//! A child can be started from any node, and runs once with the latest spec.
 
 use std::collections::BTreeSet;
 
@@ -10,8 +10,8 @@ use haulout_sim::{Datagram, Options, Plan, Range};
 
 use crate::support::*;
 
-/// Goal: simultaneous requests are one child.
-/// Method: all five nodes ask in the same instant, over many seeds; the journal has one run.
+/// Goal: concurrent starts result in one child. Method: all five nodes start it in the same instant, over many seeds. The journal has one
+/// run.
 #[test]
 fn a_child_requested_on_every_node_at_the_same_moment_runs_once_and_nothing_restarts() {
     for seed in 0..12 {
@@ -26,8 +26,8 @@ fn a_child_requested_on_every_node_at_the_same_moment_runs_once_and_nothing_rest
     }
 }
 
-/// Goal: asking again for what runs changes nothing.
-/// Method: every node asks for the same spec while it runs; all say that it is not new, and no run begins.
+/// Goal: starting a running child again changes nothing. Method: every node starts the same spec. Each reports that it is not new, and no
+/// run begins.
 #[test]
 fn the_same_spec_again_is_a_no_op() {
     let mut cluster = cluster(1, 3);
@@ -36,12 +36,12 @@ fn the_same_spec_again_is_a_no_op() {
     for node in cluster.up() {
         assert!(!start(&mut cluster, node, spec("child")));
     }
-    assert_rests(&mut cluster, secs(20));
+    assert_stays_idle(&mut cluster, secs(20));
     assert_eq!(runs(&cluster, "child").len(), 1);
 }
 
-/// Goal: a live id can't be taken over by another spec, and its user sees why.
-/// Method: every node asks for a different spec; each answer holds the spec that runs, which goes on running.
+/// Goal: starting another spec with an id in use fails, and the error shows why. Method: every node starts a different spec. Each error
+/// contains the existing spec, which keeps running.
 #[test]
 fn another_spec_under_a_live_id_is_refused_with_the_existing_one() {
     let mut cluster = cluster(2, 3);
@@ -56,12 +56,12 @@ fn another_spec_under_a_live_id_is_refused_with_the_existing_one() {
             other => panic!("{other:?}"),
         }
     }
-    assert_rests(&mut cluster, secs(20));
+    assert_stays_idle(&mut cluster, secs(20));
     assert_eq!(alive(&cluster, "child").spec.restart, Restart::Permanent);
 }
 
-/// Goal: an update is one stop and one start, from any node.
-/// Method: each node updates in turn; every update adds one run with the new spec behind the end of the last one.
+/// Goal: an update from any node causes one stop and one start. Method: each node updates in turn. Every update adds one run with the new
+/// spec, after the previous run has ended.
 #[test]
 fn update_child_replaces_the_spec_with_one_stop_and_one_start() {
     for seed in 0..4 {
@@ -95,7 +95,7 @@ fn an_update_to_the_same_spec_restarts_nothing() {
         let request = cluster.update(node, spec("child"));
         assert!(matches!(cluster.wait(request), Reply::Updated(Ok(false))));
     }
-    assert_rests(&mut cluster, secs(20));
+    assert_stays_idle(&mut cluster, secs(20));
 }
 
 /// Goal: an update starts nothing by accident.
@@ -107,14 +107,13 @@ fn an_update_of_an_unknown_child_says_so() {
         let request = cluster.update(node, spec("child"));
         assert!(matches!(cluster.wait(request), Reply::Updated(Err(UpdateError::NotFound))));
     }
-    assert_rests(&mut cluster, secs(20));
+    assert_stays_idle(&mut cluster, secs(20));
 }
 
-/// Goal: an id is free after its terminate, and its old life never comes back.
-/// Method: terminate and start with another spec, through one node at once and through others; then every node
-/// restarts in turn. No run of the old spec begins after the terminate.
+/// Goal: an id can be reused after a terminate, and the old version never returns. Method: terminate, then start another spec, at once on
+/// the same node or on others. Then every node restarts in turn. No run of the old spec may begin after the terminate.
 #[test]
-fn after_terminate_the_id_can_be_used_anew_and_the_old_one_never_comes_back() {
+fn an_id_can_be_reused_after_terminate_and_the_old_version_never_returns() {
     for seed in 0..6 {
         let mut cluster = cluster(seed, 3);
         let nodes = cluster.up();
@@ -133,7 +132,7 @@ fn after_terminate_the_id_can_be_used_anew_and_the_old_one_never_comes_back() {
             cluster.crash(node);
             cluster.run_for(millis(300));
             cluster.restart(node);
-            cluster.converge_to(REST, &["child"]);
+            cluster.converge_to(RECOVERY, &["child"]);
         }
         let later: Vec<_> = runs(&cluster, "child").into_iter().filter(|run| run.began > terminated).collect();
         assert!(!later.is_empty());
@@ -153,14 +152,14 @@ fn an_acknowledged_replicated_start_survives_the_node_that_took_it() {
         assert!(matches!(cluster.call(node, start), Reply::Started(Ok(true))));
         cluster.lose_power(node);
         cluster.run_for(DETECTION_MAX);
-        cluster.converge_to(REST, &["child"]);
+        cluster.converge_to(RECOVERY, &["child"]);
     }
 }
 
-/// Goal: a call about a child works from any node, also from one that has not heard of it yet.
-/// Method: in the instant of its start, one node waits for it and another replaces its spec; an unknown one is still unknown.
+/// Goal: a command works on a node that has not yet received the child's record. Method: in the instant of the start, one node waits for
+/// the child and another updates it. An unknown id is still not found.
 #[test]
-fn a_child_that_a_node_has_not_heard_of_is_looked_for() {
+fn a_node_looks_up_a_child_that_it_does_not_know() {
     for seed in 0..6 {
         let mut cluster = cluster(seed, 3);
         start(&mut cluster, A, spec("child"));
@@ -175,10 +174,10 @@ fn a_child_that_a_node_has_not_heard_of_is_looked_for() {
     }
 }
 
-/// Goal: a bulk start in a large cluster costs each pair of members a few datagrams, not one per child; a single start is
-/// not held up by that. Method: 600 children at once on 30 nodes, all running on time; then one more.
+/// Goal: in a large cluster, a batch of starts costs a few datagrams per pair of members, not one per child, and batching does not delay a
+/// single start. Method: 600 children at once on 30 nodes, which must all run in time, and then one more.
 #[test]
-fn a_bulk_start_in_a_large_cluster_asks_in_batches() {
+fn many_starts_in_a_large_cluster_are_asked_for_in_batches() {
     let nodes = 30;
     let mut cluster = cluster(1, nodes);
     let (asked, sent) = (cluster.total_stats().asks_sent, cluster.traffic().datagrams);
@@ -188,7 +187,7 @@ fn a_bulk_start_in_a_large_cluster_asks_in_batches() {
     assert_eq!(running, wanted.len());
     let asks = cluster.total_stats().asks_sent - asked;
     let datagrams = cluster.traffic().datagrams - sent;
-    assert!(asks >= 600 * (nodes as u64 - 1), "everybody is asked");
+    assert!(asks >= 600 * (nodes as u64 - 1), "every member is asked");
     assert!(datagrams < asks, "{datagrams} datagrams for {asks} Asks and their answers");
 
     cluster.run_for(secs(5));
@@ -214,8 +213,8 @@ fn is_question(datagram: &Datagram, codec: &Codec) -> bool {
     false
 }
 
-/// Goal: whoever asks many members does not ask them all at once, or all would answer at once; the child starts when the last
-/// one has. Method: 30 nodes of which each may ask four per millisecond; a start, and who was asked when.
+/// Goal: an owner paces its Asks, so that the members do not all answer at once. The child starts after the last answer. Method: 30 nodes
+/// that may each send four Asks per millisecond. The test checks when each member is asked.
 #[test]
 fn many_members_are_asked_a_few_at_a_time() {
     let options = Options { fanout: Fanout::at_most(1), capture: true, ..Options::seeded(4) };

@@ -1,4 +1,4 @@
-//! No herd: slow starts and moves are begun a few at a time, and scopes take turns.
+//! The start budget: slow starts and moves begin a few at a time, and scopes take turns.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use haulout_sim::{Cluster, NodeIdx, Options};
 
 use crate::support::*;
 
-/// A cluster whose nodes start so many children at once, each of which takes so long to start.
+/// Returns a cluster whose nodes have `starting_max` start slots, and whose children take `init_ms` to start.
 fn slow(nodes: usize, starting_max: usize, init_ms: u64) -> Cluster {
     let mut options = Options::seeded(11);
     options.config.limits.starting_max = starting_max;
@@ -19,7 +19,7 @@ fn slow(nodes: usize, starting_max: usize, init_ms: u64) -> Cluster {
     cluster
 }
 
-/// How many children are starting on each node, at most.
+/// Returns the highest number of starting children on any node.
 fn starting(cluster: &Cluster) -> usize {
     let starting = |node: NodeIdx| {
         let mine = cluster.journal().alive().filter(move |run| run.node == node);
@@ -32,9 +32,8 @@ fn running(cluster: &Cluster) -> usize {
     cluster.journal().alive().filter(|run| run.is_running()).count()
 }
 
-/// Goal: slow children start no more at once than the budget has places, and it is used. Method: 60 children that take
-/// half a second each, on three nodes with four places each; they need five rounds of half a second and no more than
-/// about the imbalance beside that.
+/// Goal: slow starts use all start slots, and no more. Method: 60 children that take half a second each, on three nodes with four slots
+/// each. They need five rounds of half a second, plus at most the imbalance between the nodes.
 #[test]
 fn slow_starts_keep_to_the_budget() {
     let mut cluster = slow(3, 4, 500);
@@ -52,51 +51,54 @@ fn slow_starts_keep_to_the_budget() {
     assert_invariants(&cluster);
 }
 
-/// Goal: a node that joins makes few gaps at a time, however slowly children start there. Method: 40 children run on one
-/// node, another one with two places joins; at every moment no more than two children run nowhere, and about half move.
+/// Goal: a node that joins interrupts only a few children at a time, however slowly they start there. Method: 40 children run on one node,
+/// and a node with two slots joins. About half of them move, and at most two are down at any moment.
 #[test]
-fn a_join_opens_few_gaps_at_once() {
+fn a_join_interrupts_few_children_at_once() {
     let mut cluster = slow(1, 2, 100);
     start_many(&mut cluster, 40);
     cluster.add_node("b");
     let mut fewest = 40;
     let moved = |cluster: &Cluster| cluster.journal().alive().filter(|run| run.node == B && run.is_running()).count();
-    cluster.expect(REST, "its share runs there", |cluster| {
+    cluster.expect(RECOVERY, "its share runs there", |cluster| {
         fewest = fewest.min(running(cluster));
         running(cluster) == 40 && moved(cluster) >= 12 && starting(cluster) == 0
     });
     assert!((38..40).contains(&fewest), "{fewest} ran at the worst moment");
-    cluster.converge(REST);
+    cluster.converge(RECOVERY);
     assert_invariants(&cluster);
 }
 
-/// What a node told of the starts that are under way there: how many were left and ran, and when.
+/// Returns a node's progress reports, each with its time and the numbers of pending and running children.
 fn progress(cluster: &Cluster, node: NodeIdx, from: Time) -> Vec<(Time, u64, u64, Duration)> {
     let events = events_from(cluster, node, from).into_iter();
-    let told = events.filter_map(|(at, event)| match event {
+    let reported = events.filter_map(|(at, event)| match event {
         Event::StartsUnderWay { left, running, waited } => Some((at, left, running, waited)),
         _ => None,
     });
-    told.collect()
+    reported.collect()
 }
 
-/// Goal: whoever starts many slow children can follow how far they are. Method: 40 children that take half a second each on
-/// one node with four places: every second it says how many are left, with how many that run these are all; the longest
-/// wait grows, and the last word comes when none waits any more. A bulk that is over within a second is told nothing of.
+/// Goal: a node reports the progress of many slow starts. Method: 40 children that take half a second each, on one node with four slots. A
+/// report comes every second, pending and running children add up to the total, and the longest wait grows. The last report comes when none
+/// is pending. A batch that finishes within a second is not reported.
 #[test]
-fn a_slow_bulk_is_told_of_every_second_and_a_quick_one_is_not() {
+fn a_slow_batch_is_reported_every_second_and_a_quick_one_is_not() {
     let mut cluster = slow(1, 4, 500);
     let began = cluster.now();
     start_many(&mut cluster, 40);
     cluster.expect(secs(10), "all run", |cluster| running(cluster) == 40);
     cluster.run_for(secs(3));
-    let told = progress(&cluster, A, began);
-    assert!((4..=7).contains(&told.len()), "{told:?}");
-    assert!(told.iter().all(|(_, left, running, _)| left + running == 40), "{told:?}");
-    assert!(told.windows(2).all(|pair| pair[1].0.since(pair[0].0) == secs(1) && pair[1].1 < pair[0].1), "{told:?}");
-    let (last, earlier) = told.split_last().unwrap();
-    assert!(last.1 <= 4 && earlier.iter().all(|(_, left, ..)| *left > 4), "{told:?}");
-    assert!(earlier.windows(2).all(|pair| pair[1].3 > pair[0].3), "{told:?}");
+    let reported = progress(&cluster, A, began);
+    assert!((4..=7).contains(&reported.len()), "{reported:?}");
+    assert!(reported.iter().all(|(_, left, running, _)| left + running == 40), "{reported:?}");
+    assert!(
+        reported.windows(2).all(|pair| pair[1].0.since(pair[0].0) == secs(1) && pair[1].1 < pair[0].1),
+        "{reported:?}"
+    );
+    let (last, earlier) = reported.split_last().unwrap();
+    assert!(last.1 <= 4 && earlier.iter().all(|(_, left, ..)| *left > 4), "{reported:?}");
+    assert!(earlier.windows(2).all(|pair| pair[1].3 > pair[0].3), "{reported:?}");
 
     let mut cluster = slow(1, 4, 50);
     let began = cluster.now();
@@ -107,11 +109,11 @@ fn a_slow_bulk_is_told_of_every_second_and_a_quick_one_is_not() {
     assert_eq!(progress(&cluster, A, began), []);
 }
 
-/// Goal: children that are started all the time are no bulk, though in a large cluster each waits a moment to ask together
-/// with others. Method: three nodes that take themselves for many; a handful of children that start at once, a second later
-/// some every half of a millisecond, so that some wait whenever it is looked, and nothing is told.
+/// Goal: a steady flow of starts is not reported as a batch, although in a large cluster each waits briefly to share its Asks. Method:
+/// three nodes use the large-cluster paths. A few children start at once, and a second later some start every 0.5 ms, so that some are
+/// pending at every check.
 #[test]
-fn starts_that_only_wait_to_ask_together_are_not_told_of() {
+fn starts_that_only_wait_for_batching_are_not_reported() {
     let mut cluster = cluster_with(Options { fanout: Fanout::at_most(1), ..Options::seeded(11) }, 3);
     let began = cluster.now();
     for number in 0..630 {
@@ -122,21 +124,21 @@ fn starts_that_only_wait_to_ask_together_are_not_told_of() {
             cluster.run_for(Duration::from_micros(500));
         }
     }
-    cluster.expect(REST, "all run", |cluster| running(cluster) == 630);
+    cluster.expect(RECOVERY, "all run", |cluster| running(cluster) == 630);
     cluster.run_for(secs(3));
-    let told: Vec<_> = cluster.up().into_iter().flat_map(|node| progress(&cluster, node, began)).collect();
-    assert_eq!(told, []);
+    let reported: Vec<_> = cluster.up().into_iter().flat_map(|node| progress(&cluster, node, began)).collect();
+    assert_eq!(reported, []);
 }
 
-/// Goal: a bulk in one scope does not keep another one waiting for its end. Method: with one place, 30 slow children in
-/// one scope, then three in another: these run when no more than a handful of the others do.
+/// Goal: a batch in one scope does not starve another scope. Method: with one slot, 30 slow children start in one scope and then three in
+/// another. These three must run before more than a few of the 30 do.
 #[test]
 fn scopes_take_turns() {
     let mut cluster = slow(1, 1, 100);
     let other = ScopeId::of("other");
     let joined = cluster.join_scope(A, "other", &["kind"], Vec::new());
     assert!(matches!(cluster.wait(joined), Reply::Joined(Ok(_))));
-    cluster.converge(REST);
+    cluster.converge(RECOVERY);
     for id in ids(30) {
         start(&mut cluster, A, spec(&id));
     }
@@ -148,13 +150,13 @@ fn scopes_take_turns() {
         |cluster: &Cluster| cluster.journal().alive().filter(|run| run.scope == other && run.is_running()).count() == 3;
     cluster.expect(secs(3), "the others run", |cluster| in_other(cluster));
     let first = running(&cluster) - 3;
-    assert!(first <= 6, "{first} of the bulk came first");
+    assert!(first <= 6, "{first} children of the batch started first");
 }
 
-/// Goal: a start that hangs does not hold up the others for ever. Method: one place; the first child takes a minute, more than
-/// `start_timeout`, the others no time: they run when the first has had the place for five seconds.
+/// Goal: a start that hangs does not block the others forever. Method: one slot. The first child takes a minute, more than `start_timeout`,
+/// and the others start instantly. They run once the first has held the slot for five seconds.
 #[test]
-fn a_start_that_hangs_gives_its_place_up() {
+fn a_start_that_hangs_releases_its_slot() {
     let mut cluster = slow(1, 1, 0);
     let hanging = Plan { start_delay: Range::fixed(secs(60)), ..Plan::default() };
     cluster.children().plan_args(b"hanging", hanging);
@@ -168,10 +170,10 @@ fn a_start_that_hangs_gives_its_place_up() {
     assert_invariants(&cluster);
 }
 
-/// Goal: who waits for a place is silent: a thousand children behind a few slow ones cost nothing meanwhile. Method: three
-/// nodes with two places, inits of two seconds, 200 children; the asks are little more than two for each that started.
+/// Goal: children that wait for a slot cause no traffic. Method: three nodes with two slots, and 200 children whose `init` takes two
+/// seconds. There are little more than two Asks per started child.
 #[test]
-fn who_waits_for_a_place_asks_for_nothing() {
+fn children_that_wait_for_a_slot_send_no_asks() {
     let mut cluster = slow(3, 2, 2_000);
     for id in ids(200) {
         start(&mut cluster, A, spec(&id));
@@ -183,8 +185,7 @@ fn who_waits_for_a_place_asks_for_nothing() {
     assert_eq!(stats.asks_relayed, 0);
 }
 
-/// Goal: children that crash together are restarted within the budget too. Method: 20 children of one node with two
-/// places fail in the same moment, once.
+/// Goal: restarts also respect the budget. Method: 20 children on one node with two slots fail once, at the same moment.
 #[test]
 fn restarts_keep_to_the_budget() {
     let mut cluster = slow(1, 2, 100);

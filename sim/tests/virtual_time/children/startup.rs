@@ -10,7 +10,7 @@ use crate::support::*;
 
 const STARTUP: [&str; 4] = ["one", "two", "three", "four"];
 
-/// So many nodes that all list the same start-up children, started at once.
+/// Starts `nodes` nodes at once, all with the same start-up children.
 fn startup_cluster(seed: u64, nodes: usize) -> Cluster {
     let mut cluster = Cluster::new(Options::seeded(seed));
     for number in 0..nodes {
@@ -32,18 +32,18 @@ fn settled_at(cluster: &Cluster, node: NodeIdx, from: Time) -> Option<Time> {
 fn startup_children_of_all_nodes_run_once() {
     for seed in 0..8 {
         let mut cluster = startup_cluster(seed, 5);
-        cluster.converge_to(REST, &STARTUP);
+        cluster.converge_to(RECOVERY, &STARTUP);
         cluster.run_for(secs(20));
         assert_eq!(cluster.journal().runs().len(), STARTUP.len(), "seed {seed}");
     }
 }
 
-/// Goal: start-up children behave like dynamic ones.
-/// Method: they are refused another spec, are a no-op when started again, are taken over, and move.
+/// Goal: start-up children behave like dynamic ones. Method: starting another spec fails, starting the same one is a no-op, and they fail
+/// over and move.
 #[test]
 fn startup_children_behave_like_dynamic_ones() {
     let mut cluster = startup_cluster(1, 3);
-    cluster.converge_to(REST, &STARTUP);
+    cluster.converge_to(RECOVERY, &STARTUP);
     assert!(!start(&mut cluster, B, spec("one")));
     let refused = cluster.start(B, spec("one").restart(Restart::Temporary));
     assert!(matches!(cluster.wait(refused), Reply::Started(Err(_))));
@@ -56,13 +56,13 @@ fn startup_children_behave_like_dynamic_ones() {
     let victim = runner(&cluster, "two");
     cluster.crash(victim);
     cluster.run_for(DETECTION_MAX);
-    cluster.converge_to(REST, &STARTUP);
+    cluster.converge_to(RECOVERY, &STARTUP);
     cluster.restart(victim);
     cluster.run_for(SOON);
-    cluster.converge_to(REST, &STARTUP);
+    cluster.converge_to(RECOVERY, &STARTUP);
     let leave = cluster.leave(victim);
     cluster.wait(leave);
-    cluster.converge_to(REST, &STARTUP);
+    cluster.converge_to(RECOVERY, &STARTUP);
     assert_eq!(alive(&cluster, "one").spec.restart, Restart::Transient, "the update holds");
     assert_no_overlap(&cluster);
 }
@@ -73,7 +73,7 @@ fn startup_children_behave_like_dynamic_ones() {
 fn a_terminated_startup_child_stays_terminated_when_nodes_restart() {
     for seed in 0..4 {
         let mut cluster = startup_cluster(seed, 3);
-        cluster.converge_to(REST, &STARTUP);
+        cluster.converge_to(RECOVERY, &STARTUP);
         terminate(&mut cluster, NodeIdx(seed as usize % 3), "one");
         cluster.converge_to(SOON, &STARTUP[1..]);
         for node in cluster.up() {
@@ -81,7 +81,7 @@ fn a_terminated_startup_child_stays_terminated_when_nodes_restart() {
             cluster.run_for(millis(200));
             cluster.restart(node);
             cluster.run_for(SOON);
-            cluster.converge_to(REST, &STARTUP[1..]);
+            cluster.converge_to(RECOVERY, &STARTUP[1..]);
         }
         cluster.run_for(secs(20));
         cluster.converge_to(SOON, &STARTUP[1..]);
@@ -89,14 +89,13 @@ fn a_terminated_startup_child_stays_terminated_when_nodes_restart() {
     }
 }
 
-/// Goal: a whole new cluster starts from its lists again.
-/// Method: one child is terminated, all nodes are killed and started again; all start-up children run, a dynamic one
-/// does not.
+/// Goal: a new cluster starts from its lists again. Method: one child is terminated, and all nodes are killed and restarted. All start-up
+/// children run, and a dynamic child does not.
 #[test]
 fn startup_children_come_back_when_the_whole_cluster_restarts() {
     for seed in 0..4 {
         let mut cluster = startup_cluster(seed, 3);
-        cluster.converge_to(REST, &STARTUP);
+        cluster.converge_to(RECOVERY, &STARTUP);
         start(&mut cluster, A, spec("dynamic"));
         terminate(&mut cluster, A, "one");
         cluster.converge_to(SOON, &["dynamic", "two", "three", "four"]);
@@ -104,13 +103,13 @@ fn startup_children_come_back_when_the_whole_cluster_restarts() {
         nodes.iter().for_each(|&node| cluster.crash(node));
         cluster.run_for(secs(3));
         nodes.iter().for_each(|&node| cluster.restart(node));
-        cluster.converge_to(REST, &STARTUP);
+        cluster.converge_to(RECOVERY, &STARTUP);
         assert_no_overlap(&cluster);
     }
 }
 
-/// Goal: a cold start of all nodes at once neither deadlocks nor waits much longer than `settle_timeout`.
-/// Method: when each of 1 to 16 nodes has settled, with several timeouts, and when all start-up children run.
+/// Goal: a cold start of all nodes at once neither deadlocks nor waits much longer than `settle_timeout`. Method: 1 to 16 nodes with
+/// several timeouts. The test measures when each node settles and when all start-up children run.
 #[test]
 fn a_cold_start_of_all_nodes_settles_hardly_later_than_settle_timeout() {
     for (nodes, timeout) in [(1, 2), (2, 2), (3, 1), (5, 2), (10, 5), (16, 2)] {
@@ -147,11 +146,10 @@ fn a_cold_start_under_loss_settles() {
     }
 }
 
-/// Goal: where answers may be old, nobody settles alone on them while somebody else has settled meanwhile.
-/// Method: six nodes take the paths of large clusters; the first to settle is heard of late, as are its answers, and the
-/// others, whose turn comes in between, wait for them and take over its state.
+/// Goal: no node settles alone on outdated answers when another node has settled meanwhile. Method: six nodes use the large-cluster paths.
+/// Messages from the first node to settle are delayed. The others, whose turn comes meanwhile, wait for them and adopt its state.
 #[test]
-fn nobody_settles_alone_on_the_old_answers_of_one_who_has_settled() {
+fn no_node_settles_alone_on_outdated_answers() {
     for seed in 0..4 {
         let mut cluster = Cluster::new(Options { fanout: Fanout::at_most(1), ..Options::seeded(seed) });
         for number in 0..6 {
@@ -170,8 +168,8 @@ fn nobody_settles_alone_on_the_old_answers_of_one_who_has_settled() {
     }
 }
 
-/// Goal: a node that joins a settled cluster does not wait for `settle_timeout`.
-/// Method: when it has settled after its start.
+/// Goal: a node that joins a settled cluster does not wait for `settle_timeout`. Method: the test measures the time from its start until it
+/// settles.
 #[test]
 fn a_newcomer_settles_at_once_in_a_settled_cluster() {
     for seed in 0..6 {
@@ -185,8 +183,8 @@ fn a_newcomer_settles_at_once_in_a_settled_cluster() {
     }
 }
 
-/// Goal: so does one that comes back on the same address right after it left.
-/// Method: leave and restart in the same instant; when it has settled.
+/// Goal: the same holds for a node that returns on the same address right after it left. Method: it leaves and restarts in the same
+/// instant.
 #[test]
 fn a_node_restarted_right_after_it_left_settles_at_once() {
     for seed in 0..12 {
@@ -219,10 +217,10 @@ fn a_node_without_a_settle_timeout_waits_for_a_settled_one() {
     cluster.converge_to(secs(10), &STARTUP);
 }
 
-/// Goal: calls and start-up children wait for the node to settle, and are then done.
-/// Method: a start in the first instant is answered when the node has settled, not before, and runs.
+/// Goal: commands and start-up children wait until the node has settled. Method: a start in the first instant returns only after the node
+/// has settled, and the child runs.
 #[test]
-fn calls_wait_until_the_node_has_settled() {
+fn commands_wait_until_the_node_has_settled() {
     let mut cluster = Cluster::new(Options::seeded(3));
     let node = cluster.add_node("a");
     let request = cluster.start(node, spec("child"));
@@ -234,12 +232,12 @@ fn calls_wait_until_the_node_has_settled() {
     cluster.converge_to(SOON, &["child"]);
 }
 
-/// Goal: who lists another spec for a start-up child is told, and nothing restarts.
-/// Method: two nodes with two specs for one id; the live one stays, one node tells the difference.
+/// Goal: a node that lists a different spec for a start-up child reports that, and nothing restarts. Method: two nodes have different specs
+/// for one id. The running spec stays, and one node reports the difference.
 #[test]
-fn a_startup_child_with_another_spec_is_told_and_changes_nothing() {
+fn a_startup_child_with_another_spec_is_reported_and_changes_nothing() {
     let mut cluster = startup_cluster(4, 2);
-    cluster.converge_to(REST, &STARTUP);
+    cluster.converge_to(RECOVERY, &STARTUP);
     let mut options = cluster.node_options();
     options.children = vec![spec("one").restart(Restart::Transient)];
     let from = cluster.now();
@@ -247,14 +245,14 @@ fn a_startup_child_with_another_spec_is_told_and_changes_nothing() {
     cluster.run_for(secs(10));
     cluster.converge_to(SOON, &STARTUP);
     assert_eq!(alive(&cluster, "one").spec.restart, Restart::Permanent);
-    let told = Event::StartupDiffers { id: id("one") };
-    assert!(events_from(&cluster, newcomer, from).iter().any(|(_, event)| *event == told));
+    let reported = Event::StartupDiffers { id: id("one") };
+    assert!(events_from(&cluster, newcomer, from).iter().any(|(_, event)| *event == reported));
 }
 
-/// Goal: two groups of nodes that started apart become one cluster with each start-up child once.
-/// Method: they are cut off from each other from the beginning, run their own copies, and heal.
+/// Goal: two sets of nodes that started separately merge into one cluster that runs each start-up child once. Method: they are partitioned
+/// from the beginning and run their own copies, until the partition heals.
 #[test]
-fn groups_that_started_apart_become_one_cluster() {
+fn clusters_that_started_apart_merge() {
     for seed in 0..4 {
         let mut cluster = startup_cluster(seed, 4);
         cluster.split(&[A, B]);
@@ -265,6 +263,6 @@ fn groups_that_started_apart_become_one_cluster() {
         cluster.heal();
         let all: Vec<&str> = STARTUP.into_iter().chain(["left", "right"]).collect();
         cluster.converge_to(healed, &all);
-        assert_rests(&mut cluster, secs(20));
+        assert_stays_idle(&mut cluster, secs(20));
     }
 }

@@ -1,4 +1,4 @@
-//! Start-up children follow the lists of the members: deploys, canaries, rollbacks, and what users do meanwhile.
+//! Start-up children follow the lists of the members through deploys, canaries, rollbacks and concurrent commands.
 
 use haulout::proto::Reply;
 use haulout::{ChildSpec, Outcome, Restart, TerminateError, Which};
@@ -34,7 +34,7 @@ fn cluster_listing(seed: u64, nodes: usize, list: List) -> Cluster {
     cluster
 }
 
-/// A node leaves and comes back with another list.
+/// Restarts a node with another list.
 fn deploy(cluster: &mut Cluster, node: NodeIdx, list: List) {
     let leave = cluster.leave(node);
     cluster.wait(leave);
@@ -48,9 +48,9 @@ fn deploy_all(cluster: &mut Cluster, list: List) {
     cluster.nodes().collect::<Vec<_>>().into_iter().for_each(|node| deploy(cluster, node, list));
 }
 
-/// What runs, with its arguments.
+/// Returns the running children with their arguments.
 fn running(cluster: &mut Cluster) -> Vec<(String, String)> {
-    cluster.converge(REST);
+    cluster.converge(RECOVERY);
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     let live = cluster.journal().runs().iter().filter(|run| run.is_running());
     let mut live: Vec<_> = live.map(|run| (run.id.to_string(), text(&run.spec.args))).collect();
@@ -65,8 +65,8 @@ fn assert_runs(cluster: &mut Cluster, list: &[(&str, &str)]) {
     assert_eq!(running(cluster), expected);
 }
 
-/// Goal: after a rolling deploy what the new version lists runs, and nothing else; a rollback is a deploy like any other. Method: two
-/// versions with one child in common, one changed, one added and one dropped; forward, back and forward again.
+/// Goal: after a rolling deploy or a rollback, exactly the children of the deployed version run. Method: two versions with one child in
+/// common, one changed, one added and one dropped. The test deploys, rolls back and deploys again.
 #[test]
 fn start_up_children_follow_a_deploy_and_a_rollback() {
     for seed in 0..6 {
@@ -81,13 +81,13 @@ fn start_up_children_follow_a_deploy_and_a_rollback() {
     }
 }
 
-/// Goal: one node with a newer list adds what only it lists, and changes nothing else, for however long it is there. Method: a minute
-/// with a canary, which then goes back.
+/// Goal: a single node with a newer list adds its new children and changes nothing else, however long it runs. Method: a canary runs for a
+/// minute and is then rolled back.
 #[test]
 fn a_canary_changes_nothing_but_what_it_adds() {
     for seed in 0..6 {
         let mut cluster = cluster_listing(seed, 3, FIRST);
-        cluster.converge(REST);
+        cluster.converge(RECOVERY);
         deploy(&mut cluster, C, SECOND);
         cluster.run_for(secs(60));
         assert_runs(&mut cluster, &[("kept", ""), ("changed", "old"), ("dropped", ""), ("added", "")]);
@@ -100,7 +100,7 @@ fn a_canary_changes_nothing_but_what_it_adds() {
 
 /// Goal: the last start-up children of a service end too when a deploy lists none any more. Method: an empty list.
 #[test]
-fn what_nobody_lists_any_more_ends() {
+fn children_that_no_node_lists_are_terminated() {
     let mut cluster = cluster_listing(1, 3, FIRST);
     start(&mut cluster, A, plain("of-a-user"));
     deploy_all(&mut cluster, &[]);
@@ -108,13 +108,13 @@ fn what_nobody_lists_any_more_ends() {
     assert_runs(&mut cluster, &[("of-a-user", "")]);
 }
 
-/// Goal: what an operator has ended stays ended until its entry changes, and counts as gone for everybody. Method: two children are
-/// terminated; nodes restart, a deploy changes one of them; a user starts the other again.
+/// Goal: a terminated start-up child stays terminated until its entry changes, and is gone on every node. Method: two children are
+/// terminated and the nodes restart. A deploy changes one of them, and a user starts the other again.
 #[test]
-fn what_an_operator_has_ended_stays_so_until_its_entry_changes() {
+fn a_terminated_child_stays_terminated_until_its_entry_changes() {
     for seed in 0..6 {
         let mut cluster = cluster_listing(seed, 3, FIRST);
-        cluster.converge(REST);
+        cluster.converge(RECOVERY);
         terminate(&mut cluster, A, "kept");
         terminate(&mut cluster, B, "changed");
         cluster.run_for(secs(10));
@@ -131,8 +131,8 @@ fn what_an_operator_has_ended_stays_so_until_its_entry_changes() {
     }
 }
 
-/// Goal: what is done is not begun again because it is listed. Method: a Transient child returns after 5 s; all nodes restart, one after the
-/// other.
+/// Goal: a completed child is not started again just because it is listed. Method: a Transient child returns after 5 s, and all nodes
+/// restart in turn.
 #[test]
 fn a_start_up_child_that_is_done_stays_done() {
     let mut cluster = Cluster::new(Options::seeded(3));
@@ -142,7 +142,7 @@ fn a_start_up_child_that_is_done_stays_done() {
         options.children = vec![spec("job").restart(Restart::Transient)];
         cluster.add_node_with(&name(number), options);
     }
-    cluster.converge(REST);
+    cluster.converge(RECOVERY);
     cluster.run_for(secs(20));
     for node in cluster.nodes().collect::<Vec<_>>() {
         cluster.crash(node);
@@ -150,7 +150,7 @@ fn a_start_up_child_that_is_done_stays_done() {
         cluster.restart(node);
         cluster.run_for(secs(10));
     }
-    cluster.converge_to(REST, &[]);
+    cluster.converge_to(RECOVERY, &[]);
     assert_eq!(runs(&cluster, "job").len(), 1);
 }
 
@@ -158,7 +158,7 @@ fn a_start_up_child_that_is_done_stays_done() {
 #[test]
 fn a_deploy_does_not_touch_what_a_user_has_written() {
     let mut cluster = cluster_listing(2, 3, FIRST);
-    cluster.converge(REST);
+    cluster.converge(RECOVERY);
     let update = cluster.update(A, with_args("changed", "by hand"));
     cluster.wait(update);
     deploy_all(&mut cluster, SECOND);
@@ -166,13 +166,13 @@ fn a_deploy_does_not_touch_what_a_user_has_written() {
     assert_runs(&mut cluster, &[("kept", ""), ("changed", "by hand"), ("added", "")]);
 }
 
-/// Goal: a cut in the middle of a deploy loses nothing that is listed. Method: one node is cut off while the others get the new list,
-/// gives them up and is given up, gets the new one and is heard again.
+/// Goal: a partition during a deploy loses no listed child. Method: one node is partitioned while the others get the new list, and each
+/// side declares the other down. Then the node gets the new list and rejoins.
 #[test]
-fn a_cut_in_the_middle_of_a_deploy_loses_nothing() {
+fn a_partition_during_a_deploy_loses_nothing() {
     for seed in 0..6 {
         let mut cluster = cluster_listing(seed, 4, FIRST);
-        cluster.converge(REST);
+        cluster.converge(RECOVERY);
         deploy(&mut cluster, A, SECOND);
         cluster.split(&[C]);
         for node in [B, NodeIdx(3)] {

@@ -6,7 +6,7 @@ use haulout_sim::{Cluster, NodeIdx, Plan, Range};
 
 use crate::support::*;
 
-/// Terminates `child` at `node` and asserts that it ends and stays ended, although everybody restarts once.
+/// Terminates `child` on `node` and asserts that it stays terminated while every node restarts once.
 #[track_caller]
 fn terminate_for_good(cluster: &mut Cluster, node: NodeIdx) {
     terminate(cluster, node, "child");
@@ -16,7 +16,7 @@ fn terminate_for_good(cluster: &mut Cluster, node: NodeIdx) {
         cluster.crash(node);
         cluster.run_for(millis(200));
         cluster.restart(node);
-        cluster.converge_to(REST, &[]);
+        cluster.converge_to(RECOVERY, &[]);
     }
     assert_eq!(runs(cluster, "child").len(), began, "a terminated child was started");
 }
@@ -93,8 +93,7 @@ fn terminate_works_right_after_start() {
     }
 }
 
-/// Goal: a terminate in the middle of a start is not lost between asker and runner.
-/// Method: the terminate comes so many tenths of a millisecond after the start.
+/// Goal: a terminate is not lost in the middle of a start. Method: it follows the start after each multiple of 0.1 ms.
 #[test]
 fn terminate_works_at_every_moment_of_a_start() {
     for tenths in 0..40 {
@@ -104,14 +103,14 @@ fn terminate_works_at_every_moment_of_a_start() {
         cluster.run_for(std::time::Duration::from_micros(tenths * 100));
         terminate(&mut cluster, nodes[1 + tenths as usize % 2], "child");
         cluster.converge_to(secs(10), &[]);
-        assert_rests(&mut cluster, secs(15));
+        assert_stays_idle(&mut cluster, secs(15));
     }
 }
 
-/// Goal: who terminates what does not exist is told so.
-/// Method: every node terminates an id that never was, and one that is terminated already.
+/// Goal: terminating an unknown child reports that. Method: every node terminates an id that never existed, and one that is already
+/// terminated.
 #[test]
-fn a_terminate_of_something_unknown_says_so() {
+fn a_terminate_of_an_unknown_child_reports_that() {
     let mut cluster = cluster(5, 3);
     start(&mut cluster, A, spec("old"));
     cluster.converge_to(SOON, &["old"]);
@@ -140,13 +139,13 @@ fn terminate_works_for_a_child_that_is_moving() {
         listed.retain(|child| child.state == ChildState::Stopping);
         listed.iter().map(|child| child.id.to_string()).collect()
     };
-    cluster.expect(REST, "a child moves", |cluster| !stopping(cluster).is_empty());
+    cluster.expect(RECOVERY, "a child moves", |cluster| !stopping(cluster).is_empty());
     let moving = stopping(&mut cluster);
     for (number, child) in moving.iter().enumerate() {
         terminate(&mut cluster, nodes[number % 3], child);
     }
     let rest: Vec<String> = ids.into_iter().filter(|id| !moving.contains(id)).collect();
     cluster.run_for(secs(5));
-    converge_to(&mut cluster, REST, &rest);
+    converge_to(&mut cluster, RECOVERY, &rest);
     assert!(moving.iter().all(|child| runs(&cluster, child).len() == 1), "none was started elsewhere");
 }

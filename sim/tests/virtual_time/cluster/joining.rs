@@ -1,5 +1,4 @@
-//! Whoever has not been let in runs nothing, and takes nothing from anybody: newcomers that their cluster refuses, whose
-//! datagrams do not pass, or whose name service is late.
+//! A node that was not admitted runs nothing and takes over nothing: it was refused, its datagrams are blocked, or DNS is slow.
 
 use haulout::{Config, Event, Security, Standing};
 use haulout_sim::journal::Run;
@@ -8,18 +7,18 @@ use haulout_sim::{Cluster, Link, NameService, NodeIdx, NodeOptions, Options, Pac
 use crate::input::security::ring;
 use crate::support::*;
 
-/// What is wrong with a newcomer.
+/// The fault of a new node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Wrong {
     Cluster,
     Key,
     TakenName,
-    /// Its datagrams are lost, those to it, or both.
+    /// Its outgoing datagrams, its incoming datagrams or both are lost.
     Datagrams {
         out: bool,
         back: bool,
     },
-    /// Nothing, but the name service answers late, and says at first that there are no such names.
+    /// DNS answers late, and first reports that the names do not exist.
     Names,
 }
 
@@ -38,7 +37,7 @@ pub(crate) fn keyed(seed: u64) -> Options {
     Options { config: Config { security, ..Config::default() }, ..Options::seeded(seed) }
 }
 
-/// A newcomer of which this is wrong. It would start the same children as all others.
+/// Adds a node with this fault. It has the same start-up children as the others.
 fn newcomer(cluster: &mut Cluster, wrong: Wrong, children: &[String]) -> NodeIdx {
     let mut options = NodeOptions { children: children.iter().map(|id| spec(id)).collect(), ..cluster.node_options() };
     let mut name = "newcomer";
@@ -75,11 +74,11 @@ pub(crate) fn standings(cluster: &Cluster, node: NodeIdx) -> Vec<Standing> {
     cluster.events(node).iter().filter_map(|(.., event)| standing(event)).collect()
 }
 
-/// Goal: a node that is not let in runs nothing and disturbs nobody, and says why; one that only had to wait for its name
-/// service becomes a member. Method: a newcomer with every fault in turn, beside a cluster with children, now and then while a
-/// member restarts. Judged by the children's own journal.
+/// Goal: a node that is not admitted runs nothing, disturbs no member and reports why. A node that only had to wait for DNS becomes a
+/// member. Method: a node with each fault in turn joins a cluster with children, sometimes while a member restarts. The test checks the
+/// journal.
 #[test]
-fn whoever_is_not_let_in_runs_nothing_and_takes_nothing() {
+fn a_node_that_is_not_admitted_runs_nothing_and_takes_over_nothing() {
     for_each_seed(0..=69, |seed| {
         let wrong = WRONGS[seed as usize % WRONGS.len()];
         let mut cluster = cluster_with(keyed(seed), 4);
@@ -96,8 +95,8 @@ fn whoever_is_not_let_in_runs_nothing_and_takes_nothing() {
         let runs = cluster.journal().runs()[before..].iter();
         let on_newcomer = runs.clone().filter(|run| run.node == newcomer).count();
         let standings = standings(&cluster, newcomer);
-        let last = standings.last().expect("it knows how it stands");
-        assert_eq!(cluster.standing(newcomer), last, "seed {seed}: it tells the same outside its scopes");
+        let last = standings.last().expect("it has reported a standing");
+        assert_eq!(cluster.standing(newcomer), last, "seed {seed}: the node reports the same standing as its scopes");
         match wrong {
             Wrong::Names => assert_eq!(*last, Standing::Member, "seed {seed}"),
             Wrong::Datagrams { .. } => assert!(matches!(last, Standing::Unheard { .. }), "seed {seed}: {standings:?}"),
@@ -107,16 +106,15 @@ fn whoever_is_not_let_in_runs_nothing_and_takes_nothing() {
             assert_eq!(on_newcomer, 0, "seed {seed}: {wrong:?} ran children");
             assert!(!standings.contains(&Standing::Alone), "seed {seed}: {standings:?}");
         }
-        assert_eq!(cluster.journal().overlaps(), [], "seed {seed}: {wrong:?} doubled children");
+        assert_eq!(cluster.journal().overlaps(), [], "seed {seed}: {wrong:?} duplicated children");
         if seed % 3 != 0 && wrong != Wrong::Names {
             let disturbed: Vec<&Run> = runs.collect();
-            assert!(disturbed.is_empty(), "seed {seed}: {wrong:?} made these run anew: {disturbed:?}");
+            assert!(disturbed.is_empty(), "seed {seed}: {wrong:?} restarted these: {disturbed:?}");
         }
     });
 }
 
-/// Goal: what kept a node out is over, and it becomes a member without a restart. Method: the port is opened for datagrams
-/// after a while.
+/// Goal: a node joins without a restart once its fault is repaired. Method: its UDP port is opened after a while.
 #[test]
 fn a_node_joins_once_its_datagrams_pass() {
     for wrong in &WRONGS[3..6] {
@@ -125,14 +123,13 @@ fn a_node_joins_once_its_datagrams_pass() {
         let newcomer = newcomer(&mut cluster, *wrong, &wanted);
         cluster.run_for(secs(20));
         cluster.heal();
-        converge_to(&mut cluster, REST, &wanted);
+        converge_to(&mut cluster, RECOVERY, &wanted);
         assert_eq!(standings(&cluster, newcomer).last(), Some(&Standing::Member));
         assert_eq!(cluster.journal().overlaps(), []);
     }
 }
 
-/// Goal: late name services do not make several clusters of one. Method: four nodes start together, and for each the names of
-/// the seeds come at another time.
+/// Goal: slow DNS does not split a cluster. Method: four nodes start together, and the seed names resolve at a different time for each.
 #[test]
 fn nodes_whose_names_resolve_late_start_as_one_cluster() {
     for_each_seed(0..=39, |seed| {
@@ -147,13 +144,13 @@ fn nodes_whose_names_resolve_late_start_as_one_cluster() {
             let late = millis(random >> 8 & 0xFFF);
             cluster.set_name_service(node, NameService { late, missing_until, ..NameService::default() });
         }
-        converge_to(&mut cluster, REST, &children);
+        converge_to(&mut cluster, RECOVERY, &children);
         assert_eq!(cluster.journal().overlaps(), [], "seed {seed}");
     });
 }
 
-/// Goal: when a whole service starts anew and its names come late, no child starts twice. Method: eight nodes whose names all come after six
-/// seconds, and links so slow that some nodes meet before others.
+/// Goal: when a whole service restarts and DNS is slow, no child starts twice. Method: eight nodes whose names all resolve after six
+/// seconds, on links so slow that some nodes meet before others.
 #[test]
 fn nodes_whose_names_all_come_late_know_each_other_before_anything_runs() {
     for_each_seed(0..=39, |seed| {
@@ -167,7 +164,7 @@ fn nodes_whose_names_all_come_late_know_each_other_before_anything_runs() {
             let node = cluster.add_node_with(&name(number), options);
             cluster.set_name_service(node, NameService { missing_until, ..NameService::default() });
         }
-        converge_to(&mut cluster, REST, &children);
+        converge_to(&mut cluster, RECOVERY, &children);
         assert_eq!(cluster.journal().overlaps(), [], "seed {seed}");
     });
 }

@@ -1,5 +1,5 @@
-//! Newcomers to clusters of the first release, whose nodes do not call back: who can be reached joins at once, and whoever hears
-//! answers alone is kept out.
+//! Joining a cluster of 0.1.0 nodes, which do not call back. A reachable node joins at once, and a node that can't receive unsolicited
+//! datagrams stays out.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use haulout_sim::{Cluster, FIRST_RELEASE, Firewall, NodeIdx, NodeOptions, Option
 use crate::cluster::joining::{keyed, standings};
 use crate::support::*;
 
-/// A cluster of so many nodes of the first release, to which later nodes come as these rules have it.
+/// Returns a cluster of 0.1.0 nodes. Nodes that are added later use these rules.
 fn old_cluster(options: Options, nodes: usize, rules: Rules) -> Cluster {
     let mut cluster = cluster_with(Options { sabotage: FIRST_RELEASE, ..options }, nodes);
     cluster.deploy(rules);
@@ -25,11 +25,11 @@ fn newcomer(cluster: &mut Cluster, children: &[String], firewall: Firewall) -> N
     node
 }
 
-/// Goal: a node whom only answers reach runs nothing, says why, and is nobody's member; a child that is started meanwhile does not
-/// wait for it. Once it can be reached, it joins. Method: clusters of one to eight, behind both kinds of firewall. Of a lone member
-/// only one of them can be told.
+/// Goal: a node that can't receive unsolicited datagrams runs nothing, reports why and is not a member, and starts do not wait for it. It
+/// joins once it is reachable. Method: clusters of one to eight nodes, and both kinds of firewall. With a single member, only one kind can
+/// be detected.
 #[test]
-fn whoever_hears_answers_alone_is_kept_out_until_it_can_be_reached() {
+fn an_unreachable_node_stays_out_until_it_can_be_reached() {
     for_each_seed(0..=15, |seed| {
         let nodes = 1 + seed as usize / 2 % 8;
         let unasked = seed % 2 == 0 && nodes > 1;
@@ -44,8 +44,8 @@ fn whoever_hears_answers_alone_is_kept_out_until_it_can_be_reached() {
         let runs = |cluster: &mut Cluster| cluster.journal().of(&id("meanwhile")).any(Run::is_running);
         assert!(cluster.run_until(secs(1), runs), "seed {seed}: a child waits for the newcomer");
         cluster.run_for(secs(40));
-        let told = standings(&cluster, newcomer);
-        assert!(matches!(told[..], [Standing::Unheard { .. }]), "seed {seed}: {told:?}");
+        let reported = standings(&cluster, newcomer);
+        assert!(matches!(reported[..], [Standing::Unheard { .. }]), "seed {seed}: {reported:?}");
         assert_eq!(cluster.journal().runs().len(), before + 1, "seed {seed}: children moved or ran twice");
         for node in cluster.up() {
             let mut events = cluster.events(node).iter();
@@ -54,13 +54,13 @@ fn whoever_hears_answers_alone_is_kept_out_until_it_can_be_reached() {
             assert!(!events.any(|(.., event)| is_of_newcomer(event)), "seed {seed}: it is a member");
         }
         cluster.set_firewall(newcomer, Firewall::default());
-        converge_to(&mut cluster, REST, &wanted);
+        converge_to(&mut cluster, RECOVERY, &wanted);
         assert_eq!(standings(&cluster, newcomer).last(), Some(&Standing::Member));
         assert_no_overlap(&cluster);
     });
 }
 
-/// How long a newcomer takes until it has settled in a cluster of the first release.
+/// Returns how long a new node takes to settle in a cluster of 0.1.0 nodes.
 fn time_to_settle(seed: u64, nodes: usize, rules: Rules) -> Duration {
     let mut cluster = old_cluster(keyed(seed), nodes, rules);
     let from = cluster.now();
@@ -72,9 +72,9 @@ fn time_to_settle(seed: u64, nodes: usize, rules: Rules) -> Duration {
     cluster.now().since(from)
 }
 
-/// Goal: whoever can be reached joins nearly as soon as if it did not look. Method: the same cluster with and without the rule.
+/// Goal: the reachability check barely delays a reachable node. Method: the same cluster with and without the rule.
 #[test]
-fn whoever_can_be_reached_joins_at_once() {
+fn a_reachable_node_joins_at_once() {
     for_each_seed(0..=23, |seed| {
         let nodes = [1, 2, 3, 5, 9, 24][seed as usize % 6];
         let [with, without] = [Rules::default(), Rules::without(Rule::GreetedBeforeJoin)];

@@ -1,4 +1,4 @@
-//! A node that leaves gives its children away stage by stage, and tells how far it is.
+//! A leaving node drains its children stage by stage, and reports its progress.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,18 +18,18 @@ fn stopping_in(delay: Duration) -> Plan {
     Plan { stop_delay: Range::fixed(delay), ..Plan::default() }
 }
 
-/// Starts so many children through a node, at stages -1, 0 and 1 in turn.
+/// Starts `count` children through one node, at stages -1, 0 and 1 in turn.
 fn start_staged(cluster: &mut Cluster, count: usize) -> Vec<String> {
     let ids = ids(count);
     for (number, id) in ids.iter().enumerate() {
         start(cluster, A, staged(id, (number % 3) as i8 - 1));
     }
-    converge_to(cluster, REST, &ids);
+    converge_to(cluster, RECOVERY, &ids);
     ids
 }
 
-/// Asserts that no child of a node was told to stop before all of lower stages had ended there and were up elsewhere, if anywhere. Says
-/// how many children that node had at each stage.
+/// Asserts that no child on `leaver` got the stop signal before all children of lower stages had ended there and were up on their new
+/// nodes, if any. Returns the number of children at each stage.
 #[track_caller]
 fn assert_in_order(cluster: &Cluster, leaver: NodeIdx, from: Time) -> BTreeMap<i8, usize> {
     let is_later = |run: &&Run| run.ended.is_none_or(|ended| ended >= from);
@@ -42,17 +42,17 @@ fn assert_in_order(cluster: &Cluster, leaver: NodeIdx, from: Time) -> BTreeMap<i
             next.map_or(before.ended, |next| next.started)
         };
         for before in there.iter().filter(|before| before.spec.leave_stage() < run.spec.leave_stage()) {
-            let (over, told) = (over(before), run.signalled);
-            assert!(over.is_some() && over <= told, "{}: {over:?}, {}: {told:?}", before.id, run.id);
+            let (over, signalled) = (over(before), run.signalled);
+            assert!(over.is_some() && over <= signalled, "{}: {over:?}, {}: {signalled:?}", before.id, run.id);
         }
     }
     stages
 }
 
-/// Goal: children of a lower stage run elsewhere before others are stopped, and no stage costs a pause. Method: children of three stages that
-/// take up to 50 ms to stop, in clusters of several sizes, one of them so large that news goes from node to node.
+/// Goal: children of a lower stage run elsewhere before others are stopped, and stages add no delay. Method: children of three stages that
+/// take up to 50 ms to stop, in clusters of several sizes, one of them large enough to use gossip.
 #[test]
-fn stages_are_given_away_in_order() {
+fn stages_are_drained_in_order() {
     for (seed, nodes) in [(0, 2), (1, 3), (2, 5), (3, 24)] {
         let mut cluster = cluster(seed, nodes);
         cluster.children().plan_kind("kind", Plan { stop_delay: Range::millis(1, 50), ..Plan::default() });
@@ -65,12 +65,13 @@ fn stages_are_given_away_in_order() {
         assert_eq!(assert_in_order(&cluster, A, from).len(), 3, "seed {seed}");
         converge_to(&mut cluster, secs(5), &ids);
         assert_no_overlap(&cluster);
-        assert_rests(&mut cluster, secs(20));
+        assert_stays_idle(&mut cluster, secs(20));
         assert_invariants(&cluster);
     }
 }
 
-/// Goal: the order is that of the whole node. Method: a writer in one scope, and a consumer in another one that takes a second to stop.
+/// Goal: stages are ordered across all scopes of a node. Method: a writer in one scope, and in another a consumer that takes a second to
+/// stop.
 #[test]
 fn one_order_holds_for_all_scopes() {
     let mut cluster = cluster(10, 2);
@@ -78,7 +79,7 @@ fn one_order_holds_for_all_scopes() {
         let joined = cluster.join_scope(node, "other", &["kind"], Vec::new());
         assert!(matches!(cluster.wait(joined), Reply::Joined(Ok(_))));
     }
-    cluster.converge(REST);
+    cluster.converge(RECOVERY);
     cluster.children().plan_args(b"consumer", stopping_in(secs(1)));
     let command = Command::Start { scope: ScopeId::of("other"), spec: staged("consumer", -1), replicated: 0 };
     assert!(matches!(cluster.call(A, command), Reply::Started(Ok(true))));
@@ -89,14 +90,14 @@ fn one_order_holds_for_all_scopes() {
     let leave = cluster.leave(leaver);
     assert!(matches!(cluster.wait(leave), Reply::Left(Ok(()))));
     assert_eq!(assert_in_order(&cluster, leaver, from).len(), 2);
-    let told = writers.iter().flat_map(|id| runs(&cluster, id)).filter_map(|run| run.signalled).min();
-    assert!(told.is_some_and(|told| told.since(from) >= secs(1)), "{told:?}");
+    let signalled = writers.iter().flat_map(|id| runs(&cluster, id)).filter_map(|run| run.signalled).min();
+    assert!(signalled.is_some_and(|signalled| signalled.since(from) >= secs(1)), "{signalled:?}");
 }
 
-/// Goal: the order holds where nobody can take the children, be it that nobody is left or that no other node has the labels. Method: one node
-/// alone, and beside another one; the leave takes what the stops take, one stage after the other.
+/// Goal: the order also holds if no node can take the children over, because none is left or none has the labels. Method: one node alone,
+/// and with another one. The leave takes as long as the stops of all stages together.
 #[test]
-fn what_nobody_can_take_is_stopped_in_order() {
+fn children_without_a_new_owner_are_stopped_in_order() {
     for others in [0, 1] {
         let mut cluster = Cluster::new(Options::seeded(4));
         let mut options = cluster.node_options();
@@ -105,29 +106,29 @@ fn what_nobody_can_take_is_stopped_in_order() {
         if others > 0 {
             cluster.add_node("b");
         }
-        cluster.converge(REST);
+        cluster.converge(RECOVERY);
         cluster.children().plan(stopping_in(secs(1)));
         for (number, id) in ids(9).iter().enumerate() {
             let spec = staged(id, (number % 3) as i8 - 2).node_selector([("disk", "yes")]).expect("a selector");
             start(&mut cluster, A, spec);
         }
-        converge_to(&mut cluster, REST, &ids(9));
+        converge_to(&mut cluster, RECOVERY, &ids(9));
         let from = cluster.now();
         let leave = cluster.leave(A);
         assert!(matches!(cluster.wait(leave), Reply::Left(Ok(()))));
         assert_eq!(assert_in_order(&cluster, A, from), [(-2, 3), (-1, 3), (0, 3)].into());
         let took = cluster.now().since(from);
-        // Beside others, children of the last stage wait for a node that can run them, as they do without any stages.
+        // If there are other nodes, the last stage waits for one that can run its children, as a leave without stages does.
         let expected = if others == 0 { secs(3)..millis(3_400) } else { secs(11)..millis(11_400) };
         assert!(expected.contains(&took), "{others} others: it took {took:?}");
     }
 }
 
-/// Goal: a child that does not end keeps the children of later stages for their share of the time only, and is named. Method: one that goes on
-/// for a minute after its abort, before two stages; with 10 s in all, the next one begins after a third of that, and the last one when that
-/// is over.
+/// Goal: a child that does not end delays later stages only for its share of the timeout, and is named in the error. Method: a child that
+/// runs for a minute after its abort is followed by two stages. With a timeout of 10 s, the next stage begins after a third of that, and
+/// the last one when that stage is done.
 #[test]
-fn a_child_that_does_not_end_keeps_nobody_for_ever() {
+fn a_child_that_does_not_end_does_not_block_later_stages() {
     let mut cluster = cluster(5, 3);
     let stuck = Plan { stop_delay: Range::fixed(secs(60)), abort_delay: secs(60), ..Plan::default() };
     cluster.children().plan_args(b"stuck", stuck);
@@ -139,17 +140,17 @@ fn a_child_that_does_not_end_keeps_nobody_for_ever() {
     let leave = cluster.leave(leaver);
     let answer = cluster.wait(leave);
     assert!(matches!(&answer, Reply::Left(Err(LeaveError::StillRunning { children })) if *children == [id("stuck")]));
-    let told = |stage: i8| {
+    let signalled = |stage: i8| {
         let runs = cluster.journal().runs().iter().filter(|run| run.node == leaver && run.spec.leave_stage() == stage);
-        let told: Vec<Duration> = runs.filter_map(|run| Some(run.signalled?.since(from))).collect();
-        (told.iter().min().copied().unwrap_or_default(), told.iter().max().copied().unwrap_or_default())
+        let signalled: Vec<Duration> = runs.filter_map(|run| Some(run.signalled?.since(from))).collect();
+        (signalled.iter().min().copied().unwrap_or_default(), signalled.iter().max().copied().unwrap_or_default())
     };
-    let (first, last) = (told(0), told(1));
+    let (first, last) = (signalled(0), signalled(1));
     assert!(first.0 >= secs(10) / 3 && first.1 < last.0 && last.1 < millis(3_450), "{first:?}, {last:?}");
     assert_eq!(cluster.state(leaver), NodeState::Up);
-    let told = progress(&cluster, leaver, from);
-    let names = told.iter().filter(|(.., waits_for)| waits_for.as_deref() == Some("stuck")).count();
-    assert!(names >= 1 && told.len() <= 6, "{told:?}");
+    let reported = progress(&cluster, leaver, from);
+    let names = reported.iter().filter(|(.., waits_for)| waits_for.as_deref() == Some("stuck")).count();
+    assert!(names >= 1 && reported.len() <= 6, "{reported:?}");
     cluster.run_for(secs(120));
     let leave = cluster.leave(leaver);
     assert!(matches!(cluster.wait(leave), Reply::Left(Ok(()))));
@@ -159,7 +160,7 @@ fn a_child_that_does_not_end_keeps_nobody_for_ever() {
     assert_no_overlap(&cluster);
 }
 
-/// The same number of children at stages 0 and 1, beside one that runs already.
+/// Starts equally many children at stages 0 and 1, next to one that is already running.
 fn start_staged_beside(cluster: &mut Cluster, count: usize, other: &str) -> Vec<String> {
     let ids = ids(count);
     for (number, id) in ids.iter().enumerate() {
@@ -167,14 +168,14 @@ fn start_staged_beside(cluster: &mut Cluster, count: usize, other: &str) -> Vec<
     }
     let mut all = ids.clone();
     all.push(other.into());
-    converge_to(cluster, REST, &all);
+    converge_to(cluster, RECOVERY, &all);
     ids
 }
 
-/// Goal: children that wait for their stage take no start slots of the nodes to which they go, and cost no questions. Method: 300 of them
-/// behind one that takes 3 s to stop, and 4 slots on each node; meanwhile a new child starts at once.
+/// Goal: children that wait for their stage use no start slots on their new nodes, and cause no Asks. Method: 300 of them wait behind a
+/// child that takes 3 s to stop, with 4 slots on each node. Meanwhile a new child must start at once.
 #[test]
-fn later_stages_hold_up_nobody() {
+fn later_stages_delay_no_other_start() {
     let mut options = Options::seeded(6);
     options.config.limits.starting_max = 4;
     let mut cluster = cluster_with(options, 3);
@@ -185,7 +186,8 @@ fn later_stages_hold_up_nobody() {
     for id in ids(300) {
         start(&mut cluster, other, spec(&id));
     }
-    cluster.expect(REST, "all run", |cluster| cluster.journal().alive().filter(|run| run.is_running()).count() == 301);
+    cluster
+        .expect(RECOVERY, "all run", |cluster| cluster.journal().alive().filter(|run| run.is_running()).count() == 301);
     cluster.run_for(secs(5));
     let (from, asked) = (cluster.now(), cluster.total_stats().answers_busy);
     let leave = cluster.leave(leaver);
@@ -194,24 +196,24 @@ fn later_stages_hold_up_nobody() {
     cluster.expect(millis(50), "it runs", |cluster| runs(cluster, "new").iter().any(Run::is_running));
     cluster.run_for(secs(1));
     let asked = cluster.total_stats().answers_busy - asked;
-    // Those for the slow one, of which the later ones also go through two other members.
-    assert!(asked < 100, "{asked} questions were answered with Busy");
+    // Only the Asks for the slow child. The later ones are also relayed through two other members.
+    assert!(asked < 100, "{asked} asks were answered with Busy");
     assert!(matches!(cluster.wait(leave), Reply::Left(Ok(()))));
     assert_in_order(&cluster, leaver, from);
     assert_no_overlap(&cluster);
 }
 
-/// Goal: the order holds also where a node has no room to tell the others of its stages, as they all ask at once then. Method: as many labels
-/// as a node may have.
+/// Goal: the order also holds if a node has no room to announce its stages, so that the others all ask at once. Method: the node has the
+/// maximum number of labels.
 #[test]
-fn whoever_asks_too_early_waits() {
+fn an_owner_that_asks_too_early_waits() {
     let mut cluster = Cluster::new(Options::seeded(7));
     for name in ["a", "b", "c"] {
         let mut options = cluster.node_options();
         options.labels = (0..14).map(|number| (format!("label-{number}"), String::new())).collect();
         cluster.add_node_with(name, options);
     }
-    cluster.converge(REST);
+    cluster.converge(RECOVERY);
     cluster.children().plan_kind("kind", stopping_in(millis(300)));
     let ids = start_staged(&mut cluster, 30);
     let (from, busy) = (cluster.now(), cluster.total_stats().answers_busy);
@@ -225,8 +227,8 @@ fn whoever_asks_too_early_waits() {
     assert_no_overlap(&cluster);
 }
 
-/// Goal: what another node runs as well is stopped at once, whatever its stage. Method: a node is cut off until the others run its children;
-/// when it is back it is told to leave, while a child that takes 4 s to stop keeps the later stage.
+/// Goal: a duplicate run is stopped at once, whatever its stage. Method: a node is partitioned until the others run its children. When it
+/// rejoins it begins to leave, while a child that takes 4 s to stop holds back the later stage.
 #[test]
 fn duplicates_wait_for_no_stage() {
     let mut cluster = cluster(8, 3);
@@ -236,33 +238,33 @@ fn duplicates_wait_for_no_stage() {
     let leaver = runner(&cluster, "slow");
     let mut ids = start_staged_beside(&mut cluster, 30, "slow");
     cluster.split(&[leaver]);
-    cluster.expect(REST, "the others run everything", |cluster| {
+    cluster.expect(RECOVERY, "the others run everything", |cluster| {
         let elsewhere = cluster.journal().alive().filter(|run| run.node != leaver && run.is_running());
         elsewhere.count() == 31
     });
     cluster.heal();
     let leave = cluster.leave(leaver);
-    cluster.expect(REST, "they have met", |cluster| cluster.members(leaver).len() == 3);
+    cluster.expect(RECOVERY, "they have met", |cluster| cluster.members(leaver).len() == 3);
     cluster.expect(secs(2), "nothing but the slow one is left", |cluster| running_on(cluster, leaver).len() <= 1);
     assert!(matches!(cluster.wait(leave), Reply::Left(Ok(()))));
     ids.push("slow".into());
     converge_to(&mut cluster, secs(5), &ids);
 }
 
-/// What a node told of its leave: how many children are left, of how many, and for which one it waits.
+/// Returns a node's progress reports: the children that remain, their total, and the child that it waits for.
 fn progress(cluster: &Cluster, node: NodeIdx, from: Time) -> Vec<(Time, u64, u64, Option<String>)> {
     let events = events_from(cluster, node, from).into_iter();
-    let told = events.filter_map(|(at, event)| match event {
+    let reported = events.filter_map(|(at, event)| match event {
         Event::LeaveUnderWay { left, of, waits_for } => Some((at, left, of, waits_for.map(|id| id.to_string()))),
         _ => None,
     });
-    told.collect()
+    reported.collect()
 }
 
-/// Goal: whoever follows a leave learns how far it is and for whom it waits, and is not told of each child. Method: a hundred children, of which
-/// one takes 4 s to stop.
+/// Goal: a leave reports its progress and the child that it waits for, without an event for each child. Method: a hundred children, of
+/// which one takes 4 s to stop.
 #[test]
-fn a_leave_tells_how_far_it_is() {
+fn a_leave_reports_its_progress() {
     let mut cluster = cluster(9, 2);
     cluster.children().plan_args(b"child-007", stopping_in(millis(4_200)));
     start_many(&mut cluster, 100);
@@ -270,8 +272,8 @@ fn a_leave_tells_how_far_it_is() {
     let (from, of) = (cluster.now(), running_on(&cluster, leaver).len() as u64);
     let leave = cluster.leave(leaver);
     assert!(matches!(cluster.wait(leave), Reply::Left(Ok(()))));
-    let told = progress(&cluster, leaver, from);
-    let seen: Vec<_> = told.iter().map(|(_, left, of, waits_for)| (*left, *of, waits_for.as_deref())).collect();
-    assert_eq!(seen, [(of, of, None), (1, of, None), (1, of, Some("child-007")), (0, of, None)], "{told:?}");
-    assert!(told[3].0.since(from) >= millis(4_200));
+    let reported = progress(&cluster, leaver, from);
+    let seen: Vec<_> = reported.iter().map(|(_, left, of, waits_for)| (*left, *of, waits_for.as_deref())).collect();
+    assert_eq!(seen, [(of, of, None), (1, of, None), (1, of, Some("child-007")), (0, of, None)], "{reported:?}");
+    assert!(reported[3].0.since(from) >= millis(4_200));
 }

@@ -1,4 +1,4 @@
-//! A node that leaves hands everything over first, and says what it could not stop.
+//! A leaving node first drains all its children, and reports those that it could not stop.
 
 use haulout::proto::Reply;
 use haulout::{LeaveError, StartError, Unavailable};
@@ -10,10 +10,10 @@ fn ignores_stop() -> Plan {
     Plan { stop_delay: Range::fixed(secs(60)), abort_delay: secs(60), ..Plan::default() }
 }
 
-/// Goal: when `leave` returns, others have everything; nothing ever ran twice, and it took no timeout.
-/// Method: the journal at the moment of the answer, over several seeds and sizes.
+/// Goal: when `leave` returns, other nodes run all children, without an overlap or a timeout. Method: the journal at that moment, over
+/// several seeds and sizes.
 #[test]
-fn leave_hands_everything_over_before_the_node_goes() {
+fn leave_drains_all_children_before_it_returns() {
     for seed in 0..6 {
         let mut cluster = cluster(seed, 2 + seed as usize % 4);
         cluster.children().plan_kind("kind", Plan { stop_delay: Range::millis(1, 200), ..Plan::default() });
@@ -28,19 +28,18 @@ fn leave_hands_everything_over_before_the_node_goes() {
         }
         converge_to(&mut cluster, secs(5), &ids);
         assert_no_overlap(&cluster);
-        assert_rests(&mut cluster, secs(20));
+        assert_stays_idle(&mut cluster, secs(20));
     }
 }
 
-/// Goal: nobody waits for gossip, or for the next comparison of states, to take over what a leaver ran: the one is slow while
-/// it carries the claims of all that moves, and misses some. Method: 24 nodes, of which one leaves with many children; how
-/// long it takes, over several seeds.
+/// Goal: new owners wait neither for gossip nor for the next exchange to take over from a leaving node. Gossip is slow and lossy while it
+/// carries the claims of many moves. Method: one of 24 nodes leaves with many children. The test measures the time over several seeds.
 #[test]
-fn leaving_a_large_cluster_takes_no_gossip() {
+fn leaving_a_large_cluster_does_not_wait_for_gossip() {
     for seed in 0..3 {
         let mut cluster = cluster(seed, 24);
         let ids = start_many(&mut cluster, 1_200);
-        converge_to(&mut cluster, REST, &ids);
+        converge_to(&mut cluster, RECOVERY, &ids);
         let from = cluster.now();
         let request = cluster.leave(A);
         assert!(matches!(cluster.wait(request), Reply::Left(Ok(()))), "seed {seed}");
@@ -49,11 +48,11 @@ fn leaving_a_large_cluster_takes_no_gossip() {
     }
 }
 
-/// Goal: the last node does not take its children with it while somebody joins, as when a deploy starts the new process and stops the
-/// old one at once. Method: it is told to leave in the moment in which the other one starts; and alone, which takes no longer than that
+/// Goal: the last node does not lose its children while another node is joining, as when a deploy starts the new process and stops the old
+/// one at once. Method: it leaves at the moment the other node starts. Without such a node, the leave takes no longer than that check
 /// needs.
 #[test]
-fn the_last_node_stays_for_one_who_joins() {
+fn the_last_node_waits_for_a_joining_node() {
     for seed in 0..6 {
         let mut cluster = cluster(seed, 1);
         let ids = start_many(&mut cluster, 20);
@@ -83,8 +82,7 @@ fn the_others_know_at_once_that_a_node_has_left() {
     });
 }
 
-/// Goal: the last node leaves too, though nobody can take over.
-/// Method: its children are stopped, and it goes without waiting for its timeout.
+/// Goal: the last node can leave, although no node takes over. Method: it stops its children and exits without waiting for its timeout.
 #[test]
 fn the_last_node_leaves_by_stopping_its_children() {
     let mut cluster = cluster(2, 1);
@@ -116,10 +114,10 @@ fn all_nodes_can_leave_at_the_same_moment() {
     }
 }
 
-/// Goal: two leavers hand over to the third, and what one takes over from the other does not get stuck.
-/// Method: two of three leave in the same instant.
+/// Goal: when two nodes leave, the third gets all children, including those that moved between the two. Method: two of three leave in the
+/// same instant.
 #[test]
-fn two_nodes_that_leave_together_hand_over_to_the_third() {
+fn two_nodes_that_leave_together_drain_to_the_third() {
     for seed in 0..6 {
         let mut cluster = cluster(seed, 3);
         let ids = start_many(&mut cluster, 30);
@@ -133,7 +131,7 @@ fn two_nodes_that_leave_together_hand_over_to_the_third() {
 }
 
 /// Goal: a child that can't be stopped is named, and is not started elsewhere while it runs.
-/// Method: one child goes on for a minute after its abort. `leave` returns it; the node stays, draining; when the
+/// Method: one child keeps running for a minute after its abort. `leave` returns it; the node stays, draining; when the
 /// child has ended, it runs elsewhere, and a second `leave` succeeds.
 #[test]
 fn leave_with_a_child_that_ignores_its_stop_names_it_and_stays() {
@@ -164,8 +162,8 @@ fn leave_with_a_child_that_ignores_its_stop_names_it_and_stays() {
     }
 }
 
-/// Goal: a node that leaves takes no new children.
-/// Method: a start at a leaver that is held up by a slow child is refused; through another node it works, elsewhere.
+/// Goal: a leaving node accepts no new children. Method: while a slow child delays the leave, a start through that node is refused. Through
+/// another node it succeeds, and the child runs elsewhere.
 #[test]
 fn a_node_that_leaves_takes_no_new_children() {
     let mut cluster = cluster(4, 3);
@@ -189,8 +187,8 @@ fn a_node_that_leaves_takes_no_new_children() {
     assert_eq!(from_leaver, 1, "only the slow child ever ran on the leaver");
 }
 
-/// Goal: a leave that nobody can help with ends at its timeout.
-/// Method: the leaver is cut off from the others; its children are stopped and it goes.
+/// Goal: a leave that can reach no member ends at its timeout. Method: the node is partitioned from the others. It stops its children and
+/// exits.
 #[test]
 fn a_node_that_is_cut_off_leaves_at_its_timeout() {
     let mut cluster = cluster(5, 3);
@@ -201,5 +199,5 @@ fn a_node_that_is_cut_off_leaves_at_its_timeout() {
     assert!(matches!(cluster.wait(request), Reply::Left(Ok(()))));
     assert!(cluster.now().since(from) <= secs(12), "{:?}", cluster.now().since(from));
     cluster.heal();
-    converge_to(&mut cluster, REST, &ids);
+    converge_to(&mut cluster, RECOVERY, &ids);
 }

@@ -1,5 +1,4 @@
-//! The corrections of SWIM, proved by counts: healthy nodes keep their identity, lossy clusters live, nobody stays
-//! alone.
+//! Statistical tests of the corrections to SWIM: healthy nodes keep their identity, lossy clusters survive, and no node stays alone.
 
 use std::collections::BTreeSet;
 
@@ -17,7 +16,7 @@ fn sum(cluster: &Cluster, count: impl Fn(haulout::proto::Stats) -> u64) -> u64 {
     cluster.up().into_iter().map(|node| count(cluster.stats(node))).sum()
 }
 
-/// When somebody declared this node's present life down, up to `until`.
+/// Whether any node declared this node's current instance down before `until`.
 fn declared_down(cluster: &Cluster, node: NodeIdx, until: Time) -> bool {
     let instance = cluster.instance(node);
     let is_it = |event: &Event| matches!(event, Event::MemberDown(member) if Some(member.instance) == instance);
@@ -25,21 +24,21 @@ fn declared_down(cluster: &Cluster, node: NodeIdx, until: Time) -> bool {
     others.any(|other| cluster.events(other).iter().any(|(at, _, event)| *at <= until && is_it(event)))
 }
 
-/// Every new identity of a node follows a Down of it that somebody declared.
+/// Asserts that a node takes a new identity only after it was declared down.
 #[track_caller]
 fn assert_no_identity_change_without_a_down(cluster: &Cluster) {
     for node in cluster.up() {
         let rejoined = cluster.events(node).iter().filter(|(.., event)| *event == Event::Rejoined);
         let times: Vec<Time> = rejoined.map(|(at, ..)| *at).collect();
-        assert_eq!(times.len() as u64, cluster.stats(node).rejoins, "every rejoin is told");
+        assert_eq!(times.len() as u64, cluster.stats(node).rejoins, "every rejoin is reported");
         let seed = cluster.options().seed;
         assert!(times.iter().all(|&at| declared_down(cluster, node, at)), "seed {seed}: {node} changed its identity");
     }
 }
 
-/// Goal: a suspicion that was refuted in time costs nobody an identity (in foca alone: 72 of 100 such runs).
-/// Method: five nodes, the lan profile, one stall of 1.4 seconds, 24 seeds: no rejoin, no Down, but suspicions that
-/// expired after they had been refuted.
+/// Goal: a suspicion that is refuted in time changes no identity (with foca alone it does in 72 of 100 such runs). Method: five nodes, the
+/// `lan` profile, one stall of 1.4 seconds, 24 seeds. There must be no rejoin and no Down, but some suspicions that expire after they were
+/// refuted.
 #[test]
 fn one_stall_that_is_shorter_than_a_suspicion_changes_no_identity() {
     let (mut dropped, mut refuted) = (0, 0);
@@ -62,7 +61,7 @@ fn one_stall_that_is_shorter_than_a_suspicion_changes_no_identity() {
 /// Goal: at moderate loss nobody is declared down and nobody changes its identity.
 /// Method: clusters of 3 and 10 at 5 % and 10 % loss for five minutes; suspicions arise and are refuted.
 #[test]
-fn moderate_loss_costs_nobody_its_identity() {
+fn moderate_loss_changes_no_identity() {
     for (nodes, loss) in [(3, 0.05), (3, 0.1), (10, 0.05), (10, 0.1)] {
         let mut cluster = cluster(nodes as u64, nodes);
         cluster.set_link(lossy(loss));
@@ -76,11 +75,10 @@ fn moderate_loss_costs_nobody_its_identity() {
     }
 }
 
-/// Goal: clusters at heavy loss never die (in foca alone they did, for good).
-/// Method: 3 and 10 nodes at 25 % loss for six minutes: everyone is known to everyone at every look, and a rejoin
-/// only follows a Down.
+/// Goal: clusters survive heavy loss (with foca alone they fall apart permanently). Method: 3 and 10 nodes at 25 % loss for six minutes.
+/// The member lists are checked periodically, and a rejoin must follow a Down.
 #[test]
-fn clusters_at_a_quarter_of_loss_never_die() {
+fn clusters_survive_25_percent_loss() {
     for nodes in [3, 10] {
         for seed in 0..2 {
             let mut cluster = cluster(seed, nodes);
@@ -90,13 +88,13 @@ fn clusters_at_a_quarter_of_loss_never_die() {
                 cluster.run_for(secs(10));
                 let known: Vec<usize> =
                     cluster.up().into_iter().map(|node| cluster.node(node).expect("up").active().len()).collect();
-                assert!(known.iter().all(|&known| known > 0), "seed {seed}: somebody is alone: {known:?}");
+                assert!(known.iter().all(|&known| known > 0), "seed {seed}: a node is alone: {known:?}");
                 missing += known.iter().filter(|&&known| known < nodes - 1).count();
             }
-            assert!(missing <= 3, "{nodes} nodes, seed {seed}: {missing} of {} views lack somebody", 36 * nodes);
+            assert!(missing <= 3, "{nodes} nodes, seed {seed}: {missing} of {} views lack a member", 36 * nodes);
             assert_no_identity_change_without_a_down(&cluster);
             cluster.set_link(Link::default());
-            cluster.converge(REST);
+            cluster.converge(RECOVERY);
         }
     }
 }
@@ -143,8 +141,8 @@ fn a_join_under_loss_leaves_nobody_alone() {
     }
 }
 
-/// Goal: a death is known to all soon after it is known to one, without waiting for one's own probe.
-/// Method: in a cluster of 20, from the first to the last node that tells the Down; without loss and at 10 %.
+/// Goal: once one node knows of a death, all soon do, without probes of their own. Method: in a cluster of 20, the time from the first to
+/// the last node that reports the Down, without loss and at 10 %.
 #[test]
 fn a_death_is_known_to_all_soon_after_it_is_known_to_one() {
     for (seed, loss) in [(0, 0.0), (1, 0.0), (2, 0.1), (3, 0.1)] {
@@ -153,18 +151,18 @@ fn a_death_is_known_to_all_soon_after_it_is_known_to_one() {
         let (from, instance) = (cluster.now(), cluster.instance(A));
         cluster.lose_power(A);
         cluster.run_for(secs(40));
-        let told = |node: NodeIdx| {
+        let reported = |node: NodeIdx| {
             let is_it = |event: &Event| matches!(event, Event::MemberDown(m) if Some(m.instance) == instance);
             events_from(&cluster, node, from).into_iter().find(|(_, event)| is_it(event)).map(|(at, _)| at)
         };
-        let times: Vec<Time> = cluster.up().into_iter().map(|node| told(node).expect("it tells the Down")).collect();
+        let times: Vec<Time> =
+            cluster.up().into_iter().map(|node| reported(node).expect("it reports the Down")).collect();
         let (first, last) = (times.iter().min().expect("some"), times.iter().max().expect("some"));
         assert!(last.since(*first) < secs(5), "seed {seed}: {:?}", last.since(*first));
     }
 }
 
-/// Goal: restarts are not taken for two processes on one address.
-/// Method: a node is killed and started eleven times in as many seconds.
+/// Goal: restarts are not mistaken for two processes on one address. Method: a node is killed and restarted eleven times in eleven seconds.
 #[test]
 fn many_restarts_of_one_node_are_no_address_conflict() {
     let mut cluster = cluster(5, 3);
@@ -174,18 +172,17 @@ fn many_restarts_of_one_node_are_no_address_conflict() {
         cluster.restart(C);
         cluster.run_for(millis(700));
     }
-    cluster.converge(REST);
+    cluster.converge(RECOVERY);
     let conflicts = |node: NodeIdx| cluster.events(node).iter().any(|(.., event)| *event == Event::AddressConflict);
     assert!(!cluster.up().into_iter().any(conflicts));
     let instances: BTreeSet<_> = cluster.members(A).iter().map(|member| member.instance).collect();
     assert_eq!(instances.len(), 3);
 }
 
-/// Goal: what a node spends on looking for a lost seed does not grow with what happened to it.
-/// Method: one of two seeds is gone for good; the streams that a node dials in five minutes, before and after the
-/// other seed was lost and found ten times.
+/// Goal: the cost of retrying a lost seed does not grow over time. Method: one of two seeds is gone permanently. The test counts the
+/// connections that a node opens in five minutes, before and after the other seed was lost and found ten times.
 #[test]
-fn looking_for_a_lost_seed_costs_the_same_however_often_members_were_lost() {
+fn retrying_a_lost_seed_costs_the_same_however_often_members_were_lost() {
     let mut cluster = cluster(6, 4);
     cluster.crash(A);
     cluster.run_for(secs(30));
@@ -202,5 +199,5 @@ fn looking_for_a_lost_seed_costs_the_same_however_often_members_were_lost() {
         cluster.run_for(secs(10));
     }
     let last = dials(&mut cluster);
-    assert!(last <= first + first / 2, "{first} streams before, {last} after");
+    assert!(last <= first + first / 2, "{first} connections before, {last} after");
 }

@@ -1,4 +1,4 @@
-//! What nodes measure of themselves, beside what can be seen from outside.
+//! The metrics of nodes, compared with what can be observed from outside.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use crate::pair::Pair;
 use crate::support::*;
 
 fn measured(cluster: &Cluster, node: NodeIdx) -> Stats {
-    cluster.node(node).expect("it lives").measured()
+    cluster.node(node).expect("it is running").measured()
 }
 
 fn all_scopes(cluster: &Cluster) -> ScopeStats {
@@ -25,9 +25,9 @@ fn orphan_time(cluster: &Cluster) -> Duration {
     Duration::from_nanos(cluster.total_stats().orphan_nanos)
 }
 
-/// Goal: gauges show how a node stands. Method: a cluster at rest, where everything is known; then a member is suspected.
+/// Goal: gauges show the state of a node. Method: an idle cluster with known values, in which a member is then suspected.
 #[test]
-fn gauges_show_how_a_node_stands() {
+fn gauges_show_the_state_of_a_node() {
     let mut cluster = cluster(1, 3);
     start_many(&mut cluster, 30);
     cluster.run_for(secs(10));
@@ -47,11 +47,11 @@ fn gauges_show_how_a_node_stands() {
     assert_eq!((measured(&cluster, A).members_alive, measured(&cluster, A).members_remembered_down), (1, 1));
 }
 
-/// Goal: an operator sees what a node sends for what, and none of it is left out or counted twice. Method: two nodes that know
-/// each other, between which nothing is lost: of each kind one has sent, in messages and bytes, what the other one has taken.
-/// So many children start at once that their Asks fit into one datagram, need several, need a stream.
+/// Goal: the traffic counters by kind count every message exactly once. Method: two nodes on a lossless link. For each kind, one must have
+/// sent as many messages and bytes as the other has received. The batches of starts are sized so that their Asks need one datagram,
+/// several, and a connection.
 #[test]
-fn what_is_sent_by_kind_is_what_arrives_by_kind() {
+fn sent_and_received_traffic_match_by_kind() {
     for security in [Security::default(), Security::Keyring { keys: vec![Key::new([7; 32])], file: None, env: None }] {
         let mut pair = Pair::with_security(security);
         let rest = |pair: &mut Pair| {
@@ -79,10 +79,10 @@ fn what_is_sent_by_kind_is_what_arrives_by_kind() {
     }
 }
 
-/// Goal: rumours are counted like what is told directly. Method: five nodes that take themselves for many, from rest to rest:
-/// every record that was sent was read, or had been heard before.
+/// Goal: gossiped records are counted like direct ones. Method: five nodes use the large-cluster paths. Between two idle periods, every
+/// record that was sent must be counted as read or as a duplicate.
 #[test]
-fn rumours_are_counted_among_the_records_that_are_sent() {
+fn gossip_is_counted_among_the_sent_records() {
     let mut cluster = cluster_with(Options { fanout: Fanout::at_most(2), ..Options::seeded(4) }, 5);
     let rest = |cluster: &mut Cluster| {
         cluster.run_for(secs(60));
@@ -97,8 +97,8 @@ fn rumours_are_counted_among_the_records_that_are_sent() {
     assert_eq!(sent, read + heard_again);
 }
 
-/// Goal: children that nobody can run show, and only as long as that is so. Method: a child of a kind that no node knows; then
-/// one joins that does, and drains.
+/// Goal: unplaced children are counted while they are unplaced. Method: a child of a kind that no node knows. Then a node that knows it
+/// joins, and drains.
 #[test]
 fn children_that_no_node_can_run_are_counted() {
     let mut cluster = cluster(5, 3);
@@ -107,20 +107,20 @@ fn children_that_no_node_can_run_are_counted() {
     let unplaced = |cluster: &Cluster| -> Vec<u64> {
         cluster.up().into_iter().map(|node| measured(cluster, node).scopes.children_unplaced).collect()
     };
-    cluster.expect(SOON, "everybody knows", |cluster| unplaced(cluster) == [1, 1, 1]);
+    cluster.expect(SOON, "all nodes know", |cluster| unplaced(cluster) == [1, 1, 1]);
     let able = NodeOptions { kinds: vec!["other".into()], ..cluster.node_options() };
     let able = cluster.add_node_with("able", able);
     cluster.expect(secs(10), "it is placed", |cluster| unplaced(cluster) == [0; 4]);
     let _ = cluster.leave(able);
-    cluster.expect(secs(10), "nobody is left for it", |cluster| unplaced(cluster) == [1, 1, 1]);
+    cluster.expect(secs(10), "no node is left that can run it", |cluster| unplaced(cluster) == [1, 1, 1]);
     terminate(&mut cluster, A, "rare");
-    cluster.expect(SOON, "nobody has to", |cluster| unplaced(cluster) == [0, 0, 0]);
+    cluster.expect(SOON, "it is no longer counted", |cluster| unplaced(cluster) == [0, 0, 0]);
 }
 
-/// Goal: what waits shows for how long it has. Method: a node that waits for the state of its scope, then four children that
-/// start one after the other for half a second each: the second and the third wait for each start before theirs.
+/// Goal: metrics show how long things have been waiting. Method: a node waits for the state of its scope. Then four children start one
+/// after the other, for half a second each. The second and the third wait for every start before theirs.
 #[test]
-fn what_waits_shows_for_how_long() {
+fn waiting_times_are_measured() {
     let mut options = Options::seeded(6);
     options.config.limits.starting_max = 1;
     let mut cluster = Cluster::new(options);
@@ -128,7 +128,7 @@ fn what_waits_shows_for_how_long() {
     cluster.run_for(millis(500));
     let unsettled = Duration::from_nanos(measured(&cluster, A).scopes.unsettled_nanos_max);
     assert!(unsettled > millis(250) && unsettled <= millis(500), "{unsettled:?}");
-    cluster.converge(REST);
+    cluster.converge(RECOVERY);
     assert_eq!(measured(&cluster, A).scopes.unsettled_nanos_max, 0);
     cluster.children().plan(Plan { start_delay: Range::fixed(millis(500)), ..Plan::default() });
     for child in ids(4) {
@@ -138,16 +138,16 @@ fn what_waits_shows_for_how_long() {
         cluster.run_for(millis(400));
         let scope = measured(&cluster, A).scopes;
         assert_eq!(scope.children_held, held);
-        // A node knows the time of what it was told last.
+        // A node's clock is the time of its last input.
         let waited = Duration::from_nanos(scope.held_nanos_max);
         assert!(waited <= millis(waited_ms) && waited + millis(250) >= millis(waited_ms), "{held}: {waited:?}");
     }
 }
 
-/// Goal: a node at rest wakes only to say something. Method: two nodes that have told each other everything, for a minute.
-/// Each gives two heartbeats and sends one probe a second; besides, there are a few slow turns.
+/// Goal: an idle node wakes only to send something. Method: two converged nodes, for a minute. Each sends two heartbeats and one probe a
+/// second, and has a few slow timers.
 #[test]
-fn a_node_at_rest_wakes_only_to_say_something() {
+fn an_idle_node_wakes_only_to_send() {
     let mut pair = Pair::with_security(Security::default());
     pair.run_until(|pair| pair.nodes.iter().all(|node| node.is_quiet() && node.active().len() == 1));
     let mut wakeups_in_a_minute = || {
@@ -160,9 +160,9 @@ fn a_node_at_rest_wakes_only_to_say_something() {
     assert!((2 * 180..2 * 240).contains(&wakeups), "{wakeups}");
 }
 
-/// Goal: orphan-seconds are those that a node can know: from when it knows that nobody runs a child until it runs.
-/// Method: an `init` takes half a second, a stop two. A start and a crash cost the `init`, and no more than what was seen from
-/// outside; a move costs that too, but not the wait for the stop, during which the child runs.
+/// Goal: orphan time counts from when a node knows that a child runs nowhere until the child runs. Method: `init` takes half a second and a
+/// stop two. A start and a crash cost the `init`, and no more than the observed downtime. A move also costs the `init`, but not the stop,
+/// during which the child still runs.
 #[test]
 fn orphan_time_is_counted_from_when_it_is_known_until_the_child_runs() {
     let mut cluster = cluster(2, 3);
@@ -176,7 +176,7 @@ fn orphan_time_is_counted_from_when_it_is_known_until_the_child_runs() {
 
     let crashed = runner(&cluster, "child-000");
     cluster.crash(crashed);
-    converge_to(&mut cluster, REST, &ids(1));
+    converge_to(&mut cluster, RECOVERY, &ids(1));
     let second = orphan_time(&cluster) - first;
     let seen: Duration = orphans(cluster.journal(), cluster.history()).iter().sum();
     assert!(second >= init && second <= init + seen, "{second:?} of {seen:?}");
@@ -184,12 +184,12 @@ fn orphan_time_is_counted_from_when_it_is_known_until_the_child_runs() {
     let leaving = runner(&cluster, "child-000");
     let _ = cluster.leave(leaving);
     cluster.run_for(secs(5));
-    converge_to(&mut cluster, REST, &ids(1));
+    converge_to(&mut cluster, RECOVERY, &ids(1));
     let third = orphan_time(&cluster) - first - second;
     assert!(third >= init && third < init + millis(150), "{third:?}");
 }
 
-/// Goal: a child that can't be started shows, while that lasts. Method: its `init` always fails, on two nodes; then the oldest gap
+/// Goal: a child that can't start is visible in the metrics. Method: its `init` always fails on two nodes, and the age of the oldest orphan
 /// grows.
 #[test]
 fn a_child_that_does_not_come_up_shows_as_the_oldest_orphan() {
@@ -202,10 +202,10 @@ fn a_child_that_does_not_come_up_shows_as_the_oldest_orphan() {
     assert_eq!(all_scopes(&cluster).children_backing_off, 1);
 }
 
-/// Goal: the audit gets to every child, however many there are, and begins anew when it has. Method: one node with 200
-/// children; each step of what it counts.
+/// Goal: the audit reaches every child, however many there are, and then starts over. Method: one node with 200 children. The test follows
+/// each step of the counter.
 #[test]
-fn the_audit_looks_at_every_child_in_turn() {
+fn the_audit_checks_every_child_in_turn() {
     let mut options = Options::seeded(1);
     options.config.sync_interval = millis(100);
     let mut cluster = cluster_with(options, 1);

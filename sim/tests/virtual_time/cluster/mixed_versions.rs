@@ -1,8 +1,8 @@
-//! Runs that begin with nodes of the first release are judged like any other once those have gone.
+//! Runs that begin with 0.1.0 nodes are checked like any other once those nodes are gone.
 
 use haulout_sim::{Scenario, Settings, run_with_cases};
 
-/// Three old nodes, of which these are replaced. Much later, children of each sort start, and a node leaves.
+/// Returns a scenario with three old nodes, of which these are replaced. Much later, children of each sort start and a node leaves.
 fn upgrade(replaced: &[usize]) -> Scenario {
     let replace = |node: &usize| {
         format!(r#"{{ at = "{}s", do = "down", node = "node-{node}", how = "leave", for = "2s" }},"#, 5 + 10 * node)
@@ -24,9 +24,9 @@ fn upgrade(replaced: &[usize]) -> Scenario {
     text.parse().expect("a scenario")
 }
 
-/// Goal: an old node is an excuse only while it is there. Method: all three are replaced, or only two.
+/// Goal: an old node relaxes the invariants only while it is present. Method: all three are replaced, or only two.
 #[test]
-fn a_mixed_run_is_judged_after_its_last_old_node_has_gone() {
+fn a_mixed_run_is_checked_after_its_last_old_node_has_gone() {
     let judged = |replaced: &[usize]| {
         let (ran, cases) = run_with_cases(&upgrade(replaced), Settings::default());
         ran.assert_passed();

@@ -1,4 +1,4 @@
-//! Whoever may speak can ask whether a node is reached, and becomes nothing there.
+//! Any holder of the key can check whether a node is reachable, without becoming a member.
 
 use std::net::SocketAddr;
 
@@ -7,9 +7,9 @@ use haulout::proto::wire::{Hello, Message, Purpose, Welcome};
 use haulout::proto::{Identity, InstanceId, Output, ScopeId, StreamEvent, placement};
 use haulout::{Key, Security};
 
-use crate::single_node::Lone;
+use crate::single_node::SingleNode;
 
-/// What an operator runs beside a node: it has the keys and is nobody.
+/// An operator's diagnostic tool, which has the keys but is not a member.
 struct Visitor {
     me: Identity,
     codec: Codec,
@@ -40,73 +40,72 @@ impl Visitor {
     }
 }
 
-/// In plaintext and with a keyring: a node, and who asks it.
-fn both() -> [(Lone, Visitor); 2] {
+/// Returns a node and a visitor, once in plaintext and once with a keyring.
+fn both() -> [(SingleNode, Visitor); 2] {
     let key = Key::new([5; 32]);
     let ring = Security::Keyring { keys: vec![key.clone()], file: None, env: None };
-    [(Lone::new(), Visitor::new(&[])), (Lone::secured_by(ring), Visitor::new(&[key]))]
+    [(SingleNode::new(), Visitor::new(&[])), (SingleNode::secured_by(ring), Visitor::new(&[key]))]
 }
 
-/// What a node knows, and when it wakes next.
-fn view(lone: &Lone) -> impl PartialEq + std::fmt::Debug + use<> {
-    (lone.node.active(), lone.node.root(ScopeId::of("scope")), lone.node.sizes(), lone.node.poll_timeout())
+/// Returns the node's state and its next timeout, for comparison.
+fn view(single: &SingleNode) -> impl PartialEq + std::fmt::Debug + use<> {
+    (single.node.active(), single.node.root(ScopeId::of("scope")), single.node.sizes(), single.node.poll_timeout())
 }
 
-/// Goal: a datagram of any size is answered by one of the same size, with the clock, and leaves nothing behind.
-/// Method: every size up to the largest, in plaintext and sealed; what is shorter than any answer gets none.
+/// Goal: a query of any size gets an answer of the same size with the node's clock, and leaves no state. Method: every size up to the
+/// maximum, in plaintext and encrypted. A query that is shorter than the smallest answer gets none.
 #[test]
-fn a_question_is_answered_in_as_many_bytes_and_changes_nothing() {
-    for (mut lone, mut visitor) in both() {
-        let before = view(&lone);
+fn a_query_is_answered_in_as_many_bytes_and_changes_nothing() {
+    for (mut single, mut visitor) in both() {
+        let before = view(&single);
         let mut answered = 0;
         for bytes in 0..=DATAGRAM_BYTES_MAX {
-            // A second each: there is a limit to how often.
-            lone.now = lone.now + std::time::Duration::from_millis(if bytes % 100 == 99 { 1_000 } else { 0 });
+            // Advance the clock to stay within the rate limit.
+            single.now = single.now + std::time::Duration::from_millis(if bytes % 100 == 99 { 1_000 } else { 0 });
             let question = visitor.packet(&Message::Examine(bytes as u64), bytes, Binding::Datagram);
-            lone.node.handle_datagram(lone.now, visitor.me.addr, &question);
-            let Some(answer) = lone.node.poll_transmit(lone.now) else { continue };
+            single.node.handle_datagram(single.now, visitor.me.addr, &question);
+            let Some(answer) = single.node.poll_transmit(single.now) else { continue };
             answered += 1;
             assert_eq!((answer.to, answer.bytes.len()), (visitor.me.addr, question.len()));
-            let wall_ms = lone.now.as_nanos() / 1_000_000;
+            let wall_ms = single.now.as_nanos() / 1_000_000;
             assert_eq!(visitor.read(answer.bytes, Binding::Datagram), Message::Examined(bytes as u64, wall_ms));
-            assert!(lone.node.poll_transmit(lone.now).is_none());
+            assert!(single.node.poll_transmit(single.now).is_none());
         }
-        assert_eq!(view(&lone), before);
-        let stats = lone.node.stats();
+        assert_eq!(view(&single), before);
+        let stats = single.node.stats();
         assert_eq!((stats.examinations, stats.examinations + stats.refused_malformed), (answered, 1_401));
         assert!(answered > 1_300);
-        lone.assert_works();
+        single.assert_works();
     }
 }
 
-/// Goal: a node can't be made to send for others as fast as somebody likes.
-/// Method: 5,000 questions at once, and one a second later.
+/// Goal: answers to queries are rate limited. Method: 5,000 queries at once, and one a second later.
 #[test]
-fn questions_beyond_a_limit_are_counted_and_not_answered() {
-    for (is_keyed, (mut lone, mut visitor)) in [false, true].into_iter().zip(both()) {
-        let mut ask = |lone: &mut Lone| {
+fn queries_beyond_the_limit_are_counted_and_not_answered() {
+    for (is_keyed, (mut single, mut visitor)) in [false, true].into_iter().zip(both()) {
+        let mut ask = |single: &mut SingleNode| {
             let question = visitor.packet(&Message::Examine(1), 100, Binding::Datagram);
-            lone.node.handle_datagram(lone.now, visitor.me.addr, &question);
-            lone.drain();
+            single.node.handle_datagram(single.now, visitor.me.addr, &question);
+            single.drain();
         };
-        (0..5_000).for_each(|_| ask(&mut lone));
-        let stats = lone.node.stats();
+        (0..5_000).for_each(|_| ask(&mut single));
+        let stats = single.node.stats();
         let answered = if is_keyed { 256 } else { 4_096 };
-        // Sealed ones name a sender that nobody knows: what is beyond the rate of those is not even deciphered.
+        // Encrypted queries come from an unknown sender, so those beyond the rate limit for unknown senders are not even decrypted.
         assert_eq!((stats.examinations, stats.refused_limit + stats.refused_rate), (answered, 5_000 - answered));
-        lone.run_for(1);
-        ask(&mut lone);
-        assert_eq!(lone.node.stats().examinations, answered + 1);
+        single.run_for(1);
+        ask(&mut single);
+        assert_eq!(single.node.stats().examinations, answered + 1);
     }
 }
 
-/// Goal: who dials to look is told who is there, or why it would not be let in, and is nothing to the node afterwards.
-/// Method: a Hello that fits, one of another cluster and one under the node's own name, in plaintext and sealed.
+/// Goal: a diagnostic connection gets the node's identity or the reason for a refusal, and leaves no state. Method: a valid Hello, one from
+/// another cluster and one with the node's own name, in plaintext and encrypted.
 #[test]
-fn a_stream_that_looks_is_answered_and_closed() {
-    for (mut lone, mut visitor) in both() {
-        let before = view(&lone);
-        let fitting = lone.node.name().to_owned();
+fn a_diagnostic_connection_is_answered_and_closed() {
+    for (mut single, mut visitor) in both() {
+        let before = view(&single);
+        let fitting = single.node.name().to_owned();
         for (cluster, name) in [("haulout", "visitor"), ("other", "visitor"), ("haulout", fitting.as_str())] {
             let hello = Message::Hello(Hello {
                 cluster: cluster.into(),
@@ -116,9 +115,9 @@ fn a_stream_that_looks_is_answered_and_closed() {
                 nonce: [9; 16],
             });
             let frame = visitor.packet(&hello, 0, Binding::Hello);
-            let conn = lone.accepted_from(1);
-            lone.node.handle_stream(lone.now, conn, StreamEvent::Frame(&frame));
-            let outputs: Vec<_> = std::iter::from_fn(|| lone.node.poll_output()).collect();
+            let conn = single.accepted_from(1);
+            single.node.handle_stream(single.now, conn, StreamEvent::Frame(&frame));
+            let outputs: Vec<_> = std::iter::from_fn(|| single.node.poll_output()).collect();
             let [Output::Frame { bytes, .. }, Output::Close { conn: closed }] = &outputs[outputs.len() - 2..] else {
                 panic!("{outputs:?}");
             };
@@ -126,13 +125,13 @@ fn a_stream_that_looks_is_answered_and_closed() {
             let answer = visitor.read(bytes, Binding::Welcome([9; 16]));
             match (&answer, cluster, name) {
                 (Message::Welcome(Welcome { name, table, .. }), "haulout", "visitor") => {
-                    assert_eq!((name.as_str(), table.len()), (lone.node.name(), 1));
+                    assert_eq!((name.as_str(), table.len()), (single.node.name(), 1));
                 }
                 (Message::Refuse(_), ..) if (cluster, name) != ("haulout", "visitor") => {}
                 _ => panic!("{answer:?} to {name} of {cluster}"),
             }
         }
-        assert_eq!(view(&lone), before);
-        lone.assert_works();
+        assert_eq!(view(&single), before);
+        single.assert_works();
     }
 }

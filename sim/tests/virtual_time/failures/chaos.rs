@@ -5,7 +5,7 @@ use haulout_sim::{Cluster, NodeIdx};
 
 use crate::support::*;
 
-/// One chaos run: what is wanted, and a source of choices.
+/// The state of a chaos run: the desired children and a random number generator.
 struct Chaos {
     cluster: Cluster,
     random: Random,
@@ -49,12 +49,11 @@ impl Chaos {
     }
 }
 
-/// 10 nodes and 60 children; 5 nodes stopped; 45 terminated and 60 started; 10 nodes more; 30 terminated and 30
-/// started; a second between the steps. In the end exactly the wanted ones run once, all nodes agree, and nothing
-/// is pending.
+/// Runs these steps, a second apart: 10 nodes and 60 children; 5 nodes stop; 45 terminates and 60 starts; 10 more nodes; 30 terminates and
+/// 30 starts. In the end exactly the desired children must run, once each, with all nodes in agreement and nothing pending.
 #[track_caller]
 fn run(seed: u64, stop: fn(&mut Cluster, NodeIdx)) {
-    // One more seed than nodes are stopped: newcomers find somebody.
+    // One more seed than the number of stopped nodes, so that new nodes find a member.
     let cluster = Cluster::new(haulout_sim::Options { seed_nodes: 6, ..haulout_sim::Options::seeded(seed) });
     let mut chaos = Chaos { cluster, random: Random::stream(seed, "chaos"), wanted: Vec::new(), started: 0 };
     chaos.add(10);
@@ -78,7 +77,7 @@ fn run(seed: u64, stop: fn(&mut Cluster, NodeIdx)) {
     let Chaos { mut cluster, mut wanted, .. } = chaos;
     wanted.sort();
     assert_eq!(wanted.len(), 75);
-    converge_to(&mut cluster, REST, &wanted);
+    converge_to(&mut cluster, RECOVERY, &wanted);
     let stopped = cluster.nodes().count() - cluster.up().len();
     assert!((1..=5).contains(&stopped));
     let pending = haulout_sim::invariants::unanswered(cluster.history()).next();
@@ -87,13 +86,12 @@ fn run(seed: u64, stop: fn(&mut Cluster, NodeIdx)) {
         assert!(cluster.node(node).expect("up").is_quiet(), "seed {seed}: {node} waits for something");
         assert_eq!(cluster.stats(node).audit_repairs, 0, "seed {seed}: {node}");
     }
-    assert_rests(&mut cluster, secs(20));
+    assert_stays_idle(&mut cluster, secs(20));
     converge_to(&mut cluster, SOON, &wanted);
     assert_invariants(&cluster);
 }
 
-/// Goal: the chaos run with nodes that leave as they should.
-/// Method: several seeds.
+/// Goal: the chaos run with nodes that leave gracefully. Method: several seeds.
 #[test]
 fn the_chaos_run_with_leaving_nodes_ends_with_exactly_the_wanted_children_running_once() {
     for seed in 0..3 {
@@ -103,8 +101,8 @@ fn the_chaos_run_with_leaving_nodes_ends_with_exactly_the_wanted_children_runnin
     }
 }
 
-/// Goal: the chaos run with nodes that are killed, one at a time so that no acknowledged call dies with its knowers.
-/// Method: several seeds.
+/// Goal: the chaos run with nodes that are killed. They die one at a time, so that no acknowledged command is lost with all nodes that know
+/// of it. Method: several seeds.
 #[test]
 fn the_chaos_run_with_killed_nodes_ends_with_exactly_the_wanted_children_running_once() {
     (0..3).for_each(|seed| run(seed, Cluster::crash));

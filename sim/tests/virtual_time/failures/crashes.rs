@@ -1,4 +1,4 @@
-//! A process that dies is noticed by its streams, at once; what only looks like a death is not taken for one.
+//! A dead process is detected at once through its connections, and similar symptoms are not mistaken for a crash.
 
 use std::time::Duration;
 
@@ -10,25 +10,25 @@ use haulout_sim::{Cluster, NodeIdx, Options};
 
 use crate::support::*;
 
-/// A connect, the time that a member has to answer, and what those who help have to say.
+/// The time for a connection attempt, the probe timeout, and the reports of the witnesses.
 const NOTICED_MAX: Duration = millis(100);
 
-/// In a cluster of two nobody can contradict: silence counts after as long as SWIM waits for an answer.
+/// A cluster of two has no witnesses, so silence counts only after SWIM's probe timeout.
 const PAIR_NOTICED_MAX: Duration = Profile::Lan.probe_rtt().saturating_add(NOTICED_MAX);
 
-/// So many nodes at rest that watch each other, which they choose a moment after the members have changed.
+/// Returns idle nodes that watch each other. Watchers are chosen shortly after a membership change.
 fn watching(options: Options, nodes: usize) -> Cluster {
     let mut cluster = cluster_with(options, nodes);
     cluster.run_for(SOON);
     cluster
 }
 
-/// Nobody was said to be down or to have crashed.
+/// Asserts that no member was reported as down or crashed.
 #[track_caller]
 fn assert_nobody_is_accused(cluster: &Cluster) {
     let accuses = |event: &Event| matches!(event, Event::MemberCrashed(_) | Event::MemberDown(_));
     for node in cluster.nodes() {
-        assert!(!cluster.events(node).iter().any(|(.., event)| accuses(event)), "{node} accuses somebody");
+        assert!(!cluster.events(node).iter().any(|(.., event)| accuses(event)), "{node} accuses a member");
     }
 }
 
@@ -37,13 +37,12 @@ fn pairs(cluster: &Cluster) -> Vec<(NodeIdx, NodeIdx)> {
     nodes().flat_map(|one| nodes().filter(move |&other| other != one).map(move |other| (one, other))).collect()
 }
 
-fn looks(cluster: &Cluster) -> u64 {
+fn crash_checks(cluster: &Cluster) -> u64 {
     cluster.up().into_iter().map(|node| cluster.stats(node).looks).sum()
 }
 
-/// Goal: a crash is noticed within a tenth of a second by all, in clusters of any size but two, and its children run
-/// elsewhere, once.
-/// Method: one node is killed. Where gossip has to carry the news, its rounds come on top.
+/// Goal: in clusters of any size but two, all nodes detect a crash within 100 ms, and its children fail over once. Method: one node is
+/// killed. Where gossip spreads the death, its rounds add to that time.
 #[test]
 fn a_killed_process_is_noticed_at_once_and_its_children_run_elsewhere() {
     for (seed, nodes) in [(1, 2), (2, 3), (3, 5), (4, 10), (5, 30)] {
@@ -65,7 +64,7 @@ fn a_killed_process_is_noticed_at_once_and_its_children_run_elsewhere() {
     }
 }
 
-/// Goal: a machine that loses power says nothing, and nobody makes anything of that but SWIM.
+/// Goal: a machine that loses power closes no connections, so no crash is declared and it is left to the probes.
 #[test]
 fn a_machine_without_power_is_left_to_the_probes() {
     let mut cluster = watching(Options::seeded(1), 3);
@@ -77,10 +76,10 @@ fn a_machine_without_power_is_left_to_the_probes() {
     assert_eq!(cluster.total_stats().crashes_declared, 0);
 }
 
-/// Goal: nobody looks after a node that leaves, nor after one that chooses other watchers.
-/// Method: nodes join until choices have changed, then one leaves.
+/// Goal: a node that leaves or chooses other watchers triggers no crash check. Method: nodes join until the watchers have changed, then one
+/// leaves.
 #[test]
-fn whoever_says_farewell_is_not_looked_at() {
+fn a_graceful_close_triggers_no_crash_check() {
     let mut cluster = watching(Options::seeded(1), 3);
     for number in 3..9 {
         cluster.add_node(&name(number));
@@ -89,15 +88,14 @@ fn whoever_says_farewell_is_not_looked_at() {
     let leave = cluster.leave(C);
     cluster.wait(leave);
     cluster.run_for(SOON);
-    assert_eq!(looks(&cluster), 0);
+    assert_eq!(crash_checks(&cluster), 0);
     assert_eq!(cluster.total_stats().watches_lost, 0);
 }
 
-/// Goal: the standing streams cost nothing while nothing happens, and each node has a bounded number of them.
-/// Method: 30 nodes at rest for ten minutes. No frame is sent but by the exchanges that there are without them, and no
-/// stream is opened that replaces one of them.
+/// Goal: persistent connections cost nothing when idle, and each node has a bounded number of them. Method: 30 idle nodes for ten minutes.
+/// Only the regular exchanges send frames, and no persistent connection is replaced.
 #[test]
-fn standing_streams_cost_nothing_at_rest() {
+fn persistent_connections_cost_nothing_when_idle() {
     let mut cluster = watching(Options::seeded(1), 30);
     cluster.run_for(secs(60));
     let before = cluster.total_stats();
@@ -107,17 +105,17 @@ fn standing_streams_cost_nothing_at_rest() {
     assert_eq!(after.streams_opened, before.streams_opened);
     assert_eq!((after.watches_lost, after.looks), (0, 0));
     let standing = |node: NodeIdx| {
-        let sizes = cluster.node(node).expect("it lives").sizes();
+        let sizes = cluster.node(node).expect("it is running").sizes();
         sizes.into_iter().find(|size| size.name == "standing streams").expect("it is counted").len
     };
     let most = cluster.up().into_iter().map(standing).max().unwrap_or_default();
-    assert!((3..=16).contains(&most), "{most} standing streams at one node");
+    assert!((3..=16).contains(&most), "{most} persistent connections on one node");
 }
 
-/// Goal: standing streams leave room for others, and nodes without room for them work as before.
-/// Method: two streams per node.
+/// Goal: persistent connections leave room for others, and nodes without room for them still work. Method: a limit of two connections per
+/// node.
 #[test]
-fn limits_of_streams_hold_for_standing_ones() {
+fn connection_limits_apply_to_persistent_connections() {
     let limits = Limits { streams_max: 2, ..Limits::default() };
     let config = Config { limits, ..Options::seeded(1).config };
     let mut cluster = watching(Options { config, ..Options::seeded(1) }, 3);
@@ -130,10 +128,10 @@ fn limits_of_streams_hold_for_standing_ones() {
     assert_eq!(cluster.total_stats().crashes_declared, 0);
 }
 
-/// Goal: a firewall that comes up between members, or a line that forgets its connections, changes nothing.
-/// Method: both, between all of four nodes; streams are opened again when they can be.
+/// Goal: a new firewall between members, or a link that drops its connections, has no effect. Method: both, between all of four nodes.
+/// Connections are reopened when that is possible again.
 #[test]
-fn broken_streams_are_opened_again_and_nobody_is_accused() {
+fn broken_connections_are_reopened_and_nobody_is_accused() {
     let mut cluster = watching(Options::seeded(1), 4);
     let all = start_many(&mut cluster, 20);
     pairs(&cluster).into_iter().for_each(|(one, other)| cluster.reset_streams(one, other));
@@ -143,16 +141,15 @@ fn broken_streams_are_opened_again_and_nobody_is_accused() {
     cluster.heal();
     cluster.run_for(secs(10));
     assert_nobody_is_accused(&cluster);
-    assert!(looks(&cluster) > 0);
+    assert!(crash_checks(&cluster) > 0);
     cluster.crash(B);
     cluster
         .expect(NOTICED_MAX, "all know", |cluster| cluster.up().iter().all(|&node| cluster.members(node).len() == 3));
     converge_to(&mut cluster, SOON, &all);
 }
 
-/// Goal: what one process may ask others to look at is bounded, and a look that nobody answers ends.
-/// Method: all others of eight nodes die in one moment. The one that is left can't tell that from a broken network of its
-/// own, and waits for the probes; then it has everything.
+/// Goal: crash checks are bounded, and end even if no witness answers. Method: seven of eight nodes die at once. The survivor can't
+/// distinguish that from a fault in its own network, so it waits for the probes. Then it runs all children.
 #[test]
 fn the_last_node_waits_for_the_probes() {
     let mut cluster = watching(Options::seeded(1), 8);
@@ -162,32 +159,32 @@ fn the_last_node_waits_for_the_probes() {
     assert_eq!(cluster.stats(A).crashes_declared, 0);
     assert!(cluster.stats(A).looks_unclear > 0);
     cluster.expect(secs(60), "it is alone", |cluster| cluster.members(A).len() == 1);
-    converge_to(&mut cluster, REST, &all);
+    converge_to(&mut cluster, RECOVERY, &all);
 }
 
-/// Goal: that a port refuses does not keep the answers to a look from arriving, however much else is to be said.
-/// Method: firewalls between all nodes break every stream and refuse new ones, and everything that may take a stream does.
+/// Goal: refused connections do not block the answers of a crash check, however much other traffic there is. Method: firewalls between all
+/// nodes break every connection and refuse new ones, and every message that may use TCP does.
 #[test]
-fn answers_to_a_look_never_take_a_stream_that_may_be_refused() {
+fn answers_to_a_crash_check_never_use_tcp() {
     for nodes in [2, 3, 5] {
         let fault_sites = FaultSites::seeded(1).with(Site::StreamBatch, 1.0);
         let mut cluster = watching(Options { fault_sites, ..Options::seeded(1) }, nodes);
         pairs(&cluster).into_iter().for_each(|(one, other)| cluster.reject(one, other));
         cluster.run_for(secs(60));
-        assert!(looks(&cluster) > 0);
+        assert!(crash_checks(&cluster) > 0);
         assert_nobody_is_accused(&cluster);
     }
 }
 
-/// Goal: a port that can never be reached, and a line that breaks every stream at once, cost hardly any attempts.
-/// Method: both for an hour each, after which watchers are found again and a crash is noticed at once.
+/// Goal: an unreachable port, or a link that breaks every connection at once, causes few connection attempts. Method: each for an hour.
+/// Afterwards watchers are found again and a crash is detected at once.
 #[test]
-fn watchers_that_can_not_be_kept_are_dialled_ever_more_rarely() {
-    /// With doubled delays there are six until five minutes are reached, and one in five minutes from then on.
+fn reconnecting_to_watchers_backs_off() {
+    /// The delay doubles, so there are six attempts until it reaches five minutes, and then one every five minutes.
     const CHOICES_PER_HOUR: u64 = 6 + 12;
     let mut cluster = watching(Options::seeded(1), 3);
     let opened = |cluster: &Cluster| cluster.total_stats().streams_opened - cluster.total_stats().looks;
-    // Each of three nodes has two watchers; the safety net opens a stream now and then, too.
+    // Each of three nodes has two watchers. Anti-entropy also opens a connection now and then.
     let most = 3 * 2 * CHOICES_PER_HOUR;
     let before = opened(&cluster);
     pairs(&cluster).into_iter().for_each(|(one, other)| cluster.reject(one, other));
@@ -210,14 +207,13 @@ fn watchers_that_can_not_be_kept_are_dialled_ever_more_rarely() {
         .expect(NOTICED_MAX, "both know", |cluster| cluster.up().iter().all(|&node| cluster.members(node).len() == 2));
 }
 
-/// Goal: requests to look, forged or replayed, make a node dial third ones only so often, and not miss a crash.
-/// Method: a member asks 200 times within two seconds to look at one that lives, each look ending before the next; then
-/// that one dies.
+/// Goal: forged or replayed requests for crash checks cause a bounded number of connections, and do not hide a real crash. Method: a member
+/// requests 200 checks of a live node within two seconds, each ending before the next. Then that node dies.
 #[test]
-fn looks_on_request_are_limited() {
+fn requested_crash_checks_are_rate_limited() {
     const PER_SECOND: u64 = 64;
     let mut cluster = watching(Options::seeded(1), 3);
-    let identity = |cluster: &Cluster, node| cluster.node(node).expect("it lives").identity();
+    let identity = |cluster: &Cluster, node| cluster.node(node).expect("it is running").identity();
     let (asker, suspect) = (identity(&cluster, B), identity(&cluster, C));
     let request = |number| -> Vec<u8> {
         let mut packet = Vec::new();
@@ -241,9 +237,8 @@ fn looks_on_request_are_limited() {
         .expect(NOTICED_MAX, "both know", |cluster| cluster.up().iter().all(|&node| cluster.members(node).len() == 2));
 }
 
-/// Goal: while many die at once hardly two nodes know the same members, and whoever asks before it starts their children
-/// goes on all the same: nobody's answer has to wait for its table.
-/// Method: a tenth of forty nodes is killed.
+/// Goal: failover is not delayed when many nodes die at once, although hardly two nodes then have the same member list. Answers need not
+/// wait for a member table. Method: a tenth of forty nodes is killed.
 #[test]
 fn when_many_die_at_once_answers_wait_for_no_table() {
     let mut cluster = watching(Options::seeded(6), 40);
@@ -263,8 +258,8 @@ fn when_many_die_at_once_answers_wait_for_no_table() {
     assert_invariants(&cluster);
 }
 
-/// Goal: where a third dies at once, no death is left to SWIM's probes because those who watched, or were asked, died too.
-/// Method: twenty of sixty nodes are killed; a probe would take seconds.
+/// Goal: when a third of the nodes die at once, no death is left to SWIM's probes because its watchers or witnesses died too. Method:
+/// twenty of sixty nodes are killed. Probes would take seconds.
 #[test]
 fn a_third_that_dies_at_once_is_noticed_at_once() {
     for seed in 1..=3 {
@@ -277,22 +272,22 @@ fn a_third_that_dies_at_once_is_noticed_at_once() {
             cluster.up().iter().all(|&node| cluster.members(node).len() == 40)
         });
         println!("after {:?}", cluster.now().since(died));
-        converge_to(&mut cluster, REST, &all);
+        converge_to(&mut cluster, RECOVERY, &all);
         assert_invariants(&cluster);
     }
 }
 
-/// Goal: a call that waits for a member ends when that is gone and nobody else is left. Method: an update beside a node that has just
-/// crashed, and another one in the moment in which it is given up.
+/// Goal: a command that waits for a member returns when that member is gone and no other is left. Method: one update right after the other
+/// node has crashed, and another at the moment it is declared down.
 #[test]
-fn calls_end_when_the_last_other_member_is_gone() {
+fn commands_return_when_the_last_other_member_is_gone() {
     let mut cluster = cluster(1, 2);
     start(&mut cluster, A, spec("child"));
     cluster.converge_to(SOON, &["child"]);
     let with_args = |args: &'static [u8]| ChildSpec::raw("child", "kind", args).expect("a short id");
     cluster.crash(B);
     let first = cluster.update(A, with_args(b"first"));
-    cluster.expect(secs(10), "it is given up", |cluster| {
+    cluster.expect(secs(10), "it is declared down", |cluster| {
         cluster.events(A).iter().any(|(_, _, event)| matches!(event, Event::MemberDown(_)))
     });
     let second = cluster.update(A, with_args(b"second"));

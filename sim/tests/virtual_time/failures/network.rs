@@ -1,4 +1,4 @@
-//! Loss, delay, duplication, reordering, cuts: the promises hold, and clusters converge.
+//! Loss, delay, duplication, reordering and partitions: the guarantees hold, and clusters converge.
 
 use std::time::Duration;
 
@@ -15,10 +15,10 @@ fn link(loss: f64, duplicate: f64, delay_ms: (u64, u64)) -> Link {
     Link { loss, duplicate, delay: Range::millis(delay_ms.0, delay_ms.1), ..Link::default() }
 }
 
-/// Starts and terminates children through all nodes, adds and takes away nodes, over such links; asserts that the
-/// cluster converges *on these links* to what is wanted, and that nothing was ever twice without a reason.
+/// Starts and terminates children through all nodes, and adds and removes nodes, over such links. Asserts that the cluster converges *on
+/// these links* to the desired children, and that no child ran twice without a fault that allows it.
 #[track_caller]
-fn assert_promises_hold(seed: u64, nodes: usize, link: Link) {
+fn assert_guarantees_hold(seed: u64, nodes: usize, link: Link) {
     let mut cluster = cluster(seed, nodes);
     cluster.set_link(link);
     let mut wanted = ids(40);
@@ -28,69 +28,65 @@ fn assert_promises_hold(seed: u64, nodes: usize, link: Link) {
             cluster.run_for(millis(100));
         }
     }
-    converge_to(&mut cluster, REST, &wanted);
+    converge_to(&mut cluster, RECOVERY, &wanted);
     for (number, child) in wanted.drain(..10).enumerate() {
         terminate(&mut cluster, NodeIdx((number + 1) % nodes), &child);
     }
     let newcomer = cluster.add_node("newcomer");
     cluster.run_for(SOON);
-    converge_to(&mut cluster, REST, &wanted);
+    converge_to(&mut cluster, RECOVERY, &wanted);
     let leave = cluster.leave(NodeIdx(nodes - 1));
     cluster.wait(leave);
-    converge_to(&mut cluster, REST, &wanted);
+    converge_to(&mut cluster, RECOVERY, &wanted);
     cluster.crash(newcomer);
     cluster.run_for(SOON);
-    converge_to(&mut cluster, REST, &wanted);
-    assert_rests(&mut cluster, secs(20));
+    converge_to(&mut cluster, RECOVERY, &wanted);
+    assert_stays_idle(&mut cluster, secs(20));
     assert_invariants(&cluster);
 }
 
-/// Goal: 10 % of loss breaks no promise.
-/// Method: starts, terminates, a join, a leave and a crash in clusters of 3 and 10.
+/// Goal: the guarantees hold at 10 % loss. Method: starts, terminates, a join, a leave and a crash in clusters of 3 and 10.
 #[test]
-fn at_a_tenth_of_loss_every_promise_holds() {
+fn guarantees_hold_at_10_percent_loss() {
     for (seed, nodes) in SIZES {
-        assert_promises_hold(seed, nodes, link(0.1, 0.0, (1, 2)));
+        assert_guarantees_hold(seed, nodes, link(0.1, 0.0, (1, 2)));
     }
 }
 
-/// Goal: 25 % of loss breaks no promise.
-/// Method: as at 10 %.
+/// Goal: the guarantees hold at 25 % loss. Method: as at 10 %.
 #[test]
-fn at_a_quarter_of_loss_every_promise_holds() {
+fn guarantees_hold_at_25_percent_loss() {
     for (seed, nodes) in SIZES {
-        assert_promises_hold(seed, nodes, link(0.25, 0.0, (1, 2)));
+        assert_guarantees_hold(seed, nodes, link(0.25, 0.0, (1, 2)));
     }
 }
 
-/// Goal: long and uneven delays break no promise.
-/// Method: 20 to 120 ms, so that most datagrams overtake others.
+/// Goal: the guarantees hold with long and variable delays. Method: 20 to 120 ms, so that most datagrams are reordered.
 #[test]
-fn with_long_delays_and_reordering_every_promise_holds() {
+fn guarantees_hold_with_long_delays_and_reordering() {
     for (seed, nodes) in SIZES {
-        assert_promises_hold(seed, nodes, link(0.0, 0.0, (20, 120)));
+        assert_guarantees_hold(seed, nodes, link(0.0, 0.0, (20, 120)));
     }
 }
 
 /// Goal: every datagram may arrive twice.
 /// Method: half of them do, out of order.
 #[test]
-fn with_duplication_and_reordering_every_promise_holds() {
+fn guarantees_hold_with_duplication_and_reordering() {
     for (seed, nodes) in SIZES {
-        assert_promises_hold(seed, nodes, link(0.0, 0.5, (1, 60)));
+        assert_guarantees_hold(seed, nodes, link(0.0, 0.5, (1, 60)));
     }
 }
 
-/// Goal: all of it together.
-/// Method: 15 % of loss, 20 % of duplication, 1 to 80 ms.
+/// Goal: the guarantees hold with all these faults together. Method: 15 % loss, 20 % duplication, and delays of 1 to 80 ms.
 #[test]
-fn with_loss_duplication_and_reordering_together_every_promise_holds() {
+fn guarantees_hold_with_loss_duplication_and_reordering() {
     for (seed, nodes) in SIZES {
-        assert_promises_hold(seed, nodes, link(0.15, 0.2, (1, 80)));
+        assert_guarantees_hold(seed, nodes, link(0.15, 0.2, (1, 80)));
     }
 }
 
-/// Cuts by `cut`, lets both sides work for `during`, heals, and asserts that exactly the wanted children run once.
+/// Partitions the cluster with `cut`, lets both sides work for `during`, heals it, and asserts that exactly the desired children run once.
 #[track_caller]
 fn assert_heals(seed: u64, nodes: usize, during: Duration, cut: impl Fn(&mut Cluster)) {
     let mut cluster = cluster(seed, nodes);
@@ -110,23 +106,23 @@ fn assert_heals(seed: u64, nodes: usize, during: Duration, cut: impl Fn(&mut Clu
     cluster.run_for(secs(5));
     cluster.heal();
     cluster.run_for(millis(1));
-    converge_to(&mut cluster, REST, &wanted);
-    assert_rests(&mut cluster, secs(20));
+    converge_to(&mut cluster, RECOVERY, &wanted);
+    assert_stays_idle(&mut cluster, secs(20));
     assert_invariants(&cluster);
 }
 
-/// Goal: both sides of a split go on, and after healing everything runs once; what was terminated stays so.
-/// Method: splits of 3 and 10 nodes, shorter and longer than failure detection.
+/// Goal: both sides of a partition keep working. After it heals, each child runs once and terminated children stay terminated. Method:
+/// partitions of 3 and 10 nodes, shorter and longer than failure detection takes.
 #[test]
-fn a_split_that_heals_leaves_each_wanted_child_running_once() {
+fn after_a_partition_each_desired_child_runs_once() {
     for (seed, during) in [(0, secs(2)), (1, secs(15)), (2, secs(60))] {
         assert_heals(seed, 3, during, |cluster| cluster.split(&[A]));
         assert_heals(seed, 10, during, |cluster| cluster.split(&[A, B, C]));
     }
 }
 
-/// Goal: a cut of one pair, in both directions or in one, that others can talk around, separates nobody.
-/// Method: a long cut between two nodes; they stay members of each other's view, and no child runs twice.
+/// Goal: a link that is cut in one or both directions does not split the cluster if other nodes can relay. Method: a long cut between two
+/// nodes. They still see each other as members, and no child runs twice.
 #[test]
 fn a_cut_between_two_nodes_that_others_bridge_separates_nobody() {
     for seed in 0..4 {
@@ -149,7 +145,7 @@ fn a_cut_between_two_nodes_that_others_bridge_separates_nobody() {
         assert_no_overlap(&cluster);
         cluster.heal();
         cluster.run_for(secs(10));
-        converge_to(&mut cluster, REST, &wanted);
+        converge_to(&mut cluster, RECOVERY, &wanted);
     }
 }
 
@@ -169,8 +165,8 @@ fn a_cut_between_two_nodes_hardly_delays_a_start() {
     }
 }
 
-/// Goal: whoever watches events learns that a start did not wait for a member any longer, and for which life of it.
-/// Method: a child of a running node is started while another one is paused; then while nobody is silent.
+/// Goal: an event reports that a start stopped waiting for a member, and names the instance. Method: a child is started while another node
+/// is paused, and then while no node is silent.
 #[test]
 fn a_start_that_did_not_wait_for_a_silent_member_names_it() {
     let mut cluster = cluster(3, 3);
@@ -201,21 +197,20 @@ fn a_start_that_did_not_wait_for_a_silent_member_names_it() {
     start(&mut cluster, A, spec(&child));
     cluster.run_for(millis(1_500));
     let run = alive(&cluster, &child);
-    let told = cluster.events(A).iter().find_map(|(.., event)| match event {
+    let reported = cluster.events(A).iter().find_map(|(.., event)| match event {
         Event::StartedUnconfirmed { id, epoch, silent } => Some((id.clone(), *epoch, silent.clone())),
         _ => None,
     });
-    let (id, epoch, silent) = told.expect("it is told");
+    let (id, epoch, silent) = reported.expect("it is reported");
     assert_eq!((id, epoch), (run.id, run.epoch));
     let silent: Vec<_> = silent.iter().map(|member| (&*member.name, member.addr, member.instance)).collect();
     assert_eq!(silent, [(cluster.name(C), cluster.addr(C), paused)]);
     assert_eq!((unconfirmed(&cluster), cluster.stats(A).starts_without_answer), (1, 1));
 }
 
-/// Goal: one-way cuts of a whole node heal like any other.
-/// Method: a node that hears nothing, then one that is not heard, in clusters of 3 and 10.
+/// Goal: a node recovers from a one-way partition. Method: a node that can't receive, then one that can't send, in clusters of 3 and 10.
 #[test]
-fn a_node_that_hears_nothing_or_is_not_heard_recovers() {
+fn a_node_recovers_from_a_one_way_partition() {
     for (seed, nodes) in SIZES {
         assert_heals(seed, nodes, secs(30), |cluster| {
             cluster.up().into_iter().skip(1).for_each(|node| cluster.cut_one_way(node, A));
@@ -226,8 +221,8 @@ fn a_node_that_hears_nothing_or_is_not_heard_recovers() {
     }
 }
 
-/// Goal: duplicates that a split made are gone soon after the sides know each other again.
-/// Method: from the first member of the other side that comes up after the healing to the end of the last overlap.
+/// Goal: duplicates from a partition end soon after the sides see each other again. Method: the time from the first member-up event across
+/// the sides to the end of the last overlap.
 #[test]
 fn duplicates_are_resolved_soon_after_the_sides_meet() {
     for seed in 0..4 {
@@ -238,7 +233,7 @@ fn duplicates_are_resolved_soon_after_the_sides_meet() {
         let healed = cluster.now();
         cluster.heal();
         cluster.run_for(millis(1));
-        converge_to(&mut cluster, REST, &wanted);
+        converge_to(&mut cluster, RECOVERY, &wanted);
         let met = cluster.up().into_iter().filter_map(|node| {
             let events = events_from(&cluster, node, healed);
             events.iter().find(|(_, event)| matches!(event, haulout::Event::MemberUp(_))).map(|(at, _)| *at)
@@ -252,10 +247,10 @@ fn duplicates_are_resolved_soon_after_the_sides_meet() {
     }
 }
 
-/// Starts and terminates children, adds a node and takes one away on such links, then on good ones; asserts that the
-/// cluster converges *after* the bad weather, and what the weather may not excuse.
+/// Starts and terminates children, and adds and removes a node, on such links. Then repairs the links, and asserts that the cluster
+/// converges *afterwards* and has kept the guarantees that these faults do not excuse.
 #[track_caller]
-fn assert_weathers(seed: u64, link: Link) -> Cluster {
+fn assert_recovers(seed: u64, link: Link) -> Cluster {
     let mut cluster = cluster(seed, 4);
     cluster.set_link(link);
     let mut wanted = ids(30);
@@ -270,64 +265,63 @@ fn assert_weathers(seed: u64, link: Link) -> Cluster {
     cluster.run_for(secs(20));
     cluster.set_link(Link::default());
     cluster.run_for(secs(10));
-    converge_to(&mut cluster, REST, &wanted);
+    converge_to(&mut cluster, RECOVERY, &wanted);
     for (number, child) in wanted.drain(..10).enumerate() {
         terminate(&mut cluster, NodeIdx(number % 4), &child);
     }
     cluster.run_for(SOON);
-    converge_to(&mut cluster, REST, &wanted);
-    assert_rests(&mut cluster, secs(20));
+    converge_to(&mut cluster, RECOVERY, &wanted);
+    assert_stays_idle(&mut cluster, secs(20));
     assert_invariants(&cluster);
     cluster
 }
 
-/// Goal: stragglers, bad periods and copies that come minutes late harm nobody for long.
-/// Method: each for a minute and a half, with starts and a crash; then everything converges.
+/// Goal: stragglers, bursts of loss and copies that arrive minutes late do no lasting harm. Method: each for 90 seconds, with starts and a
+/// crash. Then the cluster must converge.
 #[test]
-fn stragglers_bad_periods_and_late_copies_are_weathered() {
+fn stragglers_bad_periods_and_late_copies_do_no_lasting_harm() {
     for seed in 0..2 {
-        assert_weathers(seed, Link { tail: 0.1, tail_delay: Range::millis(100, 3_000), ..Link::default() });
+        assert_recovers(seed, Link { tail: 0.1, tail_delay: Range::millis(100, 3_000), ..Link::default() });
         let bursts = Link {
             burst_loss: 0.9,
             burst_every: Range::millis(1_000, 5_000),
             burst_length: Range::millis(200, 3_000),
             ..Link::default()
         };
-        assert!(assert_weathers(seed, bursts).traffic().lost_to_noise > 0);
+        assert!(assert_recovers(seed, bursts).traffic().lost_to_noise > 0);
         let replays = Link { replay: 0.3, replay_after: Range::millis(1_000, 90_000), ..Link::default() };
-        assert!(assert_weathers(seed, replays).traffic().replayed > 0);
+        assert!(assert_recovers(seed, replays).traffic().replayed > 0);
     }
 }
 
-/// Goal: narrow links, small ones and streams that break delay things and break nothing.
-/// Method: 64 KiB a second; datagrams above 200 bytes are lost; one frame in ten breaks its stream.
+/// Goal: low bandwidth, a small MTU and broken connections only cause delays. Method: 64 KiB/s; datagrams above 200 bytes are lost; one
+/// frame in ten breaks its connection.
 #[test]
-fn narrow_links_and_broken_streams_are_weathered() {
+fn narrow_links_and_broken_connections_do_no_lasting_harm() {
     for seed in 0..2 {
-        assert_weathers(seed, Link { bandwidth: Some(64 * 1024), queue_bytes: 16 * 1024, ..Link::default() });
-        assert!(assert_weathers(seed, Link { mtu: Some(200), ..Link::default() }).traffic().lost_to_mtu > 0);
-        assert!(assert_weathers(seed, Link { reset: 0.1, ..Link::default() }).traffic().resets > 0);
+        assert_recovers(seed, Link { bandwidth: Some(64 * 1024), queue_bytes: 16 * 1024, ..Link::default() });
+        assert!(assert_recovers(seed, Link { mtu: Some(200), ..Link::default() }).traffic().lost_to_mtu > 0);
+        assert!(assert_recovers(seed, Link { reset: 0.1, ..Link::default() }).traffic().resets > 0);
     }
 }
 
-/// Goal: datagrams in which bits flip or that lose their end are refused, whatever is left of them.
-/// Method: one in five does; each that arrived by itself is counted as corrupt.
+/// Goal: corrupted and truncated datagrams are rejected. Method: one in five is damaged, and each that arrives is counted as corrupt.
 #[test]
 fn damaged_datagrams_are_refused() {
     for seed in 0..2 {
-        let cluster = assert_weathers(seed, Link { truncate: 0.2, ..Link::default() });
+        let cluster = assert_recovers(seed, Link { truncate: 0.2, ..Link::default() });
         assert!(cluster.traffic().truncated > 0);
-        let cluster = assert_weathers(seed, Link { corrupt: 0.2, ..Link::default() });
+        let cluster = assert_recovers(seed, Link { corrupt: 0.2, ..Link::default() });
         assert!(cluster.traffic().corrupted > 0);
         let refused: u64 = cluster.up().into_iter().map(|node| cluster.stats(node).refused_corrupt).sum();
         assert!(refused > 0 && refused <= cluster.traffic().corrupted, "{refused}");
     }
 }
 
-/// Goal: where gossip passes but streams do not, or the other way round, nothing is lost for good.
-/// Method: one class of everything to and from one node is cut, while both sides work; then it is mended.
+/// Goal: nothing is lost permanently if only TCP or only UDP is blocked. Method: one protocol is blocked to and from one node while both
+/// sides work, and then restored.
 #[test]
-fn a_cut_of_streams_or_of_datagrams_alone_heals_like_any_other() {
+fn a_cluster_recovers_from_blocked_tcp_or_udp() {
     for (seed, nodes) in SIZES {
         for class in [PacketClass::Streams, PacketClass::Datagrams] {
             assert_heals(seed, nodes, secs(30), |cluster| {
@@ -340,10 +334,9 @@ fn a_cut_of_streams_or_of_datagrams_alone_heals_like_any_other() {
     }
 }
 
-/// Goal: nodes whose streams are cut remain members of each other's view: gossip is enough for that.
-/// Method: no stream between any two nodes for two minutes.
+/// Goal: gossip alone keeps nodes members. Method: TCP is blocked between all nodes for two minutes.
 #[test]
-fn nodes_without_streams_stay_members() {
+fn nodes_without_tcp_stay_members() {
     for seed in 0..3 {
         let mut cluster = cluster(seed, 4);
         let wanted = start_many(&mut cluster, 16);
@@ -358,14 +351,14 @@ fn nodes_without_streams_stay_members() {
         assert_no_overlap(&cluster);
         cluster.heal();
         cluster.run_for(SOON);
-        converge_to(&mut cluster, REST, &wanted);
+        converge_to(&mut cluster, RECOVERY, &wanted);
     }
 }
 
-/// Goal: a jam and the flood after it change nothing for good.
-/// Method: everything to one node waits, shorter and longer than failure detection, and then comes at once.
+/// Goal: a clogged link and the burst after it do no lasting harm. Method: all traffic to one node is queued, for shorter and longer than
+/// failure detection takes, and then delivered at once.
 #[test]
-fn what_a_clogged_link_held_back_does_no_harm_when_it_comes_at_once() {
+fn the_burst_after_a_clogged_link_does_no_harm() {
     for (seed, during) in [(0, secs(1)), (1, secs(10)), (2, secs(60))] {
         assert_heals(seed, 4, during, |cluster| {
             cluster.up().into_iter().skip(1).for_each(|node| cluster.clog(node, A));
@@ -373,8 +366,8 @@ fn what_a_clogged_link_held_back_does_no_harm_when_it_comes_at_once() {
     }
 }
 
-/// Goal: a link that is worse than the others is noted as a fault of its two ends, a better one is not.
-/// Method: the history after each change.
+/// Goal: the simulator records a link that is worse than the others as a fault of both ends, but not a better one. Method: the history
+/// after each change.
 #[test]
 fn only_a_link_that_is_worse_than_the_others_is_a_fault() {
     let mut cluster = cluster(0, 2);
@@ -395,10 +388,10 @@ fn only_a_link_that_is_worse_than_the_others_is_a_fault() {
     assert_eq!(open(&cluster), 0);
 }
 
-/// Goal: a firewall between two hosts is named on both sides, with what it stops, although the cluster works around it. Method:
-/// one way of a link loses datagrams, another refuses streams; nothing else is said of anybody.
+/// Goal: both sides report a firewall between two hosts and what it blocks, although the cluster works around it. Method: one direction of
+/// a link drops datagrams, and another refuses connections. Nothing else may be reported.
 #[test]
-fn a_member_that_is_reached_in_part_is_named_with_what_is_blocked() {
+fn a_partly_reachable_member_is_reported_with_what_is_blocked() {
     let mut cluster = cluster(5, 4);
     let wanted = start_many(&mut cluster, 12);
     cluster.cut_class(A, B, PacketClass::Datagrams);
@@ -415,6 +408,6 @@ fn a_member_that_is_reached_in_part_is_named_with_what_is_blocked() {
     let expected =
         [(A, name(1), Blocked::DatagramsTo), (B, name(0), Blocked::DatagramsFrom), (C, name(1), Blocked::StreamsTo)];
     assert_eq!(said, expected);
-    converge_to(&mut cluster, REST, &wanted);
+    converge_to(&mut cluster, RECOVERY, &wanted);
     assert_no_overlap(&cluster);
 }

@@ -1,4 +1,4 @@
-//! Scarce processor time: nodes that share a processor and get only a part of what they need.
+//! Overload: nodes that share a processor and get only part of the CPU time that they need.
 
 use std::time::Duration;
 
@@ -8,8 +8,8 @@ use crate::support::*;
 
 const CHILDREN: usize = 40;
 
-/// A cluster at rest: streams that nobody uses are closed by then.
-fn at_rest(seed: u64) -> (Cluster, Vec<NodeIdx>) {
+/// Returns an idle cluster whose unused connections have been closed.
+fn idle_cluster(seed: u64) -> (Cluster, Vec<NodeIdx>) {
     let mut cluster = cluster_with(Options::seeded(seed), [3, 5, 20][seed as usize % 3]);
     let ids = start_many(&mut cluster, CHILDREN);
     converge_to(&mut cluster, SOON, &ids);
@@ -18,31 +18,31 @@ fn at_rest(seed: u64) -> (Cluster, Vec<NodeIdx>) {
     (cluster, nodes)
 }
 
-/// How many members were given up, and how many runs there were.
+/// Returns the number of members that were declared down, and the number of runs.
 fn harm(cluster: &Cluster) -> (u64, usize) {
     (cluster.total_stats().members_down, cluster.journal().runs().len())
 }
 
-/// Goal: where there is half of the processor time that nodes need, nobody who lives is given up, and all is quiet soon after it.
-/// Method: clusters at rest share a processor for a minute.
+/// Goal: with half the CPU time that they need, no live node is declared down, and the cluster is idle soon after the overload. Method:
+/// idle clusters share a processor for a minute.
 #[test]
-fn scarce_processor_time_is_no_death() {
+fn overload_is_not_mistaken_for_death() {
     for_each_seed(0..=35, |seed| {
-        let (mut cluster, nodes) = at_rest(seed);
+        let (mut cluster, nodes) = idle_cluster(seed);
         let before = harm(&cluster);
         cluster.share_processor(&nodes, 0.5);
         cluster.run_for(secs(60));
-        assert_eq!(harm(&cluster), before, "seed {seed}: given up, or started again");
+        assert_eq!(harm(&cluster), before, "seed {seed}: a member was declared down or a child restarted");
         cluster.share_processor(&nodes, 0.0);
         cluster.run_for(secs(10));
         let suspected = cluster.total_stats().silences_suspected;
-        assert_rests(&mut cluster, secs(60));
-        assert_eq!(harm(&cluster), before, "seed {seed}: given up later");
-        assert_eq!(cluster.total_stats().silences_suspected, suspected, "seed {seed}: still accused");
+        assert_stays_idle(&mut cluster, secs(60));
+        assert_eq!(harm(&cluster), before, "seed {seed}: a member was declared down afterwards");
+        assert_eq!(cluster.total_stats().silences_suspected, suspected, "seed {seed}: members are still suspected");
     });
 }
 
-/// How long it takes until somebody gives up a node that stands still.
+/// Returns how long it takes until a paused node is declared down.
 fn time_to_notice(cluster: &mut Cluster) -> Duration {
     let (from, silent) = (cluster.now(), cluster.up()[1]);
     let before = cluster.total_stats().members_down;
@@ -52,13 +52,13 @@ fn time_to_notice(cluster: &mut Cluster) -> Duration {
     cluster.now().since(from)
 }
 
-/// Goal: scarce time slows down how a silent member is noticed, and no longer than it lasts; then its children run again. Method: a node
-/// stands still in the middle of it, some time after it, and in a cluster that never had it.
+/// Goal: overload slows down failure detection only while it lasts, and children still fail over. Method: a node is paused during the
+/// overload, some time after it, and in a cluster that was never overloaded.
 #[test]
-fn who_is_silent_is_noticed_all_the_same() {
+fn a_silent_member_is_detected_despite_overload() {
     for_each_seed(0..=11, |seed| {
         let notice = |is_starved: bool, is_over: bool| {
-            let (mut cluster, nodes) = at_rest(seed);
+            let (mut cluster, nodes) = idle_cluster(seed);
             if is_starved {
                 cluster.share_processor(&nodes, 0.5);
                 cluster.run_for(secs(20));

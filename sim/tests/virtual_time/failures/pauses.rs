@@ -1,4 +1,4 @@
-//! A process that stands still and goes on (SIGSTOP, SIGCONT).
+//! Processes that are paused and resumed (SIGSTOP, SIGCONT).
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use haulout_sim::{Cluster, NodeIdx, PacketClass, Resume};
 
 use crate::support::*;
 
-/// A cluster whose `paused` node stood still for so long while others took over, and that has come to rest again.
+/// A cluster that is idle again after the node `paused` was paused and its children were taken over.
 struct Paused {
     cluster: Cluster,
     ids: Vec<String>,
@@ -27,7 +27,7 @@ fn pause(seed: u64, nodes: usize, resume: Resume, duration: Duration) -> Paused 
     let resumed = cluster.now();
     cluster.resume(node);
     cluster.run_for(millis(1));
-    converge_to(&mut cluster, REST, &ids);
+    converge_to(&mut cluster, RECOVERY, &ids);
     Paused { cluster, ids, node, resumed }
 }
 
@@ -38,8 +38,8 @@ fn cases() -> impl Iterator<Item = (u64, Resume, Duration)> {
     })
 }
 
-/// Goal: a node that was given up finds out and is a member again: same name, same instance, a new identity.
-/// Method: pauses far longer than failure detection, with packets first and with timers first.
+/// Goal: a node that was declared down finds out and rejoins with the same name and instance, and a new identity. Method: pauses far longer
+/// than failure detection takes, resuming with packets first and with timers first.
 #[test]
 fn a_node_paused_longer_than_failure_detection_rejoins_under_its_name_as_the_same_instance() {
     for (seed, resume, duration) in cases() {
@@ -55,8 +55,8 @@ fn a_node_paused_longer_than_failure_detection_rejoins_under_its_name_as_the_sam
     }
 }
 
-/// Goal: what others took over is stopped by the node that was away, soon, and nothing is lost.
-/// Method: the time that children ran twice, without the pause itself; convergence says the rest.
+/// Goal: a resumed node soon stops the children that were taken over, and no child is lost. Method: the test measures the overlap after the
+/// pause, and checks that the cluster converges.
 #[test]
 fn a_paused_node_stops_what_others_took_over_and_no_child_is_lost() {
     for (seed, resume, duration) in cases() {
@@ -66,14 +66,13 @@ fn a_paused_node_stops_what_others_took_over_and_no_child_is_lost() {
         assert!(lasted <= secs(2), "seed {seed}: duplicates lived for {lasted:?} after the pause");
         let total = duplicates(cluster.journal(), cluster.history(), cluster.now()).iter().sum::<Duration>();
         assert!(total <= secs(2) * ids.len() as u32, "seed {seed}: {total:?}");
-        assert_rests(&mut cluster, secs(20));
+        assert_stays_idle(&mut cluster, secs(20));
         converge_to(&mut cluster, SOON, &ids);
     }
 }
 
-/// Goal: a node that was given up checks what it still owns before it acts: it starts nothing before all that others took
-/// over has ended on it.
-/// Method: after every pause, the ends of its duplicates against its first start.
+/// Goal: a node that was declared down starts nothing until its runs of the children that were taken over have ended. Method: after every
+/// pause, the ends of its duplicates are compared with its first start.
 #[test]
 fn a_paused_node_starts_nothing_before_it_has_ended_what_others_took_over() {
     for (seed, resume, duration) in cases() {
@@ -104,15 +103,15 @@ fn after_a_pause_the_later_epoch_survives() {
     }
 }
 
-/// Goal: the users of the node that stopped a duplicate are told, with how long it lived.
-/// Method: one event per run that was stopped because of another.
+/// Goal: the node that stops a duplicate reports that, with how long it ran. Method: one event for each run that was stopped as a
+/// duplicate.
 #[test]
-fn a_resolved_duplicate_is_told() {
+fn a_resolved_duplicate_is_reported() {
     let Paused { cluster, node, resumed, .. } = pause(1, 3, Resume::PacketsFirst, secs(20));
-    let told = cluster.up().into_iter().flat_map(|node| events_from(&cluster, node, resumed));
-    let told = told.filter(|(_, event)| matches!(event, Event::DuplicateResolved { .. })).count();
+    let reported = cluster.up().into_iter().flat_map(|node| events_from(&cluster, node, resumed));
+    let reported = reported.filter(|(_, event)| matches!(event, Event::DuplicateResolved { .. })).count();
     let twice = cluster.journal().overlaps().iter().filter(|overlap| overlap.earlier == node).count();
-    assert!(twice > 0 && told >= twice, "{told} of {twice}");
+    assert!(twice > 0 && reported >= twice, "{reported} of {twice}");
 }
 
 /// Goal: a pause that nobody noticed changes nothing.
@@ -126,14 +125,14 @@ fn a_pause_shorter_than_failure_detection_changes_nothing() {
         cluster.pause(A);
         cluster.run_for(secs(1));
         cluster.resume(A);
-        assert_rests(&mut cluster, secs(20));
+        assert_stays_idle(&mut cluster, secs(20));
         converge_to(&mut cluster, SOON, &ids);
         assert!(cluster.up().iter().all(|&node| cluster.stats(node).rejoins == 0), "seed {seed}");
     }
 }
 
-/// Goal: a machine that slept does not take the others for dead.
-/// Method: a node sleeps for ten minutes and sees its overdue timers first; it tells no Down.
+/// Goal: a machine that was suspended does not declare the others down. Method: a node is suspended for ten minutes and handles its overdue
+/// timers first. It must report no Down.
 #[test]
 fn a_node_that_slept_does_not_declare_the_others_down() {
     for seed in 0..2 {
@@ -144,11 +143,10 @@ fn a_node_that_slept_does_not_declare_the_others_down() {
     }
 }
 
-/// Goal: a process that stood still accuses nobody and takes over nothing before it has heard somebody.
-/// Method: one of five nodes stands still for 30 s, like a machine that is suspended: nothing waits in its sockets;
-/// when it goes on nothing reaches it for 10 s more.
+/// Goal: a resumed node declares no member down and takes nothing over until it has received a packet. Method: one of five nodes is
+/// suspended for 30 s, so its sockets are empty. After it resumes, it receives nothing for another 10 s.
 #[test]
-fn a_node_that_stood_still_judges_nobody_before_it_hears_somebody() {
+fn a_resumed_node_accuses_nobody_before_it_receives_a_packet() {
     for (seed, resume) in [(1, Resume::PacketsFirst), (2, Resume::TimersFirst)] {
         let mut cluster = cluster(seed, 5);
         let ids = start_many(&mut cluster, 40);
@@ -163,7 +161,7 @@ fn a_node_that_stood_still_judges_nobody_before_it_hears_somebody() {
         let begun = cluster.journal().runs().iter().filter(|run| run.node == A && run.began > resumed).count();
         assert_eq!(begun, 0, "seed {seed}");
         cluster.heal();
-        converge_to(&mut cluster, REST, &ids);
+        converge_to(&mut cluster, RECOVERY, &ids);
     }
 }
 
@@ -183,21 +181,21 @@ fn what_was_terminated_during_a_pause_ends_after_it() {
         let resumed = cluster.now();
         cluster.resume(A);
         cluster.run_for(millis(1));
-        converge_to(&mut cluster, REST, &ids[20..]);
-        assert_rests(&mut cluster, secs(20));
+        converge_to(&mut cluster, RECOVERY, &ids[20..]);
+        assert_stays_idle(&mut cluster, secs(20));
         let began = |child: &String| runs(&cluster, child).iter().any(|run| run.began > resumed);
         assert!(!ids.iter().take(20).any(began), "seed {seed}: a terminated child began");
     }
 }
 
-/// Goal: after a pause nothing ends for nothing: neither what no other node can run, nor a Temporary child, which would be gone.
-/// Method: a node that was given up has one of each, beside one that was taken over.
+/// Goal: after a pause, a node keeps running what can't have been taken over: a child that no other node can run, and a Temporary child.
+/// Method: a node that was declared down has one of each, and one child that was taken over.
 #[test]
-fn a_node_that_was_given_up_keeps_what_nobody_can_have_taken_over() {
+fn a_node_that_was_declared_down_keeps_what_cannot_have_been_taken_over() {
     for seed in 0..4 {
         let mut cluster = cluster(seed, 2);
         let c = add(&mut cluster, "c", &["kind", "special"]);
-        cluster.converge(REST);
+        cluster.converge(RECOVERY);
         let ids = start_many(&mut cluster, 20);
         start(&mut cluster, A, spec_of("only-there", "special"));
         for number in 0..20 {
@@ -218,8 +216,8 @@ fn a_node_that_was_given_up_keeps_what_nobody_can_have_taken_over() {
     }
 }
 
-/// Goal: a snapshot that stops every machine for a moment costs nothing.
-/// Method: all nodes stand still for three seconds, nearly at the same time; no run ends.
+/// Goal: a snapshot that briefly pauses every machine does no harm. Method: all nodes are paused for three seconds, at nearly the same
+/// time. No run may end.
 #[test]
 fn a_pause_of_all_nodes_ends_nothing() {
     for seed in 0..6 {
@@ -236,7 +234,7 @@ fn a_pause_of_all_nodes_ends_nothing() {
             cluster.resume(node);
             cluster.run_for(millis(50));
         }
-        assert_rests(&mut cluster, secs(20));
+        assert_stays_idle(&mut cluster, secs(20));
         converge_to(&mut cluster, SOON, &ids);
         assert!(cluster.journal().runs().iter().all(|run| run.ended.is_none()), "seed {seed}");
     }

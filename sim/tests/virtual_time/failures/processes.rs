@@ -1,4 +1,4 @@
-//! Processes that are slow, doubled, or have a wrong clock.
+//! Processes that are slow, share an address, or have a wrong clock.
 
 use std::time::Duration;
 
@@ -8,13 +8,13 @@ use haulout_sim::{Cluster, NodeIdx, Options, Range};
 
 use crate::support::*;
 
-/// Everything that a node could tell by mistake about the others.
+/// Counts the mistaken reports about other members.
 fn downs(cluster: &Cluster) -> u64 {
     cluster.up().into_iter().map(|node| cluster.stats(node).members_down).sum()
 }
 
-/// Goal: a node that hears everything late, but sooner than anybody loses patience, stays a member and does its work.
-/// Method: 20 to 60 ms for each input while children are started through it and through others.
+/// Goal: a node whose lag is below all timeouts stays a member and does its work. Method: each input takes 20 to 60 ms, while children are
+/// started through it and through other nodes.
 #[test]
 fn a_somewhat_slow_node_remains_a_member_and_runs_its_children() {
     for seed in 0..3 {
@@ -30,12 +30,12 @@ fn a_somewhat_slow_node_remains_a_member_and_runs_its_children() {
         assert_no_overlap(&cluster);
         cluster.slow(B, None);
         cluster.run_for(SOON);
-        converge_to(&mut cluster, REST, &wanted);
+        converge_to(&mut cluster, RECOVERY, &wanted);
     }
 }
 
-/// Goal: a node that is too slow to take part is like a paused one: others take over, and it gives way afterwards.
-/// Method: seconds for each input, for a minute; then the cluster converges.
+/// Goal: a node that is too slow to take part is treated like a paused one: others take over, and it yields afterwards. Method: each input
+/// takes seconds, for a minute. Then the cluster converges.
 #[test]
 fn a_node_that_was_far_too_slow_recovers() {
     for seed in 0..3 {
@@ -46,17 +46,17 @@ fn a_node_that_was_far_too_slow_recovers() {
         assert!(downs(&cluster) > 0, "seed {seed}");
         cluster.slow(B, None);
         cluster.run_for(secs(10));
-        converge_to(&mut cluster, REST, &wanted);
-        assert_rests(&mut cluster, secs(20));
+        converge_to(&mut cluster, RECOVERY, &wanted);
+        assert_stays_idle(&mut cluster, secs(20));
         let slow = cluster.history().faults.iter().find(|fault| fault.kind == FaultKind::Slow(B));
         assert!(slow.is_some_and(|fault| fault.to.is_some()));
     }
 }
 
-/// Goal: what a slow process hears stays in order, through pauses and when it is slow no more.
-/// Method: streams would break at a frame out of order; children keep starting and stopping through the slow node.
+/// Goal: the simulator keeps the input of a slow process in order, across pauses and when it is fast again. Method: children are started
+/// and stopped through the slow node. A frame out of order would break its connection.
 #[test]
-fn a_slow_node_may_be_paused_and_hears_everything_in_order() {
+fn a_slow_node_may_be_paused_and_receives_everything_in_order() {
     for seed in 0..3 {
         let mut cluster = cluster(seed, 3);
         let wanted = start_many(&mut cluster, 30);
@@ -70,14 +70,14 @@ fn a_slow_node_may_be_paused_and_hears_everything_in_order() {
         }
         cluster.slow(B, None);
         cluster.run_for(SOON);
-        converge_to(&mut cluster, REST, &wanted);
+        converge_to(&mut cluster, RECOVERY, &wanted);
         let errors: u64 = cluster.up().into_iter().map(|node| cluster.stats(node).refused_malformed).sum();
         assert_eq!(errors, 0, "seed {seed}");
     }
 }
 
-/// Goal: a second process on an address is noticed, told, and gone without a trace once it ends.
-/// Method: a twin for a minute, then it is killed; nobody restarts it.
+/// Goal: a second process on the same address is detected and reported, and leaves no trace once it ends. Method: a twin runs for a minute,
+/// and is then killed and not restarted.
 #[test]
 fn a_twin_is_noticed_and_the_cluster_converges_when_it_has_ended() {
     for seed in 0..3 {
@@ -86,19 +86,19 @@ fn a_twin_is_noticed_and_the_cluster_converges_when_it_has_ended() {
         let twin = cluster.add_twin(C);
         assert_eq!((cluster.twin_of(twin), cluster.name(twin), cluster.addr(twin)), (Some(C), "c", cluster.addr(C)));
         cluster.run_for(secs(60));
-        let told = [C, twin].into_iter().flat_map(|node| cluster.events(node));
-        assert!(told.into_iter().any(|(.., event)| *event == Event::AddressConflict), "seed {seed}");
+        let reported = [C, twin].into_iter().flat_map(|node| cluster.events(node));
+        assert!(reported.into_iter().any(|(.., event)| *event == Event::AddressConflict), "seed {seed}");
         cluster.crash(twin);
         cluster.run_for(secs(10));
-        converge_to(&mut cluster, REST, &wanted);
-        assert_rests(&mut cluster, secs(20));
+        converge_to(&mut cluster, RECOVERY, &wanted);
+        assert_stays_idle(&mut cluster, secs(20));
         let fault = cluster.history().faults.iter().find(|fault| fault.kind == FaultKind::Twin(C, twin));
         assert!(fault.is_some_and(|fault| fault.to.is_some() && fault.touches(C) && fault.touches(twin)));
     }
 }
 
-/// Goal: whichever of two processes on one address ends, the other has it for itself.
-/// Method: the first one is killed; the twin is a member under the name, and what is dialled reaches it.
+/// Goal: when either of two processes on one address ends, the other takes the address over. Method: the first is killed. The twin is a
+/// member under the name, and receives new connections.
 #[test]
 fn a_twin_inherits_the_address_when_the_first_process_ends() {
     let mut cluster = cluster(1, 3);
@@ -107,14 +107,14 @@ fn a_twin_inherits_the_address_when_the_first_process_ends() {
     cluster.run_for(secs(5));
     cluster.crash(C);
     cluster.run_for(secs(30));
-    converge_to(&mut cluster, REST, &wanted);
+    converge_to(&mut cluster, RECOVERY, &wanted);
     assert_eq!(cluster.members(A).len(), 3);
     cluster.lose_power(C);
     assert_eq!(cluster.state(twin), haulout_sim::NodeState::Off, "it was on the same machine");
 }
 
-/// Goal: no promise rests on the wall clocks, which may be wrong by years.
-/// Method: nodes years ahead and behind; the same starts, moves and restarts as ever.
+/// Goal: no guarantee depends on wall clocks. Method: the usual starts, moves and restarts, on nodes whose clocks are years ahead and
+/// behind.
 #[test]
 fn wall_clocks_that_are_wrong_by_years_change_nothing() {
     const YEAR_MS: i64 = 365 * 24 * 3_600 * 1_000;
@@ -124,27 +124,26 @@ fn wall_clocks_that_are_wrong_by_years_change_nothing() {
             let options = haulout_sim::NodeOptions { wall_offset_ms: offset, ..cluster.node_options() };
             cluster.add_node_with(&name(number), options);
         }
-        cluster.converge(REST);
+        cluster.converge(RECOVERY);
         let wanted = start_many(&mut cluster, 24);
         cluster.step_wall_clock(B, -3 * YEAR_MS);
         cluster.crash(B);
         cluster.run_for(secs(20));
         cluster.restart(B);
         cluster.run_for(secs(10));
-        converge_to(&mut cluster, REST, &wanted);
+        converge_to(&mut cluster, RECOVERY, &wanted);
         terminate(&mut cluster, C, &wanted[0]);
         cluster.run_for(SOON);
-        converge_to(&mut cluster, REST, &wanted[1..]);
+        converge_to(&mut cluster, RECOVERY, &wanted[1..]);
         start(&mut cluster, B, spec(&wanted[0]));
         cluster.run_for(SOON);
-        converge_to(&mut cluster, REST, &wanted);
+        converge_to(&mut cluster, RECOVERY, &wanted);
         assert_no_overlap(&cluster);
         wanted.iter().for_each(|child| assert_epochs_rise(&runs(&cluster, child)));
     }
 }
 
-/// Goal: clocks that run at different speeds part no nodes.
-/// Method: 500 parts per million fast and slow, far beyond what NTP corrects, for an hour.
+/// Goal: clock drift does not split a cluster. Method: clocks run 500 ppm fast and slow for an hour, far beyond what NTP corrects.
 #[test]
 fn clocks_that_drift_change_nothing() {
     let mut cluster = Cluster::new(Options::seeded(3));
@@ -152,7 +151,7 @@ fn clocks_that_drift_change_nothing() {
         let options = haulout_sim::NodeOptions { drift_ppm, ..cluster.node_options() };
         cluster.add_node_with(&name(number), options);
     }
-    cluster.converge(REST);
+    cluster.converge(RECOVERY);
     let wanted = start_many(&mut cluster, 12);
     cluster.run_for(secs(3_600));
     assert_eq!(downs(&cluster), 0);
@@ -160,10 +159,10 @@ fn clocks_that_drift_change_nothing() {
     assert_no_overlap(&cluster);
 }
 
-/// Goal: a node whose clock jumps has slept for all that it knows: it blames nobody for what it did not hear.
-/// Method: jumps from a second to a day; no member is told to be down, no child moves.
+/// Goal: a node treats a jump of its clock as a pause, and does not blame others for their silence. Method: jumps from a second to a day.
+/// No member may be declared down, and no child may move.
 #[test]
-fn a_clock_that_jumps_makes_nobody_down() {
+fn a_clock_that_jumps_declares_nobody_down() {
     for (seed, jump) in [1, 5, 30, 600, 86_400].into_iter().enumerate() {
         let mut cluster = cluster(seed as u64, 3);
         let wanted = start_many(&mut cluster, 24);
@@ -171,15 +170,15 @@ fn a_clock_that_jumps_makes_nobody_down() {
         cluster.jump_clock(B, secs(jump));
         cluster.run_for(secs(30));
         assert_eq!(downs(&cluster), 0, "a jump of {jump} s");
-        converge_to(&mut cluster, REST, &wanted);
+        converge_to(&mut cluster, RECOVERY, &wanted);
         assert_eq!(cluster.journal().runs().len(), runs_before, "a jump of {jump} s");
         let jumped = cluster.history().faults.iter().filter(|fault| fault.kind == FaultKind::ClockJump(B)).count();
         assert_eq!(jumped, 1);
     }
 }
 
-/// Goal: answers that came before a jump of the clock are as old as the jump says: nothing is started on them.
-/// Method: rounds of a node are open because one member does not answer; its clock jumps, it asks everybody anew.
+/// Goal: answers from before a clock jump age by the length of the jump, and permit no start. Method: a node has open rounds because one
+/// member does not answer. Its clock jumps, and it asks all members again.
 #[test]
 fn a_clock_that_jumps_voids_the_rounds_that_were_open() {
     let mut cluster = cluster(4, 3);
@@ -195,14 +194,14 @@ fn a_clock_that_jumps_voids_the_rounds_that_were_open() {
     assert!(cluster.stats(B).rounds_voided > 0);
     cluster.resume(C);
     cluster.run_for(secs(10));
-    converge_to(&mut cluster, REST, &wanted);
+    converge_to(&mut cluster, RECOVERY, &wanted);
     assert_no_overlap(&cluster);
 }
 
-/// Goal: contacts say when packets got from one process to another, and only then.
-/// Method: a cut in one direction, a pause, a restart.
+/// Goal: the simulator records a contact exactly when packets get from one process to another. Method: a one-way cut, a pause and a
+/// restart.
 #[test]
-fn contacts_are_noted_while_nodes_can_hear_each_other() {
+fn contacts_are_recorded_while_nodes_can_reach_each_other() {
     let options = Options { contacts: true, ..Options::seeded(5) };
     let mut cluster = cluster_with(options, 3);
     start_many(&mut cluster, 6);
@@ -224,10 +223,10 @@ fn contacts_are_noted_while_nodes_can_hear_each_other() {
     assert!(cluster.contacts(A, C, paused).is_none() && cluster.contacts(C, A, paused + millis(10)).is_none());
 }
 
-/// Goal: a run that ignores its stop ends when its shutdown's patience does, and the journal says what it was given.
-/// Method: a child that would take hours to stop, with a patience of two seconds and code that does not yield for one.
+/// Goal: a run that ignores the stop signal is aborted at its shutdown timeout, which the journal records. Method: a child that would take
+/// hours to stop, with a timeout of two seconds and code that does not yield for one second.
 #[test]
-fn a_child_that_ignores_its_stop_is_aborted_when_patience_ends() {
+fn a_child_that_ignores_its_stop_is_aborted_at_its_timeout() {
     let mut cluster = cluster(2, 1);
     let deaf = haulout_sim::Plan {
         stop_delay: Range::fixed(secs(36_000)),
@@ -247,9 +246,8 @@ fn a_child_that_ignores_its_stop_is_aborted_when_patience_ends() {
     assert_eq!(run.ended, Some(signalled + secs(3)));
 }
 
-/// Goal: an ordinary restart alarms nobody: a process that follows another one at its address was not declared down. Method:
-/// nodes leave or are killed and start again on their addresses, soon or late; all figures and events of the new process are of it
-/// alone.
+/// Goal: a process that replaces another at the same address does not report that it was declared down. Method: nodes leave or are killed,
+/// and restart on their addresses after a short or long delay. The metrics and events of the new process must concern only that process.
 #[test]
 fn a_restart_on_the_same_address_is_no_rejoin() {
     for seed in 0..24 {
@@ -267,7 +265,7 @@ fn a_restart_on_the_same_address_is_no_rejoin() {
             cluster.run_for(millis(300 * seed));
             let from = cluster.now();
             cluster.restart(C);
-            converge_to(&mut cluster, REST, &wanted);
+            converge_to(&mut cluster, RECOVERY, &wanted);
             let alarms =
                 events_from(&cluster, C, from).into_iter().filter(|(_, event)| *event == Event::Rejoined).count();
             assert_eq!(

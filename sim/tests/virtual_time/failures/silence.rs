@@ -1,4 +1,4 @@
-//! A node that falls silent is missed on time and given up by several together; one that only stands still is not.
+//! A silent node is detected in time and declared down by several members together. A briefly paused node is not.
 
 use std::time::Duration;
 
@@ -7,15 +7,15 @@ use haulout_sim::{Cluster, Link, NodeIdx, Options, PacketClass, Resume};
 
 use crate::support::*;
 
-/// How soon the children of a silent node run elsewhere: the bar for ten nodes in one data centre, where losses are rare.
+/// The target for the failover from a silent node, for ten nodes in one data centre with little loss.
 const NOTICED_MAX: Duration = millis(2_500);
 
 fn sum(cluster: &Cluster, count: impl Fn(&haulout::proto::Stats) -> u64) -> u64 {
     cluster.nodes().map(|node| count(&cluster.stats(node))).sum()
 }
 
-/// Goal: silence is noticed soon, whatever it comes from, in clusters of any size but two.
-/// Method: a machine loses power, or a process is stopped; its kernel goes on accepting streams then.
+/// Goal: silence is detected soon, whatever its cause, in clusters of any size but two. Method: a machine loses power, or a process is
+/// paused while its kernel still accepts connections.
 #[test]
 fn the_children_of_a_silent_node_run_elsewhere_soon() {
     for (seed, nodes, is_stopped) in [(1, 3, false), (2, 3, true), (3, 5, false), (4, 10, false), (5, 10, true)] {
@@ -38,10 +38,10 @@ fn the_children_of_a_silent_node_run_elsewhere_soon() {
     }
 }
 
-/// Goal: whoever falls silent while those who would miss it stand still is missed as soon as they go on.
-/// Method: a machine loses power in the second in which all other processes stand still.
+/// Goal: a node that goes silent while its watchers are paused is detected as soon as they resume. Method: a machine loses power during the
+/// second in which all other processes are paused.
 #[test]
-fn whoever_falls_silent_while_the_others_stand_still_is_missed_when_they_go_on() {
+fn a_node_that_goes_silent_while_the_others_are_paused_is_detected_afterwards() {
     for (nodes, seed) in [3, 5, 10].into_iter().flat_map(|nodes| (1..=3).map(move |seed| (nodes, seed))) {
         let mut cluster = cluster(seed, nodes);
         cluster.set_resume(if seed % 2 == 0 { Resume::PacketsFirst } else { Resume::TimersFirst });
@@ -58,11 +58,10 @@ fn whoever_falls_silent_while_the_others_stand_still_is_missed_when_they_go_on()
     }
 }
 
-/// Goal: a process that stands still for a second costs nobody anything, even where datagrams are lost and whatever it sees
-/// first when it goes on.
-/// Method: each of the nodes stands still in its turn, at a loss of 10 %; nobody is held for down, though some were suspected.
+/// Goal: a pause of one second does no harm, even with packet loss and whatever the process handles first afterwards. Method: each node is
+/// paused in turn, at 10 % loss. Some are suspected, but none is declared down.
 #[test]
-fn a_process_that_stands_still_for_a_second_is_not_given_up() {
+fn a_process_that_is_paused_for_a_second_is_not_declared_down() {
     let mut suspected = 0;
     for (seed, nodes) in [(1, 2), (2, 3), (3, 5), (4, 10)] {
         let mut cluster = cluster(seed, nodes);
@@ -82,19 +81,18 @@ fn a_process_that_stands_still_for_a_second_is_not_given_up() {
     assert!(suspected > 0, "the pauses raised no suspicion");
 }
 
-/// Goal: what a silent node was permitted has expired before it can be given up, and a permission outlives the time that a
-/// silent member is waited for.
+/// Goal: a silent node's permissions expire before it can be declared down, and a permission lasts longer than the wait for a silent
+/// member.
 #[test]
-fn permissions_expire_before_a_silent_member_is_given_up_in_every_profile() {
+fn permissions_expire_before_a_silent_member_is_declared_down_in_every_profile() {
     for profile in [Profile::Local, Profile::Lan, Profile::Wan] {
         assert!(profile.ask_ttl() < profile.suspicion_min());
         assert!(profile.suspicion_min() <= profile.suspect_to_down_after());
-        Config { profile, ..Config::default() }.check().expect("the default waits shorter than a permission lasts");
+        Config { profile, ..Config::default() }.check().expect("the default wait is shorter than a permission lasts");
     }
 }
 
-/// Goal: heartbeats and what they are missed by cost little at rest.
-/// Method: ten nodes with children, nothing happens for two minutes: the bar is 300 B/s for each.
+/// Goal: failure detection costs little when idle. Method: ten nodes with children are idle for two minutes. Each may send 300 B/s.
 #[test]
 fn an_idle_node_of_ten_sends_few_bytes() {
     let mut cluster = cluster_with(Options::seeded(1), 10);
@@ -107,11 +105,11 @@ fn an_idle_node_of_ten_sends_few_bytes() {
     assert!(per_second <= 300, "{per_second} B/s");
 }
 
-/// Goal: a node that hears nobody keeps its judgement to itself, so that nobody has to contradict it.
-/// Method: one node of several hears no datagram, or nothing at all, for 15 s, and is heard all the time. The others, whom it
-/// does not answer, give it up; it gives up none of them, and it alone takes a new identity when it hears them again.
+/// Goal: a node that receives nothing accuses no member, so none has to refute it. Method: one node receives no datagrams, or nothing at
+/// all, for 15 s, but can still send. The others get no answers and declare it down. It declares none of them down, and is the only node
+/// that takes a new identity afterwards.
 #[test]
-fn a_node_that_hears_nobody_accuses_nobody() {
+fn a_deaf_node_accuses_nobody() {
     for (seed, nodes, class) in [
         (1, 3, PacketClass::All),
         (2, 5, PacketClass::Datagrams),
@@ -124,7 +122,7 @@ fn a_node_that_hears_nobody_accuses_nobody() {
         others.iter().for_each(|&other| cluster.cut_class(other, A, class));
         cluster.run_for(secs(15));
         cluster.heal();
-        converge_to(&mut cluster, REST, &all);
+        converge_to(&mut cluster, RECOVERY, &all);
         assert_eq!(cluster.stats(A).members_down, 0, "{nodes} nodes");
         for other in others {
             let stats = cluster.stats(other);
@@ -133,20 +131,20 @@ fn a_node_that_hears_nobody_accuses_nobody() {
     }
 }
 
-/// Goal: a suspicion that was refuted before costs one datagram, however often it is told.
-/// Method: one node of five hears nothing for 15 s and is told again and again that others suspect it.
+/// Goal: a suspicion that is already refuted costs one datagram, however often it is reported. Method: one of five nodes receives nothing
+/// else for 15 s, and is notified repeatedly that it is suspected.
 #[test]
 fn a_suspicion_is_refuted_once() {
     let mut cluster = cluster(2, 5);
     (1..5).for_each(|other| cluster.cut_class(A, NodeIdx(other), PacketClass::Datagrams));
     cluster.run_for(secs(4));
-    let told = sum(&cluster, |stats| stats.buddy_messages);
+    let reported = sum(&cluster, |stats| stats.buddy_messages);
     let refuted = cluster.stats(A).refutations;
-    assert!(told > 50 && (1..=3).contains(&refuted), "told {told} times, refuted {refuted} times");
+    assert!(reported > 50 && (1..=3).contains(&refuted), "notified {reported} times, refuted {refuted} times");
 }
 
-/// Goal: a node whose others are all gone takes over in the end, although it hears nobody.
-/// Method: all but one of three and of five nodes lose power in one moment.
+/// Goal: the last node eventually takes over, although it receives nothing. Method: in clusters of three and five, all nodes but one lose
+/// power at once.
 #[test]
 fn the_last_node_takes_over_when_all_others_fell_silent() {
     for nodes in [3, 5] {

@@ -1,4 +1,4 @@
-//! What callers and the nodes of their children tell each other, as bytes in a file.
+//! Golden files for the messages of the call protocol.
 
 use std::fmt::Debug;
 
@@ -62,7 +62,7 @@ fn answers() -> Vec<(&'static str, Answer)> {
         ("Ended::Crashed", ended(Ended::Crashed)),
         ("Ended::Unsent", ended(Ended::Unsent("why".into()))),
         ("Answer::Pong", Answer::Pong),
-        // The last variants that travel: their numbers change if another one is put before them.
+        // The last variants on the wire. Their numbers change if a variant is inserted before them.
         ("Answer::Failed", failed(Undelivered::NoNode("why".into()).into())),
         ("Answer::Failed", failed(Undelivered::NotRunning(NotRunning::Unplaced(Unplaced::NotReady)).into())),
         ("Answer::Failed", failed(InDoubt::Unsent("why".into()).into())),
@@ -82,10 +82,10 @@ fn reads_back<M: DeserializeOwned + PartialEq + Debug>(kept: &[(String, Vec<u8>)
     }
 }
 
-/// Goal: what travels between callers and children does not change unnoticed. Method: each variant has a sample, which is written,
-/// compared with the file of this wire version, and read.
+/// Goal: the wire format of calls does not change unnoticed. Method: each variant has a sample, which is encoded, compared with the file of
+/// this wire version, and decoded.
 #[test]
-fn calls_are_written_and_read_as_the_golden_files_have_them() {
+fn calls_match_the_golden_files() {
     let (questions, answers) = (questions(), answers());
     let names: Vec<_> = questions.iter().map(|(name, _)| *name).chain(answers.iter().map(|(name, _)| *name)).collect();
     let enums = [

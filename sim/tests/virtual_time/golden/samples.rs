@@ -1,4 +1,4 @@
-//! One message for each thing that can be said, named after the type and the variant that it stands for.
+//! A sample of each message, named after its type and variant.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use haulout::proto::wire::{
 use haulout::proto::{Dot, Epoch, Identity, InstanceId, ScopeId};
 use haulout::{ChildId, ChildSpec, Kind, Outcome, Restart, Shutdown};
 
-/// A message and what it is the sample of.
+/// The name of a variant, and a sample message.
 pub(crate) type Sample = (&'static str, Message);
 
 pub(crate) fn identity(number: u8) -> Identity {

@@ -1,4 +1,4 @@
-//! Which variants an enum has, asked of the code that reads it.
+//! Lists the variants of an enum through its `Deserialize` implementation.
 
 use std::fmt;
 
@@ -12,7 +12,7 @@ pub(crate) fn variants<'de, T: Deserialize<'de>>() -> &'static [&'static str] {
     }
 }
 
-/// Has nothing to give but an error that says what was asked for.
+/// A deserializer that always fails, with an error that lists the requested variants.
 struct Asker;
 
 #[derive(Debug)]

@@ -1,4 +1,4 @@
-//! Any bytes at all, wherever bytes come in: errors are counted, nothing panics, and the node's own child runs on.
+//! Arbitrary bytes on every input: errors are counted, nothing panics, and the node's own child keeps running.
 
 use std::net::SocketAddr;
 
@@ -8,13 +8,13 @@ use haulout::proto::{ConnId, Identity, InstanceId, Output, ScopeId, StreamEvent,
 use proptest::collection::vec;
 use proptest::prelude::*;
 
-use crate::single_node::Lone;
+use crate::single_node::SingleNode;
 
 fn peer() -> Identity {
     Identity { addr: SocketAddr::from(([10, 0, 0, 1], 7946)), bump: 0, instance: InstanceId::new(5) }
 }
 
-/// A packet that passes for one of the peer's: this message, if there is one, and any bytes behind it.
+/// Returns a valid packet from the peer, with an optional message followed by arbitrary bytes.
 fn packet(swim: &[u8], message: Option<Message>, rest: &[u8]) -> Vec<u8> {
     let mut packet = Vec::new();
     Codec::plaintext("haulout").begin(&mut packet, swim);
@@ -36,7 +36,7 @@ fn hello(purpose: Purpose) -> Vec<u8> {
     )
 }
 
-/// Frames as they may be: of any bytes, and of any bytes in a packet that passes.
+/// Generates frames of arbitrary bytes, either raw or inside a valid packet.
 fn frames() -> impl Strategy<Value = Vec<Vec<u8>>> {
     let scoped = || Some(Message::Scope(ScopeId::of("scope")));
     let frame = vec(any::<u8>(), 0..300).prop_flat_map(move |bytes| {
@@ -46,11 +46,11 @@ fn frames() -> impl Strategy<Value = Vec<Vec<u8>>> {
     vec(frame, 1..6)
 }
 
-/// A stream that this node has dialled, before anything has come of it.
-fn dialled(lone: &mut Lone) -> ConnId {
-    lone.node.handle_seeds(lone.now, &[peer().addr]);
+/// Returns an outgoing connection that has not been established yet.
+fn dialled(single: &mut SingleNode) -> ConnId {
+    single.node.handle_seeds(single.now, &[peer().addr]);
     loop {
-        match lone.node.poll_output() {
+        match single.node.poll_output() {
             Some(Output::Connect { conn, .. }) => return conn,
             Some(_) => {}
             None => panic!("a seed is dialled"),
@@ -61,52 +61,52 @@ fn dialled(lone: &mut Lone) -> ConnId {
 proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(200) })]
 
-    /// Goal: any bytes may come as a datagram. Method: as they are, and in each part of a packet that passes.
+    /// Goal: a datagram may contain any bytes. Method: raw, and in each part of a valid packet.
     #[test]
     fn any_bytes_may_come_as_a_datagram(bytes in vec(any::<u8>(), 0..1_500), parted in 0..100usize) {
-        let mut lone = Lone::new();
+        let mut single = SingleNode::new();
         let (swim, messages) = bytes.split_at(parted.min(bytes.len()));
         let scope = Message::Scope(ScopeId::of("scope"));
         for packet in [bytes.clone(), packet(swim, None, messages), packet(&[], Some(scope), &bytes)] {
-            lone.node.handle_datagram(lone.now, peer().addr, &packet);
-            lone.drain();
+            single.node.handle_datagram(single.now, peer().addr, &packet);
+            single.drain();
         }
-        lone.assert_works();
+        single.assert_works();
     }
 
-    /// Goal: any bytes may come first on a stream that somebody opened. Method: with nothing before them.
+    /// Goal: an incoming connection may begin with any bytes.
     #[test]
-    fn any_bytes_may_come_first_on_an_accepted_stream(frames in frames()) {
-        let mut lone = Lone::new();
-        lone.dialled_with(&frames.iter().map(Vec::as_slice).collect::<Vec<_>>());
-        lone.assert_works();
+    fn any_bytes_may_come_first_on_an_accepted_connection(frames in frames()) {
+        let mut single = SingleNode::new();
+        single.dialled_with(&frames.iter().map(Vec::as_slice).collect::<Vec<_>>());
+        single.assert_works();
     }
 
-    /// Goal: any bytes may follow an honest greeting. Method: for each purpose of a stream.
+    /// Goal: any bytes may follow a valid Hello. Method: for each purpose of a connection.
     #[test]
-    fn any_bytes_may_follow_a_greeting(frames in frames()) {
-        let mut lone = Lone::new();
+    fn any_bytes_may_follow_a_hello(frames in frames()) {
+        let mut single = SingleNode::new();
         for purpose in [Purpose::Messages, Purpose::Join, Purpose::Watch, Purpose::Examine] {
             let hello = hello(purpose);
             let all: Vec<&[u8]> = [hello.as_slice()].into_iter().chain(frames.iter().map(Vec::as_slice)).collect();
-            lone.dialled_with(&all);
+            single.dialled_with(&all);
         }
-        lone.assert_works();
+        single.assert_works();
     }
 
-    /// Goal: any bytes may answer a call. Method: on a stream that was dialled, before and after it is open.
+    /// Goal: any bytes may arrive on an outgoing connection. Method: before and after it is open.
     #[test]
-    fn any_bytes_may_answer_a_call(frames in frames()) {
-        let mut lone = Lone::new();
-        let conn = dialled(&mut lone);
+    fn any_bytes_may_arrive_on_an_outgoing_connection(frames in frames()) {
+        let mut single = SingleNode::new();
+        let conn = dialled(&mut single);
         for frame in &frames {
-            lone.node.handle_stream(lone.now, conn, StreamEvent::Frame(frame));
+            single.node.handle_stream(single.now, conn, StreamEvent::Frame(frame));
         }
-        lone.node.handle_stream(lone.now, conn, StreamEvent::Connected);
+        single.node.handle_stream(single.now, conn, StreamEvent::Connected);
         for frame in &frames {
-            lone.node.handle_stream(lone.now, conn, StreamEvent::Frame(frame));
-            lone.drain();
+            single.node.handle_stream(single.now, conn, StreamEvent::Frame(frame));
+            single.drain();
         }
-        lone.assert_works();
+        single.assert_works();
     }
 }

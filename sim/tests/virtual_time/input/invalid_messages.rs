@@ -1,4 +1,4 @@
-//! Bytes that no honest node sends: refused and counted, and nothing is lost.
+//! Input that no correct node sends is rejected and counted, and nothing is lost.
 
 use std::cell::RefCell;
 use std::net::SocketAddr;
@@ -11,7 +11,7 @@ use haulout::{Config, Event, RefusalReason, Security, Unavailable};
 use haulout_sim::random::Random;
 use haulout_sim::{Cluster, Datagram, NodeIdx, Options, Treatment};
 
-use crate::single_node::Lone;
+use crate::single_node::SingleNode;
 use crate::support::*;
 
 fn bytes(random: &mut Random, max: usize) -> Vec<u8> {
@@ -25,14 +25,14 @@ pub(crate) fn refused(stats: &Stats) -> u64 {
     refused_malformed + refused_corrupt + refused_wire_version + refused_other_cluster + swim_errors
 }
 
-/// A changed packet under a checksum that fits it, as somebody who means it would send it.
-fn resealed(changed: &[u8]) -> Vec<u8> {
+/// Returns a modified packet with a corrected checksum.
+fn with_valid_checksum(changed: &[u8]) -> Vec<u8> {
     let mut packet = changed[..changed.len().saturating_sub(CHECKSUM_BYTES)].to_vec();
     seal_plaintext(&mut packet, 0);
     packet
 }
 
-/// A cluster with children that keeps every datagram of a lively minute.
+/// Returns a cluster with children, and every datagram of a busy minute.
 fn recorded(seed: u64) -> (Cluster, Vec<String>, Vec<Datagram>) {
     let mut cluster = cluster_with(Options { capture: true, ..Options::seeded(seed) }, 3);
     let mut wanted = start_many(&mut cluster, 30);
@@ -40,17 +40,16 @@ fn recorded(seed: u64) -> (Cluster, Vec<String>, Vec<Datagram>) {
         terminate(&mut cluster, B, &child);
     }
     let newcomer = cluster.add_node("d");
-    converge_to(&mut cluster, REST, &wanted);
+    converge_to(&mut cluster, RECOVERY, &wanted);
     let leave = cluster.leave(newcomer);
     cluster.wait(leave);
-    converge_to(&mut cluster, REST, &wanted);
+    converge_to(&mut cluster, RECOVERY, &wanted);
     cluster.run_for(secs(20));
     let captured = cluster.captured().to_vec();
     (cluster, wanted, captured)
 }
 
-/// Goal: noise on the port is refused, each packet counted, and disturbs nobody.
-/// Method: 2,000 datagrams of random bytes, the longest larger than any honest one.
+/// Goal: random datagrams are rejected and counted, and do no harm. Method: 2,000 of them, the longest larger than any valid one.
 #[test]
 fn random_datagrams_are_refused_and_counted() {
     let mut cluster = cluster(1, 3);
@@ -62,15 +61,14 @@ fn random_datagrams_are_refused_and_counted() {
         cluster.inject(B, A, &noise);
     }
     assert_eq!(refused(&cluster.stats(A)) - before, 2_000);
-    assert_rests(&mut cluster, secs(20));
+    assert_stays_idle(&mut cluster, secs(20));
     converge_to(&mut cluster, SOON, &all);
 }
 
-/// Goal: noise behind a valid head gets further, and loses nothing either.
-/// Method: the head of the cluster, then random bytes; with a SWIM part of random length, and without one. Ghosts
-/// that it may make are given up; every child goes on running.
+/// Goal: random bytes after a valid header do no harm either. Method: the cluster's header, then random bytes, with a SWIM part of random
+/// length and without one. Any phantom members are declared down, and every child keeps running.
 #[test]
-fn random_bytes_behind_a_valid_head_lose_nothing() {
+fn random_bytes_after_a_valid_header_lose_nothing() {
     let mut cluster = cluster(2, 3);
     let all = start_many(&mut cluster, 30);
     let codec = Codec::plaintext(&cluster.options().config.cluster);
@@ -86,13 +84,12 @@ fn random_bytes_behind_a_valid_head_lose_nothing() {
     assert!(refused(&cluster.stats(A)) > 2_000);
     let runs = cluster.journal().runs().len();
     cluster.run_for(secs(30));
-    converge_to(&mut cluster, REST, &all);
+    converge_to(&mut cluster, RECOVERY, &all);
     assert_eq!(cluster.journal().runs().len(), runs, "nothing restarted");
 }
 
-/// Goal: a packet that was damaged on the way is refused, whatever the damage.
-/// Method: every kind of datagram and frame of a lively minute, with each single bit flipped, with some bytes exchanged
-/// for noise, and cut to every length; nodes count what they refuse.
+/// Goal: a packet that was corrupted in transit is always rejected. Method: every kind of datagram and frame of a busy minute, with each
+/// bit flipped, with some bytes randomised, and truncated to every length. Nodes count the rejections.
 #[test]
 fn packets_with_any_flipped_bit_or_cut_to_any_length_are_refused() {
     let (mut cluster, wanted, captured) = recorded(13);
@@ -133,9 +130,8 @@ fn packets_with_any_flipped_bit_or_cut_to_any_length_are_refused() {
     converge_to(&mut cluster, SOON, &wanted);
 }
 
-/// Goal: a packet that was cut off by somebody who means it is refused or read as far as it goes, at every length.
-/// Method: datagrams of a lively minute, cut to every length under a checksum that fits, given to those to whom they
-/// were sent.
+/// Goal: a truncated packet with a valid checksum is rejected or read as far as it goes. Method: the datagrams of a busy minute are
+/// truncated to every length, given a valid checksum, and delivered to their original receivers.
 #[test]
 fn datagrams_cut_off_at_every_length_lose_nothing() {
     let (mut cluster, wanted, captured) = recorded(3);
@@ -145,16 +141,16 @@ fn datagrams_cut_off_at_every_length_lose_nothing() {
     assert!(by_len.len() > 20);
     for sent in by_len {
         for len in 0..sent.bytes.len() {
-            cluster.inject(sent.from, sent.to, &resealed(&sent.bytes[..len]));
+            cluster.inject(sent.from, sent.to, &with_valid_checksum(&sent.bytes[..len]));
         }
     }
     assert!(cluster.up().iter().any(|&node| refused(&cluster.stats(node)) > 100));
-    assert_rests(&mut cluster, secs(30));
-    converge_to(&mut cluster, REST, &wanted);
+    assert_stays_idle(&mut cluster, secs(30));
+    converge_to(&mut cluster, RECOVERY, &wanted);
 }
 
-/// Goal: old packets change nothing: no resurrection, no stop, no member.
-/// Method: every datagram of a lively minute is delivered again, in random order.
+/// Goal: old packets revive no child, stop none and add no member. Method: every datagram of a busy minute is delivered again, in random
+/// order.
 #[test]
 fn a_replay_of_every_datagram_changes_nothing() {
     for seed in 4..7 {
@@ -166,13 +162,12 @@ fn a_replay_of_every_datagram_changes_nothing() {
         for sent in captured.iter().filter(|sent| sent.to.0 < 3) {
             cluster.inject(sent.from, sent.to, &sent.bytes);
         }
-        assert_rests(&mut cluster, secs(30));
-        converge_to(&mut cluster, REST, &wanted);
+        assert_stays_idle(&mut cluster, secs(30));
+        converge_to(&mut cluster, RECOVERY, &wanted);
     }
 }
 
-/// Goal: nodes of another wire version are refused and counted.
-/// Method: honest datagrams with another version byte.
+/// Goal: packets of another wire version are rejected and counted. Method: valid datagrams with another version byte.
 #[test]
 fn packets_of_another_version_are_refused_and_counted() {
     let (mut cluster, wanted, captured) = recorded(7);
@@ -184,12 +179,12 @@ fn packets_of_another_version_are_refused_and_counted() {
         cluster.inject(sent.from, A, &other);
     }
     assert_eq!(cluster.stats(A).refused_wire_version - before, to_a.len() as u64);
-    assert_rests(&mut cluster, secs(20));
+    assert_stays_idle(&mut cluster, secs(20));
     converge_to(&mut cluster, SOON, &wanted);
 }
 
-/// Goal: two clusters that share seeds by mistake stay apart, and the operator is told.
-/// Method: a node of another cluster dials these seeds for a minute.
+/// Goal: two clusters that share seeds by mistake stay apart, and the operator is notified. Method: a node of another cluster dials these
+/// seeds for a minute.
 #[test]
 fn a_node_of_another_cluster_is_refused_with_a_reason_and_disturbs_nobody() {
     let mut cluster = cluster(8, 3);
@@ -197,27 +192,27 @@ fn a_node_of_another_cluster_is_refused_with_a_reason_and_disturbs_nobody() {
     let mut options = cluster.node_options();
     options.config.cluster = "other".into();
     let stranger = cluster.add_node_with("stranger", options);
-    assert_rests(&mut cluster, secs(60));
+    assert_stays_idle(&mut cluster, secs(60));
     for node in [A, B, C] {
         assert!(cluster.members(node).iter().all(|member| &*member.name != "stranger"));
     }
     assert_eq!(cluster.members(stranger).len(), 1);
     assert!(cluster.stats(A).refused_other_cluster > 0);
-    let told = cluster.events(stranger).iter().find_map(|(.., event)| match event {
+    let reported = cluster.events(stranger).iter().find_map(|(.., event)| match event {
         Event::JoinRefused { reason, .. } => Some(reason.clone()),
         _ => None,
     });
-    let reason = told.expect("it is told");
+    let reason = reported.expect("it is reported");
     assert!(reason.contains("other") && reason.contains(&cluster.options().config.cluster), "{reason}");
     let call = cluster.start(stranger, spec("child-000"));
     cluster.run_for(secs(1));
     assert!(matches!(cluster.reply(call), Some(Reply::Unavailable(Unavailable::Refused))), "{:?}", cluster.reply(call));
-    assert!(cluster.journal().runs().iter().all(|run| run.node != stranger), "it was never let in");
+    assert!(cluster.journal().runs().iter().all(|run| run.node != stranger), "it was never admitted");
     cluster.crash(stranger);
     converge_to(&mut cluster, SOON, &all);
 }
 
-/// Whether a frame greets a node that is to be joined.
+/// Whether a frame is the Hello of a join.
 fn is_join(frame: &[u8]) -> bool {
     let mut opened = Vec::new();
     let packet = Codec::plaintext("haulout").open(frame, Binding::Hello, &mut opened).ok();
@@ -225,7 +220,7 @@ fn is_join(frame: &[u8]) -> bool {
     matches!(message, Some(Message::Hello(hello)) if hello.purpose == Purpose::Join)
 }
 
-/// Every frame that nodes sent each other in a lively minute.
+/// Returns every frame that nodes sent each other in a busy minute.
 pub(crate) fn recorded_frames(options: Options) -> Vec<Vec<u8>> {
     let frames = Rc::new(RefCell::new(Vec::new()));
     let mut cluster = Cluster::new(options);
@@ -240,7 +235,7 @@ pub(crate) fn recorded_frames(options: Options) -> Vec<Vec<u8>> {
         cluster.add_node(&name(number));
     });
     cluster.run_for(secs(3));
-    // Large arguments travel over streams.
+    // Large arguments are sent over TCP.
     for (number, child) in ids(12).iter().enumerate() {
         let large = haulout::ChildSpec::raw(child.as_str(), "kind", vec![number as u8; 3_000]).expect("a spec");
         start(&mut cluster, NodeIdx(number % 3), large);
@@ -257,14 +252,14 @@ pub(crate) fn recorded_frames(options: Options) -> Vec<Vec<u8>> {
     frames
 }
 
-/// Goal: noise on a stream is refused, and the stream closed.
-/// Method: 500 streams whose first frame is random bytes, with and without a valid head, and one of a megabyte.
+/// Goal: a connection that sends random bytes is closed. Method: 500 connections whose first frame is random, with and without a valid
+/// header, and one frame of a megabyte.
 #[test]
-fn streams_of_random_frames_are_closed_and_counted() {
-    let mut lone = Lone::new();
+fn connections_with_random_frames_are_closed_and_counted() {
+    let mut single = SingleNode::new();
     let codec = Codec::plaintext("haulout");
     for number in 0..500 {
-        let noise = bytes(&mut lone.random, 600);
+        let noise = bytes(&mut single.random, 600);
         let mut frame = Vec::new();
         if number % 2 == 0 {
             codec.begin(&mut frame, &[]);
@@ -273,15 +268,15 @@ fn streams_of_random_frames_are_closed_and_counted() {
         if number % 4 == 0 {
             seal_plaintext(&mut frame, 0);
         }
-        lone.dialled_with(&[&frame]);
+        single.dialled_with(&[&frame]);
     }
-    lone.dialled_with(&[&vec![0; 1 << 20]]);
-    assert_eq!(lone.closed, 501);
-    assert!(refused(lone.node.stats()) >= 501);
-    lone.assert_works();
+    single.dialled_with(&[&vec![0; 1 << 20]]);
+    assert_eq!(single.closed, 501);
+    assert!(refused(single.node.stats()) >= 501);
+    single.assert_works();
 }
 
-/// The first frame of a stream in plaintext.
+/// Returns the first frame of a plaintext connection.
 fn hello_of(dialler: Identity, purpose: Purpose) -> Vec<u8> {
     let mut frame = Vec::new();
     Codec::plaintext("haulout").begin(&mut frame, &[]);
@@ -293,141 +288,136 @@ fn hello_of(dialler: Identity, purpose: Purpose) -> Vec<u8> {
     frame
 }
 
-/// Goal: nobody can take up streams for ever by asking to be watched.
-/// Method: one says that it is a member and dials 100 standing streams: one of them is kept. When it is declared down, none
-/// is, and it gets no other.
+/// Goal: persistent connections can't exhaust a node's connections. Method: a member opens 100 of them, and one is kept. Once the member is
+/// declared down, none is kept or accepted.
 #[test]
-fn one_standing_stream_is_kept_of_each_member_and_none_of_others() {
+fn one_persistent_connection_is_kept_per_member_and_none_for_others() {
     let watched = Identity { addr: SocketAddr::from(([10, 0, 0, 1], 7946)), bump: 0, instance: InstanceId::new(5) };
     let hello = hello_of(watched, Purpose::Watch);
-    let mut lone = Lone::new();
+    let mut single = SingleNode::new();
     for _ in 0..100 {
-        lone.held_with(&[&hello]);
+        single.held_with(&[&hello]);
     }
-    assert_eq!((lone.node.active().len(), lone.standing_streams(), lone.closed), (1, 1, 99));
-    lone.run_for(60);
-    assert_eq!((lone.node.active().len(), lone.standing_streams()), (0, 0));
-    let refused = lone.node.stats().watches_refused;
-    lone.held_with(&[&hello]);
-    assert_eq!((lone.standing_streams(), lone.node.stats().watches_refused), (0, refused + 1));
-    lone.assert_works();
+    assert_eq!((single.node.active().len(), single.persistent_connections(), single.closed), (1, 1, 99));
+    single.run_for(60);
+    assert_eq!((single.node.active().len(), single.persistent_connections()), (0, 0));
+    let refused = single.node.stats().watches_refused;
+    single.held_with(&[&hello]);
+    assert_eq!((single.persistent_connections(), single.node.stats().watches_refused), (0, refused + 1));
+    single.assert_works();
 }
 
-/// Goal: whoever opens streams and says nothing keeps nobody out.
-/// Method: 100 hosts open ten streams each and say nothing; one that comes then says its Hello and is answered. Of the
-/// silent ones there are never more than may be, and after a while none.
+/// Goal: silent connections do not lock members out. Method: 100 hosts open ten connections each and send nothing. A Hello on a later
+/// connection is still answered. The silent connections never exceed their limit, and are closed after a while.
 #[test]
-fn silent_streams_keep_no_member_from_dialling_in() {
+fn silent_connections_keep_no_member_from_dialling_in() {
     let member = Identity { addr: SocketAddr::from(([10, 0, 0, 1], 7946)), bump: 0, instance: InstanceId::new(5) };
-    let mut lone = Lone::new();
+    let mut single = SingleNode::new();
     for number in 0..1_000 {
-        lone.accepted_from(2 + number as u8 % 100);
-        assert!(lone.size("half-open streams") <= HALF_OPEN_MAX);
+        single.accepted_from(2 + number as u8 % 100);
+        assert!(single.size("half-open streams") <= HALF_OPEN_MAX);
     }
-    lone.drain();
-    assert_eq!(lone.node.stats().half_open_evicted as usize, 1_000 - HALF_OPEN_MAX);
-    assert_eq!(lone.refusals(), [(RefusalReason::HalfOpenStreams, 1)], "told once");
-    let conn = lone.held_with(&[&hello_of(member, Purpose::Messages)]);
-    assert!(lone.node.has_shaken_hands(conn));
+    single.drain();
+    assert_eq!(single.node.stats().half_open_evicted as usize, 1_000 - HALF_OPEN_MAX);
+    assert_eq!(single.refusals(), [(RefusalReason::HalfOpenStreams, 1)], "reported once");
+    let conn = single.held_with(&[&hello_of(member, Purpose::Messages)]);
+    assert!(single.node.has_shaken_hands(conn));
     for _ in 0..1_000 {
-        lone.accepted_from(200);
+        single.accepted_from(200);
     }
-    assert!(lone.node.has_shaken_hands(conn), "streams that are open make room for none");
-    lone.run_for(11);
-    assert_eq!(lone.size("half-open streams"), 0);
-    lone.assert_works();
+    assert!(single.node.has_shaken_hands(conn), "established connections are not evicted");
+    single.run_for(11);
+    assert_eq!(single.size("half-open streams"), 0);
+    single.assert_works();
 }
 
-/// Goal: one member takes no more places than it may have use for. Method: it opens a hundred streams, says its Hello on each
-/// and keeps them open; the newest of them stay.
+/// Goal: a member can hold only a bounded number of connections. Method: it opens a hundred, sends a Hello on each and keeps them open.
+/// Only the newest remain.
 #[test]
-fn one_member_has_a_bounded_number_of_streams() {
+fn one_member_has_a_bounded_number_of_connections() {
     let member = Identity { addr: SocketAddr::from(([10, 0, 0, 1], 7946)), bump: 0, instance: InstanceId::new(5) };
-    let mut lone = Lone::new();
+    let mut single = SingleNode::new();
     let hello = hello_of(member, Purpose::Messages);
-    let streams: Vec<_> = (0..100).map(|_| lone.held_with(&[&hello])).collect();
+    let streams: Vec<_> = (0..100).map(|_| single.held_with(&[&hello])).collect();
     let (old, new) = streams.split_at(92);
-    assert!(old.iter().all(|conn| !lone.node.has_shaken_hands(*conn)));
-    assert!(new.iter().all(|conn| lone.node.has_shaken_hands(*conn)));
-    assert_eq!(lone.node.stats().streams_crowded_out, 92);
-    assert_eq!(lone.refusals(), [(RefusalReason::PeerStreams, 1)]);
-    lone.assert_works();
+    assert!(old.iter().all(|conn| !single.node.has_shaken_hands(*conn)));
+    assert!(new.iter().all(|conn| single.node.has_shaken_hands(*conn)));
+    assert_eq!(single.node.stats().streams_crowded_out, 92);
+    assert_eq!(single.refusals(), [(RefusalReason::PeerStreams, 1)]);
+    single.assert_works();
 }
 
-/// Goal and method: with `check_source` a Hello counts from the host that its sender advertises, whatever the port, and from no
-/// other one.
+/// Goal and method: with `check_source`, a Hello is accepted only from the host that its sender advertises, on any port.
 #[test]
-fn with_check_source_streams_count_only_from_their_senders_host() {
-    let mut lone = Lone::of(Config {
+fn with_check_source_connections_count_only_from_their_senders_host() {
+    let mut single = SingleNode::of(Config {
         check_source: true,
         security: Security::Plaintext { allow_beyond_loopback: true },
         ..Config::default()
     });
     for (host, is_believed) in [(2, false), (1, true)] {
         let member = Identity { addr: SocketAddr::from(([10, 0, 0, 1], 7946)), bump: 0, instance: InstanceId::new(5) };
-        let conn = lone.accepted_from(host);
+        let conn = single.accepted_from(host);
         let hello = hello_of(member, Purpose::Messages);
-        lone.node.handle_stream(lone.now, conn, StreamEvent::Frame(&hello));
-        assert_eq!(lone.node.has_shaken_hands(conn), is_believed);
+        single.node.handle_stream(single.now, conn, StreamEvent::Frame(&hello));
+        assert_eq!(single.node.has_shaken_hands(conn), is_believed);
     }
-    assert_eq!(lone.node.stats().refused_source, 1);
-    lone.assert_works();
+    assert_eq!(single.node.stats().refused_source, 1);
+    single.assert_works();
 }
 
-/// Goal: nobody makes a node hand on more than a member ever has it hand on. Method: what is to be relayed to another member
-/// is as long as a message about a child may be, and twice as long.
+/// Goal: a node relays nothing longer than a correct member would send. Method: a relay request with the maximum length of a message about
+/// a child, and one twice as long.
 #[test]
-fn what_is_relayed_has_a_bounded_length() {
+fn relayed_messages_have_a_bounded_length() {
     let identity = |host: u8| Identity {
         addr: SocketAddr::from(([10, 0, 0, host], 7946)),
         bump: 0,
         instance: InstanceId::new(host.into()),
     };
-    let mut lone = Lone::new();
-    let greet = |lone: &mut Lone, host| lone.held_with(&[&hello_of(identity(host), Purpose::Messages)]);
-    let conn = greet(&mut lone, 1);
-    let say = |lone: &mut Lone, message: &Message| {
+    let mut single = SingleNode::new();
+    let greet = |single: &mut SingleNode, host| single.held_with(&[&hello_of(identity(host), Purpose::Messages)]);
+    let conn = greet(&mut single, 1);
+    let say = |single: &mut SingleNode, message: &Message| {
         let mut frame = Vec::new();
         Codec::plaintext("haulout").begin(&mut frame, &[]);
         frame = postcard::to_extend(&identity(1), frame).expect("an identity can be written");
         frame = postcard::to_extend(message, frame).expect("a message can be written");
         seal_plaintext(&mut frame, 0);
-        lone.node.handle_stream(lone.now, conn, StreamEvent::Frame(&frame));
-        lone.drain();
+        single.node.handle_stream(single.now, conn, StreamEvent::Frame(&frame));
+        single.drain();
     };
     let other = TableEntry { identity: identity(2), incarnation: 0, state: TableState::Alive };
-    say(&mut lone, &Message::Table(vec![other]));
+    say(&mut single, &Message::Table(vec![other]));
     for (bytes, refused) in [(70_000, 0), (140_000, 1)] {
-        say(&mut lone, &Message::Relay(identity(2), vec![0; bytes]));
-        assert_eq!(lone.node.stats().refused_limit, refused, "{bytes}");
+        say(&mut single, &Message::Relay(identity(2), vec![0; bytes]));
+        assert_eq!(single.node.stats().refused_limit, refused, "{bytes}");
     }
-    lone.assert_works();
+    single.assert_works();
 }
 
-/// Goal: a flood fills neither the log nor the queue of who listens.
-/// Method: 100 packets of noise a second for three minutes: told at once and then once a minute, nothing being left out of
-/// the counts.
+/// Goal: a flood fills neither the log nor the event queue. Method: 100 invalid packets a second for three minutes. They are reported at
+/// once and then once a minute, and the counts are complete.
 #[test]
-fn refused_input_is_told_of_once_a_minute() {
-    let mut lone = Lone::new();
+fn rejected_input_is_reported_once_a_minute() {
+    let mut single = SingleNode::new();
     let from = SocketAddr::from(([10, 0, 0, 1], 7946));
     for _ in 0..3 * 60 {
         for _ in 0..100 {
-            lone.node.handle_datagram(lone.now, from, b"noise that is no packet");
+            single.node.handle_datagram(single.now, from, b"noise that is no packet");
         }
-        lone.drain();
-        lone.run_for(1);
+        single.drain();
+        single.run_for(1);
     }
-    let told: Vec<u64> = lone.refusals().into_iter().map(|(_, count)| count).collect();
-    assert_eq!(told, [1, 6_000, 6_000]);
-    assert_eq!(lone.node.stats().refused_malformed, 18_000);
+    let reported: Vec<u64> = single.refusals().into_iter().map(|(_, count)| count).collect();
+    assert_eq!(reported, [1, 6_000, 6_000]);
+    assert_eq!(single.node.stats().refused_malformed, 18_000);
 }
 
-/// Goal: made-up members come in no faster than a node can look at them, and what comes with them from a member still counts.
-/// Method: one member gossips of fifty others in each of a hundred packets, all within a moment. So many are taken as may
-/// come at once; the member is not forgotten.
+/// Goal: a node accepts invented members no faster than it can probe them, and still accepts the rest of the packet. Method: a member
+/// gossips about fifty others in each of a hundred packets, all at once. Only the burst limit is accepted, and the sender stays a member.
 #[test]
-fn a_flood_of_made_up_members_is_taken_in_at_a_bounded_rate() {
+fn a_flood_of_invented_members_is_accepted_at_a_bounded_rate() {
     let me = SocketAddr::from(([10, 9, 9, 9], 7946));
     let identity = |number: u64| {
         let [.., high, low] = number.to_be_bytes();
@@ -437,7 +427,7 @@ fn a_flood_of_made_up_members_is_taken_in_at_a_bounded_rate() {
             instance: InstanceId::new(1_000 + number),
         }
     };
-    let mut lone = Lone::new();
+    let mut single = SingleNode::new();
     let dst = Identity { addr: me, bump: 0, instance: InstanceId::new(99) };
     for number in 0..100 {
         let header = foca::Header { src: identity(0), src_incarnation: number, dst, message: foca::Message::Gossip };
@@ -450,64 +440,62 @@ fn a_flood_of_made_up_members_is_taken_in_at_a_bounded_rate() {
         let mut packet = Vec::new();
         Codec::plaintext("haulout").begin(&mut packet, &swim);
         seal_plaintext(&mut packet, 0);
-        lone.node.handle_datagram(lone.now, identity(0).addr, &packet);
-        lone.drain();
+        single.node.handle_datagram(single.now, identity(0).addr, &packet);
+        single.drain();
     }
-    let active = lone.node.active();
+    let active = single.node.active();
     assert!((950..=1_024).contains(&active.len()), "{}", active.len());
     assert!(active.contains(&identity(0)));
-    assert!(lone.node.stats().refused_newcomers > 70);
+    assert!(single.node.stats().refused_newcomers > 70);
 }
 
-/// Goal: frames that were cut off or changed on their way crash nothing.
-/// Method: every kind of frame of a lively minute: cut to many lengths, with bits flipped, repeated and out of
-/// order, behind an honest greeting and without one.
+/// Goal: truncated or modified frames cause no panic. Method: every kind of frame of a busy minute, truncated to many lengths, with bits
+/// flipped, repeated and out of order, with and without a valid Hello before it.
 #[test]
 fn frames_cut_off_changed_and_out_of_order_crash_nothing() {
     let frames = recorded_frames(Options::seeded(10));
-    // The first ones only ask whether their sender fits in, and end with the answer.
-    let hello = frames.iter().find(|frame| is_join(frame)).expect("somebody joined").clone();
-    let mut lone = Lone::new();
+    // The first connections only check whether their sender would be admitted, and close after the answer.
+    let hello = frames.iter().find(|frame| is_join(frame)).expect("a node joined").clone();
+    let mut single = SingleNode::new();
     for (number, frame) in frames.iter().take(300).enumerate() {
-        lone.dialled_with(&[&hello, frame, frame]);
-        lone.dialled_with(&[frame, &hello]);
+        single.dialled_with(&[&hello, frame, frame]);
+        single.dialled_with(&[frame, &hello]);
         let step = 1 + frame.len() / 40;
         for len in (0..frame.len()).step_by(step) {
-            lone.dialled_with(&[&hello, &resealed(&frame[..len])]);
+            single.dialled_with(&[&hello, &with_valid_checksum(&frame[..len])]);
         }
         for _ in 0..10 {
             let mut changed = frame.clone();
-            let bit = lone.random.below(changed.len() * 8);
+            let bit = single.random.below(changed.len() * 8);
             changed[bit / 8] ^= 1 << (bit % 8);
-            lone.dialled_with(&[&hello, &resealed(&changed)]);
+            single.dialled_with(&[&hello, &with_valid_checksum(&changed)]);
         }
         if number % 20 == 0 {
-            lone.run_for(1);
+            single.run_for(1);
         }
     }
-    assert!(refused(lone.node.stats()) > 300);
-    lone.assert_works();
+    assert!(refused(single.node.stats()) > 300);
+    single.assert_works();
 }
 
-/// Goal: changed datagrams crash nothing.
-/// Method: every datagram of a lively minute with a few bits flipped, given to a node that is alone.
+/// Goal: modified datagrams cause no panic. Method: a single node receives every datagram of a busy minute with a few bits flipped.
 #[test]
 fn datagrams_with_changed_bits_crash_nothing() {
     let (_, _, captured) = recorded(11);
-    let mut lone = Lone::new();
+    let mut single = SingleNode::new();
     let from = SocketAddr::from(([10, 0, 0, 1], 7946));
     for (number, sent) in captured.iter().take(3_000).enumerate() {
         let mut changed = sent.bytes.clone();
         for _ in 0..1 + number % 3 {
-            // Behind the head, which would only have it refused.
-            let bit = 88 + lone.random.below((changed.len() - 11) * 8);
+            // Skip the header, where a flipped bit would only get the packet rejected.
+            let bit = 88 + single.random.below((changed.len() - 11) * 8);
             changed[bit / 8] ^= 1 << (bit % 8);
         }
-        lone.node.handle_datagram(lone.now, from, &resealed(&changed));
-        lone.drain();
+        single.node.handle_datagram(single.now, from, &with_valid_checksum(&changed));
+        single.drain();
         if number % 50 == 0 {
-            lone.run_for(1);
+            single.run_for(1);
         }
     }
-    lone.assert_works();
+    single.assert_works();
 }

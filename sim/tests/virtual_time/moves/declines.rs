@@ -1,4 +1,4 @@
-//! Hosts that can't start a kind for a while, seen over a longer time.
+//! Long-term behaviour of hosts that temporarily can't start a kind.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
@@ -54,17 +54,16 @@ fn running_on(cluster: &Cluster, node: NodeIdx) -> usize {
     cluster.journal().runs().iter().filter(|run| run.is_running() && run.node == node).count()
 }
 
-fn figures(cluster: &Cluster, node: NodeIdx) -> ScopeStats {
-    cluster.node(node).expect("it lives").measured().scopes
+fn metrics(cluster: &Cluster, node: NodeIdx) -> ScopeStats {
+    cluster.node(node).expect("it is running").measured().scopes
 }
 
 fn starts_on(cluster: &Cluster, node: NodeIdx) -> usize {
     cluster.journal().runs().iter().filter(|run| run.node == node).count()
 }
 
-/// Goal: a host that lacks something when it joins a healthy cluster interrupts three children, for well under a second, and takes
-/// its share within about a minute after it has what it needs. Method: 2,000 children; afterwards a new one is started every
-/// second. Nothing that runs is stopped to try.
+/// Goal: a broken host that joins a healthy cluster interrupts three children for well under a second, and takes its share within about a
+/// minute of being repaired. Method: 2,000 children, and afterwards a new one every second. No running child is stopped for a trial.
 #[test]
 fn a_broken_host_interrupts_few_and_comes_back() {
     let (mut cluster, broken) = cluster(2);
@@ -76,7 +75,7 @@ fn a_broken_host_interrupts_few_and_comes_back() {
     cluster.expect(Duration::from_millis(500), "all run again", |cluster| running(cluster) == 2_000);
     cluster.run_for(secs(300));
     assert_eq!((running(&cluster), starts_on(&cluster, C)), (2_000, 3));
-    assert_eq!(figures(&cluster, C).kinds_declined, 1);
+    assert_eq!(metrics(&cluster, C).kinds_declined, 1);
     broken.set(&[]);
     for minute in 0..70 {
         start(&mut cluster, &format!("later-{minute}"), 1);
@@ -84,7 +83,7 @@ fn a_broken_host_interrupts_few_and_comes_back() {
     }
     assert!(running_on(&cluster, C) > 500, "{} run on c", running_on(&cluster, C));
     assert_eq!(running(&cluster), 2_070);
-    assert_eq!(figures(&cluster, C).kinds_declined, 0);
+    assert_eq!(metrics(&cluster, C).kinds_declined, 0);
     cluster.converge(secs(30));
 }
 
@@ -101,10 +100,10 @@ fn thousands_of_new_children_are_not_each_tried_on_a_broken_host() {
     assert!(starts_on(&cluster, C) < 30, "{} starts on c", starts_on(&cluster, C));
 }
 
-/// Goal: when what all children need is gone for everybody, none is lost or without a node, few move, and all come back.
-/// Method: all of them fail within some seconds, and can't start again for five minutes.
+/// Goal: when a dependency of all children fails on every node, no child is lost or unplaced, few move, and all recover. Method: all
+/// children fail within a few seconds, and can't start for five minutes.
 #[test]
-fn what_is_gone_for_everybody_makes_nobody_lose_children() {
+fn an_outage_on_all_nodes_loses_no_child() {
     let (mut cluster, broken) = cluster(3);
     let ending = Plan::ending(Range::new(secs(20), secs(30)), Outcome::Error("connection lost".into()));
     cluster.children().plan(ending);
@@ -114,16 +113,16 @@ fn what_is_gone_for_everybody_makes_nobody_lose_children() {
     broken.set(&[0, 1, 2]);
     cluster.run_for(secs(330));
     assert_eq!(running(&cluster), 0);
-    assert_eq!(figures(&cluster, C).children_unplaced, 0);
+    assert_eq!(metrics(&cluster, C).children_unplaced, 0);
     cluster.children().plan(Plan::default());
     broken.set(&[]);
     cluster.expect(secs(80), "all run again", |cluster| running(cluster) == 300);
     let after: Vec<usize> = (0..3).map(|node| running_on(&cluster, NodeIdx(node))).collect();
-    assert_eq!(before, after, "and where they were");
+    assert_eq!(before, after, "they run on their original nodes");
 }
 
-/// Goal: a host that loses what its children need while others have it gives them away. Method: those of c fail half a minute
-/// after they started, and then can't start there.
+/// Goal: when a dependency fails on one host only, its children move to the others. Method: the children on c fail 30 seconds after they
+/// started, and then can't start there.
 #[test]
 fn a_host_that_breaks_later_gives_its_children_away() {
     let (mut cluster, _) = cluster(3);
@@ -139,23 +138,22 @@ fn a_host_that_breaks_later_gives_its_children_away() {
     cluster.expect(secs(90), "all run elsewhere", |cluster| running(cluster) == 30 && running_on(cluster, C) == 0);
 }
 
-/// Goal: a node that is alone with its children tries them for ever, and so do two. Method: all starts fail for five minutes.
+/// Goal: clusters of one or two nodes retry their children forever. Method: all starts fail for five minutes.
 #[test]
-fn small_clusters_go_on_trying() {
+fn small_clusters_keep_retrying() {
     for nodes in [1, 2] {
         let (mut cluster, broken) = cluster(nodes);
         broken.set(&[0, 1]);
         start(&mut cluster, "child", 20);
         cluster.run_for(secs(300));
-        assert_eq!(figures(&cluster, NodeIdx(0)).children_unplaced, 0, "of {nodes}");
+        assert_eq!(metrics(&cluster, NodeIdx(0)).children_unplaced, 0, "of {nodes}");
         broken.set(&[]);
         cluster.expect(secs(80), "all run", |cluster| running(cluster) == 20);
         cluster.converge(secs(80));
     }
 }
 
-/// Goal: children leave a healthy node that leaves, although they would belong to one that can't start them. Method: b leaves
-/// beside c.
+/// Goal: a healthy node can drain its children although their next owner can't start them. Method: b leaves while c is broken.
 #[test]
 fn a_broken_host_holds_up_no_leave() {
     let (mut cluster, broken) = cluster(2);

@@ -1,4 +1,4 @@
-//! Children of a group are spread evenly, whoever joins, leaves, starts or ends.
+//! Children of a group are spread evenly as nodes join and leave, and as children start and end.
 
 use haulout::proto::{Reply, Rules};
 use haulout::{ChildSpec, ChildState, GROUP_CHILDREN_MAX, SpecError, StartError, Unplaced, UpdateError};
@@ -15,21 +15,21 @@ fn start_consumers(cluster: &mut Cluster, count: usize) -> Vec<String> {
     for id in &ids {
         assert!(start(cluster, A, consumer(id)));
     }
-    converge_to(cluster, REST, &ids);
+    converge_to(cluster, RECOVERY, &ids);
     ids
 }
 
-/// How many children run on each node that is up, the fewest first.
+/// Returns the number of children on each running node, in ascending order.
 fn numbers(cluster: &Cluster) -> Vec<usize> {
     let mut numbers: Vec<usize> = cluster.up().into_iter().map(|node| running_on(cluster, node).len()).collect();
     numbers.sort_unstable();
     numbers
 }
 
-/// Goal: three consumers on three nodes run one on each, and stay even through everything planned and unplanned.
-/// Method: sizes that do and do not divide; a node joins, one leaves, one dies, children end.
+/// Goal: three consumers on three nodes run one on each, and a group stays balanced through planned and unplanned changes. Method: sizes
+/// that do and do not divide evenly. A node joins, one leaves, one dies, and children end.
 #[test]
-fn a_group_is_even_at_rest() {
+fn a_group_is_balanced_when_idle() {
     for (seed, count, expected) in [
         (0, 3, [&[1, 1, 1][..], &[0, 1, 1, 1], &[1, 1, 1], &[1, 2], &[1, 1]]),
         (1, 8, [&[2, 3, 3], &[2, 2, 2, 2], &[2, 3, 3], &[4, 4], &[3, 4]]),
@@ -39,22 +39,22 @@ fn a_group_is_even_at_rest() {
         let ids = start_consumers(&mut cluster, count);
         let mut seen = vec![numbers(&cluster)];
         cluster.add_node("d");
-        cluster.converge(REST);
+        cluster.converge(RECOVERY);
         seen.push(numbers(&cluster));
         let leave = cluster.leave(C);
         cluster.wait(leave);
-        converge_to(&mut cluster, REST, &ids);
+        converge_to(&mut cluster, RECOVERY, &ids);
         seen.push(numbers(&cluster));
         cluster.crash(B);
         cluster.run_for(DETECTION_MAX);
-        converge_to(&mut cluster, REST, &ids);
+        converge_to(&mut cluster, RECOVERY, &ids);
         seen.push(numbers(&cluster));
         terminate(&mut cluster, A, &ids[0]);
-        converge_to(&mut cluster, REST, &ids[1..]);
+        converge_to(&mut cluster, RECOVERY, &ids[1..]);
         seen.push(numbers(&cluster));
         assert_eq!(seen, expected, "seed {seed}");
         assert_no_overlap(&cluster);
-        assert_rests(&mut cluster, secs(30));
+        assert_stays_idle(&mut cluster, secs(30));
     }
 }
 
@@ -73,7 +73,7 @@ fn a_child_may_change_its_group() {
             assert!(matches!(cluster.wait(update), Reply::Updated(Ok(true))));
         }
     }
-    converge_to(&mut cluster, REST, &ids);
+    converge_to(&mut cluster, RECOVERY, &ids);
     let on = |node, group: &[usize]| {
         let running = running_on(&cluster, node);
         group.iter().filter(|number| running.contains(&ids[**number])).count()
@@ -86,8 +86,8 @@ fn a_child_may_change_its_group() {
     assert_invariants(&cluster);
 }
 
-/// Goal: a user is told why a child does not fit into its group, and nothing changes by it. Method: another kind, another selector, one
-/// child too many; and a child that is in the group already may change.
+/// Goal: a child that does not fit its group is refused with the reason, and nothing changes. Method: another kind, another selector, and
+/// one child too many. A child that is already in the group may be updated.
 #[test]
 fn what_does_not_fit_into_a_group_is_refused() {
     let mut cluster = cluster(3, 2);
@@ -113,12 +113,12 @@ fn what_does_not_fit_into_a_group_is_refused() {
     assert!(matches!(answer, Reply::Updated(Err(UpdateError::Spec(SpecError::GroupFull { .. })))), "{answer:?}");
     let update = cluster.update(B, elsewhere("last"));
     assert!(matches!(cluster.wait(update), Reply::Updated(Ok(true))));
-    cluster.converge(REST);
+    cluster.converge(RECOVERY);
     assert_eq!(state(&mut cluster, A, "last"), Some(ChildState::Unplaced(Unplaced::NodeSelector)));
 }
 
-/// Goal: where starts crossed that do not fit together, all nodes agree, every child runs, and the group is even but for what does not fit.
-/// Method: both sides of a split fill one group.
+/// Goal: after conflicting concurrent starts, all nodes agree, every child runs, and the group is balanced except for the children that do
+/// not fit. Method: both sides of a partition fill the same group.
 #[test]
 fn a_group_that_was_filled_twice_is_spread_as_far_as_it_may_be() {
     let mut cluster = cluster(4, 4);
@@ -131,24 +131,24 @@ fn a_group_that_was_filled_twice_is_spread_as_far_as_it_may_be() {
     }
     cluster.heal();
     cluster.run_for(secs(30));
-    assert_eq!(cluster.converge(REST).len(), 400);
+    assert_eq!(cluster.converge(RECOVERY).len(), 400);
     let numbers = numbers(&cluster);
     assert!(numbers.iter().all(|number| (64..=64 + 144).contains(number)), "{numbers:?}");
 }
 
-/// Goal: nodes of the first release never run a child of a group, and lose none. Method: two of them, one of this revision; it leaves and
-/// comes back, and then they are replaced.
+/// Goal: 0.1.0 nodes never run a child of a group, and lose none. Method: two such nodes and a current one, which leaves and returns. Then
+/// the old nodes are replaced.
 #[test]
 fn children_of_groups_wait_for_nodes_that_know_them() {
     let mut cluster = cluster_with(Options { sabotage: FIRST_RELEASE, ..Options::seeded(5) }, 2);
     cluster.deploy(Rules::default());
     let c = cluster.add_node("c");
-    cluster.converge(REST);
+    cluster.converge(RECOVERY);
     let ids = ids(4);
     for id in &ids {
         assert!(start(&mut cluster, c, consumer(id)));
     }
-    converge_to(&mut cluster, REST, &ids);
+    converge_to(&mut cluster, RECOVERY, &ids);
     assert_eq!(numbers(&cluster), [0, 0, 4]);
     let leave = cluster.leave(c);
     cluster.wait(leave);
@@ -160,9 +160,9 @@ fn children_of_groups_wait_for_nodes_that_know_them() {
             cluster.wait(leave);
         }
         cluster.restart(node);
-        cluster.converge(REST);
+        cluster.converge(RECOVERY);
     }
-    converge_to(&mut cluster, REST, &ids);
+    converge_to(&mut cluster, RECOVERY, &ids);
     assert_eq!(numbers(&cluster), [1, 1, 2]);
     let is_old = |node: NodeIdx| node == A || node == B;
     let first = cluster.journal().runs().iter().find(|run| is_old(run.node)).expect("they run there in the end");

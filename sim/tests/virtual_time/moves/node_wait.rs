@@ -1,4 +1,4 @@
-//! Children that wait for their node when it is gone, and start there again.
+//! Children that wait for their node to return, and start there again.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -16,14 +16,14 @@ fn waiting(id: &str) -> ChildSpec {
     spec(id).wait_for_node(WAIT).expect("room for it")
 }
 
-/// So many nodes with so many children that wait, and as many that do not.
+/// Returns a cluster with `count` children that wait for their node, and as many that do not.
 fn cluster_of(seed: u64, nodes: usize, count: usize) -> (Cluster, Vec<String>, Vec<String>) {
     let mut cluster = cluster_with(Options { seed_nodes: nodes - 1, ..Options::seeded(seed) }, nodes);
     let waits = ids(count);
     waits.iter().for_each(|id| assert!(start(&mut cluster, A, waiting(id))));
     let moves: Vec<String> = (0..count).map(|number| format!("moves-{number}")).collect();
     moves.iter().for_each(|id| assert!(start(&mut cluster, B, spec(id))));
-    converge_to(&mut cluster, REST, &[&waits[..], &moves].concat());
+    converge_to(&mut cluster, RECOVERY, &[&waits[..], &moves].concat());
     (cluster, waits, moves)
 }
 
@@ -32,18 +32,18 @@ fn leave(cluster: &mut Cluster, nodes: &[NodeIdx]) {
     left.into_iter().for_each(|left| assert!(matches!(cluster.wait(left), Reply::Left(Ok(())))));
 }
 
-/// On how many different nodes a child has run.
+/// Returns the number of different nodes on which a child has run.
 fn places(cluster: &Cluster, id: &str) -> usize {
     runs(cluster, id).iter().map(|run| run.node).collect::<BTreeSet<_>>().len()
 }
 
-/// When the first of some children started again after a moment.
+/// Returns the time of the first start of any of these children after `from`.
 fn first_start(cluster: &Cluster, ids: &BTreeSet<String>, from: Time) -> Option<Time> {
     ids.iter().flat_map(|id| runs(cluster, id)).map(|run| run.began).filter(|began| *began > from).min()
 }
 
-/// Goal: while all nodes are replaced under their names, a child that waits runs nowhere else, and is interrupted once. Method: one after the
-/// other and several at once, with and without versions; the last one, which is no seed, comes back with another address.
+/// Goal: while all nodes are replaced under the same names, a waiting child runs nowhere else and is interrupted once. Method: one at a
+/// time and several at once, with and without versions. The last node, which is not a seed, returns with another address.
 #[test]
 fn children_return_with_their_nodes() {
     for (seed, at_once, has_version) in [(0, 1, false), (1, 1, true), (2, 3, false), (3, 3, true), (4, 5, true)] {
@@ -73,15 +73,15 @@ fn children_return_with_their_nodes() {
         assert_eq!(with_state, journal.runs().len() - waits.len() - moves.len(), "seed {seed}");
         assert!(moves.iter().any(|id| places(&cluster, id) > 1));
         assert_no_overlap(&cluster);
-        assert_rests(&mut cluster, secs(60));
+        assert_stays_idle(&mut cluster, secs(60));
         assert_invariants(&cluster);
     }
 }
 
-/// Goal: when the time is up, a child that waits starts elsewhere, not before and not much later, and moves back to its node. Method: a node
-/// that leaves, and one that crashes.
+/// Goal: a waiting child starts elsewhere when its timeout expires, not before and not much later, and moves back to its node. Method: a
+/// node that leaves, and one that crashes.
 #[test]
-fn children_wait_for_so_long_and_no_longer() {
+fn children_wait_until_their_timeout() {
     for seed in 0..4 {
         let (mut cluster, waits, moves) = cluster_of(seed, 3, 40);
         let mine: BTreeSet<String> = running_on(&cluster, B).into_iter().filter(|id| waits.contains(id)).collect();
@@ -102,14 +102,15 @@ fn children_wait_for_so_long_and_no_longer() {
         let waited = first_start(&cluster, &mine, from).expect("they run").since(gone);
         assert!((WAIT..WAIT + DETECTION_MAX).contains(&waited), "seed {seed}: {waited:?}");
         cluster.restart(B);
-        converge_to(&mut cluster, REST, &[&waits[..], &moves].concat());
+        converge_to(&mut cluster, RECOVERY, &[&waits[..], &moves].concat());
         assert!(mine.is_subset(&running_on(&cluster, B)), "seed {seed}");
         assert_no_overlap(&cluster);
         assert_invariants(&cluster);
     }
 }
 
-/// Goal: every node says for which one a child waits, and for how long. Method: listings and reasons while it waits, and when it runs again.
+/// Goal: every node reports which node a child waits for, and for how long. Method: listings and reasons while it waits, and when it runs
+/// again.
 #[test]
 fn listings_say_for_which_node_a_child_waits() {
     let (mut cluster, waits, _) = cluster_of(5, 4, 20);
@@ -129,14 +130,14 @@ fn listings_say_for_which_node_a_child_waits() {
         );
     }
     cluster.restart(home);
-    cluster.converge(REST);
+    cluster.converge(RECOVERY);
     assert_eq!(state(&mut cluster, home, &waits[0]), Some(ChildState::Running));
 }
 
-/// Goal: what makes the wait senseless ends it. Method: of the children of a node that has left, one is updated, one terminated and one
-/// updated not to wait; the node comes back and knows the kind no more.
+/// Goal: a wait ends when it becomes pointless. Method: of the children of a node that has left, one is updated, one is terminated, and one
+/// is updated not to wait. Then the node returns without their kind.
 #[test]
-fn a_wait_without_sense_ends() {
+fn a_pointless_wait_ends() {
     let (mut cluster, mut waits, moves) = cluster_of(6, 3, 40);
     let mine: Vec<String> = waits.iter().filter(|id| runner(&cluster, id) == B).cloned().collect();
     leave(&mut cluster, &[B]);
@@ -157,8 +158,8 @@ fn a_wait_without_sense_ends() {
     assert_invariants(&cluster);
 }
 
-/// Goal: a child that has never run waits for nobody, nor does one that ran elsewhere. Method: children are started while a node is away; one
-/// that stays on another node than its own loses that.
+/// Goal: a child waits only for the node that ran it. Method: children are started while a node is away, and a staying child that runs on a
+/// node other than its owner loses that node.
 #[test]
 fn only_the_node_that_had_a_child_is_waited_for() {
     let (mut cluster, waits, moves) = cluster_of(7, 3, 40);
@@ -171,22 +172,22 @@ fn only_the_node_that_had_a_child_is_waited_for() {
     assert!(later.iter().all(|id| alive(&cluster, id).is_running()));
     cluster.restart(B);
     let all = [&waits[..], &moves, &later].concat();
-    converge_to(&mut cluster, REST, &all);
+    converge_to(&mut cluster, RECOVERY, &all);
     assert!(later.iter().all(|id| runs(&cluster, id).len() == 1), "they stay");
     let on_c: Vec<String> = later.iter().filter(|id| runner(&cluster, id) == C).cloned().collect();
     leave(&mut cluster, &[C]);
     cluster.run_for(SOON);
-    // Those that belong to b go there, and those of c wait for it.
+    // The children that b owns move there, and those that c owns wait for it.
     let moved = on_c.iter().filter(|id| runs(&cluster, id).len() == 2).count();
     assert!(0 < moved && moved < on_c.len(), "{moved} of {}", on_c.len());
     cluster.restart(C);
-    converge_to(&mut cluster, REST, &all);
+    converge_to(&mut cluster, RECOVERY, &all);
     assert_no_overlap(&cluster);
     assert_invariants(&cluster);
 }
 
-/// Goal: a leave is as quick as ever, in stages too, and nothing is prepared in vain. Method: children of three stages that take a second to
-/// stop and ten to start.
+/// Goal: waiting children do not slow down a leave, with or without stages, and none is prepared needlessly. Method: children of three
+/// stages that take a second to stop and ten to start.
 #[test]
 fn a_leave_takes_no_longer() {
     let mut cluster = cluster(8, 3);
@@ -194,7 +195,7 @@ fn a_leave_takes_no_longer() {
         let staged = waiting(id).leave_stage((number % 3) as i8 - 1).and_then(ChildSpec::init_first);
         start(&mut cluster, A, staged.expect("room for it"));
     }
-    converge_to(&mut cluster, REST, &ids(30));
+    converge_to(&mut cluster, RECOVERY, &ids(30));
     cluster.children().plan(Plan {
         stop_delay: Range::fixed(millis(300)),
         start_delay: Range::fixed(secs(10)),
@@ -205,13 +206,13 @@ fn a_leave_takes_no_longer() {
     let took = cluster.now().since(from);
     assert!(took < millis(1_500), "{took:?}");
     cluster.restart(B);
-    converge_to(&mut cluster, REST, &ids(30));
+    converge_to(&mut cluster, RECOVERY, &ids(30));
     assert!(ids(30).iter().all(|id| places(&cluster, id) == 1));
     assert_invariants(&cluster);
 }
 
-/// Goal: a node that does not get on with its leave is not waited for. Method: one child goes on after its abort for ten minutes; the others
-/// of the node wait for a minute.
+/// Goal: children do not wait indefinitely for a node whose leave is stuck. Method: one child runs for ten minutes after its abort. The
+/// node's other children wait for a minute.
 #[test]
 fn a_node_that_can_not_leave_is_not_awaited() {
     let mut cluster = cluster(9, 3);
@@ -232,10 +233,10 @@ fn a_node_that_can_not_leave_is_not_awaited() {
     assert_no_overlap(&cluster);
 }
 
-/// Goal: nothing is lost and nothing runs twice, whoever goes while children wait. Method: the node that keeps them back crashes or leaves,
-/// the one that came back crashes again, and a split in between.
+/// Goal: no child is lost or runs twice, whichever node goes away while children wait. Method: the node that holds them back crashes or
+/// leaves, the returning node crashes again, and a partition occurs in between.
 #[test]
-fn whoever_goes_while_children_wait_loses_none() {
+fn no_waiting_child_is_lost_whichever_node_goes() {
     for seed in 10..22 {
         let (mut cluster, waits, moves) = cluster_of(seed, 5, 40);
         leave(&mut cluster, &[B]);
@@ -259,7 +260,7 @@ fn whoever_goes_while_children_wait_loses_none() {
             cluster.restart(B);
         }
         converge_to(&mut cluster, secs(200), &[&waits[..], &moves].concat());
-        assert_rests(&mut cluster, secs(60));
+        assert_stays_idle(&mut cluster, secs(60));
         assert_invariants(&cluster);
     }
 }

@@ -1,4 +1,4 @@
-//! A child runs only where its kind is known and its arguments are understood; until then everybody sees why not.
+//! A child runs only on nodes that know its kind and can decode its arguments. Until then, every node lists the reason.
 
 use haulout::proto::Reply;
 use haulout::{ChildState, Event, StartError, Unplaced};
@@ -13,7 +13,7 @@ fn a_kind_that_only_some_nodes_know_runs_only_there() {
     for seed in 0..3 {
         let mut cluster = cluster(seed, 3);
         let [d, e] = ["d", "e"].map(|name| add(&mut cluster, name, &["kind", "special"]));
-        cluster.converge(REST);
+        cluster.converge(RECOVERY);
         for child in ids(20) {
             start(&mut cluster, A, spec_of(&child, "special"));
         }
@@ -27,10 +27,10 @@ fn a_kind_that_only_some_nodes_know_runs_only_there() {
     }
 }
 
-/// Goal: a child runs only on nodes with the labels that it asks for, and says why it runs nowhere.
-/// Method: two of five nodes are in zone b, one of them with a gpu; that one dies, then the other; one comes back.
+/// Goal: a child runs only on nodes with the labels that it requires, and is otherwise listed with the reason. Method: two of five nodes
+/// are in zone b, one of them with a GPU. That one dies, then the other, and one returns.
 #[test]
-fn a_child_runs_only_where_the_labels_are_that_it_asks_for() {
+fn a_child_runs_only_on_nodes_with_the_labels_that_it_requires() {
     for seed in 0..3 {
         let mut cluster = cluster(seed, 3);
         let [d, e] = [("d", "no"), ("e", "yes")].map(|(name, gpu)| {
@@ -38,7 +38,7 @@ fn a_child_runs_only_where_the_labels_are_that_it_asks_for() {
             options.labels = [("zone", "b"), ("gpu", gpu)].map(|(key, value)| (key.into(), value.into())).into();
             cluster.add_node_with(name, options)
         });
-        cluster.converge(REST);
+        cluster.converge(RECOVERY);
         let wanting =
             |id: &str, labels: &[(&str, &str)]| spec(id).node_selector(labels.iter().copied()).expect("labels");
         for child in ids(20) {
@@ -71,7 +71,7 @@ fn an_update_of_the_node_selector_moves_the_child() {
         options.labels = [("zone".to_owned(), zone.to_owned())].into();
         cluster.add_node_with(zone, options);
     }
-    cluster.converge(REST);
+    cluster.converge(RECOVERY);
     let in_zone = |zone: &str| spec("child").node_selector([("zone", zone)]).expect("one label");
     start(&mut cluster, A, in_zone("b"));
     cluster.converge_to(SOON, &["child"]);
@@ -105,8 +105,8 @@ fn a_child_whose_kind_nobody_knows_stays_listed_as_unplaced_with_its_reason() {
     assert!(cluster.journal().runs().is_empty());
 }
 
-/// Goal: it starts when a node that knows its kind joins, and is unplaced again when that one leaves.
-/// Method: the knowing node joins, leaves, joins again and dies.
+/// Goal: an unplaced child starts when a node that knows its kind joins, and is unplaced again when that node leaves. Method: such a node
+/// joins, leaves, joins again and dies.
 #[test]
 fn an_unplaced_child_starts_when_a_node_that_knows_its_kind_joins() {
     let mut cluster = cluster(2, 3);
@@ -124,13 +124,13 @@ fn an_unplaced_child_starts_when_a_node_that_knows_its_kind_joins() {
     cluster.expect(secs(5), "it runs again", |cluster| !running_on(cluster, d).is_empty());
     cluster.crash(d);
     cluster.expect(DETECTION_MAX, "it is unplaced", unplaced);
-    cluster.converge_to(REST, &["child"]);
+    cluster.converge_to(RECOVERY, &["child"]);
     assert_eq!(runs(&cluster, "child").len(), 2);
     assert_epochs_rise(&runs(&cluster, "child"));
 }
 
-/// Goal: a child that only a newcomer could run does not look as if that were leaving. Method: one who looks at every step sees the
-/// newcomer before it has settled.
+/// Goal: a child that only a new node can run is never listed as if that node were draining. Method: the listing is checked at every step,
+/// including before the node has settled.
 #[test]
 fn a_child_that_only_a_newcomer_could_run_waits_until_that_has_settled() {
     let mut cluster = cluster(4, 3);
@@ -153,7 +153,7 @@ fn a_child_that_only_a_newcomer_could_run_waits_until_that_has_settled() {
 fn a_child_that_only_a_leaving_node_could_run_is_unplaced_because_it_drains() {
     let mut cluster = cluster(3, 2);
     let c = add(&mut cluster, "c", &["kind", "special"]);
-    cluster.converge(REST);
+    cluster.converge(RECOVERY);
     let slow = Plan { stop_delay: haulout_sim::Range::fixed(secs(3)), ..Plan::default() };
     cluster.children().plan_kind("kind", slow);
     let all = start_many(&mut cluster, 20);
@@ -168,8 +168,8 @@ fn a_child_that_only_a_leaving_node_could_run_is_unplaced_because_it_drains() {
     assert_eq!(cluster.journal().alive().count(), all.len());
 }
 
-/// Goal: a node that does not understand a child's arguments hands it to the next one.
-/// Method: the first two nodes in its order decline it; it runs on the third, and those two never ran its code.
+/// Goal: a child whose arguments a node can't decode goes to the next node. Method: its first two candidates decline it. It runs on the
+/// third, and the first two never run its code.
 #[test]
 fn a_child_that_a_node_declines_runs_on_the_next_one() {
     for seed in 0..4 {
@@ -182,15 +182,15 @@ fn a_child_that_a_node_declines_runs_on_the_next_one() {
         start(&mut cluster, A, spec("child"));
         cluster.converge_to(secs(3), &["child"]);
         assert_eq!(runner(&cluster, "child"), able, "seed {seed}");
-        assert_rests(&mut cluster, secs(20));
+        assert_stays_idle(&mut cluster, secs(20));
         assert_no_overlap(&cluster);
     }
 }
 
-/// Goal: a child that everybody declines is unplaced with the reason, and is not tried again and again.
-/// Method: one run per node and no more; a node that understands it joins and runs it.
+/// Goal: a child that every node declines is unplaced with the reason, and is not retried. Method: each node makes one attempt. Then a node
+/// that can decode it joins and runs it.
 #[test]
-fn a_child_that_everybody_declines_is_unplaced_with_the_reason_until_somebody_understands_it() {
+fn a_child_that_all_nodes_decline_is_unplaced_until_one_can_decode_it() {
     for seed in 0..4 {
         let mut cluster = cluster(seed, 3);
         cluster.children().plan_args(b"child", Plan::declining("unknown field"));
@@ -202,13 +202,13 @@ fn a_child_that_everybody_declines_is_unplaced_with_the_reason_until_somebody_un
         for node in cluster.up() {
             cluster.expect(secs(3), "it is unplaced", |cluster| state(cluster, node, "child") == declined);
         }
-        assert_rests(&mut cluster, secs(20));
+        assert_stays_idle(&mut cluster, secs(20));
         assert_eq!(runs(&cluster, "child").len(), 3, "seed {seed}");
-        let told = cluster.events(A).iter().filter(|(.., event)| matches!(event, Event::ChildDeclined { .. }));
-        assert_eq!(told.count(), 1);
+        let reported = cluster.events(A).iter().filter(|(.., event)| matches!(event, Event::ChildDeclined { .. }));
+        assert_eq!(reported.count(), 1);
         let newcomer = cluster.add_node("d");
         cluster.run_for(SOON);
-        cluster.converge_to(REST, &["child"]);
+        cluster.converge_to(RECOVERY, &["child"]);
         assert_eq!(runner(&cluster, "child"), newcomer, "seed {seed}");
     }
 }
@@ -221,7 +221,7 @@ fn a_node_runs_a_share_by_its_weight() {
     let mut options = cluster.node_options();
     options.weight = 300;
     let heavy = cluster.add_node_with("c", options);
-    cluster.converge(REST);
+    cluster.converge(RECOVERY);
     start_many(&mut cluster, 300);
     let count = running_on(&cluster, heavy).len();
     assert!((150..=210).contains(&count), "{count} of 300");

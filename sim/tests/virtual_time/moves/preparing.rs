@@ -14,7 +14,7 @@ fn slow(id: &str) -> ChildSpec {
     spec(id).init_first().expect("room for it")
 }
 
-/// Three nodes with so many children that are slow to start.
+/// Returns three nodes with `count` children that are slow to start.
 fn cluster_of(seed: u64, count: usize) -> (Cluster, Vec<String>) {
     let mut cluster = cluster(seed, 3);
     cluster.children().plan_kind("kind", Plan { start_delay: Range::fixed(INIT), ..Plan::default() });
@@ -22,12 +22,12 @@ fn cluster_of(seed: u64, count: usize) -> (Cluster, Vec<String>) {
     for id in &ids {
         assert!(start(&mut cluster, A, slow(id)));
     }
-    converge_to(&mut cluster, REST, &ids);
+    converge_to(&mut cluster, RECOVERY, &ids);
     (cluster, ids)
 }
 
-/// From the end of each run to the beginning of the next one.
-fn gaps(cluster: &Cluster, ids: &[String]) -> Vec<std::time::Duration> {
+/// Returns the downtime between consecutive runs.
+fn downtimes(cluster: &Cluster, ids: &[String]) -> Vec<std::time::Duration> {
     let runs = ids.iter().map(|id| runs(cluster, id));
     let gap = |pair: &[haulout_sim::journal::Run]| pair[1].started.expect("up").since(pair[0].ended.expect("ended"));
     runs.flat_map(|runs| runs.windows(2).map(gap).collect::<Vec<_>>()).collect()
@@ -41,23 +41,23 @@ fn a_slow_start_interrupts_no_child_that_moves() {
         let (mut cluster, ids) = cluster_of(seed, 30);
         cluster.add_node("d");
         cluster.run_for(secs(60));
-        converge_to(&mut cluster, REST, &ids);
-        let moved = gaps(&cluster, &ids).len();
+        converge_to(&mut cluster, RECOVERY, &ids);
+        let moved = downtimes(&cluster, &ids).len();
         let there = running_on(&cluster, D);
         assert!(moved > 2 && moved == there.len(), "seed {seed}: {moved} moved, {there:?} are there");
         let left = cluster.leave(B);
         cluster.wait(left);
-        converge_to(&mut cluster, REST, &ids);
-        let gaps = gaps(&cluster, &ids);
-        assert!(gaps.len() > moved && gaps.iter().all(|gap| *gap < millis(50)), "seed {seed}: {gaps:?}");
+        converge_to(&mut cluster, RECOVERY, &ids);
+        let downtimes = downtimes(&cluster, &ids);
+        assert!(downtimes.len() > moved && downtimes.iter().all(|gap| *gap < millis(50)), "seed {seed}: {downtimes:?}");
         assert_no_overlap(&cluster);
-        assert_rests(&mut cluster, secs(60));
+        assert_stays_idle(&mut cluster, secs(60));
         assert_invariants(&cluster);
     }
 }
 
-/// Goal: what can't start on its new node goes on where it is, and comes when the node can start its kind. Method: every `init` fails on a
-/// newcomer, until another kind of trouble ends.
+/// Goal: a child that can't start on its new node keeps running on the old one, and moves once the new node can start its kind. Method:
+/// every `init` fails on a new node for a while.
 #[test]
 fn a_failed_start_interrupts_nobody() {
     let (mut cluster, ids) = cluster_of(5, 30);
@@ -72,10 +72,10 @@ fn a_failed_start_interrupts_nobody() {
     assert_invariants(&cluster);
 }
 
-/// Goal: whatever happens while a child is prepared, it runs once in the end. Method: its old node dies, the new one does, it is terminated,
-/// or updated.
+/// Goal: whatever happens while a child is prepared, it runs once in the end.
+/// Method: its old node dies, the new one does, it is terminated, or updated.
 #[test]
-fn what_is_prepared_may_be_overtaken() {
+fn a_prepared_start_may_be_overtaken() {
     for case in 0..4 {
         let (mut cluster, mut ids) = cluster_of(6, 30);
         cluster.add_node("d");
@@ -90,9 +90,9 @@ fn what_is_prepared_may_be_overtaken() {
             }),
         }
         cluster.run_for(secs(90));
-        converge_to(&mut cluster, REST, &ids);
+        converge_to(&mut cluster, RECOVERY, &ids);
         assert_no_overlap(&cluster);
-        assert_rests(&mut cluster, secs(60));
+        assert_stays_idle(&mut cluster, secs(60));
         assert_invariants(&cluster);
     }
 }

@@ -1,4 +1,4 @@
-//! Children move when nodes come, go or die: never on two nodes, with hardly a gap, and no more of them than must.
+//! Children move when nodes join, leave or die: without overlap, with little downtime, and only if they must.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -9,18 +9,18 @@ use haulout_sim::{Cluster, NodeIdx, Plan, Range, Start};
 
 use crate::support::*;
 
-/// A planned move asks everyone once: this covers the question, the answer after the stop, and one repetition.
-const GAP_MAX: Duration = Duration::from_millis(4 * 3);
+/// A planned move asks every member once. This allows for the Ask, the answer after the stop, and one retry.
+const DOWNTIME_MAX: Duration = Duration::from_millis(4 * 3);
 
-/// From the end of each child's last run but one to the beginning of its last, for children with a run after `from`.
-fn gaps(cluster: &Cluster, ids: &[String], from: Time) -> Vec<Duration> {
-    let mut gaps = Vec::new();
+/// Returns the downtime before the last run of each child that has started after `from`.
+fn downtimes(cluster: &Cluster, ids: &[String], from: Time) -> Vec<Duration> {
+    let mut downtimes = Vec::new();
     for id in ids {
         for pair in runs(cluster, id).windows(2).filter(|pair| pair[1].began >= from) {
-            gaps.push(pair[1].began.since(pair[0].ended.expect("it ended")));
+            downtimes.push(pair[1].began.since(pair[0].ended.expect("it ended")));
         }
     }
-    gaps
+    downtimes
 }
 
 /// The children that began to run after `from`.
@@ -33,36 +33,35 @@ fn slow_stops() -> Plan {
     Plan { stop_delay: Range::millis(1, 300), ..Plan::default() }
 }
 
-/// Goal: a newcomer gets its share, each child stops before it starts there, and is down for hardly longer than its
-/// stop takes.
-/// Method: the ends and beginnings in the journal, over several seeds.
+/// Goal: a new node gets its share. Each child stops before it starts there, and is down for hardly longer than its stop takes. Method: the
+/// times in the journal, over several seeds.
 #[test]
-fn children_move_to_a_node_that_joins_without_overlap_and_with_hardly_a_gap() {
+fn children_move_to_a_node_that_joins_without_overlap_and_with_little_downtime() {
     for seed in 0..5 {
         let mut cluster = cluster(seed, 3);
         cluster.children().plan_kind("kind", slow_stops());
         let ids = start_many(&mut cluster, 60);
         let from = cluster.now();
         let newcomer = cluster.add_node("d");
-        converge_to(&mut cluster, REST, &ids);
+        converge_to(&mut cluster, RECOVERY, &ids);
         assert_no_overlap(&cluster);
-        let gaps = gaps(&cluster, &ids, from);
-        assert!((5..30).contains(&gaps.len()), "seed {seed}: {} moved", gaps.len());
-        assert!(gaps.iter().all(|gap| *gap <= GAP_MAX), "seed {seed}: {gaps:?}");
-        assert_eq!(running_on(&cluster, newcomer).len(), gaps.len());
+        let downtimes = downtimes(&cluster, &ids, from);
+        assert!((5..30).contains(&downtimes.len()), "seed {seed}: {} moved", downtimes.len());
+        assert!(downtimes.iter().all(|gap| *gap <= DOWNTIME_MAX), "seed {seed}: {downtimes:?}");
+        assert_eq!(running_on(&cluster, newcomer).len(), downtimes.len());
     }
 }
 
-/// Goal: only the minimum moves to a newcomer.
-/// Method: whatever began after it came began there, once; nothing moved between the others.
+/// Goal: a join moves as few children as possible. Method: every run that begins after the join is on the new node, and no child moves
+/// twice.
 #[test]
-fn only_what_the_newcomer_shall_run_moves_when_it_joins() {
+fn a_join_moves_only_the_children_that_the_new_node_owns() {
     for seed in 0..5 {
         let mut cluster = cluster(seed, 4);
         let ids = start_many(&mut cluster, 80);
         let from = cluster.now();
         let newcomer = cluster.add_node("e");
-        converge_to(&mut cluster, REST, &ids);
+        converge_to(&mut cluster, RECOVERY, &ids);
         let moved = begun(&cluster, from);
         let unique: BTreeSet<String> = moved.iter().cloned().collect();
         assert_eq!(unique.len(), moved.len(), "seed {seed}: a child moved twice");
@@ -70,10 +69,10 @@ fn only_what_the_newcomer_shall_run_moves_when_it_joins() {
     }
 }
 
-/// Goal: a leaver's children move to the others, stop before start, with hardly a gap; nobody else's move.
-/// Method: the journal before and after a leave.
+/// Goal: the children of a leaving node move without overlap and with little downtime, and no others move. Method: the journal before and
+/// after a leave.
 #[test]
-fn children_move_away_from_a_node_that_leaves_without_overlap_and_with_hardly_a_gap() {
+fn children_move_away_from_a_node_that_leaves_without_overlap_and_with_little_downtime() {
     for seed in 0..5 {
         let mut cluster = cluster(seed, 4);
         cluster.children().plan_kind("kind", slow_stops());
@@ -87,8 +86,8 @@ fn children_move_away_from_a_node_that_leaves_without_overlap_and_with_hardly_a_
         let moved = begun(&cluster, from);
         assert_eq!(moved.iter().cloned().collect::<BTreeSet<_>>(), its, "seed {seed}");
         assert_eq!(moved.len(), its.len(), "seed {seed}: a child moved twice");
-        let gaps = gaps(&cluster, &ids, from);
-        assert!(gaps.iter().all(|gap| *gap <= GAP_MAX), "seed {seed}: {gaps:?}");
+        let downtimes = downtimes(&cluster, &ids, from);
+        assert!(downtimes.iter().all(|gap| *gap <= DOWNTIME_MAX), "seed {seed}: {downtimes:?}");
     }
 }
 
@@ -103,7 +102,7 @@ fn a_node_that_returns_gets_its_own_children_back() {
     cluster.wait(left);
     converge_to(&mut cluster, secs(10), &ids);
     cluster.restart(C);
-    converge_to(&mut cluster, REST, &ids);
+    converge_to(&mut cluster, RECOVERY, &ids);
     assert_eq!(running_on(&cluster, C), before);
     assert_no_overlap(&cluster);
 }
@@ -121,18 +120,17 @@ fn a_move_whose_start_fails_leaves_a_visible_child_that_is_retried() {
         (is_unlucky && failed <= 2).then(|| Plan { start: Start::Fails("no licence".into()), ..Plan::default() })
     });
     let newcomer = cluster.add_node("d");
-    cluster.expect(REST, "the failures are listed", |cluster| {
+    cluster.expect(RECOVERY, "the failures are listed", |cluster| {
         let listed = cluster.which(A, haulout::Which::Global);
         listed.len() == 40 && listed.iter().any(|child| child.last_error.as_deref() == Some("no licence"))
     });
     cluster.run_for(secs(10));
-    converge_to(&mut cluster, REST, &ids);
+    converge_to(&mut cluster, RECOVERY, &ids);
     assert!(!running_on(&cluster, newcomer).is_empty());
     assert_no_overlap(&cluster);
 }
 
-/// Kills or cuts the power of a node and asserts that exactly its children run again, once, after somebody declared
-/// it down.
+/// Kills or cuts the power of a node and asserts that exactly its children run again, once, after it was declared down.
 #[track_caller]
 fn assert_taken_over(seed: u64, nodes: usize, end: fn(&mut Cluster, NodeIdx)) {
     let mut cluster = cluster(seed, nodes);
@@ -147,8 +145,9 @@ fn assert_taken_over(seed: u64, nodes: usize, end: fn(&mut Cluster, NodeIdx)) {
     assert_eq!(again.len(), its.len(), "seed {seed}: a child ran twice");
     assert_no_overlap(&cluster);
     let down = |event: &Event| matches!(event, Event::MemberDown(member) if Some(member.instance) == instance);
-    let told = |node| events_from(&cluster, node, from).into_iter().find(|(_, event)| down(event)).map(|(at, _)| at);
-    let first = cluster.up().into_iter().filter_map(told).min().expect("it was declared down");
+    let reported =
+        |node| events_from(&cluster, node, from).into_iter().find(|(_, event)| down(event)).map(|(at, _)| at);
+    let first = cluster.up().into_iter().filter_map(reported).min().expect("it was declared down");
     assert!(cluster.journal().runs().iter().all(|run| run.began < from || run.began >= first), "seed {seed}");
 }
 
@@ -162,8 +161,7 @@ fn the_children_of_a_killed_node_run_elsewhere_after_detection_once() {
     }
 }
 
-/// Goal: the same for a machine that loses its power, of which nobody hears anything.
-/// Method: its kernel closes no stream and refuses nothing.
+/// Goal: the same holds for a machine that loses power. Method: its kernel neither closes nor refuses connections.
 #[test]
 fn the_children_of_a_node_without_power_run_elsewhere_after_detection_once() {
     for seed in 0..4 {
@@ -187,11 +185,10 @@ fn two_nodes_killed_at_once_lose_no_child() {
     }
 }
 
-/// Goal: a new life on the same address proves that the old one is dead, long before failure detection does.
-/// Method: a node is killed and started again after a tenth of a second; the others tell the old instance's death
-/// and its children run within two seconds, each once more.
+/// Goal: a new instance on the same address proves that the old one is dead, long before failure detection does. Method: a node is killed
+/// and restarted after 100 ms. The others report the old instance as down, and each of its children runs once more within two seconds.
 #[test]
-fn a_node_restarted_quickly_has_its_old_children_known_dead_at_once_and_run_again_once() {
+fn a_quick_restart_proves_the_old_instance_dead_and_its_children_run_again_once() {
     for seed in 0..8 {
         let mut cluster = cluster(seed, 3);
         let ids = start_many(&mut cluster, 60);
@@ -231,7 +228,7 @@ fn a_quick_restart_runs_only_that_nodes_children_again_and_moves_no_other() {
         cluster.run_for(millis(100));
         cluster.restart(victim);
         cluster.run_for(SOON);
-        converge_to(&mut cluster, REST, &ids);
+        converge_to(&mut cluster, RECOVERY, &ids);
         cluster.run_for(secs(15));
         let again = begun(&cluster, from);
         let unique: BTreeSet<String> = again.iter().cloned().collect();

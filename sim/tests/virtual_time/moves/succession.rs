@@ -9,7 +9,7 @@ use crate::support::*;
 
 const D: NodeIdx = NodeIdx(3);
 
-/// Three nodes of the first version with so many children; whoever comes later is of the second one.
+/// Returns three nodes of the first version with `count` children. Nodes that are added later have the second version.
 fn before_deploy(seed: u64, count: usize) -> (Cluster, Vec<String>) {
     let mut cluster = cluster_with(Options { seed_nodes: 3, ..Options::seeded(seed) }, 3);
     let ids = start_many(&mut cluster, count);
@@ -26,8 +26,8 @@ fn leave(cluster: &mut Cluster, node: NodeIdx) {
     assert!(matches!(cluster.wait(left), Reply::Left(Ok(()))));
 }
 
-/// Goal: when all nodes are replaced, each child moves once, in whichever order and number. Method: ten nodes with new names; how often
-/// children moved. Without versions some move again and again.
+/// Goal: when all nodes are replaced, each child moves once, in any order and batch size. Method: ten nodes with new names. The test counts
+/// the moves. Without versions, some children move repeatedly.
 #[test]
 fn each_child_moves_once_in_a_deployment() {
     for at_once in [1, 3] {
@@ -39,13 +39,13 @@ fn each_child_moves_once_in_a_deployment() {
     }
 }
 
-/// Goal: a newcomer that waits is a full member, runs nothing that others can run, and takes its share in the end if nobody leaves.
-/// Method: calls through it, a kind that only it knows, and 30 s.
+/// Goal: a waiting successor is a full member, runs nothing that others can run, and takes its share eventually if no node leaves. Method:
+/// commands through it, a kind that only it knows, and a wait of 30 s.
 #[test]
 fn a_newcomer_waits_for_half_a_minute() {
     let (mut cluster, mut ids) = before_deploy(0, 60);
     let d = add(&mut cluster, "d", &["kind", "new"]);
-    converge_to(&mut cluster, REST, &ids);
+    converge_to(&mut cluster, RECOVERY, &ids);
     assert!(member(&cluster, A, "d").waits_for_place && running_on(&cluster, d).is_empty());
     assert!(start(&mut cluster, d, spec("through-d")) && start(&mut cluster, A, spec_of("only-d", "new")));
     ids.extend(["through-d".into(), "only-d".into()]);
@@ -65,22 +65,22 @@ fn a_successor_takes_over_exactly_what_the_other_one_ran() {
     let (mut cluster, ids) = before_deploy(1, 60);
     let before = running_on(&cluster, B);
     cluster.add_node("d");
-    converge_to(&mut cluster, REST, &ids);
+    converge_to(&mut cluster, RECOVERY, &ids);
     leave(&mut cluster, B);
     converge_to(&mut cluster, secs(5), &ids);
     assert_eq!(running_on(&cluster, D), before);
     assert_eq!(&*member(&cluster, A, "d").place, "b");
     cluster.set_version("3");
     let e = cluster.add_node("e");
-    converge_to(&mut cluster, REST, &ids);
+    converge_to(&mut cluster, RECOVERY, &ids);
     leave(&mut cluster, D);
     converge_to(&mut cluster, secs(5), &ids);
     assert_eq!(running_on(&cluster, e), before);
     assert_no_overlap(&cluster);
-    assert_rests(&mut cluster, secs(60));
+    assert_stays_idle(&mut cluster, secs(60));
 }
 
-/// Goal: a node that is told to leave as soon as its successor has joined gives it its place, too. Method: the newcomer has not settled.
+/// Goal: a node that leaves right after its successor has joined still gives it its place. Method: the successor has not settled yet.
 #[test]
 fn a_successor_that_has_only_just_joined_is_waited_for() {
     let (mut cluster, ids) = before_deploy(4, 60);
@@ -94,16 +94,16 @@ fn a_successor_that_has_only_just_joined_is_waited_for() {
     assert_eq!(running_on(&cluster, D), before);
 }
 
-/// Goal: addresses are names by default, and come back: a node whose name is the place of another one gets a share all the same. Method: d
-/// has taken the place of b, and a new b comes, of either version.
+/// Goal: a node gets a share even if another node holds the place of its name, which happens when addresses are reused. Method: d has taken
+/// the place of b, and a new b of either version joins.
 #[test]
 fn a_name_that_comes_back_finds_a_place() {
     for version in ["2", "3"] {
         let (mut cluster, ids) = before_deploy(2, 60);
         cluster.add_node("d");
-        converge_to(&mut cluster, REST, &ids);
+        converge_to(&mut cluster, RECOVERY, &ids);
         leave(&mut cluster, B);
-        converge_to(&mut cluster, REST, &ids);
+        converge_to(&mut cluster, RECOVERY, &ids);
         let taken = running_on(&cluster, D);
         cluster.set_version(version);
         cluster.restart(B);
@@ -116,14 +116,14 @@ fn a_name_that_comes_back_finds_a_place() {
     }
 }
 
-/// Goal: a crash in the middle of a deployment loses nothing. Method: the newcomer dies while it waits, or just after it was asked; the older
-/// one dies instead of leaving.
+/// Goal: a crash in the middle of a deployment loses nothing.
+/// Method: the newcomer dies while it waits, or just after it was asked; the older one dies instead of leaving.
 #[test]
 fn a_crash_in_the_middle_of_a_deployment_loses_nothing() {
     for seed in 0..4 {
         let (mut cluster, ids) = before_deploy(seed, 40);
         cluster.add_node("d");
-        converge_to(&mut cluster, REST, &ids);
+        converge_to(&mut cluster, RECOVERY, &ids);
         match seed {
             0 => cluster.crash(D),
             1 => cluster.crash(B),
@@ -134,35 +134,35 @@ fn a_crash_in_the_middle_of_a_deployment_loses_nothing() {
             }
         }
         cluster.run_for(secs(45));
-        converge_to(&mut cluster, REST, &ids);
-        assert_rests(&mut cluster, secs(60));
+        converge_to(&mut cluster, RECOVERY, &ids);
+        assert_stays_idle(&mut cluster, secs(60));
         assert_invariants(&cluster);
     }
 }
 
-/// Goal: nodes of the first release know no places, so beside them nobody takes any, and all agree who owns what. Method: an older node of
-/// each sort leaves, and one of the first release comes back into a cluster where places were taken.
+/// Goal: while a 0.1.0 node is present, which does not support places, no node takes one and all agree on the owners. Method: an older node
+/// of each sort leaves, and a 0.1.0 node returns to a cluster in which places were taken.
 #[test]
-fn beside_a_node_of_the_first_release_places_are_names() {
+fn with_a_node_of_0_1_0_places_are_names() {
     let (mut cluster, ids) = before_deploy(3, 60);
     cluster.add_node("d");
-    converge_to(&mut cluster, REST, &ids);
+    converge_to(&mut cluster, RECOVERY, &ids);
     leave(&mut cluster, B);
-    converge_to(&mut cluster, REST, &ids);
+    converge_to(&mut cluster, RECOVERY, &ids);
     assert_eq!(&*member(&cluster, A, "d").place, "b");
     cluster.deploy(FIRST_RELEASE);
     cluster.restart(B);
-    converge_to(&mut cluster, REST, &ids);
+    converge_to(&mut cluster, RECOVERY, &ids);
     assert_eq!(&*member(&cluster, A, "d").place, "d");
     assert!([B, D].iter().all(|node| !running_on(&cluster, *node).is_empty()));
     cluster.deploy(Rules::default());
     cluster.add_node("e");
-    converge_to(&mut cluster, REST, &ids);
+    converge_to(&mut cluster, RECOVERY, &ids);
     assert!(!member(&cluster, A, "e").waits_for_place);
     assert_no_overlap(&cluster);
 }
 
-/// Goal: a leave is not held up by newcomers that do not answer, nor without the rule. Method: the way between the two is cut.
+/// Goal: successors that do not answer do not delay a leave, with or without the rule. Method: the link between the two nodes is cut.
 #[test]
 fn a_node_leaves_without_a_successor_if_none_answers() {
     for rules in [Rules::default(), Rules::without(Rule::PlacesAreTaken)] {
@@ -170,14 +170,14 @@ fn a_node_leaves_without_a_successor_if_none_answers() {
         let ids = start_many(&mut cluster, 30);
         cluster.set_version("2");
         cluster.add_node("d");
-        converge_to(&mut cluster, REST, &ids);
+        converge_to(&mut cluster, RECOVERY, &ids);
         cluster.cut(B, D);
         let from = cluster.now();
         leave(&mut cluster, B);
         assert!(cluster.now().since(from) < secs(3));
         cluster.heal();
         cluster.run_for(secs(40));
-        converge_to(&mut cluster, REST, &ids);
+        converge_to(&mut cluster, RECOVERY, &ids);
         assert_no_overlap(&cluster);
     }
 }

@@ -1,12 +1,12 @@
-//! Addresses that are known before their nodes start, and stay theirs when they start again.
+//! Addresses that are known before their nodes start, and are reused when they restart.
 
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 use std::process;
 
-/// Below the ports that Linux gives to outgoing connections, one of which could take that of a node while it is down.
+/// Below Linux's ephemeral range, so that no outgoing connection takes the port of a node that is down.
 const PORTS: std::ops::Range<u32> = 12_000..32_000;
 
-/// So many addresses on loopback whose ports are free. Runs at the same time begin to look at different places.
+/// Returns `count` free loopback addresses. Concurrent runs start their search at different ports.
 pub(crate) fn free(count: usize) -> Result<Vec<SocketAddr>, String> {
     let span = PORTS.end - PORTS.start;
     let first = process::id().wrapping_mul(31) % span;

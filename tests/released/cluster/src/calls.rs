@@ -59,7 +59,7 @@ impl Story<'_> {
         self.cluster.ask_for(name, &format!("load {COUNTERS}"), "")
     }
 
-    /// The node finishes its own calls before it leaves, as a service drains its requests. All other callers go on.
+    /// The node finishes its own calls before it leaves, as a service drains its requests. All other callers continue.
     fn replace(&mut self, name: &str, revision: Revision) -> Result<(), String> {
         self.cluster.ask(name, "unload")?;
         self.cluster.leave(name)?;

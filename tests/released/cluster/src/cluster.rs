@@ -1,4 +1,4 @@
-//! A cluster of processes of both revisions: what is asked of it, and in what way it is not as it should be.
+//! A cluster of processes of both revisions: the operations on it, and its comparison with the expected state.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Write};
@@ -17,11 +17,11 @@ use crate::process::{Builds, Process, Revision};
 
 /// Every other node is in the west.
 const WEST: [&str; 2] = ["b", "d"];
-/// How long the cluster may take to become as it should be. Most of it is for a machine that does other things too.
+/// The timeout for convergence. It is generous, for loaded machines.
 const CONVERGE_TIMEOUT: Duration = Duration::from_secs(20);
-/// How often it is looked at meanwhile.
+/// How often convergence is checked.
 const LOOK_INTERVAL: Duration = Duration::from_millis(20);
-/// A key as a released configuration has it, and the variable that holds it for the nodes that read none from a file.
+/// A key in the released format, and the variable that holds it for the nodes that use no key file.
 const KEY: &str = "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=";
 const KEY_VARIABLE: &str = "MIXED_CLUSTER_KEYS";
 
@@ -49,12 +49,12 @@ pub(crate) struct Cluster {
     /// The names of all nodes, and their addresses.
     names: &'static [&'static str],
     addrs: Vec<SocketAddr>,
-    /// So many of the first are everybody's seeds.
+    /// The number of nodes, from the first, that are seeds.
     seeds: usize,
-    /// The start-up children of whoever starts from now on.
+    /// The start-up children of the nodes that start from now on.
     pub(crate) startup: String,
     nodes: Vec<Process>,
-    /// Those that stand still.
+    /// The paused processes.
     paused: Vec<Process>,
     /// How many processes there have been.
     started: usize,
@@ -118,10 +118,10 @@ impl Cluster {
         })
     }
 
-    /// The file of a node, in the words of the released revision.
+    /// Returns the configuration file of a node, in the released format.
     fn config(&self, name: &str) -> Result<String, String> {
         let place = self.names.iter().position(|known| *known == name).expect("it is one of them");
-        // Whoever comes later and finds nobody must not begin a cluster of its own: that is a fault to be seen.
+        // A later node that finds no member must not form its own cluster, which would hide the fault.
         let settle_timeout = if self.started == 1 { "0s" } else { "never" };
         let seeds = &self.addrs[..self.seeds];
         let seeds: Vec<String> = seeds.iter().map(SocketAddr::to_string).collect();
@@ -142,7 +142,7 @@ impl Cluster {
         Ok(config)
     }
 
-    /// Takes a node out of the list, for whoever decides how it ends.
+    /// Removes a node from the list, for the caller to shut down.
     pub(crate) fn take(&mut self, name: &str) -> Process {
         let place = self.nodes.iter().position(|node| node.name == name).expect("it runs");
         self.nodes.remove(place)
@@ -155,7 +155,7 @@ impl Cluster {
         node.kill()
     }
 
-    /// Has a node stand still.
+    /// Pauses a node.
     pub(crate) fn pause(&mut self, name: &str) -> Result<(), String> {
         let node = self.take(name);
         self.journal.pause(node.pid());
@@ -164,7 +164,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Has all nodes go on.
+    /// Resumes all paused nodes.
     pub(crate) fn resume(&mut self) -> Result<(), String> {
         for node in self.paused.drain(..) {
             self.journal.resume(node.pid());
@@ -174,7 +174,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Has a node leave, which hands its children over.
+    /// Makes a node leave, which drains its children.
     pub(crate) fn leave(&mut self, name: &str) -> Result<(), String> {
         self.take(name).leave()
     }
@@ -193,7 +193,7 @@ impl Cluster {
         self.nodes.iter_mut().find(|node| node.name == name).expect("it runs").call(request)
     }
 
-    /// Asks for something that has one right answer.
+    /// Sends a request and checks the answer.
     pub(crate) fn ask_for(&mut self, name: &str, request: &str, expected: &str) -> Result<(), String> {
         match self.ask(name, request)? {
             answer if answer == expected => Ok(()),
@@ -207,7 +207,7 @@ impl Cluster {
         self.wanted.insert(id.into(), text.into());
     }
 
-    /// This child must end, and stay so once that is known everywhere.
+    /// This child must end, and stay terminated once all nodes know of that.
     pub(crate) fn want_no_more(&mut self, id: &str) {
         self.wanted.remove(id);
     }
@@ -216,15 +216,14 @@ impl Cluster {
         self.wanted.keys().cloned().collect()
     }
 
-    /// Waits until every child that must run does, once, nothing else runs, every node has its share, and all nodes list
-    /// the same; then prints what was to be shown.
+    /// Waits until exactly the desired children run, once each, every node has its share, and all listings agree. Then prints the step.
     pub(crate) fn converge(&mut self, what: &str) -> Result<(), String> {
         let deadline = Instant::now() + CONVERGE_TIMEOUT;
         loop {
             self.read_journal(what)?;
             let mut wrong = self.differences()?;
             if wrong.is_empty() {
-                // What a child did while the nodes were asked is in their answers or not.
+                // The answers may or may not reflect what a child did while the nodes were queried.
                 if !self.read_journal(what)? {
                     break;
                 }
@@ -244,15 +243,16 @@ impl Cluster {
         Ok(())
     }
 
-    /// Reads what the children have written.
+    /// Reads new journal entries.
     ///
     /// # Errors
-    /// A child that ran twice, or came back.
+    ///
+    /// Fails if a child ran twice or came back.
     pub(crate) fn read_journal(&mut self, what: &str) -> Result<bool, String> {
         self.journal.read().map_err(|wrong| self.explained(what, &[wrong]))
     }
 
-    /// Whether a node takes another for one that it can't talk to, which no time mends.
+    /// Whether a node considers another's wire version incompatible, which waiting does not fix.
     fn is_another_version(&mut self) -> Result<bool, String> {
         for node in &mut self.nodes {
             if node.call("refused")?.contains("refused_wire_version") {
@@ -266,7 +266,7 @@ impl Cluster {
         self.journal.children().filter(|(_, run)| run.node == name).count()
     }
 
-    /// In what way it is not as it should be, by the journal and by the answers of each node.
+    /// Describes how the journal and the answers of each node differ from the expected state.
     fn differences(&mut self) -> Result<Vec<String>, String> {
         let mut wrong = Vec::new();
         for (id, text) in &self.wanted {
@@ -294,7 +294,7 @@ impl Cluster {
             strangers.extend(difference(&who, &names, &node.call("members")?));
         }
         if !strangers.is_empty() {
-            // First, since it explains the rest. Listings are not asked for: who has not settled answers only when it has.
+            // These come first, since they explain the rest. Listings are not requested, because a node answers only once it has settled.
             strangers.extend(wrong);
             return Ok(strangers);
         }
@@ -305,7 +305,7 @@ impl Cluster {
         Ok(wrong)
     }
 
-    /// A failure, with what the nodes have to say about it.
+    /// Describes a failure, with the diagnostics of the nodes.
     pub(crate) fn explained(&mut self, what: &str, wrong: &[String]) -> String {
         let mut text = format!("{what}\n");
         wrong.iter().take(12).for_each(|line| text += &format!("    {line}\n"));
@@ -321,7 +321,7 @@ impl Cluster {
     }
 }
 
-/// How an answer, parts with `;` between them, differs from what it should be.
+/// Describes how an answer, a list separated by `;`, differs from the expected one.
 fn difference(who: &str, expected: &BTreeSet<String>, answer: &str) -> Option<String> {
     let got: BTreeSet<String> = answer.split(';').filter(|part| !part.is_empty()).map(str::to_owned).collect();
     if got == *expected {

@@ -1,5 +1,5 @@
-//! A deployment of the next version of the service, with today's revision in place of the released one: one node after the other, while
-//! users go on.
+//! A rolling deployment of the next version of the service, which replaces the released revision with the current one while users keep
+//! sending commands.
 
 use crate::cluster::Cluster;
 use crate::process::Revision::{Next, Released};
@@ -11,7 +11,7 @@ const CHILDREN: usize = 200;
 /// How many children users start, look for and terminate while a node is replaced.
 const ERRANDS: usize = 6;
 
-/// Ends at the first step that does not hold, or the first call that fails.
+/// Stops at the first step or command that fails.
 pub(crate) fn play(cluster: &mut Cluster) -> Result<(), String> {
     cluster.startup = "kept=same,changed=before,removed=old".into();
     [("kept", "same"), ("changed", "before"), ("removed", "old")].iter().for_each(|(id, text)| cluster.want(id, text));

@@ -1,11 +1,11 @@
-//! What the children of all processes wrote down, in the order in which it happened.
+//! What the children of all processes have recorded, in the order in which it happened.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, OpenOptions};
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
-/// A run that goes on.
+/// A run in progress.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Run {
     pid: String,
@@ -20,11 +20,11 @@ pub(crate) struct Journal {
     lines_read: usize,
     running: BTreeMap<String, Vec<Run>>,
     killed: BTreeSet<String>,
-    /// Processes that stand still. The others can't tell that from death, so their runs do not count.
+    /// The paused processes. The others can't distinguish a pause from death, so their runs do not count.
     paused: BTreeSet<String>,
-    /// Processes that went on: what they run beside others is excused until the cluster is as it should be again.
+    /// The resumed processes. Their duplicate runs are tolerated until the cluster has converged again.
     excused: BTreeSet<String>,
-    /// Which children may run, with which arguments: what is wanted, and what was until it is known everywhere.
+    /// The children that may run, with their arguments: the desired ones, and former ones until all nodes know of the change.
     allowed: BTreeSet<(String, String)>,
     runs: BTreeMap<String, usize>,
 }
@@ -52,25 +52,25 @@ impl Journal {
         self.allowed = children.iter().map(|(id, text)| (id.clone(), text.clone())).collect();
     }
 
-    /// Notes that a process is about to be killed: its runs end without a word.
+    /// Records that a process is about to be killed, so its runs will end without an entry.
     pub(crate) fn note_kill(&self, pid: u32) -> Result<(), String> {
         let file = OpenOptions::new().append(true).open(&self.path);
         let written = file.and_then(|mut file| file.write_all(format!("kill {pid}\n").as_bytes()));
         written.map_err(|error| format!("the journal can't be written: {error}"))
     }
 
-    /// A process is about to stand still.
+    /// Records that a process is about to be paused.
     pub(crate) fn pause(&mut self, pid: u32) {
         self.paused.insert(pid.to_string());
     }
 
-    /// A process is about to go on.
+    /// Records that a process is about to be resumed.
     pub(crate) fn resume(&mut self, pid: u32) {
         self.paused.remove(&pid.to_string());
         self.excused.insert(pid.to_string());
     }
 
-    /// The runs of a child that go on.
+    /// Returns the current runs of a child.
     pub(crate) fn running(&self, id: &str) -> Vec<&Run> {
         self.running.get(id).into_iter().flatten().filter(|run| !self.paused.contains(&run.pid)).collect()
     }
@@ -86,13 +86,14 @@ impl Journal {
         self.runs.get(id).copied().unwrap_or_default()
     }
 
-    /// Reads on; says whether there was something new.
+    /// Reads new entries. Returns whether there were any.
     ///
     /// # Errors
-    /// What must never happen: a child that ran twice at a time, or again after it was terminated or replaced.
+    ///
+    /// Fails if a child ran twice at once, or ran again after it was terminated or replaced.
     pub(crate) fn read(&mut self) -> Result<bool, String> {
         let text = fs::read_to_string(&self.path).map_err(|error| format!("the journal can't be read: {error}"))?;
-        // The last line may be on its way.
+        // The last line may be incomplete.
         let whole = &text[..text.rfind('\n').map_or(0, |end| end + 1)];
         let read_before = self.lines_read;
         let mut held = Ok(());
@@ -109,7 +110,7 @@ impl Journal {
                 self.killed.insert(pid.into());
                 self.running.values_mut().for_each(|runs| runs.retain(|run| run.pid != pid));
             }
-            // What one wrote that was about to be killed explains nothing and excuses nothing.
+            // Entries that a process wrote after its kill was recorded are ignored.
             ["begin", pid, ..] | ["end", pid, ..] if self.killed.contains(pid) => {}
             ["begin", pid, node, id, text] => {
                 return self.begin(id, Run { pid: pid.into(), node: node.into(), text: text.into() });
@@ -141,7 +142,7 @@ impl Journal {
 mod tests {
     use super::*;
 
-    /// Goal: the judge sees what must never happen, and takes a kill for an end. Method: journals with one fault each.
+    /// Goal: the checker detects each violation, and treats a kill as the end of a run. Method: journals with one fault each.
     #[test]
     fn a_second_run_and_a_return_are_noticed_and_a_kill_explains() {
         let dir = std::env::temp_dir().join(format!("journal-{}", std::process::id()));

@@ -49,7 +49,7 @@ pub(crate) struct Calls {
     reached: BTreeMap<u32, BTreeSet<String>>,
     pub(crate) acknowledged: usize,
     pub(crate) in_doubt: usize,
-    /// How often a counter went on counting on another node.
+    /// How often a counter continued on another node.
     pub(crate) moves: usize,
 }
 

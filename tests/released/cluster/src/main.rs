@@ -1,8 +1,8 @@
-//! Forms clusters of processes of two revisions and judges them by what their children wrote down and how calls were
-//! answered.
+//! Forms clusters of processes of two revisions, and checks the journal of their children and the results of calls.
 //!
-//! `mixed-cluster RELEASED TODAYS NEXT` takes the two builds of the service, and one of its next version. It plays one story twice, in
-//! plaintext and with a keyring, and then deploys the next version. It prints a line for each step and ends at the first that did not hold; the exit code is 0 if all did.
+//! `mixed-cluster RELEASED TODAYS NEXT` takes the two builds of the service, and one of its next version. It runs one scenario twice, in
+//! plaintext and with a keyring, and then deploys the next version. It prints a line for each step and stops at the first failure. The exit
+//! code is 0 if all steps passed.
 //!
 //! `mixed-cluster --calls RELEASED TODAYS` takes two builds of `counters`, and upgrades and rolls back a cluster under load.
 
@@ -39,7 +39,7 @@ fn main() -> ExitCode {
     };
     match played {
         Ok(()) => {
-            // Nothing can be done about what can't be removed, and it does no harm.
+            // A leftover directory does no harm.
             let _ = fs::remove_dir_all(&dir);
             ExitCode::SUCCESS
         }
@@ -65,16 +65,16 @@ fn play(builds: &Builds, dir: &Path) -> Result<(), String> {
     println!("a deployment through {} nodes", deployment::NAMES.len());
     let (dir, names) = (made(dir.join("deployment"))?, &deployment::NAMES);
     deployment::play(&mut Cluster::new(builds.clone(), dir, Protection::Keyring, began, names, names.len())?)?;
-    println!("every step held");
+    println!("all steps passed");
     Ok(())
 }
 
 fn play_calls(released: &Path, todays: &Path, dir: &Path) -> Result<(), String> {
     println!("a rolling upgrade and a rollback under calls");
-    // This story starts no next version.
+    // This scenario starts no next version.
     let builds = Builds { released: released.into(), todays: todays.into(), next: todays.into() };
     let (dir, names) = (made(dir.join("calls"))?, &calls::NAMES);
     calls::play(&mut Cluster::new(builds, dir, Protection::Keyring, Instant::now(), names, names.len())?)?;
-    println!("every step held");
+    println!("all steps passed");
     Ok(())
 }

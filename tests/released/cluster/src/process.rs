@@ -1,4 +1,4 @@
-//! A process of the service: started, asked, killed, told to leave.
+//! Starts, queries and stops a process of the service.
 
 use std::fmt;
 use std::fs::{self, File};
@@ -12,10 +12,10 @@ use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
 
-/// Longer than a call may take, on a machine that does other things too.
+/// Longer than a command may take on a loaded machine.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Of which revision a process is.
+/// The revision of a process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Revision {
     Released,
@@ -52,13 +52,13 @@ impl Builds {
     }
 }
 
-/// A node in a process of its own. Dropped, it is killed.
+/// A node in a separate process, which is killed on drop.
 pub(crate) struct Process {
     pub(crate) name: String,
     pub(crate) revision: Revision,
     log: PathBuf,
     child: Child,
-    /// `None` once it was told to leave.
+    /// `None` once the node was asked to leave.
     stdin: Option<ChildStdin>,
     lines: Receiver<String>,
 }
@@ -79,15 +79,14 @@ impl Process {
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(stderr)
-            // A group of its own. The kernel hangs up a process that stands still in the group of whoever started the judge
-            // when that one ends.
+            // Its own process group. The kernel sends SIGHUP to a paused process in the group of the checker's parent when that exits.
             .process_group(0)
             .spawn()
             .map_err(|error| format!("{name} ({revision}) can't be started: {error}"))?;
         let (stdin, stdout) = (child.stdin.take(), child.stdout.take().expect("it is a pipe"));
         let (sender, lines) = channel();
         thread::spawn(move || {
-            // Ends with the process, or when nobody listens any more.
+            // Ends when the process exits or the receiver is dropped.
             BufReader::new(stdout).lines().map_while(Result::ok).try_for_each(|line| sender.send(line))
         });
         let process = Process { name: name.into(), revision, log, child, stdin, lines };
@@ -101,9 +100,9 @@ impl Process {
         self.child.id()
     }
 
-    /// Asks, and waits for the answer; an error says whose it is.
+    /// Sends a request and waits for the answer. An error names the process.
     pub(crate) fn call(&mut self, request: &str) -> Result<String, String> {
-        let stdin = self.stdin.as_mut().expect("it has not been told to leave");
+        let stdin = self.stdin.as_mut().expect("it has not been asked to leave");
         stdin
             .write_all(format!("{request}\n").as_bytes())
             .map_err(|error| format!("{self} can't be asked: {error}"))?;
@@ -116,7 +115,7 @@ impl Process {
 
     fn line(&self) -> Result<String, String> {
         self.lines.recv_timeout(ANSWER_TIMEOUT).map_err(|error| match error {
-            RecvTimeoutError::Timeout => format!("{self} answered nothing for {ANSWER_TIMEOUT:?}"),
+            RecvTimeoutError::Timeout => format!("{self} did not answer within {ANSWER_TIMEOUT:?}"),
             RecvTimeoutError::Disconnected => format!("{self} ended without an answer"),
         })
     }
@@ -136,12 +135,12 @@ impl Process {
         Ok(())
     }
 
-    /// Tells it to leave the cluster.
+    /// Asks the node to leave the cluster.
     pub(crate) fn dismiss(&mut self) {
         self.stdin = None;
     }
 
-    /// Has it leave the cluster; returns when it has ended.
+    /// Makes the node leave the cluster, and waits until the process has exited.
     pub(crate) fn leave(mut self) -> Result<(), String> {
         self.dismiss();
         match self.lines.recv_timeout(ANSWER_TIMEOUT) {
@@ -156,7 +155,7 @@ impl Process {
         }
     }
 
-    /// The last lines of its log that ask for attention.
+    /// Returns the last warnings and errors in its log.
     pub(crate) fn warnings(&self) -> Vec<String> {
         let log = fs::read_to_string(&self.log).unwrap_or_default();
         let asks = |line: &&str| line.contains(" WARN ") || line.contains(" ERROR ") || line.contains("panicked");
@@ -174,7 +173,7 @@ impl fmt::Display for Process {
 
 impl Drop for Process {
     fn drop(&mut self) {
-        // Fails where it has ended, which is what is wanted.
+        // This fails if the process has already exited, which is fine.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }

@@ -10,11 +10,11 @@ use haulout::{BoxError, ChildContext, ChildSpec, Config, Node, Restart, ScopeBui
 use tokio::io::{AsyncBufReadExt, BufReader};
 
 pub(crate) const SCOPE: &str = "works";
-/// How long a child takes to close what it holds: a node that does not wait for that runs a second one beside it.
+/// How long a child takes to stop. A node that does not wait for that runs a duplicate.
 const CLOSING_TIME: Duration = Duration::from_millis(20);
-/// How long a call may wait for its child to run.
+/// How long a command may wait for its child to run.
 const RUNNING_TIMEOUT: Duration = Duration::from_secs(20);
-/// Arguments that fit into no datagram.
+/// The size of arguments that do not fit in a datagram.
 const BALLAST_BYTES: usize = 20_000;
 
 static JOURNAL: OnceLock<File> = OnceLock::new();
@@ -28,7 +28,7 @@ pub(crate) trait Version {
 
     fn register(scope: ScopeBuilder) -> ScopeBuilder;
 
-    /// Starts a child and waits until it runs, unless it ends by itself. Says whether it is new.
+    /// Starts a child and waits until it runs, unless it ends by itself. Returns whether it is new.
     async fn start(supervisor: &Supervisor, spec: ChildSpec, running: Option<Duration>) -> Result<bool, BoxError>;
 
     /// Answers a request that only this service knows.
@@ -48,7 +48,7 @@ pub(crate) async fn work(ctx: ChildContext, text: String) -> Result<(), BoxError
     Ok(())
 }
 
-/// A run as the journal has it. Dropped with the child's future, it notes the end of an aborted run too.
+/// A run in the journal. It is dropped with the child's future, so it also records the end of an aborted run.
 struct Run(String);
 
 impl Run {
@@ -101,7 +101,7 @@ pub(crate) fn answer(result: Result<String, BoxError>) {
     }
 }
 
-/// What a child is like is said by the beginning of its id, so that whoever asks for it anywhere asks for the same.
+/// The prefix of an id determines the spec, so that every node builds the same one.
 fn spec<V: Version>(id: &str, text: &str) -> Result<ChildSpec, BoxError> {
     let ballast = if id.starts_with("large") { vec![7; BALLAST_BYTES] } else { Vec::new() };
     let spec = V::child(id, text.into(), ballast)?;

@@ -1,22 +1,22 @@
-//! What a mixed cluster is taken through.
+//! The main scenario of a mixed cluster.
 
 use crate::cluster::Cluster;
 use crate::process::Revision::{self, Released, Todays};
 
-/// The names of all nodes. The first three are everybody's seeds.
+/// The names of all nodes. The first three are the seeds.
 pub(crate) const NAMES: [&str; 4] = ["a", "b", "c", "d"];
 
 /// How many ordinary children each of the first nodes is asked for.
 const EACH: usize = 60;
 
-/// Ends at the first step that does not hold.
+/// Stops at the first step that fails.
 pub(crate) fn play(cluster: &mut Cluster) -> Result<(), String> {
     form(cluster)?;
     start(cluster)?;
     update(cluster)?;
     terminate(cluster)?;
     crash(cluster)?;
-    // Of each revision one.
+    // One node of each revision.
     pause(cluster, "c")?;
     pause(cluster, "d")?;
     // Only d is of today's revision here. First all are, then none, then one again.
@@ -92,7 +92,7 @@ fn terminate(cluster: &mut Cluster) -> Result<(), String> {
         cluster.want(&id, "again");
         cluster.ask_for(&name, &format!("start {id} again"), "new")?;
     }
-    cluster.converge("their ids are used anew")?;
+    cluster.converge("their ids are reused")?;
     for (name, next) in neighbours(cluster) {
         let id = format!("plain-{next}-1");
         let place = cluster.journal.running(&id)[0].node.clone();
@@ -120,23 +120,23 @@ fn crash(cluster: &mut Cluster) -> Result<(), String> {
     Ok(())
 }
 
-/// A node stands still until the others have given it up. What ended meanwhile it must not bring back.
+/// Pauses a node until it is declared down. It must not bring back a child that was terminated meanwhile.
 fn pause(cluster: &mut Cluster, name: &str) -> Result<(), String> {
     let ended = cluster.journal.children().find(|(_, run)| run.node == name).map(|(id, _)| id.clone());
     let ended = ended.ok_or_else(|| format!("{name} runs nothing"))?;
     cluster.pause(name)?;
-    cluster.converge(&format!("{name} stands still, and the others run its children"))?;
+    cluster.converge(&format!("{name} is paused, and the others run its children"))?;
     cluster.want_no_more(&ended);
     cluster.ask("a", &format!("terminate {ended}"))?;
     cluster.converge(&format!("{ended} is terminated meanwhile"))?;
     cluster.resume()?;
-    cluster.converge(&format!("{name} goes on, is back and has its share"))
+    cluster.converge(&format!("{name} resumes, rejoins and has its share"))
 }
 
 /// A node leaves, and comes back in another revision.
 fn replace(cluster: &mut Cluster, name: &str, revision: Revision) -> Result<(), String> {
     cluster.leave(name)?;
-    cluster.converge(&format!("{name} has left, and handed its children over"))?;
+    cluster.converge(&format!("{name} has drained its children and left"))?;
     cluster.start(name, revision)?;
     cluster.converge(&format!("{name} is {revision} now, and has its share"))
 }

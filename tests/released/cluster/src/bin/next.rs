@@ -1,4 +1,4 @@
-//! The next version of the service, for today's tree alone: its kind has another name, and its children have a further argument.
+//! The next version of the service, built only against the current tree. Its kind is renamed, and its children have one more argument.
 
 #[path = "../serving.rs"]
 mod serving;
@@ -22,7 +22,7 @@ impl Child for Task {
     const FORMER_KINDS: &'static [&'static str] = &["work"];
 
     async fn run(self, ctx: ChildContext) -> Result<(), BoxError> {
-        // Only those that this version has started are.
+        // Only children that this version has started are urgent.
         let _ = self.urgent;
         serving::work(ctx, self.text).await
     }

@@ -1,10 +1,9 @@
-//! The service of which a mixed cluster is made. It uses what the released revision has, and is built against that and
-//! against today's tree.
+//! The service that a mixed cluster runs. It uses only the API of 0.1.0, and is built against each release and the current tree.
 //!
-//! `service CONFIG JOURNAL ZONE ID=TEXT,...` prints `ready`, then answers each line on its stdin with one line: `ok`, what was asked for,
-//! or `error` and why. It leaves the cluster when its stdin ends. The last argument lists its start-up children.
+//! `service CONFIG JOURNAL ZONE ID=TEXT,...` prints `ready`, then answers each line on its stdin with one line: `ok`, the requested data,
+//! or `error` and the reason. It leaves the cluster when stdin is closed. The last argument lists its start-up children.
 //!
-//! All processes append to one journal. The kernel puts their lines in one order, so nobody has to compare clocks.
+//! All processes append to one journal. The kernel orders their lines, so no clocks need to be compared.
 
 #[path = "../serving.rs"]
 mod serving;
@@ -41,7 +40,7 @@ impl Version for Work {
     }
 
     async fn start(supervisor: &Supervisor, spec: ChildSpec, running: Option<Duration>) -> Result<bool, BoxError> {
-        // In a cluster of one there is nobody to replicate it to, which is no error.
+        // A cluster of one has no replica, which is not an error.
         let start = supervisor.start_child(spec).replicated(1);
         let started = match running {
             Some(timeout) => start.running(timeout).await?,

@@ -1,4 +1,4 @@
-//! Writes the ledger: the file beside the journal in which all processes record calls. `src/ledger.rs` has its format.
+//! Writes the ledger: the file next to the journal in which all processes record calls. `src/ledger.rs` has its format.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};

@@ -14,7 +14,7 @@ use crate::ledger;
 
 /// Much longer than a move takes, even on a busy machine.
 pub(crate) const CALL_TIMEOUT: Duration = Duration::from_secs(20);
-/// Each task has one call in flight. There are several, so that the load goes on while some wait for a child that moves.
+/// Each task has one call in flight. There are several, so that the load continues while some wait for a child that moves.
 const TASKS: usize = 15;
 /// With `TASKS`, at most 300 calls a second from each process. Unoptimised nodes on two cores keep up with that.
 const CALL_INTERVAL: Duration = Duration::from_millis(50);
