@@ -138,15 +138,15 @@ pub enum SpecError {
         len: usize,
     },
     /// The serialized arguments exceed 64 KiB. Pass a reference to the data, such as a key or URL, instead.
-    #[error("arguments have {len} bytes, at most 65536 are allowed: pass a reference to the data instead")]
+    #[error("arguments are {len} bytes long, but at most 65536 are allowed: pass a reference to the data instead")]
     ArgsLength {
         /// The length in bytes.
         len: usize,
     },
     /// The node selector has more than 8 labels or more than 1,024 bytes. Options such as a group or a leave stage count as labels.
     #[error(
-        "the node selector has {labels} labels of {bytes} bytes in all, at most 8 labels of 1024 bytes are allowed (a group \
-         and a stage of leaving count as one each)"
+        "the node selector has {labels} labels with {bytes} bytes in total, but at most 8 labels and 1024 bytes are \
+         allowed (a group and a leave stage count as one label each)"
     )]
     NodeSelector {
         /// The number of labels.
@@ -155,22 +155,22 @@ pub enum SpecError {
         bytes: usize,
     },
     /// The group name is empty or too long. Use 1 to 255 bytes.
-    #[error("the name of the group has {len} bytes, it must have 1 to 255")]
+    #[error("group name is {len} bytes long: it must be 1 to 255 bytes")]
     GroupLength {
         /// The length in bytes.
         len: usize,
     },
     /// The group already has [`GROUP_CHILDREN_MAX`] children. Use several groups, or no group: large numbers of children spread evenly
     /// without one.
-    #[error("group {group} has {GROUP_CHILDREN_MAX} children, as many as a group may have: use another one, or none")]
+    #[error("group {group} already has the maximum of {GROUP_CHILDREN_MAX} children: use another group, or none")]
     GroupFull {
         /// The name of the group.
         group: Box<str>,
     },
     /// The child's kind or node selector differs from that of its group. Use the same kind and selector, or another group.
     #[error(
-        "the children of group {group} are of kind {kind} and have one node selector, which this child has not: give it the \
-         same ones, or another group"
+        "this child's kind or node selector differs from that of group {group} (kind {kind}): use the same kind and \
+         selector, or another group"
     )]
     GroupDiffers {
         /// The name of the group.
@@ -181,14 +181,14 @@ pub enum SpecError {
     /// The leave stage is invalid. This happens only with specs that haulout did not create. Set the stage with
     /// [`leave_stage`](crate::ChildSpec::leave_stage).
     #[error(
-        "{text:?} is no stage of a leave: it must be a number from -128 to 127 other than 0, without + and leading zeros"
+        "{text:?} is not a valid leave stage: use a non-zero number from -128 to 127, without a plus sign or leading zeros"
     )]
     LeaveStage {
         /// The invalid value.
         text: Box<str>,
     },
     /// The time to wait for the node is out of range. Use 1 ms to 1 hour, or let the child move immediately.
-    #[error("a child can't wait {text} ms for its node: it must be a whole number from 1 to 3600000, which is an hour")]
+    #[error("{text} ms is not a valid time to wait for a node: use a whole number from 1 to 3600000 (one hour)")]
     NodeWait {
         /// The invalid value, in milliseconds.
         text: Box<str>,
@@ -196,7 +196,8 @@ pub enum SpecError {
     /// A child in a group cannot wait for its node: its placement depends on the rest of the group, which is rebalanced when the node goes
     /// down. Remove the child from the group, or let it move.
     #[error(
-        "children of group {group} can't wait for a node, because the group is spread anew when one goes: choose one of the two"
+        "children of group {group} cannot wait for their node, because a group is rebalanced when a node goes down: \
+         remove the group or the wait"
     )]
     NodeWaitInGroup {
         /// The name of the group.
@@ -316,7 +317,7 @@ pub enum StartError {
     NotRunning(#[source] WaitError),
     /// The scope is full. Terminate children, or raise `limits.children_max` on every node.
     #[error(
-        "the scope has {max} children, as many as limits.children_max allows: terminate some, or raise it on every node"
+        "the scope already has the maximum of {max} children: terminate some, or raise limits.children_max on every node"
     )]
     TooManyChildren {
         /// The maximum number of children.

@@ -167,7 +167,7 @@ mod spec;
 mod status;
 #[doc = include_str!("operations/guide.md")]
 #[doc = include_str!("operations/log.md")]
-#[doc = include_str!("operations/figures.md")]
+#[doc = include_str!("operations/metrics.md")]
 pub mod operations {}
 pub mod proto;
 #[cfg(feature = "runtime")]

@@ -351,11 +351,11 @@ impl Context {
         self.membership.active().len() <= self.fanout.max()
     }
 
-    pub(crate) fn set_timer(&mut self, after: Duration, reason: Wakeup, alarm: Timer) {
+    pub(crate) fn set_timer(&mut self, after: Duration, reason: Wakeup, timer: Timer) {
         /// A timer that another timer sets fires in a later input. Otherwise a chain of timers could starve all other inputs.
         const LATER: Duration = Duration::from_nanos(1);
-        let after = self.sites.timer_delay(after, alarm.may_be_early());
-        self.timers.set(self.now + after.max(LATER), reason, alarm);
+        let after = self.sites.timer_delay(after, timer.may_be_early());
+        self.timers.set(self.now + after.max(LATER), reason, timer);
     }
 
     /// Schedules the retry of a start round. The rounds of a batch share one timer.

@@ -596,11 +596,11 @@ impl Membership {
         is_active
     }
 
-    fn apply(&mut self, now: Time, news: impl Iterator<Item = Member<Identity>>, stats: &mut Stats) {
+    fn apply(&mut self, now: Time, updates: impl Iterator<Item = Member<Identity>>, stats: &mut Stats) {
         if self.is_muted(now) {
             return;
         }
-        if self.foca.apply_many(news, true, &mut self.collected).is_err() {
+        if self.foca.apply_many(updates, true, &mut self.collected).is_err() {
             stats.swim_errors += 1;
         }
         self.after_call(now, stats);

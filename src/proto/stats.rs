@@ -35,7 +35,7 @@ pub struct Figure {
 
 /// Defines a table of metrics that can be listed, summed and published. `old also new` publishes a metric under a better name too, and
 /// keeps the old name for existing dashboards.
-macro_rules! figures {
+macro_rules! metrics_table {
     (
         $(#[doc = $about:literal])+ $table:ident published as $prefix:literal
         counters: $($(#[doc = $doc:literal])+ $name:ident $(also $better:ident)?,)*
@@ -94,7 +94,7 @@ macro_rules! figures {
     };
 }
 
-figures! {
+metrics_table! {
     /// The metrics of a node: counters since it started, and gauges of its current state.
     ///
     /// Every reason for refusing input has a counter, and so do rare events, so that tests can check that they occurred. Gauges are
@@ -435,7 +435,7 @@ figures! {
     scopes: ScopeStats,
 }
 
-figures! {
+metrics_table! {
     /// The metrics of one scope on one node.
     ScopeStats published as "haulout_scope_"
     counters:

@@ -38,7 +38,7 @@ fn compare_or_update(file: &str, expected: &str) {
 fn every_metric_is_in_the_table() {
     let node = table("The metrics of a node", Stats::default().figures());
     let scope = table("The metrics of a scope", ScopeStats::default().figures());
-    compare_or_update("figures.md", &format!("\n{node}\n{scope}"));
+    compare_or_update("metrics.md", &format!("\n{node}\n{scope}"));
 }
 
 /// Every file below a folder.

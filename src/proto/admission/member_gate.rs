@@ -1,4 +1,4 @@
-//! Whether the sender of a packet counts as a member. Unknown senders become members; those that were declared down are told so.
+//! Whether the sender of a packet counts as a member. Unknown senders become members; those that were declared down are notified.
 
 use crate::proto::base::rate_limit::TokenBucket;
 use crate::proto::compat::greeting_packets;

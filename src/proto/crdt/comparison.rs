@@ -105,13 +105,13 @@ impl Comparison {
             }
             self.compare((*level, *index), sums);
         }
-        for (level, index, told) in step.told {
+        for (level, index, listed) in step.told {
             let is_below = |writer| trie::index_at(level.into(), position(writer)) == index as usize;
-            if !trie::is_node(level, index) || !told.iter().all(|(writer, _)| is_below(*writer)) {
+            if !trie::is_node(level, index) || !listed.iter().all(|(writer, _)| is_below(*writer)) {
                 return None;
             }
             self.clear((level, index));
-            told.into_iter().for_each(|(writer, ranges)| self.theirs.set(writer, ranges));
+            listed.into_iter().for_each(|(writer, ranges)| self.theirs.set(writer, ranges));
             self.pending.push_back(Pending::Corrected((level, index)));
         }
         step.corrected.into_iter().for_each(|(writer, ranges)| self.theirs.set(writer, ranges));
@@ -200,9 +200,9 @@ impl Comparison {
             step.nodes.push((level, index, sums));
             return 8 + 8 * sums.present();
         }
-        let told: Listing = self.mine.within(level, index).into_iter().map(truncated).collect();
-        let bytes = 8 + told.iter().map(weight).sum::<usize>();
-        step.told.push((level, index, told));
+        let listed: Listing = self.mine.within(level, index).into_iter().map(truncated).collect();
+        let bytes = 8 + listed.iter().map(weight).sum::<usize>();
+        step.told.push((level, index, listed));
         bytes
     }
 
@@ -361,11 +361,12 @@ mod tests {
     #[test]
     fn invalid_steps_are_refused() {
         let elsewhere = (0..).find(|&writer| branch_of(writer) != 3).expect("another branch");
-        let told =
+        let listed =
             |level, index, writers: Listing| SeenStep { told: vec![(level, index, writers)], ..SeenStep::default() };
         let sums = |level, index| SeenStep { nodes: vec![(level, index, Sums::default())], ..SeenStep::default() };
         let stranger = (InstanceId::new(elsewhere), Ranges::default());
-        for bad in [told(1, 16, vec![]), told(9, 0, vec![]), told(1, 3, vec![stranger]), sums(1, 16), sums(5, 0)] {
+        for bad in [listed(1, 16, vec![]), listed(9, 0, vec![]), listed(1, 3, vec![stranger]), sums(1, 16), sums(5, 0)]
+        {
             let (mut asks, _) = Comparison::begin(seen(3, 1));
             assert_eq!(asks.take(bad.clone(), ROOM), None, "{bad:?}");
         }

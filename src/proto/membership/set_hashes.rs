@@ -130,8 +130,8 @@ mod tests {
         }
     }
 
-    fn covers(known: &SetHashes, told: &SetHashes) -> bool {
-        let (active, gone) = (told.active(member(1, 0)), told.gone());
+    fn covers(known: &SetHashes, reported: &SetHashes) -> bool {
+        let (active, gone) = (reported.active(member(1, 0)), reported.gone());
         known.covers(active) || known.covers(active.wrapping_add(gone))
     }
 
@@ -141,10 +141,10 @@ mod tests {
     fn sets_that_differ_by_deaths_alone_are_known() {
         let losses: [&[u64]; 8] = [&[], &[2], &[3], &[4], &[3, 2], &[2, 4], &[4, 3], &[4, 2, 3]];
         for (ours, theirs) in losses.iter().flat_map(|one| losses.iter().map(move |other| (one, other))) {
-            let (mut known, mut told) = (nine(), nine());
+            let (mut known, mut reported) = (nine(), nine());
             lose(&mut known, Time::ZERO, ours);
-            lose(&mut told, Time::ZERO, theirs);
-            assert!(covers(&known, &told), "{ours:?} and {theirs:?}");
+            lose(&mut reported, Time::ZERO, theirs);
+            assert!(covers(&known, &reported), "{ours:?} and {theirs:?}");
         }
     }
 
@@ -152,14 +152,14 @@ mod tests {
     #[test]
     fn new_and_rejoined_members_make_other_sets() {
         for newcomer in [member(10, 0), member(2, 1)] {
-            let (mut known, mut told) = (nine(), nine());
+            let (mut known, mut reported) = (nine(), nine());
             lose(&mut known, Time::ZERO, &[2]);
-            lose(&mut told, Time::ZERO, &[2]);
-            told.came(&newcomer);
-            assert!(!covers(&known, &told), "{newcomer:?}");
+            lose(&mut reported, Time::ZERO, &[2]);
+            reported.came(&newcomer);
+            assert!(!covers(&known, &reported), "{newcomer:?}");
             known.came(&newcomer);
             known.note(member(1, 0));
-            assert!(covers(&known, &told), "{newcomer:?}");
+            assert!(covers(&known, &reported), "{newcomer:?}");
         }
     }
 

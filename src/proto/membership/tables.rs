@@ -59,9 +59,9 @@ impl Membership {
             self.foca.iter_membership_state().map(|member| (member.id().addr, member)).collect();
         let (mut updates, mut newcomers) = (Vec::new(), 0);
         for entry in table {
-            let told = Member::new(entry.identity, entry.incarnation, entry.state.into());
+            let reported = Member::new(entry.identity, entry.incarnation, entry.state.into());
             let held = held.get(&entry.identity.addr).copied();
-            if held == Some(&told) {
+            if held == Some(&reported) {
                 continue;
             }
             let is_active = self.active.get(&entry.identity.instance) == Some(&entry.identity);
@@ -78,7 +78,7 @@ impl Membership {
             let is_new = is_update && entry.identity != me && !is_active && is_unknown_beside(&entry.identity, held);
             newcomers += usize::from(is_new);
             if is_update && (is_active || entry.identity == me || is_new && newcomers <= room) {
-                updates.push(told);
+                updates.push(reported);
             }
         }
         (updates, newcomers)

@@ -206,7 +206,7 @@ impl Node {
             self.auth.forget(member);
             if cx.serves_calls {
                 // This must come before the scopes drop the records that show whether the member left gracefully.
-                let has_left = self.scopes.values().all(|scope| scope.listing().has_given_up_runs(member));
+                let has_left = self.scopes.values().all(|scope| scope.listing().has_released_runs(member));
                 cx.outputs.push_back(Output::MemberDown { member, has_left });
             }
             cx.links.close_gone(member, &mut cx.outputs);

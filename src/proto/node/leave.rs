@@ -331,7 +331,7 @@ impl CallDrain {
 }
 
 impl Farewell {
-    /// Leaves every scope, and queues the news for all members.
+    /// Leaves every scope, and queues the announcement for all members.
     fn announce(cx: &mut Context, scopes: &mut Scopes, requests: Vec<RequestId>) -> Self {
         let mut lost_states = Vec::new();
         for scope in scopes.values_mut() {

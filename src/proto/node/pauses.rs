@@ -21,7 +21,7 @@ impl Pause {
     }
 
     /// Whether this pause can be why the node was declared down, if it learns of that now. Suspicions raised during the pause end within
-    /// `suspicion_max`. After a long pause the news may take long too: the host is busy, or this node is the first of many to resume.
+    /// `suspicion_max`. After a long pause that report may be slow too: the host is busy, or this node is the first of many to resume.
     fn explains_down(self, cx: &Context) -> bool {
         cx.now.since(self.to) <= self.duration().max(cx.membership.suspicion_max())
     }
@@ -61,7 +61,7 @@ impl Pauses {
         }
     }
 
-    /// Handles the news that this node may have been declared down. If a pause was the cause, the others have taken its children over, so
+    /// Handles a sign that this node may have been declared down. If a pause was the cause, the others have taken its children over, so
     /// they are stopped without waiting for a comparison of states.
     pub(super) fn handle_declared_down(&mut self, cx: &mut Context, scopes: &mut Scopes) {
         if let Some(pause) = self.last.take()

@@ -19,7 +19,7 @@ fn nodes_find_each_other_by_a_seed() {
 
 /// Goal: a node of another cluster is refused, and its users learn why. Method: its seed is a node of the first cluster.
 #[test]
-fn a_node_of_another_cluster_is_told_why_it_is_refused() {
+fn a_node_of_another_cluster_learns_why_it_is_refused() {
     let mut nodes = Nodes::settled(1);
     let now = nodes.now;
     nodes.nodes.push(Nodes::node(1, "another", now));

@@ -116,7 +116,7 @@ impl Api<'_> {
             Command::Seek { id, not, .. } => self.look_up(cx, request, ChildKey::new(id), not),
             Command::Watch { id, known, .. } => self.watch(cx, request, &ChildKey::new(id), known),
             Command::JoinScope(_) | Command::SetKeyring { .. } | Command::Leave { .. } => {
-                debug_assert!(false, "commands of the node do not reach a scope");
+                debug_assert!(false, "node commands are not routed to a scope");
             }
         }
     }
@@ -263,7 +263,7 @@ impl Api<'_> {
         let result = match self.table.live(key).map(|record| self.listing().locate_version(key, record.dot)) {
             None => Err(WaitError::NotFound),
             Some(None) => return,
-            // A user who is told that a child runs may give a command to any other node next.
+            // A user who learns that a child runs may send the next command to any other node.
             Some(Some(_)) if !self.delivery().is_replicated(cx, key) => return self.delivery().replicate(cx, key),
             Some(Some(location)) => Ok(location),
         };

@@ -197,7 +197,7 @@ impl Writer<'_> {
                 [scope = self.table.scope_name(), id = key.id().clone(), kind = kind.clone(), nearest],
                 warn!(
                     scope = &*scope, child = %id, %kind, nearest,
-                    "no live member knows the kind of a child, so it waits; register the kind where it is to run"
+                    "no live member knows the kind of a child, so it waits; register the kind on the nodes that should run it"
                 )
             );
             logged.insert(kind);

@@ -239,7 +239,7 @@ impl Transfers<'_> {
             Content::Missing(Missing::Unsaved) => (None, StateStatus::Unknown),
             Content::Missing(missing) => {
                 if std::mem::replace(missing, Missing::Counted) == Missing::Lost {
-                    count_loss(cx, key, "the previous run could not hand it over, or it did not arrive from there");
+                    count_loss(cx, key, "the previous run could not hand it over, or the transfer failed");
                 }
                 (None, StateStatus::Lost)
             }

@@ -5,10 +5,10 @@ use crate::proto::Reply;
 use crate::proto::testing::{Nodes, spec};
 use crate::status::Event;
 
-/// Goal: a newcomer accepts nothing before it knows what there is. Method: a call to a node that has not settled; it is carried
-/// out when the node has.
+/// Goal: a new node accepts no command before it has the state of the scope. Method: a start on an unsettled node, which runs once the node
+/// has settled.
 #[test]
-fn a_call_waits_until_the_node_has_settled() {
+fn a_command_waits_until_the_node_has_settled() {
     let mut nodes = Nodes::unsettled(1);
     assert!(nodes.start(0, spec("one")).is_none());
     assert_eq!(nodes.runs_of("one").len(), 0);
@@ -16,13 +16,13 @@ fn a_call_waits_until_the_node_has_settled() {
     assert_eq!(nodes.runs_of("one").len(), 1);
 }
 
-/// Goal: users may call any node. Method: one is asked to start a child, the other one to terminate it.
+/// Goal: any node accepts commands. Method: start a child on one node and terminate it on the other.
 #[test]
-fn what_one_node_is_asked_for_holds_on_all() {
+fn a_command_on_one_node_takes_effect_on_all() {
     let mut nodes = Nodes::settled(2);
     assert!(matches!(nodes.start(0, spec("one")), Some(Reply::Started(Ok(true)))));
     assert_eq!(nodes.runs_of("one").len(), 1);
-    assert!(matches!(nodes.start(1, spec("one")), Some(Reply::Started(Ok(false)))), "it is there already");
+    assert!(matches!(nodes.start(1, spec("one")), Some(Reply::Started(Ok(false)))), "it already exists");
     let other = spec("one").max_restarts(1, Duration::from_secs(1));
     assert!(matches!(nodes.start(1, other), Some(Reply::Started(Err(StartError::AlreadyStarted { .. })))));
     assert!(matches!(nodes.terminate(1, "one"), Some(Reply::Terminated(Ok(())))));
@@ -30,8 +30,8 @@ fn what_one_node_is_asked_for_holds_on_all() {
     assert_eq!(nodes.whereis(0, "one"), None);
 }
 
-/// Goal: what a dead member claimed is void, and its children run elsewhere. Method: one of three nodes is cut off until it is
-/// down for the others.
+/// Goal: the claims of a dead member are void, and its children run elsewhere. Method: cut off one of three nodes until the others declare
+/// it down.
 #[test]
 fn the_children_of_a_dead_member_run_elsewhere() {
     let mut nodes = Nodes::settled(3);

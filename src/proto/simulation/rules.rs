@@ -204,7 +204,7 @@ pub enum Rule {
     OlderRunsAreSilent,
     /// A child that is configured to wait for its node does not start elsewhere meanwhile.
     NodesAreAwaited,
-    /// A joining node is told which nodes are absent.
+    /// A joining node learns which nodes are absent.
     AbsencesAreTold,
     /// The watchers of a child are notified when other members' claims on it change.
     ClaimsWakeWatchers,

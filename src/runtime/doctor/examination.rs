@@ -53,8 +53,8 @@ pub(super) async fn examine(endpoint: &Endpoint, addr: SocketAddr, wants_return:
     let visit = visit(endpoint, addr, &mut notes).await;
     examine_datagrams(endpoint, addr, &visit, &mut notes).await;
     let mut members = Vec::new();
-    if let Visit::Welcomed { connection, turn, members: told } = visit {
-        members = told;
+    if let Visit::Welcomed { connection, turn, members: listed } = visit {
+        members = listed;
         if wants_return {
             notes.findings.extend(examined_by(endpoint, addr, connection, turn).await);
         }

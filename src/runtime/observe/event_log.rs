@@ -78,6 +78,55 @@ impl EventLog {
                 [scope, missing],
                 warn!(scope, missing, "no child runs before more nodes have joined; start them, or lower members_min")
             ),
+            Event::StartsUnderWay { left, running, waited } => {
+                log_event!(
+                    self,
+                    [scope, left, running, waited],
+                    info!(scope, left, running, ?waited, "children are starting")
+                );
+            }
+            Event::DuplicateResolved { id, lasted } => log_event!(
+                self,
+                [scope, id, lasted],
+                warn!(scope, child = %id, ?lasted, "child ran on two nodes, or may have; check the network")
+            ),
+            Event::StartLost { id, .. } => log_event!(
+                self,
+                [scope, id],
+                warn!(scope, child = %id, "a start lost to a concurrent start with another spec; use one spec for each id")
+            ),
+            Event::StartupDiffers { id } => log_event!(
+                self,
+                [scope, id],
+                info!(scope, child = %id, "start-up child runs with another spec until all members list the same one")
+            ),
+            Event::ChildStarted { .. }
+            | Event::StartedUnconfirmed { .. }
+            | Event::ChildExited { .. }
+            | Event::ChildStartFailed { .. }
+            | Event::ChildBlocks { .. }
+            | Event::ChildBackoff { .. }
+            | Event::PermanentReturned { .. }
+            | Event::ChildCompleted { .. }
+            | Event::ChildDeclined { .. } => self.write_run_event(scope, event),
+            Event::MemberUp(_)
+            | Event::MemberCrashed(_)
+            | Event::MemberDown(_)
+            | Event::MemberUnreached { .. }
+            | Event::NameConflict { .. } => self.write_member_event(scope, event),
+            Event::AddressConflict
+            | Event::Rejoined
+            | Event::JoinRefused { .. }
+            | Event::Standing(_)
+            | Event::InputRefused { .. }
+            | Event::LeaveUnderWay { .. }
+            | Event::SerialConflict => self.write_node_event(scope, event),
+        }
+    }
+
+    /// Logs an event about the runs of a child.
+    fn write_run_event(&mut self, scope: &str, event: &Event) {
+        match event {
             Event::ChildStarted { id, epoch } => {
                 log_event!(self, [scope, id, epoch], debug!(scope, child = %id, %epoch, "child runs"));
             }
@@ -100,13 +149,6 @@ impl EventLog {
                     )
                 }
             },
-            Event::StartsUnderWay { left, running, waited } => {
-                log_event!(
-                    self,
-                    [scope, left, running, waited],
-                    info!(scope, left, running, ?waited, "children are starting")
-                );
-            }
             Event::ChildStartFailed { id, epoch, error } => log_event!(
                 self,
                 [scope, id, epoch, error],
@@ -138,21 +180,13 @@ impl EventLog {
                 [scope, id, error],
                 warn!(scope, child = %id, %error, "child can't run here, so another node is tried; see its error")
             ),
-            Event::DuplicateResolved { id, lasted } => log_event!(
-                self,
-                [scope, id, lasted],
-                warn!(scope, child = %id, ?lasted, "child ran on two nodes, or may have; check the network")
-            ),
-            Event::StartLost { id, .. } => log_event!(
-                self,
-                [scope, id],
-                warn!(scope, child = %id, "a start lost to a concurrent start with another spec; use one spec for each id")
-            ),
-            Event::StartupDiffers { id } => log_event!(
-                self,
-                [scope, id],
-                info!(scope, child = %id, "start-up child runs with another spec until all members list the same one")
-            ),
+            _ => debug_assert!(false, "not a run event: {event:?}"),
+        }
+    }
+
+    /// Logs an event about another member.
+    fn write_member_event(&mut self, scope: &str, event: &Event) {
+        match event {
             Event::MemberUp(MemberInfo { name, addr, .. }) => {
                 log_event!(self, [scope, name, addr], info!(scope, member = %name, %addr, "member is up"));
             }
@@ -179,6 +213,13 @@ impl EventLog {
                 [scope, name, loser],
                 warn!(scope, member = %name, addr = %loser, "two live members have one name; rename the one at addr")
             ),
+            _ => debug_assert!(false, "not a member event: {event:?}"),
+        }
+    }
+
+    /// Logs an event about this node.
+    fn write_node_event(&mut self, scope: &str, event: &Event) {
+        match event {
             Event::AddressConflict => log_event!(
                 self,
                 [scope],
@@ -230,6 +271,7 @@ impl EventLog {
                     error!(scope, "another process uses this node's instance id; stop one of them")
                 );
             }
+            _ => debug_assert!(false, "not a node event: {event:?}"),
         }
     }
 }

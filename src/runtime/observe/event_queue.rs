@@ -92,9 +92,9 @@ mod tests {
         let writer = LogWriter::begin(&workers, NodeSpan::new("seal".into()));
         let (scope, mut event_queue) = (ScopeId::of("jobs"), EventQueue::default());
         let line = || {
-            let (go_on, told) = mpsc::channel::<()>();
+            let (go_on, released) = mpsc::channel::<()>();
             logging::write(move || {
-                let _ = told.recv_timeout(LONG);
+                let _ = released.recv_timeout(LONG);
             });
             go_on
         };

@@ -164,9 +164,9 @@ mod tests {
     fn what_a_blocked_log_does_not_take_is_left_out_and_counted() {
         let workers = Workers::start(0).unwrap();
         let writer = LogWriter::begin(&workers, NodeSpan::new("seal".into()));
-        let (go_on, told) = mpsc::channel::<()>();
+        let (go_on, released) = mpsc::channel::<()>();
         logging::write(move || {
-            let _ = told.recv();
+            let _ = released.recv();
         });
         let (writes, written) = mpsc::channel();
         for number in 1..WAITING_MAX + 7 {
@@ -176,7 +176,7 @@ mod tests {
         assert_eq!((writer.submitted(), writer.left_out()), (WAITING_MAX, 7));
         let now = Time::ZERO + REPORT_INTERVAL;
         writer.report_dropped(now);
-        assert_eq!(writer.unreported.get(), 7, "there is no room to tell it");
+        assert_eq!(writer.unreported.get(), 7, "there is no room to report it");
         drop((go_on, writes));
         assert!(written.iter().eq(1..WAITING_MAX), "the others are written, in their order");
         while !writer.is_done() {

@@ -88,8 +88,8 @@ fn record(node: &Arc<str>, Snapshot { stats, scopes }: &Snapshot, total: &Counte
 }
 
 /// Sets gauges to their current values, and counters to their totals.
-fn set_all(figures: impl Iterator<Item = (Figure, Figure)>, labels: &[Label]) {
-    for (now, total) in figures {
+fn set_all(values: impl Iterator<Item = (Figure, Figure)>, labels: &[Label]) {
+    for (now, total) in values {
         set(if now.kind == FigureKind::Counter { total } else { now }, labels.to_vec());
     }
 }

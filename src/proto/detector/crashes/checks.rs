@@ -1,7 +1,7 @@
 //! The logic of a crash check, without I/O: does the port refuse, do probes go unanswered, do other members see the same?
 //!
 //! When a process dies, its kernel closes its connections and refuses new ones within a millisecond, whereas silence takes seconds to
-//! judge. No sign is proof alone: a firewall refuses, a stopped process is silent (but its kernel accepts), a connection may break at some
+//! assess. No sign is proof alone: a firewall refuses, a stopped process is silent (but its kernel accepts), a connection may break at some
 //! limit, and a node whose own network is broken sees every member that way. So a member counts as crashed only if its port refuses *and*
 //! it answers nothing, two members observe that, and no witness reaches it.
 
@@ -280,13 +280,13 @@ impl Check {
         let ticks = if is_waited_for { TICKS_MAX + 1 } else { 2 * PROBES };
         let are_enough = missing == 0 || missing == 1 && self.witnesses.len() >= 3 && self.ticks >= ticks;
         // Otherwise a few members on a broken network would replace, one by one, all witnesses that could contradict them.
-        let may_judge =
+        let may_conclude =
             are_enough && (most_are_alive || !self.has_lost_witness || rules.lacks(Rule::MostLiveToReplace));
         if decides_alone || rules.lacks(Rule::CrashHasTwoWitnesses) {
             Conclusion::Crashed
         } else if count(Some(false)) > 0 && !rules.lacks(Rule::OneWhoReachesItSuffices) {
             Conclusion::Alive
-        } else if count(Some(true)) > 0 && may_judge {
+        } else if count(Some(true)) > 0 && may_conclude {
             Conclusion::Crashed
         } else if !is_over || self.waited < self.duration_max {
             Conclusion::Open

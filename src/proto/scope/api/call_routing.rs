@@ -64,7 +64,7 @@ impl Listing<'_> {
     }
 
     /// Whether a member has left or was about to, with no run that a successor could have replaced without asking it.
-    pub(crate) fn has_given_up_runs(self, member: InstanceId) -> bool {
+    pub(crate) fn has_released_runs(self, member: InstanceId) -> bool {
         let has_runs = || {
             let owned = self.0.table.owned_by(member);
             owned.iter().any(|(_, record)| record.value.claim().is_some_and(Claim::is_live))

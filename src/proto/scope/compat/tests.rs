@@ -9,22 +9,22 @@ use crate::spec::argument_forms::both;
 use crate::spec::{ChildSpec, Forms, Restart, Spec};
 use crate::status::{Event, Which};
 
-/// A child with arguments in both forms.
+/// Returns a spec with arguments in both forms.
 fn named(id: &str, plain: &str) -> ChildSpec {
     let args = both(plain.as_bytes(), b"named").into();
     ChildSpec::of_desired(spec(id).id, &Spec { args, ..spec(id).spec })
 }
 
-/// How many children have names, by the books of a node, and how many there are.
+/// Returns how many of a node's records have named arguments, and the number of records.
 fn with_names(nodes: &Nodes, node: usize) -> (usize, usize) {
     let listed = nodes.nodes[node].specs(ScopeId::of(SCOPE), Which::Global, None, usize::MAX).unwrap().children;
     (listed.iter().filter(|spec| spec.forms().named.is_some()).count(), listed.len())
 }
 
-/// Goal: when a service goes back to the first release, its nodes can read every child, and nobody notices that anything was written
-/// again. Method: more children than one turn takes, then an old node joins; epochs, events and the names on every node.
+/// Goal: after a rollback to 0.1.0, the old nodes can read every child, and users do not notice the rewrite. Method: more children than one
+/// turn handles, then an old node joins; check epochs, events and the named form on every node.
 #[test]
-fn names_go_when_a_member_cannot_read_them_and_nothing_restarts() {
+fn names_are_removed_for_an_old_member_without_restarts() {
     let mut nodes = Nodes::settled(2);
     let ids: Vec<String> = (0..TURN + 20).map(|child| format!("child-{child}")).collect();
     for id in &ids {
@@ -41,18 +41,18 @@ fn names_go_when_a_member_cannot_read_them_and_nothing_restarts() {
     assert_eq!((0..3).map(|node| with_names(&nodes, node)).collect::<Vec<_>>(), [(0, ids.len()); 3]);
     assert_eq!(nodes.running, before);
     let is_of_member = |event: &Event| matches!(event, Event::MemberUp(_) | Event::Settled | Event::Standing(_));
-    let told = nodes.events[events..].iter().filter(|(_, event)| !is_of_member(event));
-    assert_eq!(told.collect::<Vec<_>>(), [] as [&(usize, Event); 0]);
+    let reported = nodes.events[events..].iter().filter(|(_, event)| !is_of_member(event));
+    assert_eq!(reported.collect::<Vec<_>>(), [] as [&(usize, Event); 0]);
     let roots = nodes.nodes.iter().map(|node| node.root(ScopeId::of(SCOPE)));
     let roots: Vec<_> = roots.collect();
     nodes.run_for(Duration::from_secs(30));
     assert!(nodes.nodes.iter().map(|node| node.root(ScopeId::of(SCOPE))).eq(roots), "it is written once");
 }
 
-/// Goal: names come back where somebody asks for the same again, and only when all can read them. Method: a start beside an old node, and
-/// the same one when that is gone; the child has not restarted.
+/// Goal: a repeated start restores the named form without a restart, but only if all members can read it. Method: start a child while an
+/// old node is a member, and again after it has left.
 #[test]
-fn a_start_of_the_same_adds_names_that_are_missing() {
+fn a_repeated_start_restores_missing_names() {
     let mut nodes = Nodes::settled(2);
     let old = Nodes::old_node(2, nodes.now);
     nodes.nodes.push(old);
@@ -74,9 +74,9 @@ fn a_start_of_the_same_adds_names_that_are_missing() {
     assert_eq!(nodes.running, running);
 }
 
-/// Goal: a map is no other spec because its entries have another order. Method: a start and an update whose plain form differs.
+/// Goal: the order of a map's entries does not make a spec different. Method: a start and an update whose plain form differs.
 #[test]
-fn calls_compare_arguments_in_both_forms() {
+fn commands_compare_arguments_in_both_forms() {
     let mut nodes = Nodes::settled(2);
     let update = |spec| Command::Update { scope: ScopeId::of(SCOPE), spec, replicated: 0 };
     assert!(matches!(nodes.start(0, named("one", "ab")), Some(Reply::Started(Ok(true)))));
@@ -86,8 +86,8 @@ fn calls_compare_arguments_in_both_forms() {
     assert_eq!(nodes.runs_of("one"), runs);
 }
 
-/// Goal: after a rollback to 0.1.1 every record is what that release writes, and nothing restarts; an equal start brings the rest back
-/// afterwards. Method: an order with and without a plain form, and an extended form; a node that announces only the abilities of 0.1.1.
+/// Goal: after a rollback to 0.1.1, every record has the form that 0.1.1 writes, and nothing restarts. An equal start later restores the
+/// rest. Method: a map order with and without a plain form, and an extended form; a node that announces only the capabilities of 0.1.1.
 #[test]
 fn a_node_of_0_1_1_gets_the_arguments_that_it_writes_itself() {
     let extended = [&EXTENDED[..], b"named"].concat();

@@ -68,8 +68,8 @@ mod tests {
     use super::*;
     use crate::spec::ChildId;
 
-    /// Goal: what this node had written when it first heard of a removal is remembered for a while and no longer, and of no more
-    /// removals than there is room for. Method: two members report one removal, one of them twice; then come too many others.
+    /// Goal: what this node had written when it first learned of a removal is remembered for a limited time, and for a limited number of
+    /// removals. Method: two members report one removal, one of them twice; then too many other removals arrive.
     #[test]
     fn what_was_written_before_a_removal_is_remembered_for_a_while() {
         let key = ChildKey::new(ChildId::new("x").unwrap());

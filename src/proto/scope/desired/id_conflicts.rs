@@ -52,7 +52,7 @@ impl<'a> Writer<'a> {
             [scope, id, name, addr, kinds],
             warn!(
                 scope = &*scope, child = %id, member = %name, %addr, kinds,
-                "another service lists a start-up child of the same id in this scope; give one of the two another cluster or scope name"
+                "another service lists a start-up child of the same id in this scope; use a different cluster or scope name for one"
             )
         );
         true

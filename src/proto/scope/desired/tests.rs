@@ -1,4 +1,4 @@
-//! Start-up children whose arguments have a map: each process writes it in another order.
+//! Tests of start-up children whose arguments contain a map, which each process serializes in a different order.
 
 use std::time::Duration;
 
@@ -6,14 +6,14 @@ use crate::proto::testing::{Nodes, spec};
 use crate::spec::ChildSpec;
 use crate::spec::argument_forms::both;
 
-/// The same child as another process writes it.
+/// Returns the same child as a process with this map order writes it.
 fn with_map(order: &[u8]) -> ChildSpec {
     let args = both(order, b"in order");
     let names = args[order.len()..].into();
     ChildSpec { names, ..ChildSpec::raw("map", "kind", order.to_vec()).unwrap() }
 }
 
-/// Goal: processes that list the same map follow their lists. Method: what only a third one has listed ends once that is gone.
+/// Goal: lists with the same map count as equal. Method: a child that only a third node lists is terminated once that node is down.
 #[test]
 fn lists_with_maps_are_followed() {
     let mut nodes =
@@ -25,9 +25,9 @@ fn lists_with_maps_are_followed() {
     assert_eq!((on_others("map"), on_others("more")), (1, 0));
 }
 
-/// Goal: an operator's word holds for such a child, too. Method: one process ends it, the other lists it in another order.
+/// Goal: such a child stays terminated. Method: one node terminates it, and the other lists it with a different map order.
 #[test]
-fn children_with_maps_stay_ended() {
+fn children_with_maps_stay_terminated() {
     let mut nodes = Nodes::listing(&[vec![with_map(b"ab")], vec![with_map(b"ba")]]);
     nodes.run_until(|nodes| nodes.runs_of("map").len() == 1);
     nodes.run_for(Duration::from_secs(10));

@@ -128,7 +128,7 @@ impl Placement {
                     scope = &*scope,
                     group,
                     count,
-                    "children are placed without their group; give all of it one kind and node selector, and at most 256 children"
+                    "children are placed without their group; a group needs one kind, one node selector and at most 256 children"
                 )
             );
         }

@@ -207,7 +207,11 @@ impl Runner<'_> {
         let proven = KindHealth { is_proven: true, ..KindHealth::default() };
         let before = std::mem::replace(self.state.declines.of(kind), proven);
         if before.broken.is_some() {
-            line!(SCOPE, [kind], info!(%kind, "children of this kind start here again, so this node takes its share"));
+            line!(
+                SCOPE,
+                [kind],
+                info!(%kind, "children of this kind can start here again, so this node takes its share")
+            );
         }
         before.declined.iter().for_each(|key| self.withdraw_decline(cx, key));
         let declines = &mut self.state.declines;
@@ -370,7 +374,7 @@ impl Runner<'_> {
             [scope = self.table.scope_name(), kind, error],
             warn!(
                 scope = &*scope, %kind, %error,
-                "this node can start no child of a kind that others run, so they run them; give it what they need"
+                "this node can start no child of a kind that others run, so they stay on other nodes; see the error"
             )
         );
         let health = self.state.declines.of(kind);

@@ -47,7 +47,7 @@ impl Runner<'_> {
         self.launch(cx, key, reason);
     }
 
-    /// Returns what a child that starts here is told about its previous run.
+    /// Returns the start reason: what this node knows about the previous run of a child.
     fn start_reason(&self, key: &ChildKey) -> StartReason {
         let Some(PreviousRun { node, end }) = self.table.previous_run(key) else {
             let has_run = self.table.record(key).is_some_and(has_run);
@@ -228,7 +228,7 @@ impl Runner<'_> {
             Phase::Starting if restart != Restart::Temporary => self.retry_start(cx, key, has_dropped_state),
             Phase::Starting | Phase::Running | Phase::Stopping if is_done => self.complete(cx, key, outcome),
             Phase::Starting | Phase::Running | Phase::Stopping => self.restart(cx, key),
-            Phase::Backoff => debug_assert!(false, "a child that backs off has no run"),
+            Phase::Backoff => debug_assert!(false, "a child in backoff has no run"),
         }
     }
 

@@ -47,8 +47,8 @@ impl Transfers<'_> {
             return;
         }
         // Otherwise one of the two has to catch up first, and the sender tries again.
-        let is_same_life = |dot: Dot, birth: u64| dot == version || birth == epoch.birth;
-        let is_wanted = self.table.live(&key).is_some_and(|record| is_same_life(record.dot, record.birth));
+        let is_same_version = |dot: Dot, birth: u64| dot == version || birth == epoch.birth;
+        let is_wanted = self.table.live(&key).is_some_and(|record| is_same_version(record.dot, record.birth));
         if is_wanted && self.is_last_run(cx, &key, epoch) {
             self.states.senders.note_chunk(cx.now, from.instance);
             let receipt = self.add_chunk(cx, from.instance, &key, epoch, chunk);
@@ -57,7 +57,7 @@ impl Transfers<'_> {
     }
 
     fn add_chunk(&mut self, cx: &mut Context, from: InstanceId, key: &ChildKey, epoch: Epoch, chunk: Chunk) -> Receipt {
-        if !self.is_news(key, epoch, matches!(chunk, Chunk::Bytes { .. })) {
+        if !self.is_better(key, epoch, matches!(chunk, Chunk::Bytes { .. })) {
             return Receipt::Complete;
         }
         self.count_run(key, epoch);
@@ -73,7 +73,7 @@ impl Transfers<'_> {
         // No run will start that could count it.
         if content == Content::Missing(Missing::Lost) && self.table.owner(key).is_none() {
             content = Content::Missing(Missing::Counted);
-            count_loss(cx, key, "its node has left, and no other one can run the child");
+            count_loss(cx, key, "its node has left, and no other node can run the child");
         }
         let is_state = matches!(content, Content::State(_));
         self.retain_partials(key, |sender, other| other.epoch > epoch || !is_state && sender != from);
@@ -81,8 +81,8 @@ impl Transfers<'_> {
         Receipt::Complete
     }
 
-    /// Whether a state, or the news of its loss, is better than what this node holds.
-    fn is_news(&self, key: &ChildKey, epoch: Epoch, is_state: bool) -> bool {
+    /// Whether a state, or a report of its loss, is better than what this node holds.
+    fn is_better(&self, key: &ChildKey, epoch: Epoch, is_state: bool) -> bool {
         let held = self.states.held.get(key);
         held.is_none_or(|held| (epoch, is_state) > (held.epoch, matches!(held.content, Content::State(_))))
     }
@@ -128,7 +128,7 @@ impl Transfers<'_> {
     }
 
     fn hold_loss(&mut self, key: &ChildKey, epoch: Epoch) {
-        if self.is_news(key, epoch, false) {
+        if self.is_better(key, epoch, false) {
             self.states.hold(key, epoch, Content::Missing(Missing::Lost), None);
         }
     }

@@ -23,7 +23,7 @@ pub(super) struct Serve {
     pub(super) used: Time,
     desired: Listing,
     owned: Listing,
-    /// Members that have gone down since the snapshot, and that the peer has not been told of.
+    /// Members that have gone down since the snapshot, and that were not reported to the peer.
     down: BTreeSet<InstanceId>,
 }
 

@@ -3,10 +3,10 @@ use std::time::Duration;
 use crate::proto::ScopeId;
 use crate::proto::testing::{Nodes, SCOPE, spec};
 
-/// Goal: a node that missed starts and terminates learns of both by a pull, and brings nothing back. Method: it is cut off for a
-/// moment, too short to be given up, in which one child is terminated and another one started.
+/// Goal: a pull delivers missed starts and terminations, and revives nothing. Method: cut a node off too briefly to be declared down, and
+/// meanwhile terminate one child and start another.
 #[test]
-fn what_a_node_missed_it_gets_by_a_pull() {
+fn a_pull_delivers_missed_changes() {
     let mut nodes = Nodes::settled(2);
     nodes.start(0, spec("old"));
     let pulls = nodes.nodes[1].stats().pulls_completed;

@@ -7,7 +7,7 @@ use crate::proto::Time;
 
 /// The start of a child's ongoing downtime, if any. Only [`Downtimes`] begins and ends it.
 #[derive(Debug, Default)]
-#[must_use = "it lasts until it is ended"]
+#[must_use = "a downtime is counted until it is ended"]
 pub(crate) struct Downtime(Option<Time>);
 
 impl Downtime {

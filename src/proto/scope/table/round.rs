@@ -164,7 +164,7 @@ mod tests {
         assert_eq!(round.frees_len(), 0);
     }
 
-    /// Goal: a round that asks for ever remembers a bounded number of attempts, the latest. Method: more attempts than that.
+    /// Goal: a round that never ends remembers only a bounded number of its latest attempts. Method: more attempts than that.
     #[test]
     fn old_attempts_are_forgotten() {
         let mut round = Round::new(1, Dot { writer: InstanceId::new(1), n: 1 });

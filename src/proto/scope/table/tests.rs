@@ -17,48 +17,47 @@ fn claim() -> Owned {
     Owned::Claim(Claim { state: ClaimState::Running, version, epoch, since_ms: 0, restarts: 0, last_error: None })
 }
 
-/// Goal: a million children of which this node runs none cost what is promised, 250 bytes each. Method: what lies in
-/// the map; beside it a child has 14 bytes in the buckets and a few in the tries.
+/// Goal: a child that runs elsewhere costs at most the promised 250 bytes. Method: check the size of a map entry. A child also takes 14
+/// bytes in the buckets and a few in the tries.
 #[test]
 fn an_entry_is_small() {
     let bytes = size_of::<(ChildKey, Entry)>();
     assert!(bytes <= 216, "{bytes} bytes");
 }
 
-/// Goal: children that are in no stable state are listed once each and forgotten when they are stable or gone, however
-/// they came and went in between; what is counted is what a walk finds. Method: one stays, one is stable again, one goes
-/// and comes back, one goes.
+/// Goal: an unstable child is listed once, and is unlisted when it is stable or removed. The counts match a full scan. Method: one child
+/// stays unstable, one becomes stable, one is removed and added again, and one is removed.
 #[test]
-fn the_unstable_are_listed_once() {
+fn unstable_children_are_listed_once() {
     let mut table = table();
     let wait = |table: &mut Table, n| {
         let round = Round::new(1, Dot { writer: InstanceId::new(1), n: 1 });
         table.insert_child(&key(n));
         table.set_round(&key(n), round);
     };
-    let rest = |table: &mut Table, n| {
+    let end_wait = |table: &mut Table, n| {
         assert!(table.take_round(&key(n)).is_some());
     };
     for n in [0, 0, 1, 2, 3] {
         wait(&mut table, n);
     }
-    rest(&mut table, 1);
+    end_wait(&mut table, 1);
     table.remove_child(&key(2));
     wait(&mut table, 2);
     table.remove_child(&key(3));
     assert_eq!((table.unstable_len(), table.count(Activity::Waiting)), (2, 2));
     assert_eq!(table.unstable(), [key(0), key(2)]);
     assert!(table.are_counts_right(None));
-    rest(&mut table, 0);
-    rest(&mut table, 2);
+    end_wait(&mut table, 0);
+    end_wait(&mut table, 2);
     assert_eq!(table.unstable(), []);
     assert_eq!((table.unstable_len(), table.counts.listed.len()), (0, 0));
     assert!(table.are_counts_right(None));
 }
 
-/// Goal: a bulk leaves no list of all its children behind, and takes none off it that still waits.
+/// Goal: a batch does not leave all its children in the unstable list, and pruning keeps those that still wait.
 #[test]
-fn the_stable_do_not_pile_up() {
+fn stable_children_are_pruned_from_the_list() {
     let mut table = table();
     for n in 0..3 * STABLE_LISTED_MAX {
         table.insert_child(&key(n));
@@ -69,8 +68,7 @@ fn the_stable_do_not_pile_up() {
     assert_eq!(table.unstable(), [key(0)]);
 }
 
-/// Goal: children without an owner are counted while they are desired. Method: an owner comes, changes and goes, and the
-/// child after it.
+/// Goal: children without an owner are counted while they are desired. Method: set, change and clear the owner, then remove the child.
 #[test]
 fn children_without_an_owner_are_counted() {
     let mut table = table();
@@ -89,11 +87,10 @@ fn children_without_an_owner_are_counted() {
     assert!(table.are_counts_right(None));
 }
 
-/// Goal: what members own is in the order of its keys, as the exchange needs it, although it is kept in two places.
-/// Method: 300 claims and 40 member records; every walk from every key is the sorted rest, and what is summed up of a
-/// span, or of all, is what a walk finds there.
+/// Goal: claims and member records are iterated in key order, as anti-entropy requires, although they are stored separately. Method: 300
+/// claims and 40 member records; compare the iteration from every key, and the dots of every span, with a sorted list.
 #[test]
-fn claims_and_members_are_walked_in_one_order() {
+fn claims_and_members_are_iterated_in_key_order() {
     let mut storage = Storage::default();
     let claims = (0..300).map(|n| OwnedKey::claim(&key(n % 200), InstanceId::new(n as u64 / 200 + 1)));
     let mut keys: Vec<OwnedKey> = claims.chain((1..41).map(|n| OwnedKey::member(InstanceId::new(n)))).collect();

@@ -90,7 +90,7 @@ fn deltas_lose_nothing() {
         }
     });
     assert!(read(&batch) == queued);
-    assert!(batch.items().count() < 15_000, "too few were sequels");
+    assert!(batch.items().count() < 15_000, "too few were deltas");
 }
 
 /// Goal: deltas halve the size of a batch, and it still goes over TCP. Method: for each kind, as many messages as now fit into two

@@ -240,7 +240,7 @@ async fn arguments_that_do_not_decode_are_declined() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_child_that_is_told_to_stop_and_ends_is_stopped_whatever_it_returns() {
+async fn a_child_that_ends_after_the_stop_signal_is_stopped_whatever_it_returns() {
     for act in [Act::UntilStopping, Act::FailWhenStopping] {
         let mut bench = Bench::new();
         bench.act(&act);
@@ -267,7 +267,7 @@ async fn a_child_that_ignores_the_signal_is_aborted_at_its_deadline() {
 
 /// Goal: a child knows its stop reason and the time left. Method: stop a child that ignores the signal, under each policy.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_child_is_told_how_much_time_is_left() {
+async fn a_child_knows_how_much_time_is_left() {
     let mut bench = Bench::new();
     bench.act(&Act::Hang);
     bench.started().await;
@@ -299,7 +299,7 @@ async fn infinity_waits_and_brutal_overrides_it() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_child_that_is_told_to_stop_during_init_never_runs() {
+async fn a_child_that_is_stopped_during_init_never_runs() {
     let mut bench = Bench::new();
     bench.act(&Act::FinishInitWhenStopping);
     bench.tasks.stop(at(1), RUN, Shutdown::Infinity, StopReason::Terminated);

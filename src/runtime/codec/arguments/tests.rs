@@ -167,8 +167,8 @@ fn a_form_that_does_not_bring_a_value_back_is_not_used() {
 fn arguments_that_do_not_come_back_are_refused_by_name_of_their_type() {
     let refused = spec(Omitting { first: 0, second: 300 });
     let Err(error @ SpecError::NotReadBack { .. }) = refused else { panic!("{refused:?}") };
-    let told = error.to_string();
-    assert!(["Omitting", "`first`", "#[serde(default)]"].iter().all(|word| told.contains(word)), "{told}");
+    let message = error.to_string();
+    assert!(["Omitting", "`first`", "#[serde(default)]"].iter().all(|word| message.contains(word)), "{message}");
 }
 
 /// Goal: equal maps give equal specs. Method: copies of nested maps, whose order differs each time, also with a struct in between.
@@ -184,7 +184,7 @@ fn the_order_of_a_map_does_not_count() {
     let (one, other) = (spec(outer()).unwrap(), spec(outer()).unwrap());
     assert_ne!(one.spec.args, other.spec.args);
     assert!(one.is_equivalent_to(&other.clone().desired(Encoding::Exact)));
-    assert!(!one.is_equivalent_to(&other.desired(Encoding::Plain)), "without names nobody can tell");
+    assert!(!one.is_equivalent_to(&other.desired(Encoding::Plain)), "they can't be compared without names");
 }
 
 /// A type of an earlier or later version of a service.

@@ -210,7 +210,7 @@ fn ordinary_values_are_written_once_and_not_read_back() {
 /// Goal: the cached result for one field is not applied to another of the same type. Method: an address beside a flattened one, each alone;
 /// a flattened `Option`, which hides every error as `None`.
 #[test]
-fn a_flattened_field_is_told_from_its_neighbour() {
+fn a_flattened_field_is_distinguished_from_its_neighbour() {
     #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
     struct Inner<T> {
         inner: T,

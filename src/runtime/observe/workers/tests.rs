@@ -8,10 +8,10 @@ const LONG: Duration = Duration::from_secs(30);
 /// Creates a queue whose handler reports each item and then blocks until it is released.
 fn held(workers: &Workers) -> (DeliveryQueue<u32>, mpsc::Receiver<u32>, mpsc::Sender<()>) {
     let (begins, begun) = mpsc::channel();
-    let (go_on, told) = mpsc::channel();
+    let (go_on, released) = mpsc::channel();
     let queue = workers.queue(move |item| {
         let _ = begins.send(item);
-        let _ = told.recv();
+        let _ = released.recv();
     });
     (queue, begun, go_on)
 }
@@ -54,9 +54,9 @@ fn only_the_newest_value_waits() {
     assert_eq!(begun.iter().count(), 0);
 }
 
-struct Tells(mpsc::Sender<Option<String>>);
+struct ReportsDrop(mpsc::Sender<Option<String>>);
 
-impl Drop for Tells {
+impl Drop for ReportsDrop {
     fn drop(&mut self) {
         let _ = self.0.send(thread::current().name().map(str::to_owned));
     }
@@ -66,14 +66,14 @@ impl Drop for Tells {
 #[test]
 fn a_deferred_drop_runs_on_a_worker() {
     let workers = Workers::start(0).unwrap();
-    let (tells, told) = mpsc::channel();
-    let (first, second) = (workers.defer_drop(Tells(tells.clone())), workers.defer_drop(Tells(tells)));
+    let (sender, dropped) = mpsc::channel();
+    let (first, second) = (workers.defer_drop(ReportsDrop(sender.clone())), workers.defer_drop(ReportsDrop(sender)));
     drop(first);
-    let name = told.recv_timeout(LONG).unwrap().expect("it has a name");
+    let name = dropped.recv_timeout(LONG).unwrap().expect("it has a name");
     assert!(name.starts_with("haulout-0-"), "{name}");
     workers.finish(LONG);
     drop(second);
-    assert_eq!(told.recv_timeout(LONG).unwrap().as_deref(), thread::current().name());
+    assert_eq!(dropped.recv_timeout(LONG).unwrap().as_deref(), thread::current().name());
 }
 
 /// Goal: `finish` keeps its time limit, a blocked worker exits later, and a panic ends no worker. Method: a handler that panics, then one

@@ -1,4 +1,4 @@
-//! What one call does to the children of a set, and what it leaves alone.
+//! Tests of `Apply`: which children of a set it changes, and which it leaves alone.
 
 use std::time::Duration;
 
@@ -25,8 +25,8 @@ fn applied(started: usize, updated: usize, terminated: usize, unchanged: usize) 
     Ok(Applied { started, updated, terminated, unchanged })
 }
 
-/// Goal: exactly the listed children run under the name of the set, and no other child is touched. Method: two revisions from two
-/// nodes, and what each answer says.
+/// Goal: the set contains exactly the listed children, and no other child is touched. Method: apply two revisions from different nodes, and
+/// check each reply.
 #[test]
 fn exactly_what_is_listed_runs() {
     let mut nodes = Nodes::settled(3);
@@ -42,7 +42,7 @@ fn exactly_what_is_listed_runs() {
     assert_eq!(runs, [1, 1, 1, 0, 1, 0]);
 }
 
-/// Goal: a lower revision changes nothing, nor does the same one with other children, whichever node is asked.
+/// Goal: on every node, a lower revision is refused, and so is the same revision with other children.
 #[test]
 fn only_higher_revisions_are_applied() {
     let mut nodes = Nodes::settled(3);
@@ -51,12 +51,12 @@ fn only_higher_revisions_are_applied() {
     assert_eq!(apply(&mut nodes, 2, 5, vec![other("set/a")]), Err(ApplyError::SameRevision { revision: 5 }));
     nodes.run_for(A_WHILE);
     assert_eq!(nodes.runs_of("set/a").len(), 1);
-    // Also when nothing is left of it.
+    // The revision of an empty set is kept too.
     assert_eq!(apply(&mut nodes, 0, 6, vec![]), applied(0, 0, 1, 0));
     assert_eq!(apply(&mut nodes, 1, 5, vec![spec("set/a")]), Err(ApplyError::Outdated { revision: 6 }));
 }
 
-/// Goal: sets of any size are applied to the end. Method: more children than are changed and looked at in one turn, and none of them.
+/// Goal: sets of any size are applied completely. Method: more children than one turn can change or check.
 #[test]
 fn large_sets_take_several_turns() {
     let mut nodes = Nodes::settled(2);
@@ -67,7 +67,7 @@ fn large_sets_take_several_turns() {
     assert_eq!(nodes.running.len(), 4_500);
 }
 
-/// Goal: a call that nobody waits for any more is carried out to the end. Method: the user gives up at once.
+/// Goal: a cancelled command is still carried out completely. Method: cancel it immediately.
 #[test]
 fn a_set_is_applied_although_nobody_waits() {
     let mut nodes = Nodes::settled(2);
@@ -78,9 +78,9 @@ fn a_set_is_applied_although_nobody_waits() {
     assert_eq!(["set/a", "set/b"].map(|id| nodes.runs_of(id).len()), [1, 1]);
 }
 
-/// Goal: when a split heals, the higher revision is remembered, whichever side it was applied on. Method: both orders.
+/// Goal: when a partition heals, the higher revision is kept, whichever side applied it. Method: try both sides.
 #[test]
-fn the_higher_revision_outlives_a_split() {
+fn the_higher_revision_survives_a_partition() {
     for revisions in [[6, 5], [5, 6]] {
         let mut nodes = Nodes::settled(2);
         nodes.cut_off.insert(1);
@@ -98,10 +98,10 @@ fn the_higher_revision_outlives_a_split() {
     }
 }
 
-/// Goal: sets are applied beside a node of the first release too, though no revision is kept there. Method: one joins after a revision
-/// was kept; from then on a lower one is carried out.
+/// Goal: sets are applied while a 0.1.0 node is in the scope, but no revision is stored. Method: one joins after a revision was stored; a
+/// lower revision is then accepted.
 #[test]
-fn no_revision_is_kept_beside_the_first_release() {
+fn no_revision_is_stored_with_a_node_of_0_1_0() {
     let mut nodes = Nodes::settled(2);
     assert_eq!(apply(&mut nodes, 0, 5, vec![spec("set/a")]), applied(1, 0, 0, 0));
     let old = Nodes::old_node(2, nodes.now);
@@ -113,15 +113,15 @@ fn no_revision_is_kept_beside_the_first_release() {
     assert_eq!(["set/a", "set/b"].map(|id| nodes.runs_of(id).len()), [0, 1]);
 }
 
-/// Goal: a large set holds nothing up. Method: one input of the node that applies it, after which others have their turn.
+/// Goal: a large set does not block the node. Method: count the children that each timer call starts.
 #[test]
-fn other_work_comes_in_between() {
+fn each_turn_starts_a_limited_number_of_children() {
     let mut nodes = Nodes::settled(1);
     let set = ChildSet::new("set", 1, (0..2_000).map(|n| spec(&format!("set/{n}")))).unwrap();
     nodes.begin(0, Command::Apply { scope: ScopeId::of(SCOPE), set });
     for _ in 0..3 {
         let before = nodes.running.len();
-        let (due, _) = nodes.nodes[0].poll_timeout().expect("it goes on");
+        let (due, _) = nodes.nodes[0].poll_timeout().expect("more turns are due");
         nodes.nodes[0].handle_timeout(due);
         nodes.carry_all();
         let started = nodes.running.len() - before;
@@ -135,7 +135,7 @@ fn many(count: usize) -> Vec<ChildSpec> {
     (0..count).map(|n| spec(&format!("set/{n}"))).collect()
 }
 
-/// Goal: a large set keeps no other input waiting. Method: what a lone node has started after one call of its timer.
+/// Goal: a large set does not delay other input. Method: count the children that a single node has started after the first turn.
 #[test]
 fn other_input_comes_between_turns() {
     let mut nodes = Nodes::settled(1);
@@ -145,8 +145,7 @@ fn other_input_comes_between_turns() {
     assert_eq!(nodes.running.len(), super::CHANGED_MAX);
 }
 
-/// Goal: an owner that falls silent holds up the answer little, and its children start elsewhere. Method: it is cut off after the
-/// first turn.
+/// Goal: a silent owner barely delays the reply, and its children start elsewhere. Method: cut it off after the first turn.
 #[test]
 fn a_silent_owner_loses_nothing_of_a_set() {
     let mut nodes = Nodes::settled(2);
@@ -160,10 +159,10 @@ fn a_silent_owner_loses_nothing_of_a_set() {
     assert_eq!(nodes.running.keys().filter(|(node, _)| *node == 0).count(), 2_000);
 }
 
-/// Goal: in a bulk another member hears once of each record, claim, removal and release, and both agree without a comparison.
-/// Method: messages about records between two nodes; half of the children need no telling, as the Ask brings them.
+/// Goal: a batch sends each record, claim, removal and release once, and both nodes agree without anti-entropy. Method: count the record
+/// messages between two nodes. Half of the children need none, because the Ask carries their record.
 #[test]
-fn a_bulk_tells_nothing_in_vain() {
+fn a_batch_sends_no_redundant_messages() {
     let mut nodes = Nodes::settled(2);
     let sent = |nodes: &Nodes| nodes.nodes.iter().map(|node| node.stats().record_messages_sent).sum::<u64>();
     for (revision, count, sent_max) in [(1, 1_000, 1_600), (2, 0, 2_050)] {
@@ -177,7 +176,7 @@ fn a_bulk_tells_nothing_in_vain() {
     }
 }
 
-/// Goal: a release that was kept back takes nothing from the next run. Method: a bulk is ended and at once started again.
+/// Goal: a delayed release does not remove the claim of the next run. Method: terminate a batch and start it again immediately.
 #[test]
 fn late_releases_leave_later_claims_alone() {
     let mut nodes = Nodes::settled(2);

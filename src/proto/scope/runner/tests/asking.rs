@@ -3,8 +3,8 @@ use std::time::Duration;
 use crate::proto::testing::{Nodes, spec};
 use crate::status::Event;
 
-/// Goal: a child moves to a node that joins, stop before start, and no other child moves. Method: twelve children on one node; a
-/// second one is let in; at every moment each runs once at most.
+/// Goal: a child that moves to a new node stops before it starts there, and no other child restarts. Method: twelve children on one node,
+/// then a second node joins; check at every step that na child runs twice.
 #[test]
 fn a_child_starts_on_its_new_owner_when_the_old_one_has_stopped_it() {
     let mut nodes = Nodes::unsettled(2);
@@ -15,14 +15,14 @@ fn a_child_starts_on_its_new_owner_when_the_old_one_has_stopped_it() {
     let before: Vec<_> = ids.iter().map(|id| nodes.runs_of(id)).collect();
     nodes.cut_off.clear();
     nodes.run_until(|nodes| {
-        assert!(ids.iter().all(|id| nodes.runs_of(id).len() <= 1), "one runs twice");
+        assert!(ids.iter().all(|id| nodes.runs_of(id).len() <= 1), "a child runs twice");
         nodes.nodes.iter().all(|node| node.is_quiet() && node.active().len() == 1)
     });
     let mut moved = 0;
     for (id, before) in ids.iter().zip(before) {
         let [(node, epoch)] = nodes.runs_of(id)[..] else { panic!("{id} does not run once") };
         if node == 0 {
-            assert_eq!(before, [(0, epoch)], "{id} was restarted for nothing");
+            assert_eq!(before, [(0, epoch)], "{id} was restarted needlessly");
         } else {
             assert!(epoch > before[0].1, "the epoch of {id} rises");
             moved += 1;
@@ -31,10 +31,10 @@ fn a_child_starts_on_its_new_owner_when_the_old_one_has_stopped_it() {
     assert!((1..12).contains(&moved), "{moved} moved");
 }
 
-/// Goal: a member that answers nothing holds up a start for `confirm_timeout` and no longer, and users are told. Method: one of
-/// three nodes is cut off just before children are started.
+/// Goal: a silent member delays a start by `confirm_timeout` and no longer, and an event reports it. Method: cut off one of three nodes
+/// just before children are started.
 #[test]
-fn a_silent_member_holds_up_a_start_for_a_while() {
+fn a_silent_member_delays_a_start_until_the_timeout() {
     let mut nodes = Nodes::settled(3);
     nodes.cut_off.insert(2);
     let ids: Vec<String> = (0..6).map(|n| format!("child-{n}")).collect();
@@ -43,6 +43,6 @@ fn a_silent_member_holds_up_a_start_for_a_while() {
     assert!(nodes.running.is_empty());
     nodes.run_for(Duration::from_millis(300));
     assert!(!nodes.running.is_empty());
-    let is_told = |event: &Event| matches!(event, Event::StartedUnconfirmed { silent, .. } if silent.len() == 1);
-    assert!(nodes.events.iter().any(|(_, event)| is_told(event)));
+    let is_unconfirmed = |event: &Event| matches!(event, Event::StartedUnconfirmed { silent, .. } if silent.len() == 1);
+    assert!(nodes.events.iter().any(|(_, event)| is_unconfirmed(event)));
 }

@@ -1,4 +1,4 @@
-//! What a newcomer takes over before it has shown that it can start a kind.
+//! Tests of what a new node takes over before it has shown that it can start a kind.
 
 use std::time::Duration;
 
@@ -6,13 +6,13 @@ use crate::proto::scope::runner::declines::TRIED_MAX;
 use crate::proto::testing::{Nodes, spec};
 use crate::{ChildId, Outcome};
 
-/// What runs or starts on node 2.
+/// Returns the children that are running or starting on node 2.
 fn tried(nodes: &Nodes) -> Vec<ChildId> {
     nodes.running.iter().filter(|((node, _), _)| *node == 2).map(|(_, (id, _))| id.clone()).collect()
 }
 
-/// Goal: a newcomer does not stay without its share because the children that it tried first were terminated. Method: all of them are,
-/// and so is the next one, which it noticed before it looked for others.
+/// Goal: a new node gets its share even if its trial children are terminated. Method: terminate all of them, and also the next one, which
+/// the node picks up before it searches for others.
 #[test]
 fn others_are_tried_when_the_first_were_terminated() {
     let mut nodes = Nodes::settled(2);

@@ -11,13 +11,13 @@ fn name(node: usize) -> Arc<str> {
 }
 
 impl Nodes {
-    /// Why the last run of a child was started, and where.
+    /// Returns where and why a child was last started.
     fn last_start(&self, id: &str) -> (usize, StartReason) {
         let mut starts = self.started.iter().rev().filter(|(_, child, _)| child.as_bytes() == id.as_bytes());
         starts.next().map(|(node, _, reason)| (*node, reason.clone())).expect("it was started")
     }
 
-    /// Why a run of a child was last told to stop, and where.
+    /// Returns where and why a child was last stopped.
     fn last_stop(&self, id: &str) -> (usize, StopReason) {
         let mut stops = self.stopped.iter().rev().filter(|(_, child, _)| child.as_bytes() == id.as_bytes());
         stops.next().map(|(node, _, reason)| (*node, reason.clone())).expect("it was stopped")
@@ -28,7 +28,7 @@ impl Nodes {
         self.call(node, Command::Update { scope: ScopeId::of(SCOPE), spec, replicated: 0 });
     }
 
-    /// Children that run on a node, of three nodes.
+    /// Returns three nodes with children, and the ids of those that run on this node.
     fn with_children(node: usize) -> (Self, Vec<String>) {
         let mut nodes = Nodes::settled(3);
         let ids: Vec<String> = (0..12).map(|n| format!("child-{n}")).collect();
@@ -40,10 +40,10 @@ impl Nodes {
     }
 }
 
-/// Goal: a child is told how its last run on the same node ended. Method: one fails, panics, returns `Ok`, and has to wait before
-/// its next start; then it is updated, terminated, and started again.
+/// Goal: the start reason says how the last run on the same node ended. Method: a child fails, panics, returns `Ok` and backs off; then it
+/// is updated, terminated and started again.
 #[test]
-fn a_child_is_told_how_its_last_run_ended() {
+fn the_start_reason_says_how_the_last_run_ended() {
     let mut nodes = Nodes::settled(1);
     nodes.start(0, spec("one").max_restarts(2, Duration::from_secs(60)));
     assert_eq!(nodes.last_start("one"), (0, StartReason::FirstKnown));
@@ -64,9 +64,9 @@ fn a_child_is_told_how_its_last_run_ended() {
     assert_eq!(nodes.last_start("one"), (0, StartReason::FirstKnown));
 }
 
-/// Goal: both ends of a move name the other one. Method: a node joins one that runs children; then it leaves again.
+/// Goal: the stop and start reasons of a move name the other node. Method: a node joins one that runs children, and leaves again.
 #[test]
-fn a_child_that_moves_is_told_whence_and_whither() {
+fn the_reasons_of_a_move_name_the_other_node() {
     let mut nodes = Nodes::unsettled(2);
     nodes.cut_off.insert(1);
     nodes.run_until(|nodes| nodes.nodes[0].is_quiet());
@@ -91,10 +91,10 @@ fn a_child_that_moves_is_told_whence_and_whither() {
     assert!(ids.iter().all(|id| nodes.last_stop(id) == (0, StopReason::Leaving { to: None })));
 }
 
-/// Goal: whoever takes a child over from a silent node is told so, and once both hear each other again one run is told that it counts
-/// no more. Method: one of three nodes is cut off until the others have its children, and comes back.
+/// Goal: a takeover from a silent node is reported as one, and the duplicate run is stopped as superseded when the partition heals. Method:
+/// cut off one of three nodes until the others run its children, then reconnect it.
 #[test]
-fn a_child_is_told_that_its_node_fell_silent() {
+fn a_takeover_from_a_silent_node_is_reported() {
     let (mut nodes, ids) = Nodes::with_children(2);
     nodes.cut_off.insert(2);
     nodes.run_until(|nodes| ids.iter().all(|id| nodes.runs_of(id).len() == 2));
@@ -114,24 +114,24 @@ fn a_child_is_told_that_its_node_fell_silent() {
     }
 }
 
-/// Goal: nothing is made up. Method: the only node that can run a child is gone, and the next one that can joins only then.
+/// Goal: a node does not guess a start reason. Method: the only node that can run a child goes down, and another one joins afterwards.
 #[test]
-fn a_newcomer_does_not_know_what_became_of_the_last_run() {
+fn a_new_node_does_not_know_how_the_last_run_ended() {
     let mut nodes = Nodes::settled(1);
-    let able = |number, now| Nodes::labelled(number, "haulout", now, vec![("disk".into(), "yes".into())]);
-    nodes.nodes.push(able(1, nodes.now));
+    let with_disk = |number, now| Nodes::labelled(number, "haulout", now, vec![("disk".into(), "yes".into())]);
+    nodes.nodes.push(with_disk(1, nodes.now));
     nodes.start(0, spec("one").node_selector([("disk", "yes")]).expect("a short label"));
     nodes.run_until(|nodes| nodes.runs_of("one").len() == 1);
     nodes.cut_off.insert(1);
     nodes.run_until(|nodes| nodes.nodes[0].active().is_empty());
-    nodes.nodes.push(able(2, nodes.now));
+    nodes.nodes.push(with_disk(2, nodes.now));
     nodes.run_until(|nodes| nodes.runs_of("one").len() == 2);
     assert_eq!(nodes.last_start("one"), (2, StartReason::Unknown));
 }
 
-/// Goal: remembering how a run ended costs children that run elsewhere nothing. Method: the size of what a node keeps of each.
+/// Goal: remembering how a run ended costs no memory for children that run elsewhere. Method: check the size of `Local`.
 #[test]
-fn the_last_run_takes_no_room_of_its_own() {
+fn the_last_run_takes_no_extra_memory() {
     use crate::proto::scope::table::{Local, Run};
     assert_eq!(size_of::<Local>(), 2 * size_of::<Box<Run>>());
 }

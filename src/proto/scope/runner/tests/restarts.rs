@@ -8,8 +8,8 @@ fn crash() -> Outcome {
     Outcome::Error("lost".into())
 }
 
-/// Goal: a child that crashes is restarted at once, under a higher epoch, and after a pause where that happens too often.
-/// Method: its limit is two restarts a minute; it crashes three times.
+/// Goal: a child that crashes restarts immediately with a higher epoch, and backs off if it crashes too often. Method: three crashes with a
+/// limit of two restarts a minute.
 #[test]
 fn a_child_that_crashes_is_restarted_and_then_backs_off() {
     let mut nodes = Nodes::settled(1);
@@ -25,7 +25,7 @@ fn a_child_that_crashes_is_restarted_and_then_backs_off() {
     nodes.run_until(|nodes| nodes.runs_of("one").len() == 1);
 }
 
-/// Goal: what is done is never started again. Method: a Transient child fails, and then succeeds.
+/// Goal: a completed child never starts again. Method: a Transient child fails, and then succeeds.
 #[test]
 fn a_transient_child_is_done_when_it_succeeds() {
     let mut nodes = Nodes::settled(1);
@@ -38,8 +38,7 @@ fn a_transient_child_is_done_when_it_succeeds() {
     assert_eq!(nodes.runs_of("one"), []);
 }
 
-/// Goal: a child whose `init` fails is tried again and again, and affects no sibling. Method: one fails for a minute beside one
-/// that does not.
+/// Goal: a child whose `init` fails is retried indefinitely, and affects no sibling. Method: one of two children fails for a minute.
 #[test]
 fn a_child_that_cannot_start_is_tried_again() {
     let mut nodes = Nodes::settled(1);
