@@ -65,7 +65,7 @@ impl Trio {
                 settle_timeout: Some(Duration::from_millis(100)),
                 ..Config::default()
             };
-            let birth = NodeParams {
+            let params = NodeParams {
                 addr: Trio::addr(node),
                 instance: InstanceId::new(node as u64 + 1),
                 seed: [node as u8; 32],
@@ -74,7 +74,7 @@ impl Trio {
                 fault_sites: Default::default(),
                 fanout: Default::default(),
             };
-            let mut node = Node::new(&config, birth, trio.now).expect("a valid configuration");
+            let mut node = Node::new(&config, params, trio.now).expect("a valid configuration");
             let setup = ScopeSetup {
                 name: "bench".into(),
                 kinds: vec![Kind::new("kind").expect("a short kind")],

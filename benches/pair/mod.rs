@@ -41,7 +41,7 @@ impl Pair {
                 settle_timeout: Some(Duration::from_millis(100)),
                 ..Config::default()
             };
-            let birth = NodeParams {
+            let params = NodeParams {
                 addr: addr(number),
                 instance: InstanceId::new(number as u64 + 1),
                 seed: [number as u8; 32],
@@ -50,7 +50,7 @@ impl Pair {
                 fault_sites: Default::default(),
                 fanout: Default::default(),
             };
-            let mut node = Node::new(&config, birth, now).expect("a valid configuration");
+            let mut node = Node::new(&config, params, now).expect("a valid configuration");
             let setup = ScopeSetup {
                 name: "bench".into(),
                 kinds: vec![Kind::new("kind").expect("a short kind")],

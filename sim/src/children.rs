@@ -381,7 +381,7 @@ mod tests {
 
     const TIMEOUT: Duration = Duration::from_secs(30);
 
-    fn life(plan: &Plan) -> SimulatedRun {
+    fn begin_run(plan: &Plan) -> SimulatedRun {
         SimulatedRun::new(plan, &mut Random::stream(1, "test"), Time::ZERO, TIMEOUT)
     }
 
@@ -402,39 +402,39 @@ mod tests {
 
     #[test]
     fn a_run_starts_and_runs_until_it_is_stopped() {
-        let mut life = life(&slow_stop());
-        assert!(life.step(ms(4)).is_none());
-        assert!(matches!(life.step(ms(5)), Some(ChildEvent::Started)));
-        assert_eq!(life.due(), None);
-        life.stop(ms(50), Shutdown::default());
-        assert_eq!(life.due(), Some(ms(150)));
-        assert_eq!(exited(life.step(ms(150))), Outcome::Stopped);
+        let mut simulated = begin_run(&slow_stop());
+        assert!(simulated.step(ms(4)).is_none());
+        assert!(matches!(simulated.step(ms(5)), Some(ChildEvent::Started)));
+        assert_eq!(simulated.due(), None);
+        simulated.stop(ms(50), Shutdown::default());
+        assert_eq!(simulated.due(), Some(ms(150)));
+        assert_eq!(exited(simulated.step(ms(150))), Outcome::Stopped);
     }
 
     #[test]
     fn an_impatient_shutdown_aborts_and_a_second_stop_only_hastens_the_end() {
-        let mut life = life(&slow_stop());
-        life.step(ms(5));
-        life.stop(ms(10), Shutdown::Infinity);
-        life.stop(ms(20), Shutdown::Timeout(Duration::from_millis(30)));
-        assert_eq!(life.due(), Some(ms(50)));
-        life.stop(ms(21), Shutdown::Infinity);
-        assert_eq!(exited(life.step(ms(50))), Outcome::Aborted);
+        let mut simulated = begin_run(&slow_stop());
+        simulated.step(ms(5));
+        simulated.stop(ms(10), Shutdown::Infinity);
+        simulated.stop(ms(20), Shutdown::Timeout(Duration::from_millis(30)));
+        assert_eq!(simulated.due(), Some(ms(50)));
+        simulated.stop(ms(21), Shutdown::Infinity);
+        assert_eq!(exited(simulated.step(ms(50))), Outcome::Aborted);
     }
 
     #[test]
     fn a_run_that_ends_by_itself_says_how_even_while_it_is_stopped() {
         let plan = Plan { end: Some((Range::millis(40, 40), Outcome::Success)), ..slow_stop() };
-        let mut life = life(&plan);
-        life.step(ms(5));
-        life.stop(ms(10), Shutdown::Infinity);
-        assert_eq!(exited(life.step(ms(45))), Outcome::Success);
+        let mut simulated = begin_run(&plan);
+        simulated.step(ms(5));
+        simulated.stop(ms(10), Shutdown::Infinity);
+        assert_eq!(exited(simulated.step(ms(45))), Outcome::Success);
     }
 
     #[test]
     fn an_init_that_takes_too_long_is_a_failed_start() {
-        let mut life = life(&Plan { start_delay: Range::fixed(TIMEOUT * 2), ..Plan::default() });
-        assert!(exited(life.step(Time::ZERO + TIMEOUT)).error().is_some());
+        let mut simulated = begin_run(&Plan { start_delay: Range::fixed(TIMEOUT * 2), ..Plan::default() });
+        assert!(exited(simulated.step(Time::ZERO + TIMEOUT)).error().is_some());
     }
 
     #[test]
@@ -455,8 +455,8 @@ mod tests {
                 inherited: None,
                 state_status: haulout::StateStatus::NoState,
             };
-            let mut life = children.begin(NodeIdx(node), &start, Time::ZERO, TIMEOUT);
-            format!("{:?}", life.step(ms(1)))
+            let mut simulated = children.begin(NodeIdx(node), &start, Time::ZERO, TIMEOUT);
+            format!("{:?}", simulated.step(ms(1)))
         };
         assert!(outcome(9, "f", "job", "odd").contains("fn"));
         assert!(outcome(0, "f", "job", "odd").contains("args"));

@@ -20,7 +20,7 @@ use std::time::Duration;
 
 use haulout::proto::transport::packet::Codec;
 use haulout::proto::{ChildEvent, ConnId, InstanceId, Node, Output, Reply, RunId, ScopeId, Stats, StreamEvent, Time};
-use haulout::{Event, Key, MemberInfo, Security, Standing};
+use haulout::{Event, Key, MemberInfo, Security, Shutdown, Standing, StopReason};
 
 pub use admission::FIRST_RELEASE;
 use clock::Clock;
@@ -130,7 +130,7 @@ struct Slot {
     state: NodeState,
     boots: u32,
     process: Option<Process>,
-    births: Random,
+    boot_random: Random,
     lateness: Random,
     /// The delay of all its inputs, if it is slow.
     slow: Option<Range>,
@@ -592,16 +592,16 @@ impl Cluster {
             }
             Output::StartChild(start) => {
                 self.trace.show(now, at, "start", &(&start.id, start.run, start.epoch));
-                let life = self.begin_run(at, boot, &start);
+                let simulated = self.begin_run(at, boot, &start);
                 if let Some(process) = &mut self.slots[at.0].process {
-                    process.begin_child(now, at, start, life, &mut self.journal);
+                    process.begin_child(now, at, start, simulated, &mut self.journal);
                 }
             }
             Output::PrepareChild(start) => {
                 self.trace.show(now, at, "prepare", &(&start.id, start.run));
-                let life = self.begin_run(at, boot, &start);
+                let simulated = self.begin_run(at, boot, &start);
                 if let Some(process) = &mut self.slots[at.0].process {
-                    process.prepare_child(start.run, start.spec.kind.clone(), life);
+                    process.prepare_child(start.run, start.spec.kind.clone(), simulated);
                 }
             }
             Output::PermitChild(start) => {
@@ -614,15 +614,7 @@ impl Cluster {
             Output::ReadArguments { run, spec, .. } => {
                 self.queue.push(now, Scheduled::Report(at, boot, run, self.children.read(at, &spec)));
             }
-            Output::StopChild { run, shutdown, reason } => {
-                self.trace.show(now, at, "stop", &(run, shutdown));
-                self.stops_replies(at, run);
-                let (process, journal) = (self.slots[at.0].process.as_mut(), &mut self.journal);
-                let how = (shutdown, &reason);
-                if let Some(due) = process.and_then(|process| process.stop_child(now, run, how, journal)) {
-                    self.queue.push(due, Scheduled::Child(at, boot, run));
-                }
-            }
+            Output::StopChild { run, shutdown, reason } => self.stop_run(at, boot, run, shutdown, &reason),
             Output::Reply { request: LOOK, reply } => self.seen = Some(reply),
             Output::Reply { request, reply } if self.answered_init(request, &reply) => {}
             Output::Reply { request, reply } if self.answered_watch(request, &reply) => {}
@@ -646,15 +638,27 @@ impl Cluster {
         }
     }
 
+    /// Sends the stop signal to a run, and schedules its next step.
+    fn stop_run(&mut self, at: NodeIdx, boot: u32, run: RunId, shutdown: Shutdown, reason: &StopReason) {
+        let now = self.now;
+        self.trace.show(now, at, "stop", &(run, shutdown));
+        self.stops_replies(at, run);
+        let (process, journal) = (self.slots[at.0].process.as_mut(), &mut self.journal);
+        let how = (shutdown, reason);
+        if let Some(due) = process.and_then(|process| process.stop_child(now, run, how, journal)) {
+            self.queue.push(due, Scheduled::Child(at, boot, run));
+        }
+    }
+
     fn stream_step(&mut self, step: Step) {
-        let mut told = VecDeque::new();
+        let mut notices = VecDeque::new();
         let sender = self.streams.sender(step);
         self.with_streams(|streams, world| {
             let (heard, later) = streams.step(world, step);
-            told.extend(heard);
+            notices.extend(heard);
             later
         });
-        for (end, heard) in told {
+        for (end, heard) in notices {
             let teller = sender.filter(|_| matches!(heard, Heard::Frame(_)));
             if let (Some(sender), Heard::Frame(frame)) = (sender, &heard) {
                 self.note_contact(sender.node, sender.boot, end.node);

@@ -262,9 +262,11 @@ impl<'a> Runner<'a> {
     /// Waits for leaving instances to exit. They need not converge, unless they fail to leave.
     fn let_leavers_leave(&mut self) {
         let calls = self.cluster.history().calls.iter();
-        let told = calls.filter(|call| matches!(call.command, Command::Leave { .. })).filter_map(|call| call.instance);
-        let told: BTreeSet<InstanceId> = told.collect();
-        let is_leaving = |cluster: &Cluster, node| cluster.instance(node).is_some_and(|life| told.contains(&life));
+        let leaving =
+            calls.filter(|call| matches!(call.command, Command::Leave { .. })).filter_map(|call| call.instance);
+        let leaving: BTreeSet<InstanceId> = leaving.collect();
+        let is_leaving =
+            |cluster: &Cluster, node| cluster.instance(node).is_some_and(|instance| leaving.contains(&instance));
         let _ = self.cluster.run_until(self.scenario.config.leave_timeout * 3, |cluster| {
             !cluster.up().into_iter().any(|node| is_leaving(cluster, node))
         });

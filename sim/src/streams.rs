@@ -302,15 +302,15 @@ impl Streams {
 
     /// Takes a step that is due. Returns the events at the ends in order, and the next steps.
     pub fn step(&mut self, world: &mut World<'_>, step: Step) -> (Vec<(End, Heard)>, Later) {
-        let (mut told, mut later) = (Vec::new(), Later::new());
+        let (mut notices, mut later) = (Vec::new(), Later::new());
         match step.kind {
-            StepKind::Syn => self.request_arrives(world, step.pipe, &mut told, &mut later),
-            StepKind::SynAck => self.acceptance_arrives(world, step.pipe, &mut told, &mut later),
-            StepKind::Refused => self.end_side(step.pipe, 0, Heard::Refused, &mut told),
-            StepKind::Break(side) => self.end_side(step.pipe, side, Heard::Closed, &mut told),
-            StepKind::Arrive(side) => self.items_arrive(world, step.pipe, side, &mut told, &mut later),
+            StepKind::Syn => self.request_arrives(world, step.pipe, &mut notices, &mut later),
+            StepKind::SynAck => self.acceptance_arrives(world, step.pipe, &mut notices, &mut later),
+            StepKind::Refused => self.end_side(step.pipe, 0, Heard::Refused, &mut notices),
+            StepKind::Break(side) => self.end_side(step.pipe, side, Heard::Closed, &mut notices),
+            StepKind::Arrive(side) => self.items_arrive(world, step.pipe, side, &mut notices, &mut later),
         }
-        (told, later)
+        (notices, later)
     }
 
     fn push(&mut self, world: &mut World<'_>, end: End, extra_delay: Duration, item: Item) -> Later {
@@ -327,7 +327,7 @@ impl Streams {
         vec![(sent.last, Step { pipe: id, kind: StepKind::Arrive(side) })]
     }
 
-    fn request_arrives(&mut self, world: &mut World<'_>, id: u64, told: &mut Vec<(End, Heard)>, later: &mut Later) {
+    fn request_arrives(&mut self, world: &mut World<'_>, id: u64, notices: &mut Vec<(End, Heard)>, later: &mut Later) {
         let Some(pipe) = self.pipes.get_mut(&id).filter(|pipe| !pipe.broken) else { return };
         if !pipe.listens[0] {
             // The dialler went away before its SYN arrived.
@@ -344,7 +344,7 @@ impl Streams {
         let back = world.now + world.network.segment(world.now, to, from, HEADER_BYTES);
         match host {
             Host::Silent if world.now.since(pipe.dialled) >= self.options.connect_timeout => {
-                self.end_side(id, 0, Heard::Closed, told);
+                self.end_side(id, 0, Heard::Closed, notices);
             }
             Host::Silent => later.push((world.now + RETRY, Step { pipe: id, kind: StepKind::Syn })),
             Host::Refusing => later.push((back, Step { pipe: id, kind: StepKind::Refused })),
@@ -353,24 +353,30 @@ impl Streams {
                 pipe.ends[1] = Some(end);
                 pipe.listens[1] = true;
                 self.ends.insert(end, (id, 1));
-                told.push((end, Heard::Accepted(pipe.source)));
+                notices.push((end, Heard::Accepted(pipe.source)));
                 later.push((back, Step { pipe: id, kind: StepKind::SynAck }));
             }
         }
     }
 
-    fn acceptance_arrives(&mut self, world: &mut World<'_>, id: u64, told: &mut Vec<(End, Heard)>, later: &mut Later) {
+    fn acceptance_arrives(
+        &mut self,
+        world: &mut World<'_>,
+        id: u64,
+        notices: &mut Vec<(End, Heard)>,
+        later: &mut Later,
+    ) {
         let Some(pipe) = self.pipes.get_mut(&id).filter(|pipe| !pipe.broken) else { return };
         let [from, to] = pipe.nodes;
         if !world.network.stops_streams(to, from) {
             pipe.connected = true;
             if pipe.listens[0] {
-                told.extend(pipe.ends[0].map(|end| (end, Heard::Connected)));
+                notices.extend(pipe.ends[0].map(|end| (end, Heard::Connected)));
             }
         } else if world.now.since(pipe.dialled) < self.options.connect_timeout {
             later.push((world.now + RETRY, Step { pipe: id, kind: StepKind::SynAck }));
         } else {
-            self.end_side(id, 0, Heard::Closed, told);
+            self.end_side(id, 0, Heard::Closed, notices);
             later.push((world.now + self.options.break_after, Step { pipe: id, kind: StepKind::Break(1) }));
         }
     }
@@ -380,7 +386,7 @@ impl Streams {
         world: &mut World<'_>,
         id: u64,
         side: usize,
-        told: &mut Vec<(End, Heard)>,
+        notices: &mut Vec<(End, Heard)>,
         later: &mut Later,
     ) {
         let Some(pipe) = self.pipes.get_mut(&id).filter(|pipe| !pipe.broken) else { return };
@@ -399,7 +405,7 @@ impl Streams {
             if world.now.since(since) < self.options.break_after {
                 later.push((world.now + RETRY, again));
             } else {
-                self.end_side(id, side, Heard::Closed, told);
+                self.end_side(id, side, Heard::Closed, notices);
                 let silent_side = Step { pipe: id, kind: StepKind::Break(1 - side) };
                 later.push((world.now + self.options.break_after, silent_side));
             }
@@ -420,10 +426,10 @@ impl Streams {
             let Some((_, item)) = sent.items.pop_front() else { break };
             match item {
                 Item::Frame(_) if !pipe.listens[1 - side] => {}
-                Item::Frame(frame) => told.push((receiver, Heard::Frame(frame))),
+                Item::Frame(frame) => notices.push((receiver, Heard::Frame(frame))),
                 Item::Fin => {
                     if pipe.listens[1 - side] {
-                        told.push((receiver, Heard::Closed));
+                        notices.push((receiver, Heard::Closed));
                     }
                     self.remove(id);
                     return;
@@ -435,12 +441,12 @@ impl Streams {
     }
 
     /// Notifies one side that the connection has ended, if it still receives.
-    fn end_side(&mut self, id: u64, side: usize, how: Heard, told: &mut Vec<(End, Heard)>) {
+    fn end_side(&mut self, id: u64, side: usize, how: Heard, notices: &mut Vec<(End, Heard)>) {
         let Some(pipe) = self.pipes.get_mut(&id) else { return };
         let listens = std::mem::replace(&mut pipe.listens[side], false);
         if let Some(end) = pipe.ends[side] {
             self.ends.remove(&end);
-            told.extend(listens.then_some((end, how)));
+            notices.extend(listens.then_some((end, how)));
         }
         if pipe.listens == [false, false] {
             self.remove(id);

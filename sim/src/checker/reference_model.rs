@@ -55,8 +55,8 @@ impl Reference {
 
     /// R3: merges a record that arrived in a datagram.
     pub fn put(&mut self, key: u64, record: &Held) {
-        let is_told_by_pull = self.pull.as_ref().is_some_and(|(snapshot, _)| snapshot.contains(&record.dot));
-        if !is_told_by_pull {
+        let is_in_pull = self.pull.as_ref().is_some_and(|(snapshot, _)| snapshot.contains(&record.dot));
+        if !is_in_pull {
             self.merge(key, record);
         }
     }

@@ -152,7 +152,7 @@ impl Cluster {
             state: NodeState::Down,
             boots: 0,
             process: None,
-            births: stream("births"),
+            boot_random: stream("births"),
             lateness: stream("lateness"),
             slow: None,
             slowness: stream("slowness"),
@@ -204,22 +204,22 @@ impl Cluster {
     pub(super) fn boot(&mut self, node: NodeIdx) {
         let slot = &mut self.slots[node.0];
         assert!(slot.process.is_none(), "{} runs already", slot.name);
-        let drawn = InstanceId::new(slot.births.bits());
+        let drawn = InstanceId::new(slot.boot_random.bits());
         let instance = slot.options.instance.unwrap_or(drawn);
-        let drawn = slot.births.duration(Range::new(Duration::ZERO, self.options.clock_ahead_max));
+        let drawn = slot.boot_random.duration(Range::new(Duration::ZERO, self.options.clock_ahead_max));
         let ahead = slot.options.clock_ahead.unwrap_or(drawn);
         let clock = Clock::new(self.now, ahead, slot.options.drift_ppm);
         let wall_ms = WALL_MS_AT_ZERO.saturating_add_signed(slot.options.wall_offset_ms);
-        let birth = NodeParams {
+        let params = NodeParams {
             addr: slot.addr,
             instance,
-            seed: slot.births.seed(),
+            seed: slot.boot_random.seed(),
             wall_ms_at_zero: wall_ms.saturating_sub(ahead.as_millis() as u64),
             rules: self.options.sabotage,
             fault_sites: self.options.fault_sites,
             fanout: self.options.fanout,
         };
-        let machine = match Node::new(&slot.options.config, birth, clock.local(self.now)) {
+        let machine = match Node::new(&slot.options.config, params, clock.local(self.now)) {
             Ok(machine) if self.children_reply => machine.serving_calls(),
             Ok(machine) => machine,
             Err(error) => panic!("{}: {error}", slot.name),

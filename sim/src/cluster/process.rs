@@ -163,7 +163,7 @@ impl Process {
         now: Time,
         at: NodeIdx,
         start: StartChild,
-        life: SimulatedRun,
+        simulated: SimulatedRun,
         journal: &mut Journal,
     ) {
         let entry = journal.begin(Run {
@@ -187,19 +187,19 @@ impl Process {
             assert!(*inherited == children::state(from, inherited.len()), "{at} gave a run a damaged state");
             journal.inherit(entry, from);
         }
-        let earlier = self.runs.insert(start.run, (entry, life));
+        let earlier = self.runs.insert(start.run, (entry, simulated));
         assert!(earlier.is_none(), "{at} used {:?} twice", start.run);
     }
 
-    pub(super) fn prepare_child(&mut self, run: RunId, kind: Kind, life: SimulatedRun) {
-        self.early.insert(run, (kind, life));
+    pub(super) fn prepare_child(&mut self, run: RunId, kind: Kind, simulated: SimulatedRun) {
+        self.early.insert(run, (kind, simulated));
     }
 
     /// Resumes a prepared run.
     pub(super) fn permit_child(&mut self, now: Time, at: NodeIdx, start: StartChild, journal: &mut Journal) {
-        if let Some((_, mut life)) = self.early.remove(&start.run) {
-            life.permit(now);
-            self.begin_child(now, at, start, life, journal);
+        if let Some((_, mut simulated)) = self.early.remove(&start.run) {
+            simulated.permit(now);
+            self.begin_child(now, at, start, simulated, journal);
         }
     }
 
@@ -212,13 +212,13 @@ impl Process {
         journal: &mut Journal,
     ) -> Option<Time> {
         self.early.remove(&run);
-        let (entry, life) = self.runs.get_mut(&run)?;
+        let (entry, simulated) = self.runs.get_mut(&run)?;
         journal.signalled(*entry, now, shutdown);
         if matches!(reason, StopReason::Leaving { .. }) {
             journal.give_away(*entry, now);
         }
-        life.stop(now, shutdown);
-        life.due()
+        simulated.stop(now, shutdown);
+        simulated.due()
     }
 
     /// Takes the next step of a run if it is due. A stop may have rescheduled it.
@@ -236,8 +236,8 @@ impl Process {
             }
             return event;
         }
-        let (entry, life) = self.runs.get_mut(&run)?;
-        let (entry, event) = (*entry, life.step(now)?);
+        let (entry, simulated) = self.runs.get_mut(&run)?;
+        let (entry, event) = (*entry, simulated.step(now)?);
         let ending = match &event {
             ChildEvent::Started => {
                 journal.started(entry, now);
@@ -265,7 +265,10 @@ impl Process {
 
     /// Returns a run, including one that is only prepared.
     pub(super) fn run_mut(&mut self, run: RunId) -> Option<&mut SimulatedRun> {
-        self.runs.get_mut(&run).map(|(_, life)| life).or(self.early.get_mut(&run).map(|(_, life)| life))
+        self.runs
+            .get_mut(&run)
+            .map(|(_, simulated)| simulated)
+            .or(self.early.get_mut(&run).map(|(_, simulated)| simulated))
     }
 
     /// Returns the index of a run in the journal.
@@ -275,7 +278,7 @@ impl Process {
 
     /// Returns when the next step of a run is due.
     pub(super) fn child_due(&self, run: RunId) -> Option<Time> {
-        self.runs.get(&run).and_then(|(_, life)| life.due())
+        self.runs.get(&run).and_then(|(_, simulated)| simulated.due())
     }
 
     /// Ends the process and all its runs.

@@ -31,13 +31,13 @@ impl<'a> Awareness<'a> {
     pub(super) fn new(facts: &'a Facts<'a>) -> Self {
         let runs = facts.journal.runs();
         let restarts = runs.iter().zip(chains(runs)).filter(|(_, before)| before.is_some());
-        let settled = facts.told.iter().filter(|told| *told.event == Event::Settled);
+        let settled = facts.reports.iter().filter(|report| *report.event == Event::Settled);
         Awareness {
             facts,
             knowledge: Knowledge::new(facts),
             calls: by_child(facts.history),
             restarts: restarts.map(|(run, _)| (run.instance, &run.id, run.epoch)).collect(),
-            settled: settled.map(|told| (told.by, told.at)).collect(),
+            settled: settled.map(|report| (report.by, report.at)).collect(),
         }
     }
 

@@ -30,7 +30,7 @@ const PULL_DELAY_MAX: Duration = Duration::from_secs(5);
 
 /// An event, with the instance that emitted it.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Told<'a> {
+pub(super) struct Report<'a> {
     pub(super) at: Time,
     pub(super) node: NodeIdx,
     pub(super) by: InstanceId,
@@ -43,7 +43,7 @@ pub(crate) struct Facts<'a> {
     pub(super) history: &'a History,
     pub(super) bounds: &'a Bounds,
     pub(super) now: Time,
-    pub(super) told: Vec<Told<'a>>,
+    pub(super) reports: Vec<Report<'a>>,
     /// When an observer saw a member come up (`true`) and go down.
     views: BTreeMap<(InstanceId, InstanceId), Vec<(Time, bool)>>,
     /// When each instance renewed its identity.
@@ -59,12 +59,12 @@ pub(crate) struct Facts<'a> {
 impl<'a> Facts<'a> {
     pub(super) fn of(view: &'a View<'a>, bounds: &'a Bounds) -> Self {
         let cluster = view.cluster;
-        let told = cluster
+        let reports = cluster
             .nodes()
             .flat_map(|node| view.events(node).map(move |(before, at, event)| (node, before, at, event)));
         // Nodes outside the scope count too, because what they knew of other nodes may be lost with them.
         let touched = FaultIntervals::new(cluster.history(), |node| cluster.is_stranger(node));
-        let facts = Facts::new(&view.journal, &view.history, touched, told, bounds, cluster.now());
+        let facts = Facts::new(&view.journal, &view.history, touched, reports, bounds, cluster.now());
         Facts { cluster: Some(cluster), ..facts }
     }
 
@@ -89,30 +89,30 @@ impl<'a> Facts<'a> {
         self.cluster.map_or_else(|| node.to_string(), |cluster| cluster.name(node).to_owned())
     }
 
-    /// Indexes the events of all nodes. `told` yields them in order, each with its index among its node's events.
+    /// Indexes the events of all nodes. `reports` yields them in order, each with its index among its node's events.
     pub(super) fn new(
         journal: &'a Journal,
         history: &'a History,
         touched: FaultIntervals,
-        told: impl Iterator<Item = (NodeIdx, usize, Time, &'a Event)>,
+        reports: impl Iterator<Item = (NodeIdx, usize, Time, &'a Event)>,
         bounds: &'a Bounds,
         now: Time,
     ) -> Self {
         let mut by_node: BTreeMap<NodeIdx, Vec<&Life>> = BTreeMap::new();
         history.lives.iter().for_each(|life| by_node.entry(life.node).or_default().push(life));
-        let teller = |node: NodeIdx, before: usize, at: Time| {
+        let reporter = |node: NodeIdx, before: usize, at: Time| {
             let lives = by_node.get(&node).map_or(&[][..], Vec::as_slice);
             lives.iter().rev().find(|life| life.from <= at && life.told_before <= before).map(|life| life.instance)
         };
-        let told: Vec<Told<'a>> = told
-            .filter_map(|(node, before, at, event)| teller(node, before, at).map(|by| Told { at, node, by, event }))
+        let reports: Vec<Report<'a>> = reports
+            .filter_map(|(node, before, at, event)| reporter(node, before, at).map(|by| Report { at, node, by, event }))
             .collect();
         let mut facts = Facts {
             journal,
             history,
             bounds,
             now,
-            told: Vec::new(),
+            reports: Vec::new(),
             views: BTreeMap::new(),
             renewals: BTreeMap::new(),
             unconfirmed: BTreeMap::new(),
@@ -120,17 +120,17 @@ impl<'a> Facts<'a> {
             touched,
             cluster: None,
         };
-        for entry in &told {
+        for entry in &reports {
             facts.note(*entry);
         }
-        facts.told = told;
+        facts.reports = reports;
         for &(at, instance) in &history.renewals {
             facts.renewals.entry(instance).or_default().push(at);
         }
         facts
     }
 
-    fn note(&mut self, Told { at, by, event, .. }: Told<'a>) {
+    fn note(&mut self, Report { at, by, event, .. }: Report<'a>) {
         match event {
             Event::MemberUp(member) => self.views.entry((by, member.instance)).or_default().push((at, true)),
             Event::MemberDown(member) => self.views.entry((by, member.instance)).or_default().push((at, false)),
@@ -364,15 +364,15 @@ impl<'a> Facts<'a> {
 
     /// Whether an instance reported in this interval that it declined a child, or yielded it to a node that also ran it.
     pub(super) fn left(&self, by: InstanceId, child: &ChildId, from: Time, to: Time) -> bool {
-        let mut told = self.told.iter().filter(|told| told.by == by && (from..=to).contains(&told.at));
-        let resolved = told.any(|told| matches!(told.event, Event::DuplicateResolved { id, .. } if id == child));
+        let mut reports = self.reports.iter().filter(|report| report.by == by && (from..=to).contains(&report.at));
+        let resolved = reports.any(|report| matches!(report.event, Event::DuplicateResolved { id, .. } if id == child));
         resolved || self.declined(by, child, from, to)
     }
 
     /// Whether an instance reported in this interval that it can't run a child.
     pub(super) fn declined(&self, by: InstanceId, child: &ChildId, from: Time, to: Time) -> bool {
-        let mut told = self.told.iter().filter(|told| told.by == by && (from..=to).contains(&told.at));
-        told.any(|told| matches!(told.event, Event::ChildDeclined { id, .. } if id == child))
+        let mut reports = self.reports.iter().filter(|report| report.by == by && (from..=to).contains(&report.at));
+        reports.any(|report| matches!(report.event, Event::ChildDeclined { id, .. } if id == child))
     }
 
     /// Whether a fault in this interval may have kept information from a member for long.

@@ -48,7 +48,7 @@ pub(crate) fn member(node: usize) -> MemberInfo {
 pub(crate) struct Fixture {
     pub(crate) journal: Journal,
     pub(crate) history: History,
-    pub(crate) told: Vec<(NodeIdx, Time, Event)>,
+    pub(crate) reports: Vec<(NodeIdx, Time, Event)>,
     pub(crate) bounds: Bounds,
 }
 
@@ -67,13 +67,13 @@ impl Fixture {
             ..Config::default()
         };
         let bounds = Bounds::new(&config, nodes, Link::default());
-        Fixture { journal: Journal::default(), history, told: Vec::new(), bounds }
+        Fixture { journal: Journal::default(), history, reports: Vec::new(), bounds }
     }
 
     pub(crate) fn facts(&self) -> Facts<'_> {
-        let told = self.told.iter().enumerate().map(|(before, (node, at, event))| (*node, before, *at, event));
+        let reports = self.reports.iter().enumerate().map(|(before, (node, at, event))| (*node, before, *at, event));
         let touched = FaultIntervals::new(&self.history, |_| false);
-        Facts::new(&self.journal, &self.history, touched, told, &self.bounds, at(1_000))
+        Facts::new(&self.journal, &self.history, touched, reports, &self.bounds, at(1_000))
     }
 
     /// Adds a run with the next epoch, between two times in seconds. An end of 0 means that it never ends.
@@ -121,13 +121,13 @@ impl Fixture {
         self
     }
 
-    pub(crate) fn tell(&mut self, node: usize, second: u64, event: Event) -> &mut Self {
-        self.told.push((NodeIdx(node), at(second), event));
+    pub(crate) fn report(&mut self, node: usize, second: u64, event: Event) -> &mut Self {
+        self.reports.push((NodeIdx(node), at(second), event));
         self
     }
 
     pub(crate) fn up(&mut self, observer: usize, of: usize, second: u64) -> &mut Self {
-        self.tell(observer, second, Event::MemberUp(member(of)))
+        self.report(observer, second, Event::MemberUp(member(of)))
     }
 
     /// Makes every node see every other as a member from second 1.
@@ -142,7 +142,7 @@ impl Fixture {
     }
 
     pub(crate) fn down(&mut self, observer: usize, of: usize, second: u64) -> &mut Self {
-        self.tell(observer, second, Event::MemberDown(member(of)))
+        self.report(observer, second, Event::MemberDown(member(of)))
     }
 
     pub(crate) fn fault(&mut self, kind: FaultKind, from: u64, to: u64) -> &mut Self {

@@ -235,7 +235,7 @@ fn a_cut_of_streams_lets_datagrams_through_and_the_other_way_round() {
 }
 
 #[test]
-fn a_clogged_link_is_told_apart_from_a_cut_one() {
+fn a_clogged_link_is_distinguished_from_a_cut_one() {
     let mut network = Network::new(7, Link::default());
     assert!(network.set_clogged(A, B, true) && !network.set_clogged(A, B, true));
     assert!(network.is_clogged(A, B) && network.stops_streams(A, B) && network.cuts().is_empty());

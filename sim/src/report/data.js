@@ -95,9 +95,9 @@ function lasting(micros) {
 
 function runInWords(bar) {
   const up = bar.started == null ? "never came up" : `up after ${lasting(bar.started - bar.began)}`;
-  const told = bar.signalled == null ? "" : `\nsignalled to stop ${clock(bar.signalled)}`;
+  const signalled = bar.signalled == null ? "" : `\nsignalled to stop ${clock(bar.signalled)}`;
   const ended = bar.ended == null ? "runs to the end" : `ended ${clock(bar.ended)} after ${lasting(bar.ended - bar.began)}: ${bar.ending}`;
-  return `${run.children[bar.child]}, run ${bar.epoch} on ${run.nodes[bar.node].name}\nbegan ${clock(bar.began)}, ${up}${told}\n${ended}`;
+  return `${run.children[bar.child]}, run ${bar.epoch} on ${run.nodes[bar.node].name}\nbegan ${clock(bar.began)}, ${up}${signalled}\n${ended}`;
 }
 
 function faultInWords(fault) {
@@ -118,19 +118,19 @@ function orphanInWords(orphan) {
 /** Returns everything about one child, in order of time. */
 function storyOf(child) {
   const lines = [];
-  const tell = (at, text, style) => lines.push({ at, text, style });
+  const add = (at, text, style) => lines.push({ at, text, style });
   const name = (node) => run.nodes[node].name;
   for (const call of run.calls.filter((call) => call.child === child)) {
     const answer = call.answer == null ? "never answered" : `${call.answer} ${call.answered === call.at ? "at once" : `after ${lasting(call.answered - call.at)}`}`;
-    tell(call.at, `${name(call.node)} was asked to ${call.asked} and ${answer}`);
+    add(call.at, `${name(call.node)} was asked to ${call.asked} and ${answer}`);
   }
   for (const bar of run.runs.filter((bar) => bar.child === child)) {
-    tell(bar.began, `${name(bar.node)} begins to run it as ${bar.epoch}`);
-    if (bar.ended != null) tell(bar.ended, `its run ${bar.epoch} on ${name(bar.node)} ${bar.ending}`, bar.failed ? "warn" : "");
+    add(bar.began, `${name(bar.node)} begins to run it as ${bar.epoch}`);
+    if (bar.ended != null) add(bar.ended, `its run ${bar.epoch} on ${name(bar.node)} ${bar.ending}`, bar.failed ? "warn" : "");
   }
-  run.overlaps.filter((double) => double.child === child).forEach((double) => tell(double.from, doubleInWords(double), "bad"));
-  run.orphans.filter((orphan) => orphan.child === child).forEach((orphan) => tell(orphan.from, orphanInWords(orphan), "warn"));
-  run.events.filter((told) => told.child === child).forEach((told) => tell(told.at, `${name(told.node)} ${told.text}`));
-  run.violations.filter((broken) => broken.child === child).forEach((broken) => tell(broken.at, `${broken.invariant}: ${broken.detail}`, "bad"));
+  run.overlaps.filter((double) => double.child === child).forEach((double) => add(double.from, doubleInWords(double), "bad"));
+  run.orphans.filter((orphan) => orphan.child === child).forEach((orphan) => add(orphan.from, orphanInWords(orphan), "warn"));
+  run.events.filter((event) => event.child === child).forEach((event) => add(event.at, `${name(event.node)} ${event.text}`));
+  run.violations.filter((broken) => broken.child === child).forEach((broken) => add(broken.at, `${broken.invariant}: ${broken.detail}`, "bad"));
   return lines.sort((a, b) => a.at - b.at);
 }

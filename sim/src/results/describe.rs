@@ -241,76 +241,80 @@ pub(crate) fn answer(answer: &Reply, after: Duration) -> String {
 
 /// Returns the name of an event, the child that it is about, and a description to follow the node's name.
 pub(crate) fn event(cluster: &Cluster, event: &Event) -> (String, Option<ChildId>, String) {
-    let told = |name: &str, child: Option<&ChildId>, text: String| (name.to_owned(), child.cloned(), text);
+    let entry = |name: &str, child: Option<&ChildId>, text: String| (name.to_owned(), child.cloned(), text);
     match event {
-        Event::Settled => told("Settled", None, "settled".into()),
+        Event::Settled => entry("Settled", None, "settled".into()),
         Event::ChildStarted { id, epoch } => {
-            told("ChildStarted", Some(id), format!("reported that {id} runs as {epoch}"))
+            entry("ChildStarted", Some(id), format!("reported that {id} runs as {epoch}"))
         }
         Event::ChildExited { id, epoch, outcome } => {
-            told("ChildExited", Some(id), format!("reported that its run {epoch} of {id} {}", self::outcome(outcome)))
+            entry("ChildExited", Some(id), format!("reported that its run {epoch} of {id} {}", self::outcome(outcome)))
         }
         Event::ChildStartFailed { id, epoch, error } => {
-            told("ChildStartFailed", Some(id), format!("could not start its run {epoch} of {id}: {error}"))
+            entry("ChildStartFailed", Some(id), format!("could not start its run {epoch} of {id}: {error}"))
         }
         Event::ChildBackoff { id, delay } => {
-            told("ChildBackoff", Some(id), format!("put {id} into backoff for {}", short(*delay)))
+            entry("ChildBackoff", Some(id), format!("put {id} into backoff for {}", short(*delay)))
         }
         Event::PermanentReturned { id } => {
-            told("PermanentReturned", Some(id), format!("restarted {id} although it returned without an error"))
+            entry("PermanentReturned", Some(id), format!("restarted {id} although it returned without an error"))
         }
         Event::ChildCompleted { id, outcome } => {
-            told("ChildCompleted", Some(id), format!("removed {id}, which is done: it {}", self::outcome(outcome)))
+            entry("ChildCompleted", Some(id), format!("removed {id}, which is done: it {}", self::outcome(outcome)))
         }
-        Event::ChildDeclined { id, error } => told("ChildDeclined", Some(id), format!("declined {id}: {error}")),
+        Event::ChildDeclined { id, error } => entry("ChildDeclined", Some(id), format!("declined {id}: {error}")),
         Event::DuplicateResolved { id, lasted } => {
             let lasted = short(*lasted);
-            told(
+            entry(
                 "DuplicateResolved",
                 Some(id),
                 format!("resolved a duplicate of {id}, which lasted {lasted} in its view"),
             )
         }
-        Event::StartLost { id, lost } => told(
+        Event::StartLost { id, lost } => entry(
             "StartLost",
             Some(id),
             format!("reported that a start of {id} lost to a concurrent one ({})", spec(lost)),
         ),
         Event::MembersMissing { missing } => {
-            told("MembersMissing", None, format!("waits for {missing} more members before any child runs"))
+            entry("MembersMissing", None, format!("waits for {missing} more members before any child runs"))
         }
         Event::StartupDiffers { id } => {
-            told("StartupDiffers", Some(id), format!("reported that its start-up child {id} exists with another spec"))
+            entry("StartupDiffers", Some(id), format!("reported that its start-up child {id} exists with another spec"))
         }
-        Event::MemberUp(member) => told("MemberUp", None, format!("saw {} up", life_of(cluster, member))),
+        Event::MemberUp(member) => entry("MemberUp", None, format!("saw {} up", life_of(cluster, member))),
         Event::MemberUnreached { member, blocked } => {
             let text = format!("reaches {} only partly: {blocked:?} do not arrive", life_of(cluster, member));
-            told("MemberUnreached", None, text)
+            entry("MemberUnreached", None, text)
         }
         Event::MemberCrashed(member) => {
-            told("MemberCrashed", None, format!("found that the process of {} has ended", life_of(cluster, member)))
+            entry("MemberCrashed", None, format!("found that the process of {} has ended", life_of(cluster, member)))
         }
-        Event::MemberDown(member) => told("MemberDown", None, format!("declared {} down", life_of(cluster, member))),
+        Event::MemberDown(member) => entry("MemberDown", None, format!("declared {} down", life_of(cluster, member))),
         Event::NameConflict { name, loser } => {
-            told("NameConflict", None, format!("reported that two live nodes are called {name}; {loser} owns nothing"))
+            entry("NameConflict", None, format!("reported that two live nodes are called {name}; {loser} owns nothing"))
         }
-        Event::AddressConflict => told("AddressConflict", None, "reported that another process has its address".into()),
-        Event::Rejoined => told("Rejoined", None, "came back under a new identity: others had declared it down".into()),
-        Event::Standing(standing) => told("Standing", None, format!("changed its join status to {standing:?}")),
+        Event::AddressConflict => {
+            entry("AddressConflict", None, "reported that another process has its address".into())
+        }
+        Event::Rejoined => {
+            entry("Rejoined", None, "came back under a new identity: others had declared it down".into())
+        }
+        Event::Standing(standing) => entry("Standing", None, format!("changed its join status to {standing:?}")),
         Event::JoinRefused { seed, reason } => {
-            told("JoinRefused", None, format!("was refused by the seed {seed}: {reason}"))
+            entry("JoinRefused", None, format!("was refused by the seed {seed}: {reason}"))
         }
         Event::LeaveUnderWay { left, of, waits_for } => {
             let waits = waits_for.as_ref().map(|id| format!(" and waits for {id}")).unwrap_or_default();
-            told("LeaveUnderWay", waits_for.as_ref(), format!("has {left} of {of} children left to drain{waits}"))
+            entry("LeaveUnderWay", waits_for.as_ref(), format!("has {left} of {of} children left to drain{waits}"))
         }
         Event::SerialConflict => {
-            told("SerialConflict", None, "reported that another process used one of its serial numbers".into())
+            entry("SerialConflict", None, "reported that another process used one of its serial numbers".into())
         }
         other => {
             let shown = format!("{other:?}");
             let name = shown.split([' ', '(', '{']).next().unwrap_or_default().to_owned();
-            told(&name, None, format!("reported {shown}"))
+            entry(&name, None, format!("reported {shown}"))
         }
     }
 }

@@ -41,7 +41,7 @@ impl Story {
     /// Adds a line of context, if it falls within the story.
     fn context(&mut self, at: Time, line: impl Into<String>) {
         if at >= self.from && at <= self.to {
-            self.tell(at, line);
+            self.add(at, line);
         }
     }
 
@@ -50,13 +50,13 @@ impl Story {
         if from > self.to || to.is_some_and(|to| to < self.from) {
             return;
         }
-        self.tell(from, begins);
+        self.add(from, begins);
         if let Some(to) = to {
             self.context(to, ends);
         }
     }
 
-    fn tell(&mut self, at: Time, line: impl Into<String>) {
+    fn add(&mut self, at: Time, line: impl Into<String>) {
         self.lines.push((at, line.into()));
     }
 
@@ -70,7 +70,7 @@ impl Story {
     }
 
     /// Adds the starts and ends of these nodes.
-    fn tell_lives(&mut self, cluster: &Cluster, nodes: &[NodeIdx]) {
+    fn add_lives(&mut self, cluster: &Cluster, nodes: &[NodeIdx]) {
         for life in cluster.history().lives.iter().filter(|life| nodes.contains(&life.node)) {
             let name = describe::instance_named(cluster, life.node, life.instance);
             self.context(life.from, format!("{name} was started (instance {}).", life.instance));
@@ -83,7 +83,7 @@ impl Story {
     }
 
     /// Adds the faults that affected these nodes or all nodes. Cuts of a node that began and ended together share one line.
-    fn tell_faults(&mut self, cluster: &Cluster, nodes: &[NodeIdx]) {
+    fn add_faults(&mut self, cluster: &Cluster, nodes: &[NodeIdx]) {
         let mut cuts: Vec<Cuts> = Vec::new();
         for fault in &cluster.history().faults {
             let lasting = describe::lasting(fault.from, fault.to);
@@ -98,7 +98,7 @@ impl Story {
                     if about.is_empty() || about.iter().any(|node| nodes.contains(node)) {
                         let what = describe::fault(cluster, kind);
                         if fault.to == Some(fault.from) {
-                            self.tell(fault.from, format!("At this moment {what}."));
+                            self.add(fault.from, format!("At this moment {what}."));
                             continue;
                         }
                         let begins = format!("From here on {what}, {lasting}.");
@@ -108,7 +108,7 @@ impl Story {
             }
         }
         for cut in cuts.iter().filter(|cut| !cut.is_reported_for_peer(nodes)) {
-            cut.tell(cluster, self);
+            cut.add_to(cluster, self);
         }
     }
 }
@@ -143,7 +143,7 @@ impl Cuts {
         others.len() == 1 && others.iter().all(|other| *other < self.node && nodes.contains(other))
     }
 
-    fn tell(&self, cluster: &Cluster, story: &mut Story) {
+    fn add_to(&self, cluster: &Cluster, story: &mut Story) {
         let name = cluster.name(self.node);
         let both: Vec<NodeIdx> = self.outbound.iter().copied().filter(|node| self.inbound.contains(node)).collect();
         let only = |side: &[NodeIdx]| side.iter().copied().filter(|node| !both.contains(node)).collect::<Vec<_>>();

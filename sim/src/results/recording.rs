@@ -291,9 +291,9 @@ impl Children {
         let called = cluster.history().calls.iter().filter_map(|call| key_of(&call.command));
         let of = |violation: &Violation| violation.scope.unwrap_or(scope);
         let broken = violations.iter().filter_map(|violation| Some((of(violation), violation.child.clone()?)));
-        let told = cluster.nodes().flat_map(|node| cluster.events(node));
-        let told = told.filter_map(|(_, scope, event)| Some((*scope, describe::event(cluster, event).1?)));
-        let keys: std::collections::BTreeSet<_> = ran.chain(called).chain(broken).chain(told).collect();
+        let reported = cluster.nodes().flat_map(|node| cluster.events(node));
+        let reported = reported.filter_map(|(_, scope, event)| Some((*scope, describe::event(cluster, event).1?)));
+        let keys: std::collections::BTreeSet<_> = ran.chain(called).chain(broken).chain(reported).collect();
         let mut keys: Vec<_> = keys.into_iter().collect();
         keys.sort_by_key(|(_, id)| natural(&id.to_string()));
         let names = keys.iter().map(|(scope, id)| describe::child_in(cluster, *scope, id)).collect();
@@ -409,7 +409,7 @@ fn events(cluster: &Cluster, children: &Children) -> Vec<Told> {
             all.push(Told { at: micros(*at), node: node.0, kind, child, text });
         }
     }
-    all.sort_by_key(|told| told.at);
+    all.sort_by_key(|event| event.at);
     all
 }
 

@@ -59,13 +59,13 @@ impl Pair {
         while self.queue.next_at().is_some_and(|at| at <= until) {
             let (at, step) = self.queue.pop().expect("just seen");
             self.now = at;
-            let mut told = Vec::new();
+            let mut notices = Vec::new();
             self.with(|streams, world| {
                 let (heard, later) = streams.step(world, step);
-                told = heard;
+                notices = heard;
                 later
             });
-            self.heard.extend(told.into_iter().map(|(end, heard)| (at, end, heard)));
+            self.heard.extend(notices.into_iter().map(|(end, heard)| (at, end, heard)));
         }
         self.now = until;
     }

@@ -39,7 +39,7 @@ impl Cluster {
         &self.slots[node.0].host_network.names
     }
 
-    /// Records until when a node may be told that names are missing. Lookups in flight are answered `late` later.
+    /// Records until when lookups of a node may report names as missing. Lookups in flight are answered `late` later.
     pub(in crate::cluster) fn note_names(&mut self, node: NodeIdx, late: Duration) {
         let (now, names) = (self.now, &self.slots[node.0].host_network.names);
         let (kind, is_missing) = (FaultKind::Nameless(node), names.missing_until > now);

@@ -45,16 +45,16 @@ impl Cluster {
 
     /// Plans and schedules a run that begins now.
     pub(in crate::cluster) fn begin_run(&mut self, node: NodeIdx, boot: u32, start: &StartChild) -> SimulatedRun {
-        let mut life = self.children.begin(node, start, self.now, self.slots[node.0].options.config.start_timeout);
-        self.call_in_init(node, boot, start, &mut life);
-        self.queue.push(life.due().unwrap_or(self.now), Scheduled::Child(node, boot, start.run));
-        life
+        let mut simulated = self.children.begin(node, start, self.now, self.slots[node.0].options.config.start_timeout);
+        self.call_in_init(node, boot, start, &mut simulated);
+        self.queue.push(simulated.due().unwrap_or(self.now), Scheduled::Child(node, boot, start.run));
+        simulated
     }
 
     /// Blocks a run if its `init` calls a child.
-    fn call_in_init(&mut self, node: NodeIdx, boot: u32, start: &StartChild, life: &mut SimulatedRun) {
+    fn call_in_init(&mut self, node: NodeIdx, boot: u32, start: &StartChild, simulated: &mut SimulatedRun) {
         let (Some(to), Some(instance)) = (needed_by(&start.spec), self.instance(node)) else { return };
-        if !life.block(self.now, WITHIN) {
+        if !simulated.block(self.now, WITHIN) {
             return;
         }
         let (scope, run, number) = (start.scope, start.run, self.init_calls.len());
@@ -84,8 +84,8 @@ impl Cluster {
         let Some(call) = number.and_then(|number| self.init_calls.get_mut(number)) else { return false };
         self.trace.show(self.now, call.node, "init called", &(&call.to, reply));
         call.ended.get_or_insert(self.now);
-        let life = self.slots[call.node.0].process.as_mut().and_then(|process| process.run_mut(call.run));
-        if let Some(due) = life.and_then(|life| life.unblock(self.now)) {
+        let simulated = self.slots[call.node.0].process.as_mut().and_then(|process| process.run_mut(call.run));
+        if let Some(due) = simulated.and_then(|simulated| simulated.unblock(self.now)) {
             self.queue.push(due, Scheduled::Child(call.node, call.boot, call.run));
         }
         true

@@ -247,10 +247,10 @@ impl Cluster {
         false
     }
 
-    pub(in crate::cluster) fn with_node(&mut self, at: NodeIdx, tell: impl FnOnce(&mut Node, Time)) {
+    pub(in crate::cluster) fn with_node(&mut self, at: NodeIdx, action: impl FnOnce(&mut Node, Time)) {
         if let Some(process) = self.slots[at.0].process.as_mut() {
             let local = process.local(self.now);
-            tell(&mut process.node, local);
+            action(&mut process.node, local);
         }
     }
 

@@ -76,12 +76,17 @@ pub(super) fn pace(nodes: usize, profile: Profile, link: Link, duration: Duratio
 
 impl Swim {
     fn new(nodes: usize, profile: Profile, link: Link) -> Self {
-        let mut births = Random::stream(1, "births");
+        let mut boot_random = Random::stream(1, "births");
         let identities: Vec<Identity> = (0..nodes)
-            .map(|node| Identity { addr: address(NodeIdx(node)), bump: 0, instance: InstanceId::new(births.bits()) })
+            .map(|node| Identity {
+                addr: address(NodeIdx(node)),
+                bump: 0,
+                instance: InstanceId::new(boot_random.bits()),
+            })
             .collect();
         let config = config(profile, nodes);
-        let node = |&id: &Identity| Foca::new(id, config.clone(), ChaCha8Rng::from_seed(births.seed()), PostcardCodec);
+        let node =
+            |&id: &Identity| Foca::new(id, config.clone(), ChaCha8Rng::from_seed(boot_random.seed()), PostcardCodec);
         let mut swim = Swim {
             now: Time::ZERO,
             nodes: identities.iter().map(node).collect(),

@@ -19,7 +19,7 @@ pub(in crate::invariants) fn leaves_keep_the_order(evidence: &Evidence<'_>) -> C
 fn lower_stages_go_first(facts: &Facts<'_>, journal: &Journal) -> Checked {
     let mut cases = Cases::default();
     let runs = journal.runs();
-    for (run, told) in journal.given_away() {
+    for (run, signalled) in journal.given_away() {
         let stage = run.spec.leave_stage();
         let is_lower = |other: &&Run| other.instance == run.instance && other.spec.leave_stage() < stage;
         if !runs.iter().any(|other| is_lower(&other)) {
@@ -27,15 +27,16 @@ fn lower_stages_go_first(facts: &Facts<'_>, journal: &Journal) -> Checked {
         }
         // A duplicate waits for no stage, and the node that stops it may not know yet that the other run has ended.
         let is_other = |other: &&Run| other.id == run.id && other.scope == run.scope && other.instance != run.instance;
-        let lately = |other: &Run| other.ended.is_none_or(|ended| ended + facts.bounds.reach >= told);
-        let is_duplicate = runs.iter().filter(is_other).any(|other| other.began < told && lately(other));
-        let since = leaving_since(facts, journal, run, told);
+        let lately = |other: &Run| other.ended.is_none_or(|ended| ended + facts.bounds.reach >= signalled);
+        let is_duplicate = runs.iter().filter(is_other).any(|other| other.began < signalled && lately(other));
+        let since = leaving_since(facts, journal, run, signalled);
         if cases.judges(is_duplicate || since.is_none())
-            && let Some(lower) = runs.iter().filter(is_lower).find(|other| other.ended.is_none_or(|ended| ended > told))
+            && let Some(lower) =
+                runs.iter().filter(is_lower).find(|other| other.ended.is_none_or(|ended| ended > signalled))
             && since.is_some_and(|since| lower.began < since)
         {
             let detail = format!("{} of stage {stage} was stopped while {} still ran", run.id, lower.id);
-            return Err(Violation::safety("leaves-in-stages", told, detail).on(run.node).of(&run.id));
+            return Err(Violation::safety("leaves-in-stages", signalled, detail).on(run.node).of(&run.id));
         }
     }
     Ok(cases)
@@ -80,43 +81,48 @@ mod tests {
     /// that leaves at second 100 with a timeout of 40 s.
     #[test]
     fn a_child_that_stops_before_its_stage_is_detected() {
-        let judge = |first_ended: u64, second_told: u64| {
+        let check = |first_ended: u64, second_signalled: u64| {
             let mut fixture = Fixture::new(2);
             let first = spec("first").leave_stage(-1).expect("room for a stage");
-            fixture.run_of(&first, 0, (1, 0), (10, first_ended), Outcome::Stopped).run("second", 0, 10, second_told);
+            fixture.run_of(&first, 0, (1, 0), (10, first_ended), Outcome::Stopped).run(
+                "second",
+                0,
+                10,
+                second_signalled,
+            );
             fixture.call(0, 100, Command::Leave { timeout: Duration::from_secs(40) }, None);
-            fixture.journal.give_away(1, at(second_told));
+            fixture.journal.give_away(1, at(second_signalled));
             lower_stages_go_first(&fixture.facts(), &fixture.journal).is_ok()
         };
-        assert!(judge(110, 110) && judge(110, 115), "in order");
-        assert!(!judge(110, 109) && !judge(0, 101), "too early");
-        assert!(judge(0, 120) && judge(130, 125), "the first one had its time");
+        assert!(check(110, 110) && check(110, 115), "in order");
+        assert!(!check(110, 109) && !check(0, 101), "too early");
+        assert!(check(0, 120) && check(130, 125), "the first one had its time");
     }
 
     /// Goal: a stage that appears after the command counts. Method: a third stage, which leaves the first one 13 s instead of 20.
     #[test]
     fn a_late_stage_has_its_share_of_the_time() {
-        let judge = |second_told: u64| {
+        let check = |second_signalled: u64| {
             let mut fixture = Fixture::new(2);
             let staged = |id, stage| spec(id).leave_stage(stage).expect("room for a stage");
             fixture.run_of(&staged("first", -1), 0, (1, 0), (10, 0), Outcome::Stopped).run(
                 "second",
                 0,
                 10,
-                second_told,
+                second_signalled,
             );
             fixture.run_of(&staged("third", 1), 0, (1, 0), (101, 0), Outcome::Stopped);
             fixture.call(0, 100, Command::Leave { timeout: Duration::from_secs(40) }, None);
-            fixture.journal.give_away(1, at(second_told));
+            fixture.journal.give_away(1, at(second_signalled));
             lower_stages_go_first(&fixture.facts(), &fixture.journal).is_ok()
         };
-        assert!(judge(114) && !judge(112));
+        assert!(check(114) && !check(112));
     }
 
     /// Goal: the stage of a child in backoff counts when the leave begins, but not that of a child that failed long before.
     #[test]
     fn a_child_that_backs_off_has_a_stage() {
-        let judge = |failed: u64| {
+        let check = |failed: u64| {
             let mut fixture = Fixture::new(2);
             fixture.bounds.backoff_max = Duration::from_secs(8);
             let staged = |id, stage| spec(id).leave_stage(stage).expect("room for a stage");
@@ -126,6 +132,6 @@ mod tests {
             fixture.journal.give_away(1, at(114));
             lower_stages_go_first(&fixture.facts(), &fixture.journal).is_ok()
         };
-        assert!(judge(95) && !judge(80));
+        assert!(check(95) && !check(80));
     }
 }

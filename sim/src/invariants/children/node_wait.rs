@@ -25,8 +25,8 @@ pub(in crate::invariants) fn nodes_are_awaited(evidence: &Evidence<'_>) -> Check
 fn nobody_starts_what_waits(facts: &Facts<'_>) -> Checked {
     let mut cases = Cases::default();
     let mut members: BTreeMap<InstanceId, &MemberInfo> = BTreeMap::new();
-    for told in &facts.told {
-        if let Event::MemberUp(member) | Event::MemberDown(member) = told.event {
+    for report in &facts.reports {
+        if let Event::MemberUp(member) | Event::MemberDown(member) = report.event {
             members.insert(member.instance, member);
         }
     }
@@ -97,7 +97,7 @@ mod tests {
     /// on a node that placement ranks lower.
     #[test]
     fn a_child_that_does_not_wait_is_detected() {
-        let judge = |began: u64, wait: u64, fault: Option<FaultKind>| {
+        let check = |began: u64, wait: u64, fault: Option<FaultKind>| {
             // Choose an id for which placement prefers the first node.
             let is_first =
                 |id: &&String| beats(hash_key(id.as_bytes()), &Candidate::new("n0", 100), &Candidate::new("n1", 100));
@@ -114,8 +114,8 @@ mod tests {
             }
             nobody_starts_what_waits(&fixture.facts()).is_ok()
         };
-        assert!(!judge(101, 30, None) && !judge(128, 30, None));
-        assert!(judge(130, 30, None) && judge(101, 1, None));
-        assert!(judge(101, 30, Some(FaultKind::Paused(NodeIdx(1)))));
+        assert!(!check(101, 30, None) && !check(128, 30, None));
+        assert!(check(130, 30, None) && check(101, 1, None));
+        assert!(check(101, 30, Some(FaultKind::Paused(NodeIdx(1)))));
     }
 }

@@ -36,7 +36,7 @@ pub(in crate::invariants) fn children_run_where_they_belong(evidence: &Evidence<
     }
     let mut cases = Cases::default();
     for child in converged {
-        let place = judge_place(child, &members, &runs);
+        let place = check_place(child, &members, &runs);
         cases.judges(place.is_none());
         if let Some(Err(wrong)) = place {
             return Err(Violation::safety("placement", view.cluster.now(), wrong).of(&child.id));
@@ -120,8 +120,8 @@ impl<'a> Runs<'a> {
         let ran_since = |declined: &Run| declined.instance == run.instance && declined.began < run.began;
         let counts = move |declined: &Run| declined.spec == run.spec && !ran_since(declined);
         let later = all.iter().filter(move |(declined, _)| counts(declined)).map(|(declined, _)| declined.epoch.birth);
-        let births: BTreeSet<u64> = later.filter(|birth| *birth > run.epoch.birth).chain([run.epoch.birth]).collect();
-        births.into_iter().map(move |birth| {
+        let clocks: BTreeSet<u64> = later.filter(|birth| *birth > run.epoch.birth).chain([run.epoch.birth]).collect();
+        clocks.into_iter().map(move |birth| {
             let same = all.iter().filter(|(declined, _)| declined.epoch.birth == birth && counts(declined));
             same.map(|(_, member)| *member).collect()
         })
@@ -148,7 +148,7 @@ pub(in crate::invariants) fn is_never_moved(spec: &Spec) -> bool {
 }
 
 /// Checks where a child runs, or that it rightly runs nowhere. Returns `None` if that can't be checked.
-fn judge_place(child: &ChildInfo, members: &Members<'_>, runs: &Runs<'_>) -> Option<Result<(), String>> {
+fn check_place(child: &ChildInfo, members: &Members<'_>, runs: &Runs<'_>) -> Option<Result<(), String>> {
     let all = runs.declined.get(&child.id).map_or(&[][..], Vec::as_slice);
     match &child.state {
         ChildState::Running => {

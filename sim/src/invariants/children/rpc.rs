@@ -196,20 +196,20 @@ mod tests {
             taken: taken.iter().map(|&(second, run)| (at(second), run)).collect(),
             ended: ended.map(|(second, result)| (at(second), result)),
         };
-        let judge = |first: Ask, second: Ask| {
+        let check = |first: Ask, second: Ask| {
             let asked = Asked { asks: vec![&first, &second], runs: fixture.journal.runs() };
             [are_taken_once(&asked), are_true(&asked), are_in_order(&asked), never_go_back(&asked)]
                 .map(|held| held.is_ok())
         };
         let good = || ask(30, &[(31, 1)], Some((32, Ok(1))));
-        assert_eq!(judge(good(), ask(40, &[(41, 1)], Some((42, Ok(1))))), [true; 4]);
-        assert_eq!(judge(good(), ask(40, &[(41, 1), (43, 1)], None)), [false, true, true, true]);
+        assert_eq!(check(good(), ask(40, &[(41, 1)], Some((42, Ok(1))))), [true; 4]);
+        assert_eq!(check(good(), ask(40, &[(41, 1), (43, 1)], None)), [false, true, true, true]);
         let undone = Some((42, Err(Undelivered::NotTaken.into())));
-        assert_eq!(judge(good(), ask(40, &[(41, 1)], undone.clone())), [true, false, true, true]);
-        assert_eq!(judge(good(), ask(40, &[], undone)), [true; 4]);
-        assert_eq!(judge(ask(30, &[(50, 1)], None), ask(40, &[(41, 1)], None)), [true, true, false, true]);
+        assert_eq!(check(good(), ask(40, &[(41, 1)], undone.clone())), [true, false, true, true]);
+        assert_eq!(check(good(), ask(40, &[], undone)), [true; 4]);
+        assert_eq!(check(ask(30, &[(50, 1)], None), ask(40, &[(41, 1)], None)), [true, true, false, true]);
         assert_eq!(
-            judge(ask(11, &[(22, 1)], Some((23, Ok(1)))), ask(12, &[(13, 0)], Some((24, Ok(0))))),
+            check(ask(11, &[(22, 1)], Some((23, Ok(1)))), ask(12, &[(13, 0)], Some((24, Ok(0))))),
             [true, true, true, false]
         );
     }

@@ -1,4 +1,4 @@
-//! Start reasons: what children are told about the previous run.
+//! Start reasons: what children learn about the previous run.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ pub(in crate::invariants) fn reasons_are_true(evidence: &Evidence<'_>) -> Checke
     starts_are_explained(&Facts::of(evidence.view, evidence.bounds))
 }
 
-/// Checks that the previous run in each start reason exists and ended as reported. A run that is told of none must be the first of its
+/// Checks that the previous run in each start reason exists and ended as reported. A run that is given none must be the first of its
 /// version, unless its node may not have learnt of the earlier ones.
 fn starts_are_explained(facts: &Facts<'_>) -> Checked {
     let mut cases = Cases::default();
@@ -42,8 +42,8 @@ fn starts_are_explained(facts: &Facts<'_>) -> Checked {
 
 /// A start-up child that is listed again is a new version with the same logical clock. Its run numbers begin in a higher range.
 fn is_same_version(one: &Run, other: &Run) -> bool {
-    let life = |run: &Run| (run.epoch.birth, if run.epoch.birth == 0 { run.epoch.run >> 16 } else { 0 });
-    life(one) == life(other) && one.spec == other.spec
+    let version = |run: &Run| (run.epoch.birth, if run.epoch.birth == 0 { run.epoch.run >> 16 } else { 0 });
+    version(one) == version(other) && one.spec == other.spec
 }
 
 fn may_be_unknown(facts: &Facts<'_>, awareness: &Awareness<'_>, before: &Run, run: &Run) -> bool {

@@ -20,7 +20,7 @@ pub(in crate::invariants) fn states_go_along(evidence: &Evidence<'_>) -> Checked
 }
 
 /// Checks that a run receives only the state of the last run that started before it, as far as its node can know. A run that begins
-/// after a move must receive state, unless a fault affected either node. If the earlier node could not wait, the run must be told that
+/// after a move must receive state, unless a fault affected either node. If the earlier node could not wait, the run must learn that
 /// the state is lost.
 fn states_are_of_the_run_before(facts: &Facts<'_>, journal: &Journal, is_here: impl Fn(&Run) -> bool) -> Checked {
     let mut cases = Cases::default();
@@ -100,7 +100,7 @@ mod tests {
     /// Goal: state that is lost in a move, or is too old, is detected. Method: a child runs on three nodes in turn.
     #[test]
     fn a_state_is_that_of_the_run_before() {
-        let judge = |inherited: Option<usize>| {
+        let check = |inherited: Option<usize>| {
             let mut fixture = Fixture::new(3);
             fixture.run("x", 0, 100, 200).run("x", 1, 201, 300).run("x", 2, 301, 0);
             fixture.journal.explain(2, StartReason::Moved { from: "n1".into() });
@@ -108,6 +108,6 @@ mod tests {
             inherited.into_iter().for_each(|from| fixture.journal.inherit(2, from));
             states_are_of_the_run_before(&fixture.facts(), &fixture.journal, |_| true).is_ok()
         };
-        assert_eq!([Some(1), Some(0), None].map(judge), [true, false, false]);
+        assert_eq!([Some(1), Some(0), None].map(check), [true, false, false]);
     }
 }

@@ -263,9 +263,9 @@ impl Wrong {
 /// distinguish them, unless those are equal too.
 fn no_rerun(facts: &Facts<'_>, wrong: Wrong) -> Checked {
     let (awareness, mut cases) = (Awareness::new(facts), Cases::default());
-    let mut lives: BTreeMap<(&ChildId, u64), Vec<&Run>> = BTreeMap::new();
+    let mut versions: BTreeMap<(&ChildId, u64), Vec<&Run>> = BTreeMap::new();
     for later in facts.journal.runs() {
-        let earlier = lives.entry((&later.id, later.epoch.birth)).or_default();
+        let earlier = versions.entry((&later.id, later.epoch.birth)).or_default();
         let is_excused = |earlier: &Run| awareness.may_have_missed(earlier, wrong.known_from(earlier), later);
         // A version has few runs unless it keeps failing, and then the latest hundred suffice.
         let latest = || earlier.iter().rev().take(100).filter(|earlier| earlier.spec == later.spec);

@@ -15,7 +15,7 @@ use crate::checker::journal::{Ending, Run};
 use crate::checker::knowledge;
 use crate::checker::verdict::Violation;
 use crate::invariants::command_index::{Entry, What, by_child, has_entry_changed, startup_specs};
-use crate::invariants::facts::{Facts, Told};
+use crate::invariants::facts::{Facts, Report};
 use crate::invariants::{Cases, Checked, END, Evidence};
 
 /// Which instances must know of which commands, and by when.
@@ -41,7 +41,7 @@ impl<'a> Knowledge<'a> {
     }
 
     /// Whether `who` must know of a command at `by`: it had time to learn of it, or acknowledged it before the reply.
-    fn told(&self, entry: &Entry<'_>, who: InstanceId, by: Time) -> bool {
+    fn was_notified(&self, entry: &Entry<'_>, who: InstanceId, by: Time) -> bool {
         let has_acknowledged = || entry.done() <= by && self.witnesses(entry).contains(&who);
         self.reaches(entry.instance, entry.done(), who, by) || has_acknowledged()
     }
@@ -119,10 +119,11 @@ impl<'a> Knowledge<'a> {
     /// Whether the node of `end` must have known of a start. It may have known the start itself, removed the only version there was, or
     /// known an update that replaced the start when that was the only one.
     fn covers(&self, end: &Entry<'_>, start: &Entry<'_>, all: &[Entry<'_>]) -> bool {
-        let ended_the_only_life =
+        let ended_the_only_version =
             || end.removed() && all.iter().filter(|entry| entry.may_have_made().is_some()).count() == 1;
         let knows = |entry: &Entry<'_>| {
-            self.proves(end, entry, all) || entry.precedes(end) && self.told(entry, end.instance, end.call.called)
+            self.proves(end, entry, all)
+                || entry.precedes(end) && self.was_notified(entry, end.instance, end.call.called)
         };
         let is_only_start = |update: &Entry<'_>| {
             let before = |other: &&Entry<'_>| other.may_have_written() && other.call.request < update.call.request;
@@ -131,7 +132,7 @@ impl<'a> Knowledge<'a> {
         let mut updates =
             all.iter().filter(|entry| matches!(entry.what, What::Update(_)) && entry.may_have_made().is_some());
         knows(start)
-            || start.precedes(end) && ended_the_only_life()
+            || start.precedes(end) && ended_the_only_version()
             || updates.any(|update| start.precedes(update) && is_only_start(update) && knows(update))
     }
 }
@@ -185,7 +186,7 @@ pub(in crate::invariants) fn runs_are_asked_for(evidence: &Evidence<'_>) -> Chec
 
 /// Checks that an acknowledged start persists. The exceptions: another command was concurrent or later, all nodes that knew of it
 /// crashed, its node reported that it lost to a concurrent start, or its version is done. A start may also lose, across a split, to a
-/// version that ends before the sides meet, and then no node is left to report it. So a start is not judged if its node may have missed
+/// version that ends before the sides meet, and then no node is left to report it. So a start is not checked if its node may have missed
 /// both another start and an end.
 fn acknowledged_starts_stand(facts: &Facts<'_>, end: &AtEnd<'_>) -> Checked {
     let AtEnd { listed, startup, core } = end;
@@ -194,8 +195,8 @@ fn acknowledged_starts_stand(facts: &Facts<'_>, end: &AtEnd<'_>) -> Checked {
     let is_done = |run: &&Run| run.succeeded() || run.is_done() || run.spec.restart == Restart::Temporary;
     let mut done: BTreeMap<&ChildId, Vec<&Run>> = BTreeMap::new();
     facts.journal.runs().iter().filter(is_done).for_each(|run| done.entry(&run.id).or_default().push(run));
-    let losses: Vec<&Told<'_>> =
-        facts.told.iter().filter(|told| matches!(told.event, Event::StartLost { .. })).collect();
+    let losses: Vec<&Report<'_>> =
+        facts.reports.iter().filter(|report| matches!(report.event, Event::StartLost { .. })).collect();
     let calls = by_child(facts.history);
     if let Some(id) = startup.iter().find(|id| !listed.contains(id) && !calls.contains_key(id)) {
         let detail = format!("{id} is a start-up child and is gone, although it was never terminated");
@@ -210,7 +211,7 @@ fn acknowledged_starts_stand(facts: &Facts<'_>, end: &AtEnd<'_>) -> Checked {
                 && !done.iter().any(|run| completes(run, start, &entries))
         };
         for start in entries.iter().filter(is_last) {
-            let is_excused = losses.iter().any(|told| reports_loss(told, id, start))
+            let is_excused = losses.iter().any(|report| reports_loss(report, id, start))
                 || !knowledge.survives(start, core)
                 || knowledge.may_have_lost(start, &entries, done);
             if cases.judges(is_excused) && !listed.contains(id) {
@@ -229,9 +230,12 @@ fn completes(run: &Run, start: &Entry<'_>, all: &[Entry<'_>]) -> bool {
 }
 
 /// Whether the node that accepted a start reports that this particular start has lost.
-fn reports_loss(told: &Told<'_>, child: &ChildId, start: &Entry<'_>) -> bool {
-    let Event::StartLost { id, lost } = told.event else { return false };
-    id == child && told.by == start.instance && told.at >= start.call.called && start.may_have_made() == Some(&**lost)
+fn reports_loss(report: &Report<'_>, child: &ChildId, start: &Entry<'_>) -> bool {
+    let Event::StartLost { id, lost } = report.event else { return false };
+    id == child
+        && report.by == start.instance
+        && report.at >= start.call.called
+        && start.may_have_made() == Some(&**lost)
 }
 
 /// Checks that a child is gone once it was terminated by a node that must have known all its starts, and the terminate has spread. A
@@ -296,9 +300,9 @@ fn no_run_of_a_terminated_version(facts: &Facts<'_>) -> Checked {
                     other.began < by && knowledge.reaches(other.instance, other.began, end.instance, by)
                 };
                 let starts = || entries.iter().filter(|entry| entry.may_have_made().is_some());
-                let is_only_life = || of_child.iter().all(|other| other.epoch.birth == run.epoch.birth);
+                let is_only_version = || of_child.iter().all(|other| other.epoch.birth == run.epoch.birth);
                 let knew_all = || {
-                    is_only_life()
+                    is_only_version()
                         && starts().next().is_some()
                         && starts().all(|start| knowledge.covers(end, start, entries))
                 };
@@ -309,7 +313,9 @@ fn no_run_of_a_terminated_version(facts: &Facts<'_>) -> Checked {
                 cases.judges(!knew(last) || !is_one_version(entries, last, &knowledge));
             }
             for run in after {
-                if knew(run) && knowledge.told(end, run.instance, run.began) && is_one_version(entries, run, &knowledge)
+                if knew(run)
+                    && knowledge.was_notified(end, run.instance, run.began)
+                    && is_one_version(entries, run, &knowledge)
                 {
                     let detail = format!("{id} ran again as {} after that version was terminated", run.epoch);
                     return Err(Violation::safety("terminated-stays-terminated", run.began, detail)
@@ -389,7 +395,8 @@ fn newcomers_know(facts: &Facts<'_>) -> Checked {
             };
             let all_knew = || {
                 others().all(|other| {
-                    let knows = other.instance == first.instance || knowledge.told(first, other.instance, life.from);
+                    let knows =
+                        other.instance == first.instance || knowledge.was_notified(first, other.instance, life.from);
                     knows && !facts.touched(other.node, from, to)
                 })
             };
@@ -397,8 +404,8 @@ fn newcomers_know(facts: &Facts<'_>) -> Checked {
                 gone.node != life.node && gone.from < life.from && others().all(|other| other.node != gone.node)
             };
             let may_lack_seed = || facts.history.lives.iter().any(is_down);
-            let is_at_rest = !facts.touched(life.node, life.from, to) && !may_lack_seed();
-            if stays && others().next().is_some() && cases.judges(!is_at_rest || !all_knew()) && second.made() {
+            let is_undisturbed = !facts.touched(life.node, life.from, to) && !may_lack_seed();
+            if stays && others().next().is_some() && cases.judges(!is_undisturbed || !all_knew()) && second.made() {
                 let detail = format!("{id} existed when {} joined, but a start there created it again", life.instance);
                 return Err(Violation::safety("newcomers-know", to, detail).on(life.node).of(id));
             }
@@ -418,7 +425,7 @@ fn is_one_version(entries: &[Entry<'_>], run: &Run, knowledge: &Knowledge<'_>) -
         .all(|(place, one)| made[..place].iter().all(|other| differ(other, one) || differ(one, other)))
 }
 
-/// Checks that of two consecutive commands about a child on one instance, the second sees the result of the first. A pair is judged if
+/// Checks that of two consecutive commands about a child on one instance, the second sees the result of the first. A pair is checked if
 /// no other command about the child was concurrent, the instance must have known all earlier ones, the child never ends by itself, and
 /// none of its starts has lost.
 fn answers_follow_from_earlier_ones(facts: &Facts<'_>) -> Checked {

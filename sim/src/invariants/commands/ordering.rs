@@ -207,15 +207,15 @@ impl<'a> Search<'a> {
 
 /// Returns the completions of children that nodes have reported.
 fn ends<'a>(facts: &Facts<'a>) -> impl Iterator<Item = (&'a ChildId, Op<'a>)> {
-    facts.told.iter().filter_map(|told| {
-        let Event::ChildCompleted { id, .. } = told.event else { return None };
-        let runs = facts.journal.of(id).filter(|run| run.instance == told.by);
-        let ended = runs.filter_map(|run| run.ended).filter(|ended| *ended <= told.at).max()?;
+    facts.reports.iter().filter_map(|report| {
+        let Event::ChildCompleted { id, .. } = report.event else { return None };
+        let runs = facts.journal.of(id).filter(|run| run.instance == report.by);
+        let ended = runs.filter_map(|run| run.ended).filter(|ended| *ended <= report.at).max()?;
         let op = Op {
             did: Did::Removed,
-            on: (told.node, told.by),
+            on: (report.node, report.by),
             called: ended,
-            answered: told.at,
+            answered: report.at,
             place: u64::MAX,
             is_seen: true,
             sees_all: false,

@@ -55,12 +55,12 @@ fn may_run_nothing<'a>(
     };
     // A node that gave up too early, but joined before it ran anything, has done no harm.
     let is_alone = || {
-        let told = cluster.events(node).iter().filter(|(when, ..)| (entered..=at).contains(when));
-        let mut standing = told.filter_map(|(when, _, event)| match event {
+        let reports = cluster.events(node).iter().filter(|(when, ..)| (entered..=at).contains(when));
+        let mut standing = reports.filter_map(|(when, _, event)| match event {
             Event::Standing(standing) => Some((*when, standing)),
             _ => None,
         });
-        let began_alone = standing.clone().any(|told| told == (entered, &Standing::Alone));
+        let began_alone = standing.clone().any(|report| report == (entered, &Standing::Alone));
         began_alone && !standing.any(|(_, standing)| *standing == Standing::Member)
     };
     if is_stranger || is_alone() {
@@ -109,11 +109,11 @@ fn namesake<'a>(
 
 /// Whether an instance belonged to a cluster for the whole interval, and was not leaving.
 fn belongs(view: &View<'_>, life: &Life, from: Time, to: Time) -> bool {
-    let is_told_to_leave = || {
+    let is_asked_to_leave = || {
         let mut calls = view.cluster.history().calls.iter().filter(|call| call.instance == Some(life.instance));
         calls.any(|call| matches!(call.command, Command::Leave { .. }) && call.called <= to)
     };
-    life.entered.is_some_and(|entered| entered <= from) && life.to.is_none_or(|end| end > to) && !is_told_to_leave()
+    life.entered.is_some_and(|entered| entered <= from) && life.to.is_none_or(|end| end > to) && !is_asked_to_leave()
 }
 
 /// Checks that no node accepts as a member a node that can never be admitted.
@@ -125,7 +125,8 @@ fn strangers_are_no_members(view: &View<'_>) -> Result<(), Violation> {
     if lives.is_empty() {
         return Ok(());
     }
-    for (node, (_, at, event)) in nodes.into_iter().flat_map(|node| view.events(node).map(move |told| (node, told))) {
+    for (node, (_, at, event)) in nodes.into_iter().flat_map(|node| view.events(node).map(move |report| (node, report)))
+    {
         let Event::MemberUp(member) = event else { continue };
         if lives.iter().any(|life| life.instance == member.instance) {
             let detail = format!("{} was accepted as a member, although it can't be admitted", member.name);

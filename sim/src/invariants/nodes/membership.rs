@@ -9,7 +9,7 @@ use haulout::{Event, MemberInfo};
 use crate::NodeIdx;
 use crate::checker::history::FaultKind;
 use crate::checker::verdict::Violation;
-use crate::invariants::facts::{Facts, Told};
+use crate::invariants::facts::{Facts, Report};
 use crate::invariants::{Cases, Checked, Evidence};
 
 pub(in crate::invariants) fn down_is_final(evidence: &Evidence<'_>) -> Checked {
@@ -111,7 +111,7 @@ fn returns_are_renewed(facts: &Facts<'_>) -> Checked {
 fn renewals_were_forced(facts: &Facts<'_>) -> Checked {
     let mut cases = Cases::default();
     let mut deaths: BTreeMap<InstanceId, Vec<Time>> = BTreeMap::new();
-    for Told { at, event, .. } in &facts.told {
+    for Report { at, event, .. } in &facts.reports {
         if let Event::MemberDown(MemberInfo { instance, .. }) = event {
             deaths.entry(*instance).or_default().push(*at);
         }
@@ -122,15 +122,16 @@ fn renewals_were_forced(facts: &Facts<'_>) -> Checked {
         let inherited = inherited(facts, life.node, life.from) + usize::from(facts.newcomers_present_themselves());
         for (before, at) in renewals.iter().enumerate() {
             let inherited = inherited + left_by_twins(facts, life.node, *at);
-            let told = deaths.get(&instance).map_or(0, |times| times.partition_point(|death| death <= at));
+            let declared = deaths.get(&instance).map_or(0, |times| times.partition_point(|death| death <= at));
             // An observer does not report the death of a new or just returned member whose record it does not hold.
             let since = *at - facts.bounds.reach;
-            let untold = renewals[..=before].iter().filter(|&&at| facts.is_missed_by_somebody(instance, at)).count();
-            let untold = if facts.touched(life.node, since, *at) { untold } else { 0 };
+            let unreported =
+                renewals[..=before].iter().filter(|&&at| facts.is_missed_by_somebody(instance, at)).count();
+            let unreported = if facts.touched(life.node, since, *at) { unreported } else { 0 };
             cases.judged += 1;
-            if before >= told + inherited + untold {
+            if before >= declared + inherited + unreported {
                 let detail = format!(
-                    "{instance} renewed its identity {} times, with {told} reported deaths and {inherited} earlier identities \
+                    "{instance} renewed its identity {} times, with {declared} reported deaths and {inherited} earlier identities \
                      at its address",
                     before + 1
                 );
@@ -165,7 +166,7 @@ fn deaths_are_real(facts: &Facts<'_>) -> Checked {
     for call in facts.history.calls.iter().filter(|call| matches!(call.command, Command::Leave { .. })) {
         call.instance.map(|instance| leaves.entry(instance).or_insert(call.called));
     }
-    for Told { at, node, event, .. } in &facts.told {
+    for Report { at, node, event, .. } in &facts.reports {
         let Event::MemberDown(MemberInfo { instance, name, .. }) = event else { continue };
         let Some(life) = facts.life(*instance) else { continue };
         let is_over = life.to.is_some_and(|to| to <= *at) || leaves.get(instance).is_some_and(|left| left <= at);
@@ -187,7 +188,7 @@ fn crashed_processes_have_ended(facts: &Facts<'_>, witnesses_are_heard: bool) ->
     let mut cases = Cases::default();
     /// The number of witnesses that are asked.
     const WITNESSES: usize = 3;
-    for Told { at, node, by, event } in &facts.told {
+    for Report { at, node, by, event } in &facts.reports {
         let Event::MemberCrashed(MemberInfo { instance, name, .. }) = event else { continue };
         let Some(life) = facts.life(*instance).filter(|life| life.to.is_none_or(|to| to > *at)) else {
             cases.judged += 1;
@@ -215,7 +216,7 @@ fn crashed_processes_have_ended(facts: &Facts<'_>, witnesses_are_heard: bool) ->
 fn blocked_ways_are_real(facts: &Facts<'_>) -> Checked {
     /// How long detection may take.
     const FOUND_OUT_IN: Duration = Duration::from_secs(300);
-    for Told { at, node, event, .. } in &facts.told {
+    for Report { at, node, event, .. } in &facts.reports {
         let Event::MemberUnreached { member: MemberInfo { instance, name, .. }, blocked } = event else { continue };
         let Some(life) = facts.life(*instance) else { continue };
         let since = *at - FOUND_OUT_IN;
@@ -242,8 +243,8 @@ fn conflicts_are_real(facts: &Facts<'_>) -> Checked {
     };
     let mut cases = Cases::default();
     facts.history.lives.iter().for_each(|life| _ = cases.judges(had_twin(life.node, life.to.unwrap_or(facts.now))));
-    let conflicts = facts.told.iter().filter(|told| *told.event == Event::AddressConflict);
-    for Told { at, node, by, .. } in conflicts {
+    let conflicts = facts.reports.iter().filter(|report| *report.event == Event::AddressConflict);
+    for Report { at, node, by, .. } in conflicts {
         let mut lives = facts.history.lives.iter().filter(|life| life.node == *node && life.instance != *by);
         let has_twin = lives.any(|life| life.from <= *at && life.to.is_none_or(|to| to >= *at));
         if !has_twin && !had_twin(*node, *at) {

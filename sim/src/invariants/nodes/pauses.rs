@@ -9,7 +9,7 @@ use crate::base::trace::At;
 use crate::checker::history::{Fault, FaultKind};
 use crate::checker::journal::Run;
 use crate::checker::verdict::Violation;
-use crate::invariants::facts::{Facts, Told};
+use crate::invariants::facts::{Facts, Report};
 use crate::invariants::{Cases, Checked, Evidence};
 
 /// A later notification may have a cause other than the pause.
@@ -30,22 +30,23 @@ fn are_stopped(facts: &Facts<'_>) -> Checked {
     for overlap in facts.journal.overlaps() {
         let pair = [&runs[overlap.runs.0], &runs[overlap.runs.1]];
         for [stale, other] in [pair, [pair[1], pair[0]]] {
-            let mut overlapped = heard.iter().filter(|(_, told)| told.by == stale.instance && overlap.from < told.at);
-            let goes_on = overlapped.find(|(pause, told)| {
-                overlap.to.is_none_or(|to| to >= told.at)
-                    && cases.judges(!is_taken_over(facts, stale, other, pause, told.at))
-                    && stale.ended.is_none_or(|ended| ended > told.at)
-                    && !is_signalled_by(stale, told.at)
+            let mut overlapped =
+                heard.iter().filter(|(_, report)| report.by == stale.instance && overlap.from < report.at);
+            let goes_on = overlapped.find(|(pause, report)| {
+                overlap.to.is_none_or(|to| to >= report.at)
+                    && cases.judges(!is_taken_over(facts, stale, other, pause, report.at))
+                    && stale.ended.is_none_or(|ended| ended > report.at)
+                    && !is_signalled_by(stale, report.at)
             });
-            if let Some((_, told)) = goes_on {
+            if let Some((_, report)) = goes_on {
                 let detail = format!(
                     "{} also ran on {} when {} learnt that it had been declared down, at {}, and kept running there",
                     stale.id,
                     facts.name(other.node),
                     facts.name(stale.node),
-                    At(told.at)
+                    At(report.at)
                 );
-                return Err(Violation::safety("stale-runs-stop", told.at, detail).on(stale.node).of(&stale.id));
+                return Err(Violation::safety("stale-runs-stop", report.at, detail).on(stale.node).of(&stale.id));
             }
         }
     }
@@ -53,11 +54,11 @@ fn are_stopped(facts: &Facts<'_>) -> Checked {
 }
 
 /// Returns the event with which a node learnt, after a pause that it must have noticed, that it had been declared down.
-fn heard_after<'a>(facts: &Facts<'a>, pause: &Fault) -> Option<Told<'a>> {
+fn heard_after<'a>(facts: &Facts<'a>, pause: &Fault) -> Option<Report<'a>> {
     let (FaultKind::Paused(node), Some(end)) = (pause.kind, pause.to) else { return None };
     let is_noticed = end.since(pause.from) >= facts.bounds.permission * 2;
-    let mut told = facts.told.iter().filter(|told| told.node == node && told.at >= end);
-    let first = told.find(|told| *told.event == Event::Rejoined)?;
+    let mut reports = facts.reports.iter().filter(|report| report.node == node && report.at >= end);
+    let first = reports.find(|report| *report.event == Event::Rejoined)?;
     (is_noticed && first.at.since(end) <= HEARD_WITHIN).then_some(*first)
 }
 
@@ -93,7 +94,7 @@ mod tests {
     /// stopped in time, too late, or need not be.
     #[test]
     fn a_run_that_continues_after_its_node_was_declared_down_is_detected() {
-        let judge = |restart, stale_until: u64, change: &dyn Fn(&mut Fixture)| {
+        let check = |restart, stale_until: u64, change: &dyn Fn(&mut Fixture)| {
             let mut fixture = Fixture::new(2);
             let child = spec("x").restart(restart);
             fixture.up(0, 1, 1);
@@ -103,16 +104,16 @@ mod tests {
             change(&mut fixture);
             are_stopped(&fixture.facts())
         };
-        let told = |second| {
+        let rejoins = |second| {
             move |fixture: &mut Fixture| {
-                fixture.tell(0, second, Event::Rejoined);
+                fixture.report(0, second, Event::Rejoined);
             }
         };
-        let goes_on = judge(Restart::Permanent, 130, &told(121)).expect_err("it goes on for nine seconds");
+        let goes_on = check(Restart::Permanent, 130, &rejoins(121)).expect_err("it goes on for nine seconds");
         assert_eq!(goes_on.at, at(121));
-        assert!(judge(Restart::Permanent, 121, &told(121)).is_ok(), "it is told to stop in that moment");
-        assert!(judge(Restart::Temporary, 130, &told(121)).is_ok(), "it would be gone");
-        assert!(judge(Restart::Permanent, 130, &|_| {}).is_ok(), "nobody has told the node");
-        assert!(judge(Restart::Permanent, 130, &told(125)).is_ok(), "that is another matter");
+        assert!(check(Restart::Permanent, 121, &rejoins(121)).is_ok(), "it gets the stop signal at that moment");
+        assert!(check(Restart::Temporary, 130, &rejoins(121)).is_ok(), "it would be gone");
+        assert!(check(Restart::Permanent, 130, &|_| {}).is_ok(), "nobody has notified the node");
+        assert!(check(Restart::Permanent, 130, &rejoins(125)).is_ok(), "that is another matter");
     }
 }

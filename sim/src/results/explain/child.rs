@@ -68,23 +68,23 @@ fn story_of(view: &View<'_>, id: &ChildId, violations: &[Violation]) -> Option<S
     let times: BTreeSet<Time> = times.chain(calls.iter().map(|call| call.called)).collect();
     let mut story =
         Story::between(times.first().copied().unwrap_or(Time::ZERO), times.last().copied().unwrap_or(Time::ZERO));
-    story.tell_lives(cluster, &nodes);
-    story.tell_faults(cluster, &nodes);
-    tell_members(&mut story, view, &nodes);
-    calls.iter().for_each(|call| tell_call(&mut story, cluster, call));
-    runs.iter().for_each(|run| tell_run(&mut story, view, run));
-    tell_events(&mut story, view, id);
+    story.add_lives(cluster, &nodes);
+    story.add_faults(cluster, &nodes);
+    add_members(&mut story, view, &nodes);
+    calls.iter().for_each(|call| add_call(&mut story, cluster, call));
+    runs.iter().for_each(|run| add_run(&mut story, view, run));
+    add_events(&mut story, view, id);
     let absences: Vec<Absence> = absences(cluster).into_iter().filter(|it| it.id == *id && it.scope == scope).collect();
-    absences.iter().for_each(|absence| tell_absence(&mut story, absence));
+    absences.iter().for_each(|absence| add_absence(&mut story, absence));
     for overlap in view.journal.overlaps().iter().filter(|it| it.id == *id) {
-        tell_overlap(&mut story, view, overlap);
+        add_overlap(&mut story, view, overlap);
     }
     let concerns = |violation: &&Violation| {
         violation.child.as_ref().is_none_or(|child| child == id) && violation.scope.is_none_or(|of| of == scope)
     };
     for violation in violations.iter().filter(concerns) {
         let Violation { invariant, class, detail, .. } = violation;
-        story.tell(violation.at, format!("VIOLATED: {invariant} ({class:?}): {detail}"));
+        story.add(violation.at, format!("VIOLATED: {invariant} ({class:?}): {detail}"));
     }
     story.write(&mut text);
     let is_absent = absences.iter().any(|absence| absence.to.is_none());
@@ -120,7 +120,7 @@ fn is_about(call: &Call, id: &ChildId) -> bool {
     describe::child_called(&call.command) == Some(id)
 }
 
-fn tell_call(story: &mut Story, cluster: &Cluster, call: &Call) {
+fn add_call(story: &mut Story, cluster: &Cluster, call: &Call) {
     let name = match call.instance {
         Some(instance) => describe::instance_named(cluster, call.node, instance),
         None => format!("{} (down)", cluster.name(call.node)),
@@ -130,14 +130,14 @@ fn tell_call(story: &mut Story, cluster: &Cluster, call: &Call) {
         None if call.cancelled => "had not answered when its user stopped waiting".into(),
         None => "never answered".into(),
     };
-    story.tell(call.called, format!("{name} was asked to {} and {answer}.", describe::command(&call.command)));
+    story.add(call.called, format!("{name} was asked to {} and {answer}.", describe::command(&call.command)));
     if let Some((at, reply)) = call.answer.as_ref().filter(|(at, _)| at.since(call.called) > LATE) {
         let called = clock(call.called);
-        story.tell(*at, format!("{name} answered the command from {called}: it {}.", describe::reply(reply)));
+        story.add(*at, format!("{name} answered the command from {called}: it {}.", describe::reply(reply)));
     }
 }
 
-fn tell_run(story: &mut Story, view: &View<'_>, run: &Run) {
+fn add_run(story: &mut Story, view: &View<'_>, run: &Run) {
     let cluster = view.cluster;
     let name = describe::instance_named(cluster, run.node, run.instance);
     let epoch = run.epoch;
@@ -154,10 +154,10 @@ fn tell_run(story: &mut Story, view: &View<'_>, run: &Run) {
             format!(" (Live nodes that it did not see as members: {names}.)")
         }
     };
-    story.tell(run.began, format!("{name} began to run it as {epoch} ({}){up}.{unknown}", describe::spec(&run.spec)));
+    story.add(run.began, format!("{name} began to run it as {epoch} ({}){up}.{unknown}", describe::spec(&run.spec)));
     if let (Some(at), how) = signal(run) {
         let how = how.map(|how| format!(" ({how:?})")).unwrap_or_default();
-        story.tell(at, format!("{name} signalled its run {epoch} to stop{how}."));
+        story.add(at, format!("{name} signalled its run {epoch} to stop{how}."));
     }
     let (Some(ended), Some(ending)) = (run.ended, &run.ending) else { return };
     let ran = short(ended.since(run.began));
@@ -165,24 +165,24 @@ fn tell_run(story: &mut Story, view: &View<'_>, run: &Run) {
         Ending::Killed => "ended with its process".into(),
         ending => describe::ending(ending),
     };
-    story.tell(ended, format!("The run {epoch} on {name} {how}, after {ran}."));
+    story.add(ended, format!("The run {epoch} on {name} {how}, after {ran}."));
 }
 
 /// Adds the events about the child that its runs do not already show.
-fn tell_events(story: &mut Story, view: &View<'_>, id: &ChildId) {
+fn add_events(story: &mut Story, view: &View<'_>, id: &ChildId) {
     for node in view.cluster.nodes() {
         for (_, at, event) in view.events(node) {
             let from_journal = matches!(event, Event::ChildStarted { .. } | Event::ChildExited { .. });
-            let (_, about, told) = describe::event(view.cluster, event);
+            let (_, about, text) = describe::event(view.cluster, event);
             if about.as_ref() == Some(id) && !from_journal {
-                story.tell(at, format!("{} {told}.", view.cluster.name(node)));
+                story.add(at, format!("{} {text}.", view.cluster.name(node)));
             }
         }
     }
 }
 
 /// Adds the membership events between the nodes involved, and when they settled or renewed their identity.
-fn tell_members(story: &mut Story, view: &View<'_>, nodes: &[NodeIdx]) {
+fn add_members(story: &mut Story, view: &View<'_>, nodes: &[NodeIdx]) {
     let cluster = view.cluster;
     for &node in nodes {
         for (_, at, event) in view.events(node) {
@@ -197,18 +197,18 @@ fn tell_members(story: &mut Story, view: &View<'_>, nodes: &[NodeIdx]) {
     }
 }
 
-fn tell_absence(story: &mut Story, absence: &Absence) {
+fn add_absence(story: &mut Story, absence: &Absence) {
     let lasting = lasting(absence.from, absence.to);
     let until = absence.to.map(|to| format!(" (until {})", clock(to))).unwrap_or_default();
-    story.tell(absence.from, format!("… {lasting}{until} it was desired, but ran nowhere."));
+    story.add(absence.from, format!("… {lasting}{until} it was desired, but ran nowhere."));
 }
 
-fn tell_overlap(story: &mut Story, view: &View<'_>, overlap: &Overlap) {
+fn add_overlap(story: &mut Story, view: &View<'_>, overlap: &Overlap) {
     let [earlier, later] = [overlap.earlier, overlap.later];
     let [first, second] = [earlier, later].map(|node| view.cluster.name(node));
     let until = overlap.to.map(|to| format!(" until {}", clock(to))).unwrap_or_default();
     let lasting = lasting(overlap.from, overlap.to);
-    story.tell(
+    story.add(
         overlap.from,
         format!(
             "DUPLICATE: {first} and {second} both ran it from here{until}, {lasting}. {}; {}.",
@@ -217,7 +217,7 @@ fn tell_overlap(story: &mut Story, view: &View<'_>, overlap: &Overlap) {
         ),
     );
     if let Some(to) = overlap.to {
-        story.tell(to, format!("It no longer runs on both {first} and {second}."));
+        story.add(to, format!("It no longer runs on both {first} and {second}."));
     }
 }
 

@@ -24,13 +24,13 @@ const TOGETHER: Duration = Duration::from_millis(500);
 pub fn node(cluster: &Cluster, node: NodeIdx) -> String {
     let mut text = format!("History of {} (seed {})\n\n", cluster.name(node), cluster.options().seed);
     let mut story = Story::between(Time::ZERO, cluster.now());
-    story.tell_lives(cluster, &[node]);
-    story.tell_faults(cluster, &[node]);
-    tell_own_events(&mut story, cluster, node);
-    tell_opinions(&mut story, cluster, node);
-    tell_calls(&mut story, cluster, node);
-    tell_runs(&mut story, cluster, node);
-    tell_duplicates(&mut story, cluster, node);
+    story.add_lives(cluster, &[node]);
+    story.add_faults(cluster, &[node]);
+    add_own_events(&mut story, cluster, node);
+    add_opinions(&mut story, cluster, node);
+    add_calls(&mut story, cluster, node);
+    add_runs(&mut story, cluster, node);
+    add_duplicates(&mut story, cluster, node);
     story.write(&mut text);
     let runs = cluster.journal().alive().filter(|run| run.node == node).count();
     let members = cluster.members(node).len();
@@ -44,36 +44,36 @@ pub fn node(cluster: &Cluster, node: NodeIdx) -> String {
 }
 
 /// Adds its own events, except those that its runs and overlaps already show.
-fn tell_own_events(story: &mut Story, cluster: &Cluster, node: NodeIdx) {
+fn add_own_events(story: &mut Story, cluster: &Cluster, node: NodeIdx) {
     for (at, scope, event) in cluster.events(node) {
-        let told_by_runs = matches!(
+        let is_about_a_run = matches!(
             event,
             Event::ChildStarted { .. }
                 | Event::ChildExited { .. }
                 | Event::ChildStartFailed { .. }
                 | Event::DuplicateResolved { .. }
         );
-        if !told_by_runs {
+        if !is_about_a_run {
             let scope = describe::in_scope(cluster, *scope);
-            story.tell(*at, format!("It {}{scope}.", describe::event(cluster, event).2));
+            story.add(*at, format!("It {}{scope}.", describe::event(cluster, event).2));
         }
     }
 }
 
 /// Adds the events in which other nodes saw it come up or go down.
-fn tell_opinions(story: &mut Story, cluster: &Cluster, node: NodeIdx) {
+fn add_opinions(story: &mut Story, cluster: &Cluster, node: NodeIdx) {
     for viewer in cluster.nodes().filter(|viewer| *viewer != node) {
         for (at, scope, event) in cluster.events(viewer) {
             if subject(cluster, event).is_some_and(|(about, _)| about == node) {
                 let (name, scope) = (cluster.name(viewer), describe::in_scope(cluster, *scope));
-                story.tell(*at, format!("{name} {}{scope}.", describe::event(cluster, event).2));
+                story.add(*at, format!("{name} {}{scope}.", describe::event(cluster, event).2));
             }
         }
     }
 }
 
 /// Adds the commands that were sent to the node.
-fn tell_calls(story: &mut Story, cluster: &Cluster, node: NodeIdx) {
+fn add_calls(story: &mut Story, cluster: &Cluster, node: NodeIdx) {
     for call in cluster.history().calls.iter().filter(|call| call.node == node) {
         let answer = match &call.answer {
             Some((at, reply)) => describe::answer(reply, at.since(call.called)),
@@ -84,7 +84,7 @@ fn tell_calls(story: &mut Story, cluster: &Cluster, node: NodeIdx) {
             let asked = describe::command(&call.command);
             let about = scope_of(&call.command).filter(|_| !matches!(call.command, Command::JoinScope(_)));
             let scope = about.map(|scope| describe::in_scope(cluster, scope)).unwrap_or_default();
-            story.tell(call.called, format!("It was asked to {asked}{scope} and {answer}."));
+            story.add(call.called, format!("It was asked to {asked}{scope} and {answer}."));
         }
     }
 }
@@ -105,7 +105,7 @@ enum Did {
 }
 
 /// Adds its runs. Runs that began or ended at about the same time share one line.
-fn tell_runs(story: &mut Story, cluster: &Cluster, node: NodeIdx) {
+fn add_runs(story: &mut Story, cluster: &Cluster, node: NodeIdx) {
     let mut changes = Vec::new();
     for run in cluster.journal().runs().iter().filter(|run| run.node == node) {
         changes.push(Change { at: run.began, run, did: Did::Began });
@@ -133,12 +133,12 @@ fn tell_runs(story: &mut Story, cluster: &Cluster, node: NodeIdx) {
         };
         let span = group[group.len() - 1].at.since(group[0].at);
         let over = if span.is_zero() { String::new() } else { format!(" within {}", short(span)) };
-        story.tell(group[0].at, format!("It {did} {}{over}.", describe::list(&ids)));
+        story.add(group[0].at, format!("It {did} {}{over}.", describe::list(&ids)));
     }
 }
 
 /// Adds its duplicates. Those that began at about the same time share one line.
-fn tell_duplicates(story: &mut Story, cluster: &Cluster, node: NodeIdx) {
+fn add_duplicates(story: &mut Story, cluster: &Cluster, node: NodeIdx) {
     let mut overlaps = cluster.journal().overlaps();
     overlaps.retain(|overlap| overlap.earlier == node || overlap.later == node);
     for group in overlaps.chunk_by(|a, b| b.from.since(a.from) <= TOGETHER) {
@@ -148,7 +148,7 @@ fn tell_duplicates(story: &mut Story, cluster: &Cluster, node: NodeIdx) {
             group.iter().map(|it| if it.earlier == node { it.later } else { it.earlier }).collect();
         let elsewhere: Vec<NodeIdx> = elsewhere.into_iter().collect();
         let longest = group.iter().map(|overlap| overlap.lasted(cluster.now())).max().unwrap_or_default();
-        story.tell(
+        story.add(
             group[0].from,
             format!(
                 "DUPLICATE: {} ran here and on {}, for up to {}.",

@@ -114,6 +114,28 @@ fn ordinary_commands(draw: &Draw, ids: &Ids<'_>, nodes: &Nodes) -> Vec<Timed> {
     events
 }
 
+/// Adds bursts of calls from several nodes, some with short timeouts.
+fn call_bursts(
+    id: &str,
+    count: usize,
+    ids: &Ids<'_>,
+    up: &[&str],
+    random: &mut Random,
+    mut push: impl FnMut(Duration, Act),
+) {
+    for _ in 0..6 {
+        let (id, on) = (format!("child-{}", random.below(ids.count)), one_of(random, up));
+        let within = round(random.duration(Range::millis(50, 6_000)));
+        let (count, every) = (count * 2, round(random.duration(Range::millis(0, 20))));
+        push(Duration::ZERO, Act::Ask { id, on, count, every, within });
+    }
+    // These calls continue through whatever happens next.
+    for on in up {
+        let (id, on, within) = (id.to_owned(), (*on).to_owned(), Duration::from_secs(1));
+        push(Duration::ZERO, Act::Ask { id, on, count: count * 10, every: Duration::from_millis(150), within });
+    }
+}
+
 /// Adds one occurrence of an unusual user behaviour.
 fn unusual(name: &str, at: Duration, ids: &Ids<'_>, nodes: &Nodes, random: &mut Random, events: &mut Vec<Timed>) {
     let up = nodes.up(at);
@@ -146,20 +168,7 @@ fn unusual(name: &str, at: Duration, ids: &Ids<'_>, nodes: &Nodes, random: &mut 
                 push(after * random.below(4) as u32, Act::Apply { id: unique.clone(), on, revision, count: 5 });
             }
         }
-        // Bursts from several nodes, some with short timeouts.
-        "asks" => {
-            for _ in 0..6 {
-                let (id, on) = (format!("child-{}", random.below(ids.count)), one_of(random, &up));
-                let within = round(random.duration(Range::millis(50, 6_000)));
-                let (count, every) = (count * 2, round(random.duration(Range::millis(0, 20))));
-                push(Duration::ZERO, Act::Ask { id, on, count, every, within });
-            }
-            // These calls continue through whatever happens next.
-            for on in &up {
-                let (id, on, within) = (id.clone(), (*on).to_owned(), Duration::from_secs(1));
-                push(Duration::ZERO, Act::Ask { id, on, count: count * 10, every: Duration::from_millis(150), within });
-            }
-        }
+        "asks" => call_bursts(&id, count, ids, &up, random, push),
         // Mostly through one node. A child that differs from the others is refused, or placed without them.
         "groups" => {
             for number in 0..count.min(12) {

@@ -33,7 +33,7 @@ fn a_death_that_one_of_the_two_had_seen_excuses_an_overlap_if_a_fault_can_have_l
         let mut fixture = twice();
         fixture.up(0, 1, 0).down(by, of, if by == 0 { 1 } else { 95 });
         if by == 1 {
-            fixture.told.insert(0, (NodeIdx(1), at(0), Event::MemberUp(crate::invariants::testing::member(0))));
+            fixture.reports.insert(0, (NodeIdx(1), at(0), Event::MemberUp(crate::invariants::testing::member(0))));
         }
         assert!(!is_excused(&fixture), "no fault touched them");
         assert!(!is_excused(fixture.cut(2, 2, 80, 96)), "a fault elsewhere");
@@ -69,7 +69,7 @@ fn a_newcomer_that_never_met_the_runner_is_excused_once_the_runner_has_seen_it_g
 /// Goal: a permission from before a death excuses nothing once it has expired. Method: the earlier node declared the later one down,
 /// which still counts it as a member. The later run begins before and after the expiry.
 #[test]
-fn an_old_permission_excuses_an_overlap_only_as_long_as_it_lives() {
+fn an_old_permission_excuses_an_overlap_only_until_it_expires() {
     let overlaps = |began: u64| {
         let mut fixture = Fixture::new(2);
         fixture.run("x", 0, 99, 120).run("x", 1, began, 120);
@@ -85,7 +85,7 @@ fn an_old_permission_excuses_an_overlap_only_as_long_as_it_lives() {
 fn an_unanswered_ask_excuses_only_the_run_that_was_reported_as_unconfirmed() {
     let mut fixture = twice();
     fixture.up(0, 1, 0).up(1, 0, 0).fault(FaultKind::Paused(NodeIdx(0)), 95, 101);
-    let told = |run: u32, silent: usize| Event::StartedUnconfirmed {
+    let unconfirmed = |run: u32, silent: usize| Event::StartedUnconfirmed {
         id: spec("x").id().clone(),
         epoch: haulout::proto::Epoch { birth: 1, run },
         silent: vec![haulout::SilentMember {
@@ -94,9 +94,9 @@ fn an_unanswered_ask_excuses_only_the_run_that_was_reported_as_unconfirmed() {
             instance: instance(silent),
         }],
     };
-    fixture.tell(1, 100, told(1, 0)).tell(1, 100, told(2, 2));
+    fixture.report(1, 100, unconfirmed(1, 0)).report(1, 100, unconfirmed(2, 2));
     assert!(!is_excused(&fixture), "another run, another member");
-    assert!(is_excused(fixture.tell(1, 100, told(2, 0))));
+    assert!(is_excused(fixture.report(1, 100, unconfirmed(2, 0))));
 }
 
 #[test]

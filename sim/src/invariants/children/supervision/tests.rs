@@ -94,7 +94,7 @@ fn repeated(began: u64, until: u64) -> Fixture {
     fixture
 }
 
-/// Goal: a takeover is judged unless the crash came before the information could spread. Method: node 0 crashes at second 299, either
+/// Goal: a takeover is checked unless the crash came before the information could spread. Method: node 0 crashes at second 299, either
 /// long after its run began or completed, or one second after.
 #[test]
 fn a_crash_excuses_only_what_the_node_had_no_time_to_send() {
@@ -141,7 +141,7 @@ fn restarts_are_counted_anew_when_a_child_comes_back() {
 /// Goal: two versions with the same logical clock and spec are not mistaken for one. Method: a child runs again with an old epoch. In
 /// between, it was also started on another node, which either knew of the first start or was paused.
 #[test]
-fn a_start_on_a_node_that_had_not_heard_of_the_first_may_have_made_another_life() {
+fn a_start_on_a_node_that_had_not_heard_of_the_first_may_have_made_another_version() {
     let again = |pause: bool| {
         let (mut fixture, child) = (Fixture::new(3), spec("x"));
         fixture.start(0, "x", 90).start(2, "x", 200);
@@ -173,7 +173,7 @@ fn what_still_runs_when_its_node_has_left_is_found() {
 }
 
 #[test]
-fn a_temporary_run_that_is_told_to_stop_for_no_reason_is_found() {
+fn a_temporary_run_that_is_stopped_for_no_reason_is_found() {
     let child = spec("x").restart(Restart::Temporary);
     let stopped = || {
         let mut fixture = Fixture::new(2);

@@ -71,8 +71,8 @@ fn a_start_may_go_with_its_only_knower_or_be_beaten_or_done() {
     assert!(!lost(fixture.start(0, "x", 100).crash(0, 105)));
     assert!(lost(fixture.start(1, "x", 200).crash(1, 260)), "the third node has heard of it");
     let event = Event::StartLost { id: spec("x").id().clone(), lost: Box::new(spec("x").spec().clone()) };
-    assert!(lost(fixture.tell(2, 210, event.clone())), "another node's start has lost");
-    assert!(!lost(fixture.tell(1, 210, event)));
+    assert!(lost(fixture.report(2, 210, event.clone())), "another node's start has lost");
+    assert!(!lost(fixture.report(1, 210, event)));
     let mut done = Fixture::new(3);
     done.start(0, "x", 100).run_of(&spec("x"), 1, (1, 1), (101, 110), Outcome::Success);
     assert!(!lost(&done));
@@ -81,10 +81,10 @@ fn a_start_may_go_with_its_only_knower_or_be_beaten_or_done() {
 /// Goal: the end of one version excuses no other version of that id. Method: a start loses, or its child completes. Then the id is
 /// started again.
 #[test]
-fn a_later_start_is_judged_whatever_became_of_earlier_ones() {
+fn a_later_start_is_checked_whatever_became_of_earlier_ones() {
     let mut beaten = Fixture::new(3);
     let event = Event::StartLost { id: spec("x").id().clone(), lost: Box::new(spec("x").spec().clone()) };
-    beaten.start(0, "x", 100).tell(0, 102, event).terminate(0, "x", 200);
+    beaten.start(0, "x", 100).report(0, 102, event).terminate(0, "x", 200);
     assert!(!lost(&beaten) && lost(beaten.start(0, "x", 300)));
     let mut done = Fixture::new(3);
     done.start(0, "x", 100).run_of(&spec("x"), 1, (1, 1), (101, 110), Outcome::Success);
@@ -119,7 +119,7 @@ fn no_run_of_a_version_begins_where_its_terminate_must_be_known() {
     assert!(!check(&fixture));
     let mut soon = fixture;
     soon.run_of(&spec("x"), 2, (1, 0), (202, 204), Outcome::Stopped);
-    assert!(!check(&soon), "it need not have been told yet");
+    assert!(!check(&soon), "it need not have been notified yet");
     assert!(check(soon.run_of(&spec("x"), 0, (1, 0), (205, 206), Outcome::Stopped)), "the terminator itself");
     let mut late = Fixture::new(3);
     late.start(0, "x", 100).run("x", 1, 101, 201).terminate(0, "x", 200);
@@ -224,7 +224,7 @@ fn nobody_takes_over_what_a_member_knows_to_be_over() {
     assert!(!check(taken_over(200, true).down(2, 0, 280)), "nor at the time");
     let mut silent = taken_over(200, true);
     let run = silent.journal.runs()[1].clone();
-    silent.tell(2, 300, Event::StartedUnconfirmed { id: run.id, epoch: run.epoch, silent: Vec::new() });
+    silent.report(2, 300, Event::StartedUnconfirmed { id: run.id, epoch: run.epoch, silent: Vec::new() });
     assert!(!check(&silent), "the terminator did not answer");
     silent.run("x", 2, 310, 0);
     assert!(!check(&silent), "and a restart after a failure need not ask again");

@@ -74,12 +74,12 @@ fn an_awaited_start_is_seen_everywhere() {
 
 /// Goal: a child that is reported as completed is gone on every node. Method: a start finds it after the event, and before.
 #[test]
-fn after_its_end_was_told_nobody_finds_a_child() {
+fn after_its_end_was_reported_nobody_finds_a_child() {
     let play = |called: u64| {
         let mut fixture = Fixture::new(3);
         let child = spec("x");
         fixture.start(0, "x", 500).run_of(&child, 0, (1, 0), (501, 520), Outcome::Success);
-        fixture.tell(0, 525, Event::ChildCompleted { id: child.id().clone(), outcome: Outcome::Success });
+        fixture.report(0, 525, Event::ChildCompleted { id: child.id().clone(), outcome: Outcome::Success });
         find(&mut fixture, 1, called);
         is_broken(&fixture, None)
     };

@@ -98,12 +98,12 @@ fn a_newcomer_may_first_be_taken_for_its_predecessor_at_the_address() {
 #[test]
 fn another_process_at_an_address_must_exist() {
     let mut fixture = Fixture::new(2);
-    fixture.tell(0, 50, Event::AddressConflict);
+    fixture.report(0, 50, Event::AddressConflict);
     assert_eq!(name(conflicts_are_real(&fixture.facts())), Some(("no-false-conflict", Some(NodeIdx(0)))));
     let mut twin = fixture.history.lives[1];
     twin.node = NodeIdx(0);
     fixture.history.lives[1] = twin;
-    fixture.told[0].1 = crate::invariants::testing::at(50);
+    fixture.reports[0].1 = crate::invariants::testing::at(50);
     assert_eq!(name(conflicts_are_real(&fixture.facts())), None);
 }
 
@@ -111,7 +111,7 @@ fn another_process_at_an_address_must_exist() {
 fn a_member_reported_as_crashed_has_ended_or_was_unreachable_for_two() {
     let rejects = |from, to| FaultKind::Rejects(NodeIdx(from), NodeIdx(to));
     let said = |fixture: &mut Fixture| {
-        fixture.up(0, 1, 1).up(0, 2, 1).tell(0, 200, Event::MemberCrashed(crate::invariants::testing::member(1)));
+        fixture.up(0, 1, 1).up(0, 2, 1).report(0, 200, Event::MemberCrashed(crate::invariants::testing::member(1)));
         name(crashed_processes_have_ended(&fixture.facts(), true))
     };
     let broken = Some(("crashes-are-real", Some(NodeIdx(0))));
