@@ -124,7 +124,7 @@ impl Placement {
         // A reserve loses a child to any other member that can run it.
         let has_reserve = !roster.candidates()[1].is_empty();
         let is_unchanged = |owner: &InstanceId| {
-            !changed.contains(owner) && !(has_reserve && roster.get(*owner).is_some_and(|member| member.is_reserve))
+            !(changed.contains(owner) || has_reserve && roster.get(*owner).is_some_and(|member| member.is_reserve))
         };
         let has_deferred = has_deferred || present().any(|member| member.record.draining);
         let (mut deferred, mut unsure) = (Vec::new(), Vec::new());
