@@ -17,7 +17,7 @@ fn to() -> Target {
 }
 
 fn run() -> RunMark {
-    RunMark { life: Dot { writer: identity(2).instance, n: 300 }, epoch: Epoch { birth: 2, run: 3 } }
+    RunMark { version: Dot { writer: identity(2).instance, n: 300 }, epoch: Epoch { birth: 2, run: 3 } }
 }
 
 fn questions() -> Vec<(&'static str, Question)> {
