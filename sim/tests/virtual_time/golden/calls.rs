@@ -53,7 +53,7 @@ fn answers() -> Vec<(&'static str, Answer)> {
         ("Returned::Closed", returned(Returned::Closed(run().epoch))),
         ("Returned::Full", returned(Returned::Full)),
         ("Returned::Behind", returned(Returned::Behind)),
-        ("Returned::Behindhand", returned(Returned::AfterReturned)),
+        ("Returned::AfterReturned", returned(Returned::AfterReturned)),
         ("Ended::TimeUp", ended(Ended::TimeUp)),
         ("Ended::Unknown", ended(Ended::Unknown)),
         ("Ended::Unreadable", ended(Ended::Unreadable("why".into()))),

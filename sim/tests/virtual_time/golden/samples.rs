@@ -203,8 +203,8 @@ fn of_members() -> Vec<Sample> {
         ("Message::Examined", Message::Examined(300, 1_735_689_600_000)),
         ("Message::CallBack", Message::CallBack(300)),
         ("Message::Settled", Message::Settled(true)),
-        ("Message::Sequel", Message::Delta(Delta { key: key(), steps: Some([1, -2, 300]), args: Some("a".into()) })),
-        ("Message::Abilities", Message::Capabilities(Capabilities::V0_1_1)),
+        ("Message::Delta", Message::Delta(Delta { key: key(), steps: Some([1, -2, 300]), args: Some("a".into()) })),
+        ("Message::Capabilities", Message::Capabilities(Capabilities::V0_1_1)),
         ("Message::CheckCalls", Message::CheckCalls(7)),
         ("Message::CallsServed", Message::CallsServed(7)),
     ]
