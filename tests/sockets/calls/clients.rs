@@ -96,7 +96,7 @@ async fn clients_have_their_own_connection_limit() {
         assert_eq!(child.call(Deposit(1)).await, Ok(Ok(balance)));
         handles.push(child);
     }
-    assert!(refusal(config.clone(), SCOPE).await.contains("no room"));
+    assert!(refusal(config.clone(), SCOPE).await.contains("has reached its limit"));
     let second = cluster.start(1).await;
     second.lists("a", |_| true).await;
     assert_eq!(second.supervisor.child("a").call(Deposit(1)).await, Ok(Ok(5)));
