@@ -269,7 +269,7 @@ impl Scenario<'_> {
         }
         let failed: Vec<_> = self.findings.iter().filter(|finding| !finding.held).collect();
         match failed.as_slice() {
-            [] => screen.print(&format!("every one of {} expectations held", self.findings.len())),
+            [] => screen.print(&format!("all {} expectations held", self.findings.len())),
             failed => {
                 screen.print(&format!("{} of {} expectations FAILED:", failed.len(), self.findings.len()));
                 failed.iter().for_each(|finding| screen.print(&format!("    {finding}")));

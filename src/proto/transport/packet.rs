@@ -1,4 +1,4 @@
-//! The packet format: how packets are built, encrypted and verified, and which are refused without being parsed.
+//! The packet format: how packets are built and verified, and which are refused without being parsed.
 //!
 //! In plaintext, a UDP datagram or a frame on a connection is
 //!
@@ -16,27 +16,20 @@
 //! 'h'  version  key  cluster tag (8)   nonce (24)   encrypted { length of SWIM part   SWIM part   sender   messages ... }   tag (16)
 //! ```
 //!
-//! The cipher is XChaCha20-Poly1305 (draft-irtf-cfrg-xchacha-03), and the header is authenticated as associated data. `key` is a
-//! one-byte id that is derived from the key and does not reveal it. The nonce consists of the sender's instance, eight random bytes
-//! chosen at start-up, and a packet counter. So no nonce is used twice, and the first two parts name a [`Sender`] that only a holder of
-//! a key can impersonate.
-//!
-//! The 24-byte nonce has room for all three parts, so nothing has to be negotiated before the first packet. With the 12 bytes of
-//! AES-GCM, random nonces run out, and counters need a new key for each process. A Noise protocol would give forward secrecy, at the
-//! cost of a session for each pair of nodes. XChaCha's subkey is the same for all packets of one [`Sender`], but is derived each time,
-//! because a cache would save only about 10 %.
+//! `encryption` describes the cipher, the key id and the nonce.
 //!
 //! The SWIM part is foca's datagram, and is used only on UDP. The sender and the messages are postcard, and may be absent.
 
+mod encryption;
+
 use std::fmt;
 
-use chacha20::hchacha;
-use chacha20poly1305::aead::inout::InOutBuf;
-use chacha20poly1305::{AeadInOut, KeyInit, XChaCha20Poly1305};
 use twox_hash::XxHash3_64;
 
 use zeroize::Zeroizing;
 
+pub use self::encryption::KeyMark;
+use self::encryption::RingKey;
 use crate::config::key::Key;
 pub use crate::proto::wire::StreamNonce;
 use crate::proto::wire::WIRE_VERSION;
@@ -195,34 +188,6 @@ pub enum Refused {
     Rate,
 }
 
-/// A key of the keyring.
-struct RingKey {
-    /// The one-byte id of the key in packets.
-    name: u8,
-    cipher: XChaCha20Poly1305,
-    /// The key from which connection keys are derived.
-    root: Zeroizing<[u8; 32]>,
-}
-
-impl RingKey {
-    fn new(key: &Key) -> Self {
-        let bytes = (*key.bytes()).into();
-        // The id is a one-way function of the key, with 255 values. It helps to tell keys apart and reveals nothing else.
-        let name = hchacha::<chacha20::R20>(&bytes, &(*b"name of this key").into())[0] % 255 + 1;
-        let root = derive(key.bytes(), b"streams of calls");
-        RingKey { name, cipher: XChaCha20Poly1305::new(&bytes), root }
-    }
-}
-
-/// Derives a subkey with HChaCha20, the one-way function that XChaCha uses for each nonce.
-fn derive(key: &[u8; 32], about: &[u8; 16]) -> Zeroizing<[u8; 32]> {
-    Zeroizing::new(hchacha::<chacha20::R20>(&(*key).into(), &(*about).into()).into())
-}
-
-/// A fingerprint of a keyring key.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct KeyMark([u8; 8]);
-
 /// Builds this node's packets and parses those of other nodes.
 pub struct Codec {
     cluster: [u8; 8],
@@ -255,23 +220,6 @@ impl Codec {
         self.keys = keys.iter().map(RingKey::new).collect();
     }
 
-    /// Derives the keys for both directions of a connection for calls from the keyring key at index `ring`. Also returns that key's
-    /// fingerprint. Returns `None` in plaintext.
-    pub fn call_keys(
-        &self,
-        ring: usize,
-        (dialler, acceptor): (StreamNonce, StreamNonce),
-    ) -> Option<(KeyMark, [StreamKey; 2])> {
-        let root = &self.keys.get(ring)?.root;
-        let stream = derive(&derive(root, &dialler), &acceptor);
-        Some((mark(root), [b"from the dialler", b"from the acceptr"].map(|way| derive(&stream, way))))
-    }
-
-    /// Whether a key is still in the keyring.
-    pub fn holds(&self, key: KeyMark) -> bool {
-        self.keys.iter().any(|ring| mark(&ring.root) == key)
-    }
-
     /// Whether packets are encrypted.
     pub fn is_keyed(&self) -> bool {
         !self.keys.is_empty()
@@ -300,24 +248,6 @@ impl Codec {
         let len = u16::try_from(swim.len()).unwrap_or(u16::MAX);
         packet.extend_from_slice(&len.to_be_bytes());
         packet.extend_from_slice(&swim[..usize::from(len)]);
-    }
-
-    /// Finishes the packet that begins at `start`: encrypts it for `binding`, or appends a checksum in plaintext.
-    pub fn seal(&mut self, bytes: &mut Vec<u8>, start: usize, binding: Binding) {
-        let Some(key) = self.keys.first() else { return seal_plaintext(bytes, start) };
-        self.sealed += 1;
-        let nonce = Stamp { sender: self.sender, counter: self.sealed }.to_nonce();
-        let Some((head, body)) = bytes[start..].split_first_chunk_mut::<{ CLEAR_BYTES + NONCE_BYTES }>() else {
-            return;
-        };
-        // The keyring may have changed since the packet was begun.
-        head[2] = key.name;
-        head[CLEAR_BYTES..].copy_from_slice(&nonce);
-        match key.cipher.encrypt_inout_detached(&nonce.into(), &associated(head, binding), body.into()) {
-            Ok(tag) => bytes.extend_from_slice(&tag),
-            // Encryption fails only above 256 GB. Even then, nothing may be sent in plaintext.
-            Err(_) => bytes.truncate(start),
-        }
     }
 
     /// Returns the claimed stamp of a datagram without authenticating it, or `None` in plaintext.
@@ -385,89 +315,12 @@ impl Codec {
             _ => Err(Refused::Malformed),
         }
     }
-
-    fn check_header<'a>(&self, cluster: [u8; 8], packet: &'a [u8]) -> Result<Sealed<'a>, Refused> {
-        let sealed = Sealed::split(packet).ok_or(Refused::Malformed)?;
-        if sealed.head[3..CLEAR_BYTES] != cluster {
-            return Err(Refused::OtherCluster);
-        }
-        let is_known = self.keys.iter().any(|key| key.name == sealed.head[2]);
-        if is_known { Ok(sealed) } else { Err(Refused::UnknownKey) }
-    }
-
-    fn decrypt<'a>(
-        &self,
-        packet: &Sealed<'_>,
-        binding: Binding,
-        scratch: &'a mut Vec<u8>,
-    ) -> Result<Packet<'a>, Refused> {
-        let Sealed { head, body, tag } = *packet;
-        let (nonce, associated) = (packet.nonce(), associated(head, binding));
-        scratch.resize(body.len(), 0);
-        for (index, key) in self.keys.iter().enumerate().filter(|(_, key)| key.name == head[2]) {
-            let Ok(buffer) = InOutBuf::new(body, &mut scratch[..]) else { break };
-            if key.cipher.decrypt_inout_detached(&nonce.into(), &associated, buffer, &(*tag).into()).is_ok() {
-                return Ok(Packet { key: index, ..Packet::parse(scratch, Some(packet.stamp()))? });
-            }
-        }
-        Err(Refused::Forged)
-    }
-}
-
-/// The parts of an encrypted packet, before authentication.
-struct Sealed<'a> {
-    /// The unencrypted header.
-    head: &'a [u8; CLEAR_BYTES + NONCE_BYTES],
-    body: &'a [u8],
-    tag: &'a [u8; TAG_BYTES],
-}
-
-impl<'a> Sealed<'a> {
-    fn split(packet: &'a [u8]) -> Option<Self> {
-        let (head, rest) = packet.split_first_chunk()?;
-        let (body, tag) = rest.split_last_chunk()?;
-        Some(Sealed { head, body, tag })
-    }
-
-    fn nonce(&self) -> [u8; NONCE_BYTES] {
-        std::array::from_fn(|n| self.head[CLEAR_BYTES + n])
-    }
-
-    fn stamp(&self) -> Stamp {
-        Stamp::from_nonce(&self.nonce())
-    }
-}
-
-#[cfg(feature = "simulation")]
-impl Codec {
-    /// Decrypts and parses a packet without checking its tag or binding, for tests that have the keys.
-    ///
-    /// # Errors
-    /// Returns the reason why the packet would be refused in plaintext.
-    pub fn peek<'a>(&self, packet: &'a [u8], scratch: &'a mut Vec<u8>) -> Result<Packet<'a>, Refused> {
-        let Some(key) = packet.get(2).and_then(|name| self.keys.iter().find(|key| key.name == *name)) else {
-            return self.open(packet, Binding::Datagram, scratch);
-        };
-        let sealed = Sealed::split(packet).ok_or(Refused::Malformed)?;
-        scratch.clear();
-        scratch.extend_from_slice(sealed.body);
-        // In a stream cipher, encryption and decryption are the same operation.
-        let step = key.cipher.encrypt_inout_detached(&sealed.nonce().into(), &[], (&mut scratch[..]).into());
-        step.map_err(|_| Refused::Malformed)?;
-        Packet::parse(scratch, Some(sealed.stamp()))
-    }
 }
 
 /// Appends the checksum to the plaintext packet that begins at `start`.
 pub fn seal_plaintext(bytes: &mut Vec<u8>, start: usize) {
     let checksum = checksum(&bytes[start..]);
     bytes.extend_from_slice(&checksum);
-}
-
-fn mark(root: &[u8; 32]) -> KeyMark {
-    let mut mark = [0; 8];
-    mark.copy_from_slice(&derive(root, b"name of this key")[..8]);
-    KeyMark(mark)
 }
 
 fn checksum(bytes: &[u8]) -> [u8; CHECKSUM_BYTES] {
@@ -500,17 +353,6 @@ impl<'a> Packet<'a> {
         }
         Ok(Packet { swim, from: Some(from), messages, stamp, key: 0 })
     }
-}
-
-/// Returns the associated data of a packet: its header and its binding.
-fn associated(
-    head: &[u8; CLEAR_BYTES + NONCE_BYTES],
-    binding: Binding,
-) -> [u8; CLEAR_BYTES + NONCE_BYTES + BINDING_BYTES] {
-    let mut bytes = [0; CLEAR_BYTES + NONCE_BYTES + BINDING_BYTES];
-    bytes[..head.len()].copy_from_slice(head);
-    bytes[head.len()..].copy_from_slice(&binding.to_bytes());
-    bytes
 }
 
 #[cfg(test)]

@@ -2,6 +2,8 @@ use std::net::SocketAddr;
 
 use chacha20poly1305::aead::inout::InOutBuf;
 
+use chacha20poly1305::{AeadInOut, KeyInit, XChaCha20Poly1305};
+
 use super::*;
 use crate::proto::wire::encode_sender;
 
