@@ -1,9 +1,9 @@
 //! Nodes run only children whose kind they know and whose arguments they can decode.
 
-use haulout::{ChildSpec, ChildState, Unplaced};
+use haulout::{CallError, ChildSpec, ChildState, Undelivered, Unplaced};
 
 use crate::support::journal::Rare;
-use crate::support::{Act, Cluster, Member, Worker, require, until};
+use crate::support::{Act, Cluster, DEADLINE, Member, Worker, require, until};
 
 fn rare(cluster: &Cluster, id: &str) -> ChildSpec {
     ChildSpec::new(id, &Rare(cluster.journal.worker(Act::Live))).unwrap()
@@ -67,6 +67,10 @@ async fn undecodable_arguments_leave_the_child_unplaced_with_the_reason() {
     for member in &cluster.members {
         let listed = member.lists("odd", |state| matches!(state, ChildState::Unplaced(Unplaced::Declined(_)))).await;
         assert!(listed.state.to_string().contains("worker"), "{}", listed.state);
+        // A call does not wait for its timeout.
+        let child = member.supervisor.child("odd");
+        let called = tokio::time::timeout(DEADLINE, child.call_raw("any", "", 10 * DEADLINE)).await.unwrap();
+        assert!(matches!(called, Err(CallError::Undelivered(Undelivered::NotRunning(_)))), "{called:?}");
     }
     cluster[2].supervisor.update_child(cluster.journal.spec("odd", Act::Live)).await.unwrap();
     cluster.quiet(&["odd"]).await;

@@ -23,7 +23,7 @@ impl Listing<'_> {
         let claims = || table.claims(key).filter(|(_, claim)| claim.version == record.dot);
         let runs = claims().filter(|(_, claim)| claim.state == ClaimState::Running && Some(claim.epoch) != not);
         let Some((instance, run)) = runs.max_by_key(|(_, claim)| claim.epoch) else {
-            let is_unplaced = table.owner(key).is_none() && table.claims(key).next().is_none();
+            let is_unplaced = table.owner(key).is_none() && !table.claims(key).any(|(_, claim)| claim.is_live());
             let reason = || NotRunning::Unplaced(self.0.unplaced_reason(key, record));
             return is_unplaced.then(|| Err(Undelivered::NotRunning(reason())));
         };
