@@ -4,6 +4,7 @@
 
 mod calls;
 mod client;
+mod store;
 
 use std::io;
 use std::net::SocketAddr;
@@ -19,6 +20,7 @@ use crate::config::redact::hide;
 use crate::spec::{ChildId, GROUP_CHILDREN_MAX, Kind, Spec};
 pub use calls::{CallError, InDoubt, Undelivered};
 pub use client::{ClientError, ConnectError, WatchError};
+pub use store::{DurabilityError, LoadError, SaveError, StoreError};
 
 /// The error returned when a node cannot be started. No socket or thread is left behind.
 #[derive(Debug, Error)]

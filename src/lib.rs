@@ -177,9 +177,9 @@ pub use config::host_port::{HostPort, HostPortError};
 pub use config::key::{Key, KeyError};
 pub use config::{Config, ConfigError, Limits, Profile, Security};
 pub use error::{
-    ApplyError, CallError, ClientError, ConnectError, InDoubt, JoinScopeError, LeaveError, SetKeyringError, SpecError,
-    StartError, StartNodeError, StateError, TerminateError, Unavailable, Undelivered, UpdateError, WaitError,
-    WatchError, WhereisError,
+    ApplyError, CallError, ClientError, ConnectError, DurabilityError, InDoubt, JoinScopeError, LeaveError, LoadError,
+    SaveError, SetKeyringError, SpecError, StartError, StartNodeError, StateError, StoreError, TerminateError,
+    Unavailable, Undelivered, UpdateError, WaitError, WatchError, WhereisError,
 };
 pub use proto::{Epoch, Figure, FigureKind, InstanceId, ScopeStats, Stats};
 #[cfg(feature = "doctor")]
@@ -188,7 +188,7 @@ pub use runtime::doctor;
 pub use runtime::{
     Apply, BoxError, CallChild, CallEach, Child, ChildContext, ChildRef, ChildWatch, Client, Inbox, Node, NodeBuilder,
     Received, Replies, ReplyTo, Request, ScopeBuilder, SendToChild, StartChild, StartOrUpdate, Started,
-    StartedOrUpdated, Supervisor, TerminateChild, UpdateChild,
+    StartedOrUpdated, Store, Supervisor, TerminateChild, UpdateChild,
 };
 pub use spec::{
     ARGS_BYTES_MAX, Applied, ChildId, ChildSpec, GROUP_CHILDREN_MAX, Kind, NAME_BYTES_MAX, NODE_SELECTOR_MAX,
@@ -197,5 +197,5 @@ pub use spec::{
 pub use status::reasons::{StartReason, StateStatus, StopReason};
 pub use status::{
     Blocked, ChildInfo, ChildState, ChildStatus, Event, Location, MemberInfo, NotRunning, Outcome, RefusalReason,
-    SilentMember, Standing, Unplaced, Which,
+    SilentMember, Standing, StoreStatus, Unplaced, Which,
 };

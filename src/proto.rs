@@ -21,6 +21,7 @@ pub mod rpc;
 mod scope;
 mod simulation;
 mod stats;
+pub mod store;
 #[cfg(test)]
 use node::testing;
 pub mod transport;

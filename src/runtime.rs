@@ -11,6 +11,7 @@ mod driver;
 pub(crate) mod net;
 pub(crate) mod observe;
 mod rpc;
+pub(crate) mod store;
 
 pub use api::apply::Apply;
 pub use api::node::{Node, NodeBuilder};
@@ -20,3 +21,4 @@ pub use api::supervisor::{StartChild, Started, Supervisor, TerminateChild, Updat
 pub use child::context::{BoxError, Child, ChildContext};
 pub use client::Client;
 pub use rpc::{CallChild, CallEach, ChildRef, ChildWatch, Inbox, Received, Replies, ReplyTo, Request, SendToChild};
+pub use store::Store;

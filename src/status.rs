@@ -2,6 +2,7 @@
 
 mod child_status;
 pub(crate) mod reasons;
+mod store;
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -13,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use crate::proto::{Epoch, InstanceId};
 use crate::spec::{ChildId, Kind, Spec};
 pub use child_status::ChildStatus;
+pub use store::StoreStatus;
 
 /// A child's entry in a listing, as known to this node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -55,7 +55,8 @@ impl Ranges {
         other.iter().fold(false, |grew, (first, last)| self.insert_range(first, last) | grew)
     }
 
-    fn insert_range(&mut self, first: u64, last: u64) -> bool {
+    /// Adds the numbers from `first` to `last`, which must not be less than `first`. Returns whether any was new.
+    pub fn insert_range(&mut self, first: u64, last: u64) -> bool {
         let before = self.before(first);
         if before.is_some_and(|(_, end)| end >= last) {
             return false;

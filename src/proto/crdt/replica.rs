@@ -174,7 +174,8 @@ pub struct Replica<K, V> {
     of: PhantomData<fn(K, V)>,
 }
 
-fn hash(position: u64, dot: Dot) -> u64 {
+/// Returns the hash of a record at a position. Stores keep the sum of these, so it must never change.
+pub fn record_hash(position: u64, dot: Dot) -> u64 {
     mix(mix(position ^ dot.writer.get()).wrapping_add(dot.n))
 }
 
@@ -296,7 +297,8 @@ impl<K: Key, V: Value + Clone> Replica<K, V> {
         let over = replaced.filter(|_| !self.rules.lacks(Rule::OverReplaced));
         let record = Record { dot, birth, over, value };
         let Some(replaced) = replaced else { return self.insert(store, key, record) };
-        self.trie.add(key.position(), hash(key.position(), dot).wrapping_sub(hash(key.position(), replaced)));
+        self.trie
+            .add(key.position(), record_hash(key.position(), dot).wrapping_sub(record_hash(key.position(), replaced)));
         store.put(key, record)
     }
 
@@ -358,9 +360,9 @@ impl<K: Key, V: Value + Clone> Replica<K, V> {
             (true, true) => Merge::Won(self.take(store, &key)),
             (false, false) if is_preferred(held, &record, self.rules) => Merge::Lost,
             (false, _) => {
-                let added = hash(key.position(), record.dot);
+                let added = record_hash(key.position(), record.dot);
                 let displaced = std::mem::replace(held, record);
-                self.trie.add(key.position(), added.wrapping_sub(hash(key.position(), displaced.dot)));
+                self.trie.add(key.position(), added.wrapping_sub(record_hash(key.position(), displaced.dot)));
                 Merge::Won(Some(displaced))
             }
         }
@@ -377,17 +379,17 @@ impl<K: Key, V: Value + Clone> Replica<K, V> {
     }
 
     fn insert<'a>(&mut self, store: &'a mut impl RecordStore<K, V>, key: K, record: Record<V>) -> &'a Record<V> {
-        self.trie.add(key.position(), hash(key.position(), record.dot));
+        self.trie.add(key.position(), record_hash(key.position(), record.dot));
         if self.trie.is_crowded(store.len() + 1) {
             let records = store.dots().chain([(key.position(), record.dot)]);
-            self.trie.grow(records.map(|(position, dot)| (position, hash(position, dot))));
+            self.trie.grow(records.map(|(position, dot)| (position, record_hash(position, dot))));
         }
         store.put(key, record)
     }
 
     fn take(&mut self, store: &mut impl RecordStore<K, V>, key: &K) -> Option<Record<V>> {
         let record = store.remove(key)?;
-        self.trie.remove(key.position(), hash(key.position(), record.dot));
+        self.trie.remove(key.position(), record_hash(key.position(), record.dot));
         self.trie.shrink(store.len());
         Some(record)
     }
@@ -430,7 +432,7 @@ impl<K: Key, V: Value + Clone> Replica<K, V> {
         let mut sums = Sums::default();
         for (position, dot) in store.dots_within(trie::span(level, index)) {
             let sum = &mut sums.0[trie::index_at(below, position) - first];
-            *sum = sum.wrapping_add(hash(position, dot));
+            *sum = sum.wrapping_add(record_hash(position, dot));
         }
         sums
     }

@@ -286,6 +286,54 @@ pub enum Rule {
     StateFollowsRecord,
     /// The state of a run that has outlived a duplicate with a higher epoch counts as the newest.
     SurvivorHasNewestState,
+    /// The store remembers a removed version that it never held.
+    StoreRemembersRemovals,
+    /// A command reads its child from the store before it is decided.
+    CommandsReadFirst,
+    /// A command is answered, and a completion reported, only after the store has committed the change.
+    RepliesAwaitCommit,
+    /// A temporary child starts only after the store has recorded its node.
+    TemporaryRunsAreRecorded,
+    /// A node reads all children from the store before it settles alone.
+    ColdStartLoads,
+    /// One member compares its children with the store's when their checksums differ.
+    StoreIsCompared,
+    /// The store ignores a renewal whose number is not higher than the last one.
+    RenewalsAreOrdered,
+    /// A lease counts from when its renewal was sent, not from the answer.
+    LeaseCountsFromSending,
+    /// The holder of a lease uses only nine tenths of it.
+    LeaseHasMargin,
+    /// Another session's lease counts from when its number arrived, not from the request.
+    ExpiryCountsFromArrival,
+    /// Another session expires after its own lease, not after the observer's.
+    ExpiryUsesHoldersLease,
+    /// The store deletes an expired session only if it has not been renewed since.
+    ExpiryIsConditional,
+    /// The store grants no lock that another session holds.
+    LockIsExclusive,
+    /// The store grants no lock for a version that has ended.
+    GrantNeedsLiveVersion,
+    /// A run is aborted when its lease ends, and stays so if a later renewal succeeds.
+    LapsedGrantsAreVoid,
+    /// A lock is released only after its run has ended.
+    ReleaseAwaitsExit,
+    /// A lock is released only after the completion of its child is committed.
+    ReleaseAwaitsCommit,
+    /// A member without a lease owns no exclusive children.
+    OwnersNeedLease,
+    /// While a session holds a child's lock, no other run can load its state.
+    LoadRespectsLock,
+    /// A save applies only with the current token.
+    SavesAreFenced,
+    /// A late save does not overwrite a later one of the same run.
+    SavesAreOrdered,
+    /// A new token is higher than any that the asking node has seen.
+    TokensHaveFloor,
+    /// A node begins no cluster while the store shows a live one that it can't reach.
+    LiveClusterIsAwaited,
+    /// A node whose store is not that of the other members runs nothing.
+    OneStorePerScope,
 }
 }
 

@@ -1,0 +1,143 @@
+//! The errors of a store: reaching the database, durable commands, and saved state.
+
+use std::sync::Arc;
+
+use thiserror::Error;
+
+use super::StateError;
+
+/// The reason why the store did not carry out a request. No message contains the password.
+#[derive(Clone, Debug, Error, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum StoreError {
+    /// The URL, an environment variable or a setting is invalid. The message names the part and the remedy.
+    #[error("the store is not configured correctly: {0}")]
+    Config(Arc<str>),
+    /// No connection could be opened, or it broke.
+    #[error("cannot reach the database ({0}): check that it is running, and its address")]
+    Unreachable(Arc<str>),
+    /// The database did not answer in time, or a row stayed locked.
+    #[error("the database did not answer in time: check its load, the network, and open transactions")]
+    Timeout,
+    /// The TLS handshake failed, or the server's certificate was rejected.
+    #[error("cannot secure the connection to the database ({0}): check sslmode and sslrootcert")]
+    Tls(Arc<str>),
+    /// The database rejected the user or the password.
+    #[error("the database rejected the login ({0}): check the user, the password and pg_hba.conf")]
+    Authentication(Arc<str>),
+    /// The database, or the directory of the SQLite file, does not exist.
+    #[error("the database does not exist ({0}): create it, or correct the URL")]
+    NoDatabase(Arc<str>),
+    /// The user may not create or use haulout's tables.
+    #[error("permission denied ({0}): grant it, or let an administrator run the SQL of Store::schema_sql")]
+    Permission(Arc<str>),
+    /// The database has no space left.
+    #[error("the disk of the database is full ({0}): free some space")]
+    DiskFull(Arc<str>),
+    /// The database accepts no writes, for example because it is a standby.
+    #[error("the database is read-only ({0}): connect to the primary, or list all hosts in the URL")]
+    ReadOnly(Arc<str>),
+    /// A later version of haulout has created or migrated the tables.
+    #[error("the store has schema version {found}, and this haulout knows only up to {supported}: upgrade haulout")]
+    NewerSchema {
+        /// The version in the database.
+        found: u32,
+        /// The latest version that this haulout supports.
+        supported: u32,
+    },
+    /// The tables that this process connected to were dropped, or the URL now leads to another store.
+    #[error("the store's tables were dropped or replaced: restore them, or restart all nodes to use the new ones")]
+    Replaced,
+    /// The other members of the scope use a different store.
+    #[error("the other members of the scope use a different store: give this node the same database and schema")]
+    OtherStore,
+    /// The database returned something that haulout has not written.
+    #[error("the store contains invalid data ({0}): repair or delete that row, or restore a backup")]
+    Corrupt(Arc<str>),
+    /// Any other error of the database.
+    #[error("the database reported an error ({0}): see its log")]
+    Database(Arc<str>),
+}
+
+/// The error of a start, update, terminate or apply whose store has failed. The variant tells whether the command took effect.
+///
+/// Both are safe to retry, and a retry that succeeds makes the change durable.
+#[derive(Clone, Debug, Error, PartialEq, Eq)]
+pub enum DurabilityError {
+    /// The command has changed nothing.
+    #[error("nothing was changed, because the store failed: {0}")]
+    NotApplied(StoreError),
+    /// The change is in effect, but would be lost if all nodes stopped now. The node keeps trying to store it.
+    #[error("the change is in effect but not yet durable, because the store failed: {0}")]
+    NotDurable(StoreError),
+}
+
+/// The error returned when a child cannot load its saved state. The saved state is unchanged, and this run may not save.
+#[derive(Clone, Debug, Error, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum LoadError {
+    /// The scope was joined without a store on this node.
+    #[error("this scope has no store on this node: pass one to ScopeBuilder::store")]
+    NoStore,
+    /// The child has the option `init_first`, so its `init` may run while the previous run still saves. Load in `run` instead.
+    #[error("a child with init_first cannot load in init, because its previous run may still save: load in run")]
+    InInit,
+    /// A newer run has loaded the state, or this run's child was terminated or updated. Return from the run.
+    #[error("this run is outdated and may not load the child's state: return from it")]
+    Superseded,
+    /// The saved state does not deserialize as the requested type. Deploy a version that can read it, or delete it.
+    #[error(
+        "cannot deserialize the saved state as {type_name}: {reason}; it is kept, so add #[serde(default)] to new \
+         fields, or delete the state"
+    )]
+    Deserialize {
+        /// The name of the requested type.
+        type_name: &'static str,
+        /// What went wrong.
+        reason: String,
+    },
+    /// The store has failed for as long as the lease lasts. It is safe to load again.
+    #[error("cannot load the saved state: {0}")]
+    Store(#[from] StoreError),
+}
+
+/// The error returned when a child cannot save or delete its state.
+#[derive(Clone, Debug, Error, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum SaveError {
+    /// The scope was joined without a store on this node. Nothing was saved.
+    #[error("this scope has no store on this node: pass one to ScopeBuilder::store")]
+    NoStore,
+    /// This run has not loaded the state, or could not deserialize it. Nothing was saved.
+    #[error("nothing was saved, because this run has not loaded the saved state: call load first")]
+    NotLoaded,
+    /// The state cannot be serialized. Nothing was saved.
+    #[error(transparent)]
+    State(#[from] StateError),
+    /// The state is too large. Nothing was saved.
+    #[error("nothing was saved, because the state is {len} bytes and at most {max} are allowed: split the child")]
+    TooLarge {
+        /// The serialized size in bytes.
+        len: usize,
+        /// The limit in bytes, 16 MiB.
+        max: usize,
+    },
+    /// A newer run has loaded the state, and this run has received the stop signal.
+    #[error("{}, because a newer run has loaded the state: return from this run", outcome(*may_be_saved))]
+    Superseded {
+        /// Whether an earlier attempt of this save went unanswered, and so may have been saved before the newer run loaded.
+        may_be_saved: bool,
+    },
+    /// The store has failed for as long as the lease lasts. Save again, or return the error so that the next run loads what was saved.
+    #[error("{}: {error}", outcome(*may_be_saved))]
+    Store {
+        /// The last failure.
+        error: StoreError,
+        /// Whether the save was sent. It may then still take effect, but not after a later load or save.
+        may_be_saved: bool,
+    },
+}
+
+fn outcome(may_be_saved: bool) -> &'static str {
+    if may_be_saved { "the state may or may not be saved" } else { "the state was not saved" }
+}

@@ -1,0 +1,326 @@
+//! The interface between a node and its store: the operations that it sends, and their answers.
+//!
+//! Each operation is one transaction on one scope. Any request or answer may be lost, repeated or arbitrarily late. [`transactions`]
+//! defines what the operations do, and the rule numbers refer to `docs/internals/store.md`.
+
+#[cfg(any(test, feature = "simulation"))]
+pub mod memory;
+pub mod transactions;
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use smallvec::SmallVec;
+
+use super::crdt::{ChildKey, Desired, Record, Seen};
+use super::{Dot, InstanceId, RunId, ScopeId};
+
+/// The largest saved state, in bytes.
+pub const SAVED_BYTES_MAX: usize = 16 << 20;
+
+/// One answer carries states until they exceed this size together. The rest is [`Loaded::Busy`], or goes on the next page.
+pub const ANSWER_BYTES_TARGET: usize = 8 << 20;
+
+/// The most states on one page of [`Operation::List`].
+pub const LISTED_MAX: usize = 1_000;
+
+/// The default length of a lease.
+pub const LEASE_DEFAULT: Duration = Duration::from_secs(10);
+
+/// The shortest and the longest lease.
+pub const LEASE_RANGE: std::ops::RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_secs(3_600);
+
+/// Tokens stay below this number, so that they fit into a double.
+pub const TOKEN_MAX: u64 = 1 << 53;
+
+/// How a node uses a store in one scope.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct StoreSetup {
+    /// The random number that the store got when its tables were created (M3).
+    pub id: u64,
+    /// The length of this node's lease, within [`LEASE_RANGE`].
+    pub lease: Duration,
+}
+
+/// A request to the store of a scope. Pass its result to [`Node::handle_store`](super::Node::handle_store).
+#[derive(Clone, Debug)]
+pub struct StoreRequest {
+    /// The scope.
+    pub scope: ScopeId,
+    /// Identifies the request within the node.
+    pub ticket: u64,
+    /// The node ignores a later answer, so the connection may be given up then.
+    pub timeout: Duration,
+    /// What to do.
+    pub operation: Operation,
+}
+
+/// One transaction. No child appears twice in one of its lists.
+#[derive(Clone, Debug)]
+pub enum Operation {
+    /// L1: opens a session. Its id and number are ignored.
+    Open {
+        /// The session.
+        session: Session,
+        /// S5: the highest token or session id that the node has seen.
+        floor: u64,
+    },
+    /// L2: renews a session, and changes its locks.
+    Renew(Renewal),
+    /// L7: deletes the session with this id, which frees its locks.
+    Close(u64),
+    /// D2: compares the versions that the node holds with the rows of these children.
+    Read(Vec<(ChildKey, Option<Dot>)>),
+    /// D3: stores changes of children.
+    Write {
+        /// The node.
+        instance: InstanceId,
+        /// Its logical clock.
+        top: u64,
+        /// The changes.
+        changes: Vec<Change>,
+    },
+    /// D5: reads all children.
+    Snapshot {
+        /// The rows are left out if they have this checksum.
+        unless: Option<u64>,
+    },
+    /// S1: loads saved states.
+    Load {
+        /// The node.
+        instance: InstanceId,
+        /// As for `Open`.
+        floor: u64,
+        /// The loads.
+        loads: Vec<Load>,
+    },
+    /// S2: saves or deletes states.
+    Save(Vec<Save>),
+    /// S4: deletes the slots of these children if they still have this token, and neither a state nor a lock.
+    Forget(Vec<(ChildKey, u64)>),
+    /// Reads the saved state of one child, for an operator. It supersedes no run.
+    Get(ChildKey),
+    /// Reads the saved states with ids after this one, in the order of their ids' bytes.
+    List(Option<ChildKey>),
+}
+
+impl Operation {
+    /// Whether it concerns a session. Such requests need a connection of their own, or a large save would delay a renewal.
+    pub fn is_for_session(&self) -> bool {
+        matches!(self, Operation::Open { .. } | Operation::Renew(_) | Operation::Close(_))
+    }
+}
+
+/// The answer to an [`Operation`].
+#[derive(Clone, Debug)]
+pub enum Answer {
+    /// To `Open`.
+    Opened {
+        /// The id of the new session.
+        id: u64,
+        /// All sessions of the scope, ordered by id.
+        sessions: Vec<Session>,
+    },
+    /// To `Renew`.
+    Renewed(Renewed),
+    /// To `Renew`: the session does not exist.
+    SessionGone,
+    /// To `Renew`: the store has had this request or a later one. Nothing was changed.
+    Ignored,
+    /// To `Read` and `Write`.
+    Compared {
+        /// The highest logical clock that the store has seen.
+        top: u64,
+        /// The children whose row is not the version that the node named, or whose [`Change::runs_here`] was refused.
+        differences: Vec<Difference>,
+    },
+    /// To `Snapshot`.
+    Snapshot(Snapshot),
+    /// To `Load`, in the order of the loads.
+    Loaded(Vec<Loaded>),
+    /// To `Save`, in the order of the saves.
+    Saved(Vec<Saved>),
+    /// To `Get` and `List`. An empty list is the last page.
+    States(Vec<(ChildKey, Bytes)>),
+    /// To `Close` and `Forget`.
+    Done,
+}
+
+/// The lease of one node in one scope.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Session {
+    /// Chosen by the store, from the counter of tokens.
+    pub id: u64,
+    /// The number of its last renewal, or 0.
+    pub number: u64,
+    /// The length of its lease, in whole milliseconds.
+    pub lease: Duration,
+    /// The node's instance.
+    pub instance: InstanceId,
+    /// The node's name.
+    pub name: Arc<str>,
+    /// The node's advertised address (M1).
+    pub addr: SocketAddr,
+    /// Whether the node has settled in the scope (M2).
+    pub is_settled: bool,
+}
+
+/// A renewal. The store expires sessions first, then releases locks, and then grants them.
+#[derive(Clone, Debug)]
+pub struct Renewal {
+    /// The id of the session.
+    pub session: u64,
+    /// Higher than that of every earlier request of the session.
+    pub number: u64,
+    /// See [`Session::is_settled`].
+    pub is_settled: bool,
+    /// As for [`Operation::Open`].
+    pub floor: u64,
+    /// L4: other sessions to delete, each on condition that it still has this number.
+    pub expire: Vec<(u64, u64)>,
+    /// Locks to release, if this session holds them.
+    pub release: Vec<ChildKey>,
+    /// L5: locks to acquire, each for a version of its child.
+    pub acquire: Vec<(ChildKey, Dot)>,
+}
+
+/// The answer to a renewal that was accepted.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Renewed {
+    /// The number that the session had before. If it is below an acknowledged one, the database has lost commits.
+    pub previous: u64,
+    /// The wrapping sum of [`record_hash`](super::crdt::replica::record_hash) over all rows.
+    pub checksum: u64,
+    /// All sessions of the scope, ordered by id.
+    pub sessions: Vec<Session>,
+    /// For each release, whether the session is now without that lock. If not, its row was locked.
+    pub released: Vec<bool>,
+    /// The result of each acquisition.
+    pub grants: Vec<Grant>,
+}
+
+/// The result of acquiring a lock.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Grant {
+    /// The lock is granted, with this new token.
+    Token(u64),
+    /// The session with this id holds it.
+    HeldBy(u64),
+    /// The store has seen this version of the child, and does not hold it.
+    Over,
+    /// Another transaction has locked the row.
+    Busy,
+}
+
+/// A child in the store.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Row {
+    /// Its record, as it was first written.
+    pub record: Record<Desired>,
+    /// D4: the instance that runs this version of a temporary child.
+    pub runner: Option<InstanceId>,
+}
+
+/// What a node knows of one child. The store applies `removed` first.
+#[derive(Clone, Debug)]
+pub struct Change {
+    /// The child.
+    pub key: ChildKey,
+    /// Versions that the node has seen and does not hold.
+    pub removed: SmallVec<[Dot; 1]>,
+    /// The version that it holds. It is stored only if the child then has no row and the store has not seen the version.
+    pub record: Option<Record<Desired>>,
+    /// D4: whether the node is to become the [runner](Row::runner) of that version, unless another one is.
+    pub runs_here: bool,
+}
+
+/// A child about which the store and the node disagree.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Difference {
+    /// The child.
+    pub key: ChildKey,
+    /// Its row.
+    pub row: Option<Row>,
+    /// Whether the store has seen the version that the node named, and does not hold it.
+    pub is_over: bool,
+}
+
+/// All children of a scope at one moment.
+#[derive(Clone, Debug)]
+pub struct Snapshot {
+    /// The highest logical clock that the store has seen.
+    pub top: u64,
+    /// Every version that it holds or has removed.
+    pub seen: Seen,
+    /// The rows in any order, or `None` if they have the checksum that the node named.
+    pub rows: Option<Vec<(ChildKey, Row)>>,
+}
+
+/// A load of one child's state.
+#[derive(Clone, Debug)]
+pub struct Load {
+    /// The child.
+    pub key: ChildKey,
+    /// On what authority it loads.
+    pub basis: Basis,
+}
+
+/// On what authority a run loads.
+#[derive(Clone, Copy, Debug)]
+pub enum Basis {
+    /// The run has no token yet, and takes a new one. A repetition gets the same token.
+    First {
+        /// The run. An earlier run of the same instance does not supersede a later one.
+        run: RunId,
+        /// The version that runs, or `None` for an operator.
+        version: Option<Dot>,
+    },
+    /// The run has a token from a grant or an earlier load.
+    Token {
+        /// The token.
+        token: u64,
+        /// Saves with a lower number no longer apply.
+        number: u64,
+    },
+}
+
+/// The result of a load.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Loaded {
+    /// The token for saves, and the saved state.
+    State(u64, Option<Bytes>),
+    /// The token is outdated, or a later run of the same instance has loaded.
+    Superseded,
+    /// As [`Grant::Over`].
+    Over,
+    /// A session holds the child's lock.
+    Locked,
+    /// Another transaction has locked the row, or the answer is full. The load may have taken its token.
+    Busy,
+}
+
+/// A save of one child's state.
+#[derive(Clone, Debug)]
+pub struct Save {
+    /// The child.
+    pub key: ChildKey,
+    /// The token of the run.
+    pub token: u64,
+    /// Higher than that of the run's earlier loads and saves. A repetition has the same number and the same state.
+    pub number: u64,
+    /// The state, or `None` to delete it.
+    pub state: Option<Bytes>,
+}
+
+/// The result of a save.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Saved {
+    /// It is committed.
+    Done,
+    /// The token or the number is outdated. Nothing was changed.
+    Superseded,
+    /// Another transaction has locked the row. Nothing was changed.
+    Busy,
+}

@@ -1,0 +1,315 @@
+//! What each operation does to the tables of a store. The simulator's store and SQLite run this code. PostgreSQL has a copy in SQL, which a
+//! test compares with it.
+
+use bytes::Bytes;
+
+use super::{
+    ANSWER_BYTES_TARGET, Answer, Basis, Change, Difference, Grant, Load, Loaded, Operation, Renewal, Renewed, Row,
+    Save, Saved, Session, Snapshot,
+};
+use crate::error::StoreError;
+use crate::proto::crdt::replica::record_hash;
+use crate::proto::crdt::{ChildKey, Seen};
+use crate::proto::{Dot, InstanceId, Rule, Rules, RunId};
+
+/// The result of an access to the tables. An error rolls the transaction back.
+pub type Result<T> = std::result::Result<T, StoreError>;
+
+/// What the store keeps about a scope as a whole.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Header {
+    /// The highest logical clock seen.
+    pub top: u64,
+    /// See [`Renewed::checksum`].
+    pub checksum: u64,
+}
+
+/// The lock and the token of a child. They share a row with its saved state.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Slot {
+    /// The current token.
+    pub token: u64,
+    /// The number of the last load or save with that token.
+    pub number: u64,
+    /// The session that holds the lock, if it still exists.
+    pub session: Option<u64>,
+    /// The run whose load took the token.
+    pub loader: Option<(InstanceId, RunId)>,
+}
+
+/// The tables of one scope, within one transaction.
+#[allow(clippy::missing_errors_doc, reason = "every method fails only if the database does")]
+pub trait Tables {
+    /// Returns the header.
+    fn header(&mut self) -> Result<Header>;
+    /// Replaces the header.
+    fn set_header(&mut self, header: Header) -> Result<()>;
+    /// Returns the row of a child.
+    fn row(&mut self, key: &ChildKey) -> Result<Option<Row>>;
+    /// Inserts, replaces or deletes the row of a child.
+    fn set_row(&mut self, key: &ChildKey, row: Option<&Row>) -> Result<()>;
+    /// Returns all rows.
+    fn rows(&mut self) -> Result<Vec<(ChildKey, Row)>>;
+    /// Whether a version was seen.
+    fn has_seen(&mut self, dot: Dot) -> Result<bool>;
+    /// Adds versions to those that were seen.
+    fn add_seen(&mut self, dots: &Seen) -> Result<()>;
+    /// Returns all versions that were seen.
+    fn seen(&mut self) -> Result<Seen>;
+    /// Returns all sessions, ordered by id.
+    fn sessions(&mut self) -> Result<Vec<Session>>;
+    /// Inserts, replaces or deletes a session.
+    fn set_session(&mut self, id: u64, session: Option<&Session>) -> Result<()>;
+    /// S5: raises the store's counter to at least `floor` and to its clock, and returns the next number.
+    fn next_token(&mut self, floor: u64) -> Result<u64>;
+    /// Returns the slot of a child.
+    fn slot(&mut self, key: &ChildKey) -> Result<Option<Slot>>;
+    /// Inserts or replaces the slot of a child, and keeps its state.
+    fn set_slot(&mut self, key: &ChildKey, slot: Slot) -> Result<()>;
+    /// Deletes the slot of a child if it has no state.
+    fn delete_empty_slot(&mut self, key: &ChildKey) -> Result<()>;
+    /// Returns the saved state of a child.
+    fn state(&mut self, key: &ChildKey) -> Result<Option<Bytes>>;
+    /// Replaces or deletes the state of a child that has a slot.
+    fn set_state(&mut self, key: &ChildKey, state: Option<&Bytes>) -> Result<()>;
+    /// Returns one page for [`Operation::List`].
+    fn states_after(&mut self, after: Option<&ChildKey>) -> Result<Vec<(ChildKey, Bytes)>>;
+    /// Whether another transaction has locked the slot of a child.
+    fn is_busy(&mut self, _key: &ChildKey) -> bool {
+        false
+    }
+}
+
+/// Carries out an operation.
+///
+/// # Errors
+/// The first error of `tables`. The caller must then roll back.
+pub fn execute(tables: &mut impl Tables, rules: Rules, operation: &Operation) -> Result<Answer> {
+    let mut transaction = Transaction { tables, rules };
+    match operation {
+        Operation::Open { session, floor } => transaction.open(session, *floor),
+        Operation::Renew(renewal) => transaction.renew(renewal),
+        Operation::Close(id) => tables.set_session(*id, None).map(|()| Answer::Done),
+        Operation::Read(held) => transaction.read(held),
+        Operation::Write { instance, top, changes } => transaction.write(*instance, *top, changes),
+        Operation::Snapshot { unless } => {
+            let Header { top, checksum } = tables.header()?;
+            let rows = if *unless == Some(checksum) { None } else { Some(tables.rows()?) };
+            Ok(Answer::Snapshot(Snapshot { top, seen: tables.seen()?, rows }))
+        }
+        Operation::Load { instance, floor, loads } => transaction.load_all(*instance, *floor, loads),
+        Operation::Save(saves) => saves.iter().map(|it| transaction.save(it)).collect::<Result<_>>().map(Answer::Saved),
+        Operation::Forget(slots) => transaction.forget(slots),
+        Operation::Get(key) => Ok(Answer::States(Vec::from_iter(tables.state(key)?.map(|state| (key.clone(), state))))),
+        Operation::List(after) => tables.states_after(after.as_ref()).map(Answer::States),
+    }
+}
+
+struct Transaction<'a, T> {
+    tables: &'a mut T,
+    rules: Rules,
+}
+
+// Durable children.
+impl<T: Tables> Transaction<'_, T> {
+    fn is_over(&mut self, key: &ChildKey, version: Dot) -> Result<bool> {
+        Ok(self.tables.row(key)?.is_none_or(|row| row.record.dot != version) && self.tables.has_seen(version)?)
+    }
+
+    fn difference(&mut self, key: &ChildKey, held: Option<Dot>, row: Option<Row>) -> Result<Difference> {
+        let is_over = held.map_or(Ok(false), |held| self.is_over(key, held))?;
+        Ok(Difference { key: key.clone(), row, is_over })
+    }
+
+    fn read(&mut self, held: &[(ChildKey, Option<Dot>)]) -> Result<Answer> {
+        let mut differences = Vec::new();
+        for (key, held) in held {
+            let row = self.tables.row(key)?;
+            if row.as_ref().map(|row| row.record.dot) != *held {
+                differences.push(self.difference(key, *held, row)?);
+            }
+        }
+        Ok(Answer::Compared { top: self.tables.header()?.top, differences })
+    }
+
+    /// The store decides no conflict. It keeps its row and reports it, and the node removes the loser with its next write.
+    fn write(&mut self, instance: InstanceId, top: u64, changes: &[Change]) -> Result<Answer> {
+        let mut header = self.tables.header()?;
+        header.top = header.top.max(top);
+        let mut removed = Seen::default();
+        changes.iter().flat_map(|change| &change.removed).for_each(|dot| _ = removed.insert(*dot));
+        if !self.rules.lacks(Rule::StoreRemembersRemovals) {
+            self.tables.add_seen(&removed)?;
+        }
+        let (mut stored, mut differences) = (Seen::default(), Vec::new());
+        for change in changes {
+            let (key, before) = (&change.key, self.tables.row(&change.key)?);
+            let after = self.changed_row(instance, change, before.clone())?;
+            if after != before {
+                let hash = |row: &Option<Row>| row.as_ref().map_or(0, |row| record_hash(key.hash(), row.record.dot));
+                header.checksum = header.checksum.wrapping_sub(hash(&before)).wrapping_add(hash(&after));
+                after.iter().for_each(|row| _ = stored.insert(row.record.dot));
+                self.tables.set_row(key, after.as_ref())?;
+            }
+            let held = change.record.as_ref().map(|record| record.dot);
+            let is_refused = change.runs_here && after.as_ref().is_some_and(|row| row.runner != Some(instance));
+            if after.as_ref().map(|row| row.record.dot) != held || is_refused {
+                differences.push(self.difference(key, held, after)?);
+            }
+        }
+        self.tables.add_seen(&stored)?;
+        self.tables.set_header(header)?;
+        Ok(Answer::Compared { top: header.top, differences })
+    }
+
+    fn changed_row(&mut self, instance: InstanceId, change: &Change, row: Option<Row>) -> Result<Option<Row>> {
+        let mut row = row.filter(|row| !change.removed.contains(&row.record.dot));
+        let Some(record) = &change.record else { return Ok(row) };
+        if row.is_none() && !self.tables.has_seen(record.dot)? {
+            row = Some(Row { record: record.clone(), runner: None });
+        }
+        if let Some(row) = row.as_mut().filter(|row| change.runs_here && row.record.dot == record.dot) {
+            row.runner.get_or_insert(instance);
+        }
+        Ok(row)
+    }
+}
+
+// Sessions and locks.
+impl<T: Tables> Transaction<'_, T> {
+    fn next_token(&mut self, floor: u64) -> Result<u64> {
+        self.tables.next_token(if self.rules.lacks(Rule::TokensHaveFloor) { 0 } else { floor })
+    }
+
+    fn open(&mut self, session: &Session, floor: u64) -> Result<Answer> {
+        let id = self.next_token(floor)?;
+        self.tables.set_session(id, Some(&Session { id, number: 0, ..session.clone() }))?;
+        Ok(Answer::Opened { id, sessions: self.tables.sessions()? })
+    }
+
+    fn renew(&mut self, renewal: &Renewal) -> Result<Answer> {
+        let mut sessions = self.tables.sessions()?;
+        let Some(own) = sessions.iter_mut().find(|it| it.id == renewal.session) else { return Ok(Answer::SessionGone) };
+        if own.number >= renewal.number && !self.rules.lacks(Rule::RenewalsAreOrdered) {
+            return Ok(Answer::Ignored);
+        }
+        let previous = std::mem::replace(&mut own.number, renewal.number);
+        own.is_settled = renewal.is_settled;
+        self.tables.set_session(own.id, Some(own))?;
+        let is_unconditional = self.rules.lacks(Rule::ExpiryIsConditional);
+        let is_expired = |it: &mut Session| {
+            let is_named = |&(id, number): &(u64, u64)| id == it.id && (number == it.number || is_unconditional);
+            it.id != renewal.session && renewal.expire.iter().any(is_named)
+        };
+        for expired in sessions.extract_if(.., is_expired) {
+            self.tables.set_session(expired.id, None)?;
+        }
+        let released = renewal.release.iter().map(|key| self.release(renewal.session, key)).collect::<Result<_>>()?;
+        let grants = renewal.acquire.iter().map(|(key, version)| self.acquire(renewal, &sessions, key, *version));
+        let grants = grants.collect::<Result<_>>()?;
+        Ok(Answer::Renewed(Renewed { previous, checksum: self.tables.header()?.checksum, sessions, released, grants }))
+    }
+
+    fn release(&mut self, session: u64, key: &ChildKey) -> Result<bool> {
+        let Some(slot) = self.tables.slot(key)?.filter(|slot| slot.session == Some(session)) else { return Ok(true) };
+        if self.tables.is_busy(key) {
+            return Ok(false);
+        }
+        self.tables.set_slot(key, Slot { session: None, ..slot })?;
+        self.tables.delete_empty_slot(key)?;
+        Ok(true)
+    }
+
+    fn acquire(&mut self, renewal: &Renewal, sessions: &[Session], key: &ChildKey, version: Dot) -> Result<Grant> {
+        let is_other = |holder: &u64| *holder != renewal.session && sessions.iter().any(|it| it.id == *holder);
+        let holder = self.tables.slot(key)?.and_then(|slot| slot.session).filter(is_other);
+        if let Some(holder) = holder.filter(|_| !self.rules.lacks(Rule::LockIsExclusive)) {
+            return Ok(Grant::HeldBy(holder));
+        }
+        if self.is_over(key, version)? && !self.rules.lacks(Rule::GrantNeedsLiveVersion) {
+            return Ok(Grant::Over);
+        }
+        if self.tables.is_busy(key) {
+            return Ok(Grant::Busy);
+        }
+        let token = self.next_token(renewal.floor)?;
+        self.tables.set_slot(key, Slot { token, number: 0, session: Some(renewal.session), loader: None })?;
+        Ok(Grant::Token(token))
+    }
+}
+
+// Saved state.
+impl<T: Tables> Transaction<'_, T> {
+    fn load_all(&mut self, instance: InstanceId, floor: u64, loads: &[Load]) -> Result<Answer> {
+        let (sessions, mut bytes) = (self.tables.sessions()?, 0);
+        let load = |load: &Load| {
+            let token = match self.take_token(&sessions, (instance, floor), load)? {
+                Ok(_) if bytes > ANSWER_BYTES_TARGET => return Ok(Loaded::Busy),
+                Ok(token) => token,
+                Err(refusal) => return Ok(refusal),
+            };
+            let state = self.tables.state(&load.key)?;
+            bytes += state.as_ref().map_or(0, Bytes::len);
+            Ok(Loaded::State(token, state))
+        };
+        loads.iter().map(load).collect::<Result<_>>().map(Answer::Loaded)
+    }
+
+    /// Returns the token with which a run may save, or why it gets none.
+    fn take_token(
+        &mut self,
+        sessions: &[Session],
+        (instance, floor): (InstanceId, u64),
+        Load { key, basis }: &Load,
+    ) -> Result<std::result::Result<u64, Loaded>> {
+        if self.tables.is_busy(key) {
+            return Ok(Err(Loaded::Busy));
+        }
+        let slot = self.tables.slot(key)?;
+        let slot = match *basis {
+            Basis::Token { token, number } => match slot.filter(|slot| slot.token == token) {
+                Some(slot) => Slot { number: slot.number.max(number), ..slot },
+                None => return Ok(Err(Loaded::Superseded)),
+            },
+            Basis::First { run, version } => {
+                let slot = slot.unwrap_or_default();
+                let is_locked = sessions.iter().any(|session| Some(session.id) == slot.session);
+                match slot.loader.filter(|(loader, _)| *loader == instance) {
+                    Some((_, last)) if last == run => slot,
+                    Some((_, last)) if last > run => return Ok(Err(Loaded::Superseded)),
+                    _ if is_locked && !self.rules.lacks(Rule::LoadRespectsLock) => return Ok(Err(Loaded::Locked)),
+                    _ if version.map_or(Ok(false), |it| self.is_over(key, it))? => return Ok(Err(Loaded::Over)),
+                    _ => {
+                        Slot { token: self.next_token(floor)?, number: 0, session: None, loader: Some((instance, run)) }
+                    }
+                }
+            }
+        };
+        self.tables.set_slot(key, slot)?;
+        Ok(Ok(slot.token))
+    }
+
+    fn save(&mut self, Save { key, token, number, state }: &Save) -> Result<Saved> {
+        let is_current = |slot: &Slot| {
+            (slot.token == *token || self.rules.lacks(Rule::SavesAreFenced))
+                && (slot.number <= *number || self.rules.lacks(Rule::SavesAreOrdered))
+        };
+        let Some(slot) = self.tables.slot(key)?.filter(is_current) else { return Ok(Saved::Superseded) };
+        if self.tables.is_busy(key) {
+            return Ok(Saved::Busy);
+        }
+        self.tables.set_slot(key, Slot { number: *number, ..slot })?;
+        self.tables.set_state(key, state.as_ref())?;
+        Ok(Saved::Done)
+    }
+
+    fn forget(&mut self, slots: &[(ChildKey, u64)]) -> Result<Answer> {
+        for (key, token) in slots {
+            let is_unused = self.tables.slot(key)?.is_some_and(|slot| slot.token == *token && slot.session.is_none());
+            if is_unused && !self.tables.is_busy(key) {
+                self.tables.delete_empty_slot(key)?;
+            }
+        }
+        Ok(Answer::Done)
+    }
+}

@@ -1,0 +1,54 @@
+//! What a node reports about the store of a scope. Plain data.
+
+use std::fmt;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use crate::error::StoreError;
+
+/// The state of a scope's store, as one node sees it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum StoreStatus {
+    /// The node has not settled in the scope yet, and nothing is wrong.
+    Starting,
+    /// The store answers and every member uses it, so all of its guarantees hold.
+    Durable,
+    /// Some members have no store, as during the deploy that adds it. Commands given to them are not durable when they return.
+    Partial {
+        /// The name of one such member.
+        without: Arc<str>,
+    },
+    /// Requests to the store have been failing for at least a second.
+    Failing(StoreError),
+    /// The store shows that a cluster is running, but this node cannot reach it. It runs nothing rather than begin a second one.
+    ClusterUnreachable {
+        /// The name of a node of that cluster.
+        node: Arc<str>,
+        /// The address that it advertises.
+        addr: SocketAddr,
+    },
+    /// A member uses a different store. This node does not settle in the scope or, if it has, no longer uses its store.
+    OtherStore {
+        /// The name of that member.
+        node: Arc<str>,
+    },
+}
+
+impl fmt::Display for StoreStatus {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            StoreStatus::Starting => f.write_str("the node is starting"),
+            StoreStatus::Durable => f.write_str("every member uses the store"),
+            StoreStatus::Partial { without } => write!(f, "{without} has no store, so changes are not durable yet"),
+            StoreStatus::Failing(error) => error.fmt(f),
+            StoreStatus::ClusterUnreachable { node, addr } => write!(
+                f,
+                "{node} uses this store but cannot be reached at {addr}: check its advertised address, the keys and the firewall"
+            ),
+            StoreStatus::OtherStore { node } => {
+                write!(f, "{node} uses a different store: give all nodes the same database and schema")
+            }
+        }
+    }
+}
