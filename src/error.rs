@@ -19,6 +19,8 @@ use crate::config::key::{HOW_TO_MAKE, KEYS_MAX, KeyError};
 use crate::config::redact::hide;
 use crate::spec::{ChildId, GROUP_CHILDREN_MAX, Kind, Spec};
 pub use calls::{CallError, InDoubt, Undelivered};
+#[cfg(feature = "runtime")]
+pub(crate) use client::NOT_DURABLE;
 pub use client::{ClientError, ConnectError, WatchError};
 pub use store::{DurabilityError, LoadError, SaveError, StoreError};
 
@@ -223,6 +225,12 @@ pub enum SpecError {
         /// What went wrong.
         reason: String,
     },
+    /// The spec has both `exclusive` and `init_first`, whose `init` runs while another node still runs the child. Choose one of the two.
+    #[error("an exclusive child cannot have init_first, whose init overlaps the previous run: choose one of the two")]
+    ExclusiveInitFirst,
+    /// The child is exclusive, but this node has joined the scope without a store.
+    #[error("an exclusive child needs a store, and this node has none in the scope: pass one to ScopeBuilder::store")]
+    ExclusiveWithoutStore,
 }
 
 /// The error returned when a child cannot hand over or read its state. The child keeps running, and any state that it handed over earlier
@@ -296,6 +304,11 @@ pub enum Unavailable {
     /// For 30 s, the seeds have resolved only to addresses of the other IP version. Change `bind` or `seeds`.
     #[error("this node and its seeds use different IP versions, so it runs no children: change bind or seeds")]
     OtherIpVersion,
+    /// For 30 s, the store has kept this node from settling in the scope. `Supervisor::store_status` and the log give the reason.
+    #[error(
+        "the store keeps this node from settling, so it runs no children: see store_status or the log for the reason"
+    )]
+    Store,
 }
 
 /// The error returned by `Supervisor::start_child`.
@@ -331,6 +344,9 @@ pub enum StartError {
     /// The node cannot serve the request.
     #[error(transparent)]
     Unavailable(#[from] Unavailable),
+    /// The store has failed. The variant tells whether the start took effect.
+    #[error(transparent)]
+    Store(#[from] DurabilityError),
 }
 
 /// The error returned by `Supervisor::update_child`.
@@ -350,9 +366,12 @@ pub enum UpdateError {
     /// The node cannot serve the request.
     #[error(transparent)]
     Unavailable(#[from] Unavailable),
+    /// The store has failed. The variant tells whether the update took effect.
+    #[error(transparent)]
+    Store(#[from] DurabilityError),
 }
 
-/// The error returned by `Supervisor::terminate_child`. Nothing was changed.
+/// The error returned by `Supervisor::terminate_child`. Nothing was changed, unless the variant says so.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum TerminateError {
@@ -365,6 +384,9 @@ pub enum TerminateError {
     /// The node cannot serve the request.
     #[error(transparent)]
     Unavailable(#[from] Unavailable),
+    /// The store has failed. The variant tells whether the terminate took effect.
+    #[error(transparent)]
+    Store(#[from] DurabilityError),
 }
 
 /// The error returned when `Supervisor::apply` was refused or did not complete.
@@ -430,6 +452,17 @@ pub enum ApplyError {
     /// through another node.
     #[error("{0}; the set may be partly applied, so apply this revision again")]
     Unavailable(#[from] Unavailable),
+    /// The store has failed. The variant tells whether the apply took effect.
+    #[error(transparent)]
+    Store(#[from] DurabilityError),
+    /// This node cannot start a child of the list. Nothing was changed.
+    #[error("child {id} cannot be started: {reason}")]
+    Spec {
+        /// The id of the child.
+        id: ChildId,
+        /// What is wrong with its spec.
+        reason: SpecError,
+    },
 }
 
 /// The error returned when waiting for a child fails. The child is not affected.
@@ -501,6 +534,9 @@ pub enum JoinScopeError {
     /// The node has left or is leaving.
     #[error(transparent)]
     Unavailable(#[from] Unavailable),
+    /// The store cannot be used with these settings.
+    #[error(transparent)]
+    Store(#[from] StoreError),
 }
 
 /// The error returned when `Node::leave` does not complete cleanly.

@@ -89,6 +89,7 @@
 //! | `Leaving` | It starts on the named node. If no node is named, it starts as soon as some node can run it. |
 //! | `Superseded` | It is already running on another node. Leave all writes to that run. |
 //! | `StartTimeout` | It is restarted after a delay. |
+//! | `LeaseEnding` | The exclusive child starts again when a node is granted its lock. |
 //!
 //! A child can pass state to its next run with `ChildContext::hand_over`. The next run reads it with `ChildContext::inherited`.
 //!

@@ -3,6 +3,7 @@
 //! Plain data. [`crate::runtime`] runs children, and `proto` decides which node runs them.
 
 pub(crate) mod argument_forms;
+mod exclusive;
 mod group;
 mod keep_state;
 mod node_wait;
@@ -24,6 +25,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use crate::error::SpecError;
 
 pub(crate) use argument_forms::{Encoding, Forms};
+pub(crate) use exclusive::EXCLUSIVE;
 pub use group::GROUP_CHILDREN_MAX;
 pub(crate) use group::group_conflict;
 pub(crate) use keep_state::KEEP_STATE;

@@ -96,7 +96,8 @@ pub enum Unplaced {
     Draining,
     /// Some members have registered the kind, but none of them matches the child's node selector.
     NodeSelector,
-    /// The members that could run the child have not settled yet, or have the same name as another live member.
+    /// The members that could run the child have not settled yet, have the same name as another live member, or lack the lease that an
+    /// exclusive child needs.
     NotReady,
 }
 
@@ -161,6 +162,18 @@ pub enum NotRunning {
         /// The time left until the child starts elsewhere.
         left: Duration,
     },
+    /// The child is [exclusive](crate::ChildSpec::exclusive), and its next node waits for another node to release the lock, or for that
+    /// node's lease to expire.
+    WaitingForLock {
+        /// The name of the node that is to run the child.
+        node: Arc<str>,
+        /// The name of the node that holds the lock.
+        holder: Arc<str>,
+    },
+    /// The child is exclusive, and no member that could run it has a lease in the store.
+    NoLease,
+    /// The store keeps the queried node from settling. Contains the message of its [`StoreStatus`].
+    StoreBlocks(Arc<str>),
 }
 
 impl fmt::Display for NotRunning {
@@ -168,6 +181,11 @@ impl fmt::Display for NotRunning {
         let error = match self {
             NotRunning::NotSettled(standing) => return write!(f, "the queried node {}", unsettled(standing)),
             NotRunning::Unplaced(reason) => return reason.fmt(f),
+            NotRunning::WaitingForLock { node, holder } => {
+                return write!(f, "it is waiting on {node} for its lock, which is held by {holder}");
+            }
+            NotRunning::NoLease => return f.write_str("no member that could run it has a lease: check the store"),
+            NotRunning::StoreBlocks(why) => return write!(f, "the queried node has not settled: {why}"),
             NotRunning::Pending { node } => return write!(f, "it is waiting to be started on {node}"),
             NotRunning::Stopping { node } => return write!(f, "an earlier run of it has not ended yet on {node}"),
             NotRunning::WaitingForNode { node, left } => {
@@ -593,6 +611,8 @@ pub enum Event {
         /// The child that has delayed the node longest, among those that received the stop signal at least a second ago and have not ended.
         waits_for: Option<ChildId>,
     },
+    /// The status of the scope's store has changed on this node.
+    Store(StoreStatus),
 }
 
 #[cfg(test)]

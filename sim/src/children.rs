@@ -446,6 +446,7 @@ mod tests {
         let mut outcome = |node, id: &str, kind: &str, args: &str| {
             let child = ChildSpec::raw(id, kind, args.to_owned()).expect("a spec");
             let start = StartChild {
+                token: None,
                 scope: ScopeId::of("s"),
                 run: RunId(1),
                 id: child.id().clone(),

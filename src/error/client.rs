@@ -47,7 +47,14 @@ pub enum ClientError {
     /// The id is empty or too long.
     #[error(transparent)]
     Spec(#[from] SpecError),
+    /// The change is in effect, but the scope's store has not confirmed it. The node keeps trying, and it is safe to retry. If the store
+    /// failed before anything was changed, the error is [`Refused`](Self::Refused).
+    #[error("the change is in effect but not yet durable, because the store failed: {0}")]
+    NotDurable(Arc<str>),
 }
+
+/// Marks the reason of an unsent reply as [`ClientError::NotDurable`]. Clients of 0.1.1 report that as `Unanswered`.
+pub(crate) const NOT_DURABLE: &str = "not durable: ";
 
 impl ClientError {
     /// Converts the error of a call that was addressed to the node itself.
@@ -58,6 +65,9 @@ impl ClientError {
             CallError::Undelivered(Undelivered::Refused(why)) => ClientError::Refused(why),
             CallError::Undelivered(Undelivered::Unreadable(why)) | CallError::InDoubt(InDoubt::Unreadable(why)) => {
                 ClientError::Refused(format!("it runs a different version of haulout than this client ({why})").into())
+            }
+            CallError::InDoubt(InDoubt::Unsent(why)) => {
+                why.strip_prefix(NOT_DURABLE).map_or(ClientError::Unanswered, |why| ClientError::NotDurable(why.into()))
             }
             CallError::Undelivered(_) | CallError::InDoubt(_) => ClientError::Unanswered,
         }

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::compat::greeting::Greeting;
-use super::{ConnId, Identity, InstanceId, Rule, Rules, Time};
+use super::{ConnId, Identity, InstanceId, Rule, Rules, ScopeId, Time};
 use crate::config::Config;
 use crate::status::Standing;
 
@@ -158,6 +158,8 @@ pub(crate) struct Steps {
 pub(crate) struct Admission {
     /// In the order of the configuration. `None` until the resolver first answers.
     lookups: Vec<Option<Lookup>>,
+    /// The addresses of the nodes that the store of each scope lists and that are not members.
+    store_seeds: BTreeMap<ScopeId, Vec<SocketAddr>>,
     visits: BTreeMap<SocketAddr, Visit>,
     greeting: Greeting,
     ip_versions: IpVersions,
@@ -181,6 +183,7 @@ impl Admission {
         let has_any_port = config.bind.port() == 0 && config.advertise.is_none_or(|addr| addr.port() == 0);
         Admission {
             lookups: vec![None; config.seeds.len()],
+            store_seeds: BTreeMap::new(),
             visits: BTreeMap::new(),
             greeting: Greeting::default(),
             ip_versions: IpVersions::new(config.bind, true),
@@ -214,6 +217,13 @@ impl Admission {
         }
     }
 
+    /// Records the addresses from the store of a scope. Returns whether they have changed.
+    pub(crate) fn note_store_seeds(&mut self, scope: ScopeId, addrs: Vec<SocketAddr>) -> bool {
+        self.is_unknown &= addrs.is_empty();
+        let known = self.store_seeds.entry(scope).or_default();
+        std::mem::replace(known, addrs) != *known
+    }
+
     /// Whether an address leads to this node itself or to an active member.
     pub(crate) fn leads_to(&self, addr: SocketAddr, is_active: impl Fn(InstanceId) -> bool) -> bool {
         match self.visits.get(&addr).map(|visit| &visit.reply) {
@@ -225,7 +235,13 @@ impl Admission {
 
     /// Returns the resolved addresses that this node can use, in the order of the seeds.
     pub(crate) fn found(&self) -> impl Iterator<Item = SocketAddr> {
-        self.lookups.iter().flatten().flat_map(Lookup::addrs).copied().filter(|addr| self.ip_versions.is_usable(*addr))
+        self.lookups
+            .iter()
+            .flatten()
+            .flat_map(Lookup::addrs)
+            .chain(self.store_seeds.values().flatten())
+            .copied()
+            .filter(|addr| self.ip_versions.is_usable(*addr))
     }
 
     /// Returns the addresses to visit, possibly with duplicates: the resolved ones, and those that refuse this node. The resolver may have

@@ -147,6 +147,8 @@ pub(crate) enum ScopeTimer {
     Inquiry(ChildKey, u64),
     /// Take the next turn of each apply.
     Apply,
+    /// Something is due in the store.
+    Store,
 }
 
 impl Timer {
@@ -309,6 +311,12 @@ impl Context {
     pub(crate) fn next_run(&mut self) -> RunId {
         self.runs += 1;
         RunId(self.runs)
+    }
+
+    /// Counts a request to a store, and returns a number for it that this node has never used.
+    pub(crate) fn next_store_ticket(&mut self) -> u64 {
+        self.stats.store_requests += 1;
+        self.stats.store_requests
     }
 
     /// Sets the join status, and tracks since when the cluster has not admitted this node.

@@ -19,7 +19,7 @@ pub mod seen;
 pub mod trie;
 
 pub use bucket_map::{BucketMap, Key};
-pub use capabilities::{Capabilities, Capability};
+pub use capabilities::{Capabilities, Capability, StoreLabel};
 pub use comparison::Comparison;
 pub use placeholders::EntryName;
 pub use ranges::Ranges;

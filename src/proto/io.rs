@@ -8,11 +8,12 @@ use bytes::Bytes;
 
 use crate::config::key::Key;
 use crate::error::{
-    ApplyError, JoinScopeError, LeaveError, SetKeyringError, StartError, TerminateError, Undelivered, UpdateError,
-    WaitError,
+    ApplyError, JoinScopeError, LeaveError, LoadError, SaveError, SetKeyringError, StartError, TerminateError,
+    Undelivered, UpdateError, WaitError,
 };
 use crate::proto::rpc::Ciphers;
-use crate::proto::{Epoch, InstanceId, ScopeId};
+use crate::proto::store::{StoreRequest, StoreSetup};
+use crate::proto::{Epoch, InstanceId, ScopeId, Time};
 use crate::spec::{Applied, ChildId, ChildSet, ChildSpec, Kind, Shutdown, Spec};
 use crate::status::reasons::{StartReason, StateStatus, StopReason};
 use crate::status::{ChildInfo, ChildStatus, Event, Location, Outcome, Standing, Which};
@@ -105,6 +106,10 @@ pub enum ChildEvent {
     StateUnsaved,
     /// The arguments decode. [`Output::ReadArguments`] is answered with this or with `Declined`.
     Readable,
+    /// The run asks for its saved state. [`Output::Loaded`] follows unless the run ends first. A run has one load or save at a time.
+    Load,
+    /// The run saves this state, or deletes its state. [`Output::Saved`] follows unless the run ends first.
+    Save(Option<Bytes>),
     /// The run has ended, during or after `init`. None of its code is running any more.
     Exited(Outcome),
 }
@@ -114,6 +119,8 @@ pub enum ChildEvent {
 pub enum Command {
     /// Join a scope.
     JoinScope(ScopeSetup),
+    /// Join a scope that has a store.
+    JoinScopeWithStore(ScopeSetup, StoreSetup),
     /// Start a child.
     Start {
         /// The scope.
@@ -323,6 +330,35 @@ pub enum Output {
         /// Why the run is stopped.
         reason: StopReason,
     },
+    /// Abort an exclusive run, because its lease has ended. It is never authorised again.
+    RevokeChild {
+        /// The run. It may have ended.
+        run: RunId,
+    },
+    /// The exclusive runs of a scope that were not revoked are authorised until this time. The caller enforces that without waiting for
+    /// the state machine, because the children of a paused process resume before it does.
+    Lease {
+        /// The scope.
+        scope: ScopeId,
+        /// The end of the lease.
+        until: Time,
+    },
+    /// Send a request to the store.
+    Store(Box<StoreRequest>),
+    /// The answer to [`ChildEvent::Load`].
+    Loaded {
+        /// The run.
+        run: RunId,
+        /// Its fencing token, and the saved state.
+        result: Result<(u64, Option<Bytes>), LoadError>,
+    },
+    /// The answer to [`ChildEvent::Save`].
+    Saved {
+        /// The run.
+        run: RunId,
+        /// Whether the save is committed.
+        result: Result<(), SaveError>,
+    },
     /// Deliver the reply to a command.
     Reply {
         /// The command.
@@ -416,6 +452,8 @@ pub struct StartChild {
     pub inherited: Option<Bytes>,
     /// What happened to that state.
     pub state_status: StateStatus,
+    /// The fencing token, if the child is exclusive.
+    pub token: Option<u64>,
 }
 
 /// Why the state machine wants to be called at its deadline.
@@ -439,4 +477,6 @@ pub enum Wakeup {
     Stream,
     /// A leave, a search or another command is overdue.
     Call,
+    /// A request to the store is due or overdue, or a lease runs out.
+    Store,
 }

@@ -20,6 +20,7 @@ use super::detector::silence::SilenceDetector;
 use super::detector::watchers::Watchers;
 use super::rpc::{MarkState, RunMark};
 use super::scope::Scope;
+use super::store;
 use super::transport::auth::{self, Auth};
 use super::transport::packer::Packer;
 use super::wire::Message;
@@ -28,9 +29,9 @@ use super::{
     ScopeId, ScopeStats, Site, Stats, StreamEvent, Time, Transmit, Wakeup,
 };
 use crate::config::{Config, ConfigError};
-use crate::error::{Unavailable, Undelivered};
+use crate::error::{StoreError, Unavailable, Undelivered};
 use crate::spec::{ChildId, ChildSpec};
-use crate::status::{Location, MemberInfo, NotRunning, Standing, Which};
+use crate::status::{Location, MemberInfo, NotRunning, Standing, StoreStatus, Which};
 
 mod coordination;
 mod leave;
@@ -222,7 +223,11 @@ impl Node {
         }
         match command {
             Command::JoinScope(setup) => {
-                let joined = scopes::join(cx, &mut self.scopes, setup);
+                let joined = scopes::join(cx, &mut self.scopes, setup, None);
+                cx.reply(request, Reply::Joined(joined));
+            }
+            Command::JoinScopeWithStore(setup, store) => {
+                let joined = scopes::join(cx, &mut self.scopes, setup, Some(store));
                 cx.reply(request, Reply::Joined(joined));
             }
             Command::SetKeyring { keys } => {
@@ -253,7 +258,31 @@ impl Node {
     /// Notes that the user no longer waits for the reply to a command.
     pub fn cancel(&mut self, request: RequestId) {
         self.leave.cancel(request);
-        self.scopes.values_mut().for_each(|scope| scope.api().cancel(request));
+        self.scopes.values_mut().for_each(|scope| scope.cancel(request));
+    }
+
+    /// Like [`cancel`](Self::cancel), for a command whose timeout has expired. Returns its reply if it was waiting for the store.
+    pub fn time_out(&mut self, request: RequestId) -> Option<Reply> {
+        let reply = self.scopes.values_mut().find_map(|scope| scope.durability()?.time_out(&mut self.cx, request));
+        self.cancel(request);
+        reply
+    }
+
+    /// Handles the result of a request to the store of a scope.
+    pub fn handle_store(&mut self, now: Time, scope: ScopeId, ticket: u64, result: Result<store::Answer, StoreError>) {
+        self.before_input(now);
+        let cx = &mut self.cx;
+        let has_sessions = matches!(result, Ok(store::Answer::Opened { .. } | store::Answer::Renewed(_)));
+        if let Some(mut durability) =
+            self.scopes.get_mut(&scope).and_then(Scope::durability).filter(|_| !cx.membership.has_left())
+        {
+            durability.handle_result(cx, ticket, result);
+            if has_sessions {
+                let seeds = durability.seeds(cx);
+                self.joiner.handle_store_seeds(cx, scope, seeds);
+            }
+        }
+        self.after_input();
     }
 
     /// Notes that the `init` of a run calls a child or waits for it. If that child needs a start slot, it goes ahead of its callers.
@@ -455,6 +484,11 @@ impl Node {
             return Err(Unknown::Child);
         }
         Ok(scope.why_not_running(&self.cx, &key))
+    }
+
+    /// Returns the status of a scope's store, or `None` if it has none.
+    pub fn store_status(&self, scope: ScopeId) -> Option<StoreStatus> {
+        self.scopes.get(&scope)?.store_status().cloned()
     }
 
     /// Returns the child that a pending command waits for, and why it is not running.

@@ -13,8 +13,10 @@
 //! | `delivery` | sending changes until they are acknowledged |
 //! | `desired` | writing and merging the records of children; start-up lists |
 //! | `compat` | arguments that 0.1.0 and 0.1.1 nodes can read |
+//! | `store` | the lease, the locks and the requests for the store |
 //! | `runner` | start permission, supervision, restarts |
 //! | `api` | the commands of users |
+//! | `durability` | keeping the scope and its store in step |
 //!
 //! Most parts are used through a short-lived view, such as [`Runner`], which borrows exactly what that part may read and change. What has
 //! to go the other way is a return value, which the `Scope` passes on at once: here, in `messages` and in `timers`.
@@ -26,25 +28,28 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use super::context::Context;
-use super::crdt::{ChildKey, ClaimState, MemberRecord};
+use super::crdt::{ChildKey, ClaimState, MemberRecord, StoreLabel};
 use super::stats::nanos;
+use super::store::StoreSetup;
 use super::wire::ScopeMessage;
 use super::{
     ChildEvent, Epoch, Identity, InstanceId, Output, RequestId, Rule, RunId, ScopeId, ScopeSetup, ScopeStats, Time,
 };
 use crate::logging::line;
 use crate::spec::ChildId;
-use crate::status::{Event, NotRunning};
+use crate::status::{Event, NotRunning, StoreStatus};
 
 mod api;
 mod compat;
 mod delivery;
 mod desired;
+mod durability;
 mod messages;
 mod placement;
 mod roster;
 mod runner;
 mod state;
+mod store;
 mod sync;
 mod table;
 #[cfg(test)]
@@ -56,10 +61,12 @@ use api::{Api, ApiState, Listing};
 use compat::Downgrade;
 use delivery::{Delivery, DeliveryState};
 use desired::{Declarations, Writer};
+use durability::{Durability, DurabilityState};
 use placement::Placement;
 use roster::Roster;
 use runner::{Runner, RunnerState};
 use state::{States, Transfers};
+use store::StoreState;
 use sync::{SyncState, Syncer};
 pub(crate) use table::Activity;
 use table::Table;
@@ -79,13 +86,16 @@ pub(crate) struct Scope {
     downgrade: Downgrade,
     runner: RunnerState,
     api: ApiState,
+    /// Both are `None` in a scope without a store.
+    store: Option<Box<StoreState>>,
+    durability: Option<Box<DurabilityState>>,
 }
 
 /// Borrows the fields of a [`Writer`] from a scope, for the views that have them.
 macro_rules! with_writer {
-    ($scope:ident, $view:ident { $($field:ident: $value:expr)? }) => {
+    ($scope:ident, $view:ident { $($field:ident: $value:expr),* }) => {
         $view {
-            $($field: $value,)?
+            $($field: $value,)*
             declarations: &mut $scope.declarations,
             table: &mut $scope.table,
             roster: &$scope.roster,
@@ -145,17 +155,40 @@ impl Scope {
     }
 
     pub(crate) fn runner(&mut self) -> Runner<'_> {
-        with_writer!(self, Runner { state: &mut self.runner })
+        with_writer!(self, Runner { state: &mut self.runner, store: self.store.as_deref_mut() })
     }
 
     pub(crate) fn api(&mut self) -> Api<'_> {
         with_writer!(self, Api { state: &mut self.api })
     }
+
+    pub(crate) fn durability(&mut self) -> Option<Durability<'_>> {
+        let (state, store) = self.durability.as_deref_mut().zip(self.store.as_deref_mut())?;
+        let Scope { runner, api, declarations, table, roster, placement, sync, states, waiters, delivery, .. } = self;
+        Some(Durability {
+            state,
+            store,
+            runner,
+            api,
+            declarations,
+            table,
+            roster,
+            placement,
+            sync,
+            states,
+            waiters,
+            delivery,
+        })
+    }
+
+    pub(crate) fn store_status(&self) -> Option<&StoreStatus> {
+        self.durability.as_ref().map(|durability| durability.status())
+    }
 }
 
 // What involves several parts.
 impl Scope {
-    pub(crate) fn new(cx: &mut Context, mut setup: ScopeSetup) -> Self {
+    pub(crate) fn new(cx: &mut Context, mut setup: ScopeSetup, store: Option<StoreSetup>) -> Self {
         let (id, me) = (ScopeId::of(&setup.name), cx.me().instance);
         setup.kinds.sort();
         let mut record = MemberRecord {
@@ -192,7 +225,13 @@ impl Scope {
             downgrade: Downgrade::default(),
             runner: RunnerState::default(),
             api: ApiState::default(),
+            store: store.map(|store| Box::new(StoreState::new(store))),
+            durability: store.map(|store| Box::new(DurabilityState::new(store))),
         };
+        if let Some(store) = store {
+            record.set_store(StoreLabel { id: store.id, has_lease: false });
+            scope.table.log_changes();
+        }
         scope.roster.write_me(cx, &mut scope.table, record);
         scope.syncer().begin_settling(cx);
         scope
@@ -207,9 +246,20 @@ impl Scope {
         self.sync.is_settled()
     }
 
+    /// Settles without the state of another member, unless the store has to be read first or shows a live cluster.
+    fn settle_alone(&mut self, cx: &mut Context) {
+        if self.durability().is_none_or(|mut it| it.may_settle_alone(cx)) {
+            cx.stats.settled_alone += 1;
+            self.settle(cx);
+        } else {
+            self.syncer().postpone_settling(cx);
+        }
+    }
+
     /// Lets this node own children and carry out commands from now on.
     fn settle(&mut self, cx: &mut Context) {
-        if !self.syncer().end_settling(cx) {
+        let may_settle = self.is_settled() || self.durability().is_none_or(|mut it| it.may_settle(cx));
+        if !may_settle || !self.syncer().end_settling(cx) {
             return;
         }
         line!(SCOPE, [id = self.id()], info!(scope = ?id, "settled"));
@@ -222,6 +272,7 @@ impl Scope {
         });
         self.writer().start_listed(cx);
         cx.event(self.id(), Event::Settled);
+        self.durability().into_iter().for_each(|mut it| it.settled(cx));
         self.api().run_queued(cx);
     }
 
@@ -258,6 +309,21 @@ impl Scope {
         cx.outputs.push_back(Output::Members { scope: self.id() });
         // A claim may have arrived before the record of its member.
         self.waiters.mark_all(&mut self.table);
+        self.durability().into_iter().for_each(|mut it| it.members_changed(cx));
+    }
+
+    /// Acts on what the last input means for the store, after reconciliation.
+    pub(crate) fn advance_store(&mut self, cx: &mut Context) {
+        if let Some(mut durability) = self.durability() {
+            durability.advance(cx);
+            self.reconcile_dirty(cx);
+        }
+    }
+
+    /// Drops the reply to a command.
+    pub(crate) fn cancel(&mut self, request: RequestId) {
+        self.api().cancel(request);
+        self.durability.iter_mut().for_each(|durability| durability.cancel(request));
     }
 
     /// Handles what the runtime reports about a run.
@@ -270,6 +336,7 @@ impl Scope {
     pub(crate) fn flush(&mut self, cx: &mut Context) {
         self.delivery().send_removals(cx);
         self.runner().begin_claim_delay(cx);
+        self.durability().into_iter().for_each(|mut it| it.flush(cx));
     }
 
     /// Introduces this node to a member that has become active.
@@ -338,9 +405,10 @@ impl Scope {
 
     /// Returns why a child is not running; `None` if it is, or is not known here.
     pub(crate) fn why_not_running(&self, cx: &Context, key: &ChildKey) -> Option<NotRunning> {
-        match self.is_settled() {
-            true => self.listing().why_not_running(cx.now, key),
-            false => Some(NotRunning::NotSettled(cx.standing.clone())),
+        match self.store_status().filter(|status| **status != StoreStatus::Starting) {
+            _ if self.is_settled() => self.listing().explain(cx.now, key),
+            Some(status) => Some(NotRunning::StoreBlocks(status.to_string().into())),
+            None => Some(NotRunning::NotSettled(cx.standing.clone())),
         }
     }
 
@@ -425,11 +493,12 @@ impl Scope {
             || self.placement.owners(&self.table, &self.roster).is_left_waiting(now, key)
     }
 
-    /// The number of children that are lost when this node exits: no other member has their records, and its start-up list would not
-    /// bring them back.
+    /// The number of children that are lost when this node exits: no other member has their records, and neither its store nor its
+    /// start-up list would bring them back.
     pub(crate) fn last_copies(&self) -> usize {
         match self.roster.settled_others().next() {
             Some(_) => 0,
+            None if self.table.has_store() => self.store.as_ref().map_or(0, |store| store.journal.len()),
             None => self.table.live_len() - self.declarations.startup().restored_len(&self.table),
         }
     }
@@ -439,5 +508,6 @@ impl Scope {
         self.roster.change_me(cx, &mut self.table, |record| record.left = true);
         self.reconcile_dirty(cx);
         self.api().close(cx);
+        self.durability().into_iter().for_each(|mut it| it.close(cx));
     }
 }

@@ -224,6 +224,20 @@ metrics_table! {
     /// Handed-over states that no run received. Each is counted once in the cluster, usually by the node that starts the next run, and
     /// logged as a warning.
     states_lost,
+    /// Saved states (`ctx.load`) that runs on this node loaded from the store.
+    states_loaded,
+    /// Saves and deletes of state (`ctx.save`) that the store committed for runs on this node.
+    states_saved,
+    /// Runs that were stopped because a newer run had loaded their saved state.
+    runs_superseded,
+    /// Requests to the store. One request may carry many commands, loads or saves.
+    store_requests,
+    /// Requests to the store that failed or timed out. They are repeated.
+    store_failures,
+    /// Comparisons with the store that read all children of a scope.
+    store_comparisons,
+    /// Times that this node did not renew its lease in a scope in time, and so stopped its exclusive children.
+    leases_lost,
     /// Children that this node left to another node, because they or all children of their kind failed to start here.
     failing_declined,
     /// Temporary children that were removed instead of started a second time.

@@ -3,7 +3,9 @@
 pub(crate) mod blocking;
 pub(crate) mod context;
 pub(crate) mod kinds;
+mod saved_state;
 pub(crate) mod state_codec;
 pub(crate) mod state_use;
 pub(crate) mod stop_signal;
+pub(crate) mod store_use;
 pub(crate) mod tasks;

@@ -15,6 +15,7 @@ mod observers;
 mod outputs;
 mod pending;
 pub(crate) mod shared_state;
+mod stores;
 pub(crate) mod wake_batches;
 
 use std::collections::BTreeMap;
@@ -29,6 +30,7 @@ use self::loop_lag::LoopLag;
 use self::observers::Observers;
 use self::pending::PendingRequests;
 use self::shared_state::SharedState;
+use self::stores::{StoreResult, Stores};
 use super::api::node::LoopRequest;
 use super::api::scope_builder::ScopeParts;
 use super::child::tasks::Tasks;
@@ -68,6 +70,7 @@ struct Driver {
     seeds: Seeds,
     tasks: Tasks,
     scopes: Scopes,
+    stores: Stores,
     pending: PendingRequests,
     /// The metrics that the runtime counts, in addition to those of the state machine.
     counted: Stats,
@@ -93,6 +96,7 @@ enum Wakeup {
     Request(Option<LoopRequest>),
     Report(RunId, ChildEvent),
     Inbound(Inbound),
+    Store(StoreResult),
     RuntimeGone,
     /// The timer has fired.
     Timer,
@@ -125,6 +129,7 @@ impl Driver {
             upgrades: BTreeMap::new(),
             tasks,
             scopes: BTreeMap::new(),
+            stores: Stores::new(),
             pending: PendingRequests::default(),
             counted: Stats { datagram_buffer_bytes: datagram_buffer_bytes as u64, ..Stats::default() },
             observers,
@@ -200,6 +205,7 @@ impl Driver {
             request = inputs.requests.recv(), if !self.exit.handles_gone => Wakeup::Request(request),
             Some((run, event)) = inputs.reports.recv() => Wakeup::Report(run, event),
             Some(inbound) = inputs.inbox.recv() => Wakeup::Inbound(inbound),
+            Some(result) = self.stores.results.recv() => Wakeup::Store(result),
             _ = &mut inputs.user_runtime, if !self.exit.runtime_gone => Wakeup::RuntimeGone,
             () = self.datagrams.ready() => Wakeup::Other,
             () = self.observers.log_progress() => Wakeup::Other,
@@ -220,6 +226,7 @@ impl Driver {
             }
             Wakeup::Report(run, event) => self.on_report(now, run, event),
             Wakeup::Inbound(inbound) => self.on_inbound(now, inbound),
+            Wakeup::Store((scope, ticket, result)) => self.node.write().handle_store(now, scope, ticket, result),
             Wakeup::RuntimeGone => {
                 self.exit.runtime_gone = true;
                 line!(
@@ -245,8 +252,8 @@ impl Driver {
             {
                 self.observers.wait_timed_out(now, &parts.name, &id, &reason);
             }
-            self.node.write().cancel(request);
-            let _ = pending.reply.send(Reply::Running(Err(WaitError::Timeout)));
+            let reply = self.node.write().time_out(request);
+            let _ = pending.reply.send(reply.unwrap_or(Reply::Running(Err(WaitError::Timeout))));
         }
         if self.exit.leave_at.is_some_and(|at| at <= now) {
             self.leave(now, self.config.leave_timeout);

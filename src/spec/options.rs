@@ -140,7 +140,7 @@ impl ChildSpec {
     /// Validates the node selector and the options in it.
     pub(super) fn checked(self) -> Result<Self, SpecError> {
         let error = self.spec.group_error().or_else(|| stage_error(&self.spec)).or_else(|| node_wait_error(&self.spec));
-        let error = error.or_else(|| selector_error(&self.spec.node_selector));
+        let error = error.or_else(|| self.spec.exclusive_error()).or_else(|| selector_error(&self.spec.node_selector));
         error.map_or(Ok(self), Err)
     }
 

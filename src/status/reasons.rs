@@ -107,11 +107,14 @@ pub enum StopReason {
     /// that the other run may have written since.
     Superseded {
         /// The name of the other node. `None` if the other members declared this node down, so that any of them may have taken over the
-        /// child.
+        /// child, or if an unknown run has loaded the child's saved state.
         by: Option<Arc<str>>,
     },
     /// The child's `init` took longer than `start_timeout`. The start is retried later.
     StartTimeout,
+    /// The child is [exclusive](crate::ChildSpec::exclusive), and this node has not renewed its lease in time. The child starts again when
+    /// a node is granted its lock.
+    LeaseEnding,
 }
 
 impl fmt::Display for StopReason {
@@ -123,7 +126,8 @@ impl fmt::Display for StopReason {
             StopReason::Leaving { to: Some(to) } => write!(f, "this node is leaving, and {to} takes it over"),
             StopReason::Leaving { to: None } => f.write_str("this node is leaving"),
             StopReason::Superseded { by: Some(by) } => write!(f, "it is also running on {by}"),
-            StopReason::Superseded { by: None } => f.write_str("this node was declared down"),
+            StopReason::Superseded { by: None } => f.write_str("another run may have replaced it"),
+            StopReason::LeaseEnding => f.write_str("the lease of this node is ending"),
             StopReason::StartTimeout => f.write_str("its init timed out"),
         }
     }

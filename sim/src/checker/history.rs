@@ -202,7 +202,7 @@ pub(crate) fn scope_of(command: &Command) -> Option<ScopeId> {
         | Command::Seek { scope, .. }
         | Command::Watch { scope, .. }
         | Command::WaitUntilRunning { scope, .. } => Some(*scope),
-        Command::JoinScope(setup) => Some(ScopeId::of(&setup.name)),
+        Command::JoinScope(setup) | Command::JoinScopeWithStore(setup, _) => Some(ScopeId::of(&setup.name)),
         Command::SetKeyring { .. } | Command::Leave { .. } => None,
     }
 }

@@ -148,6 +148,7 @@ pub(crate) fn child_called(command: &Command) -> Option<&ChildId> {
         | Command::Watch { id, .. }
         | Command::WaitUntilRunning { id, .. } => Some(id),
         Command::JoinScope(_)
+        | Command::JoinScopeWithStore(_, _)
         | Command::Apply { .. }
         | Command::WhichChildren { .. }
         | Command::AwaitReady { .. }
@@ -177,7 +178,7 @@ pub(crate) fn command(command: &Command) -> String {
         members => format!(", replicated to {members} others"),
     };
     match command {
-        Command::JoinScope(setup) => format!("join the scope {}", setup.name),
+        Command::JoinScope(setup) | Command::JoinScopeWithStore(setup, _) => format!("join the scope {}", setup.name),
         Command::Start { spec, replicated: others, .. } => {
             format!("start {} ({}){}", spec.id(), self::spec(spec.spec()), replicated(*others))
         }

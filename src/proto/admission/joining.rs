@@ -1,6 +1,7 @@
 //! Joining the cluster: resolves and visits the seeds, and carries out the steps that [`Admission`](super::Admission) decides.
 
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use rand_core::Rng;
 
@@ -10,7 +11,10 @@ use crate::proto::context::{Context, Timer};
 use crate::proto::transport::auth::Auth;
 use crate::proto::transport::handshake::Acceptance;
 use crate::proto::wire::{TableEntry, TableState};
-use crate::proto::{ConnId, Output, Rule, Wakeup};
+use crate::proto::{ConnId, Output, Rule, ScopeId, Time, Wakeup};
+
+/// The shortest interval between visits to the same addresses from a store.
+const STORE_VISIT_INTERVAL: Duration = Duration::from_millis(900);
 
 /// Drives the visits to seeds.
 #[derive(Debug, Default)]
@@ -18,6 +22,7 @@ pub(crate) struct Joiner {
     is_timer_set: bool,
     /// Whether the resolver has not answered since it was last asked.
     awaits_lookup: bool,
+    next_store_visit: Time,
 }
 
 impl Joiner {
@@ -33,6 +38,15 @@ impl Joiner {
     pub(crate) fn handle_resolved(&mut self, cx: &mut Context) {
         self.awaits_lookup = false;
         self.visit_seeds(cx);
+    }
+
+    /// Visits the nodes that have a session in the store of a scope and are not members.
+    pub(crate) fn handle_store_seeds(&mut self, cx: &mut Context, scope: ScopeId, addrs: Vec<SocketAddr>) {
+        let is_due = !addrs.is_empty() && cx.now >= self.next_store_visit;
+        if cx.admission.note_store_seeds(scope, addrs) || is_due {
+            self.next_store_visit = cx.now + STORE_VISIT_INTERVAL;
+            self.visit_seeds(cx);
+        }
     }
 
     /// Visits a few of the seed addresses at which no member is known.

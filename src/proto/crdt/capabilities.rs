@@ -5,13 +5,14 @@
 use serde::{Deserialize, Serialize};
 
 use super::records::{LABELS_MAX, MemberRecord, RECORD_BYTES_MAX, record_bytes};
-use crate::spec::{KEEP_STATE, Spec};
+use crate::spec::{EXCLUSIVE, KEEP_STATE, Spec};
 
 /// The prefix of reserved labels. Users can neither see them nor select by them.
 const RESERVED: &str = "haulout:";
 /// One label with this name for each capability that 0.1.1 knows.
 const CAN: &str = "haulout:can";
-/// All later capabilities, as a hexadecimal bit set with bit 0 for the first of them. Unknown bits are ignored.
+/// All later capabilities, as a hexadecimal bit set with bit 0 for the first of them. Unknown bits are ignored. A member with
+/// a store puts a [`StoreLabel`] and a comma in front.
 const FEATURES: &str = "haulout:features";
 /// A hash of the member's list of start-up children, if it has any.
 const LIST: &str = "haulout:list";
@@ -79,7 +80,8 @@ impl Capabilities {
 
     /// Whether the member can run a child with the options of this spec. Always `false` for an option that this version does not know.
     pub(crate) fn knows_options_of(self, spec: &Spec) -> bool {
-        let knows = |option| option == KEEP_STATE && self.has(Capability::StateTransfer);
+        // An exclusive child also needs a lease, which only members that know the option have.
+        let knows = |option| option == EXCLUSIVE || option == KEEP_STATE && self.has(Capability::StateTransfer);
         !spec.has_options() || self.knows_options() && spec.shared_options().all(knows)
     }
 
@@ -90,7 +92,34 @@ impl Capabilities {
     }
 }
 
+/// What a member publishes about its store.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct StoreLabel {
+    /// The id of the store.
+    pub id: u64,
+    /// Whether the member has a lease, and so may own exclusive children.
+    pub has_lease: bool,
+}
+
+/// The labels and bytes that a record must have left for the capabilities and the store of a member.
+pub(crate) const ROOM_FOR_STORE: (usize, usize) = (4, 192);
+
 impl MemberRecord {
+    /// Publishes the member's store. Call after [`add_capabilities`](Self::add_capabilities), with [`ROOM_FOR_STORE`].
+    pub(crate) fn set_store(&mut self, StoreLabel { id, has_lease }: StoreLabel) {
+        if let Some((_, value)) = self.labels.iter_mut().find(|(name, _)| name == FEATURES) {
+            let bits = value.rsplit(',').next().unwrap_or_default();
+            *value = format!("store={id:016x}{},{bits:0>7}", if has_lease { '+' } else { '-' });
+        }
+    }
+
+    /// Returns the member's store.
+    pub fn store(&self) -> Option<StoreLabel> {
+        let (_, features) = self.labels.iter().find(|(name, _)| name == FEATURES)?;
+        let (id, lease) = features.split(',').find_map(|part| part.strip_prefix("store="))?.split_at_checked(16)?;
+        Some(StoreLabel { id: u64::from_str_radix(id, 16).ok()?, has_lease: lease == "+" })
+    }
+
     /// Adds a reserved label if the user's labels leave room for it. Returns whether it was added.
     fn add_reserved(&mut self, name: &str, value: &str) -> bool {
         self.labels.push((name.into(), value.into()));

@@ -24,6 +24,11 @@ impl ChildKey {
         ChildKey { hash: XxHash3_64::oneshot(id.as_bytes()), id }
     }
 
+    /// Returns a key that sorts before that of every child.
+    pub(crate) fn lowest() -> Self {
+        ChildKey::first_at(0)
+    }
+
     /// Returns the XXH3-64 of the id.
     pub fn hash(&self) -> u64 {
         self.hash
@@ -240,7 +245,24 @@ pub enum ClaimState {
     Declined,
 }
 
+/// The beginning of [`Claim::last_error`] while a child waits for its lock. Older versions show it as it is.
+const LOCK_HELD_BY: &str = "waiting for its lock, which is held by ";
+
 impl Claim {
+    /// Returns the text that names the holder of a child's lock.
+    pub(crate) fn lock_held_by(holder: &str) -> String {
+        let mut text = format!("{LOCK_HELD_BY}{holder}");
+        while text.len() > 256 {
+            text.pop();
+        }
+        text
+    }
+
+    /// Returns the holder that [`lock_held_by`](Self::lock_held_by) has named.
+    pub(crate) fn lock_holder(text: &str) -> Option<&str> {
+        text.strip_prefix(LOCK_HELD_BY)
+    }
+
     /// Whether the child's code may be running on that member.
     pub fn is_live(&self) -> bool {
         self.state != ClaimState::Declined

@@ -230,6 +230,11 @@ impl<K: Key, V: Value + Clone> Replica<K, V> {
         mix(self.trie.root())
     }
 
+    /// Returns the wrapping sum of [`record_hash`] over all records.
+    pub fn checksum(&self) -> u64 {
+        self.trie.root()
+    }
+
     /// Returns the depth of the trie of sums.
     pub fn depth(&self) -> usize {
         self.trie.depth()
@@ -315,7 +320,8 @@ impl<K: Key, V: Value + Clone> Replica<K, V> {
         self.merge(store, key, record)
     }
 
-    fn is_left_to_pull(&self, dot: Dot) -> bool {
+    /// Whether [`put`](Self::put) would ignore this dot, because the open pull may bring it.
+    pub(crate) fn is_left_to_pull(&self, dot: Dot) -> bool {
         let Some(pull) = self.pull.as_ref().filter(|pull| pull.top.is_some()) else { return false };
         let is_unclear = pull.seen.is_unclear(dot.writer) && !self.rules.lacks(Rule::IgnoreUnclear);
         (is_unclear || pull.seen.theirs().contains(dot)) && !self.rules.lacks(Rule::IgnoreWhilePulling)
@@ -374,7 +380,7 @@ impl<K: Key, V: Value + Clone> Replica<K, V> {
     }
 
     /// Advances the logical clock, with a cap so that a bogus value can't make it overflow.
-    fn note_top(&mut self, birth: u64) {
+    pub(crate) fn note_top(&mut self, birth: u64) {
         self.top = self.top.max(birth.min(CLOCK_MAX));
     }
 
@@ -550,6 +556,12 @@ impl<K: Key, V: Value + Clone> Replica<K, V> {
             self.seen.union(pull.seen.theirs());
             pull.top.into_iter().for_each(|top| self.note_top(top));
         }
+    }
+
+    /// Adopts the seen dots of a replica whose records have all been merged. This instance's own are left out, as R7 requires.
+    pub(crate) fn adopt_seen(&mut self, mut seen: Seen) {
+        seen.forget(self.me);
+        self.seen.union(&seen);
     }
 
     /// Aborts the pull. Records that were applied stay, but the peer's seen dots are not adopted.

@@ -34,6 +34,7 @@ impl Node {
         }
         let cx = &mut self.cx;
         self.scopes.values_mut().for_each(|scope| scope.reconcile_dirty(cx));
+        self.scopes.values_mut().for_each(|scope| scope.advance_store(cx));
         self.slots.grant(cx, &mut self.scopes);
         if cx.subcommands.is_any_answered() {
             self.scopes.values_mut().for_each(|scope| scope.api().collect_apply_replies(cx));

@@ -167,7 +167,9 @@ impl Leave {
         if ((is_late || has_all_moved) && !awaits_newcomer && !runs_anything(scopes))
             || cx.rules.lacks(Rule::LeaveWaitsForChildren)
         {
-            if !is_late && self.calls.is_pending(cx, scopes) {
+            let closes_session =
+                |scope: &mut Scope, cx: &mut Context| scope.durability().is_some_and(|mut it| it.finish(cx));
+            if !is_late && self.calls.is_pending(cx, scopes) || in_any_scope(cx, scopes, closes_session) {
                 leaving.schedule_check(cx, scopes);
             } else if leaving.has_synced(cx, scopes) {
                 return self.current.take().map(|leaving| Farewell::announce(cx, scopes, leaving.requests));

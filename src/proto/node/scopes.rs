@@ -4,10 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use crate::error::{JoinScopeError, Unavailable};
+use crate::error::{JoinScopeError, SpecError, StoreError, Unavailable};
 use crate::proto::context::Context;
+use crate::proto::crdt::capabilities::ROOM_FOR_STORE;
 use crate::proto::crdt::records::{LABELS_MAX, RECORD_BYTES_MAX, record_bytes};
 use crate::proto::scope::Scope;
+use crate::proto::store::{LEASE_RANGE, StoreSetup};
 use crate::proto::transport::packer::ScopeHeaders;
 use crate::proto::wire::{Message, ROOTS_MAX, Roots, ScopeMessage};
 use crate::proto::{Identity, InstanceId, ScopeId, ScopeSetup};
@@ -18,7 +20,12 @@ use crate::status::{Event, MemberInfo, Standing};
 pub(super) type Scopes = BTreeMap<ScopeId, Scope>;
 
 /// Validates a setup and adds its scope.
-pub(super) fn join(cx: &mut Context, scopes: &mut Scopes, setup: ScopeSetup) -> Result<ScopeId, JoinScopeError> {
+pub(super) fn join(
+    cx: &mut Context,
+    scopes: &mut Scopes,
+    setup: ScopeSetup,
+    store: Option<StoreSetup>,
+) -> Result<ScopeId, JoinScopeError> {
     if cx.draining {
         return Err(Unavailable::Leaving.into());
     }
@@ -50,12 +57,29 @@ pub(super) fn join(cx: &mut Context, scopes: &mut Scopes, setup: ScopeSetup) -> 
     if let Some((_, reason)) = group_conflict(&setup.children) {
         return Err(reason.into());
     }
-    scopes.insert(id, Scope::new(cx, setup));
+    check_store(&setup, store)?;
+    scopes.insert(id, Scope::new(cx, setup, store));
     cx.add_scope(id);
     if cx.standing != Standing::Looking {
         cx.event(id, Event::Standing(cx.standing.clone()));
     }
     Ok(id)
+}
+
+fn check_store(setup: &ScopeSetup, store: Option<StoreSetup>) -> Result<(), JoinScopeError> {
+    let Some(StoreSetup { lease, .. }) = store else {
+        let has_exclusive = setup.children.iter().any(|child| child.spec().is_exclusive());
+        return if has_exclusive { Err(SpecError::ExclusiveWithoutStore.into()) } else { Ok(()) };
+    };
+    let (labels_max, bytes_max) = (LABELS_MAX - ROOM_FOR_STORE.0, RECORD_BYTES_MAX - ROOM_FOR_STORE.1);
+    let reason = if !LEASE_RANGE.contains(&lease) {
+        format!("the lease is {lease:?}, and must be between a second and an hour")
+    } else if setup.labels.len() > labels_max || record_bytes(&setup.version, &setup.kinds, &setup.labels) > bytes_max {
+        format!("a node with a store may have {labels_max} labels, and {bytes_max} bytes of kinds, labels and version")
+    } else {
+        return Ok(());
+    };
+    Err(StoreError::Config(reason.into()).into())
 }
 
 /// Whether this node has settled in any scope.

@@ -319,8 +319,15 @@ impl Nodes {
             Output::Event { event, .. } => self.events.push((from, event)),
             Output::Members { .. } | Output::Standing(_) | Output::Left => {}
             Output::Calls { .. } | Output::CallFrame { .. } | Output::NoCalls { .. } => {}
-            Output::MemberDown { .. } | Output::DrainCalls | Output::CheckCalls { .. } | Output::CallsServed { .. } => {
-            }
+            Output::MemberDown { .. }
+            | Output::DrainCalls
+            | Output::CheckCalls { .. }
+            | Output::CallsServed { .. }
+            | Output::RevokeChild { .. }
+            | Output::Lease { .. }
+            | Output::Store(_)
+            | Output::Loaded { .. }
+            | Output::Saved { .. } => {}
         }
     }
 

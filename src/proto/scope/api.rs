@@ -11,7 +11,7 @@ use super::state::States;
 use super::sync::SyncState;
 use super::table::Table;
 use super::waiters::Waiters;
-use crate::error::{StartError, Unavailable, WaitError};
+use crate::error::{ApplyError, SpecError, StartError, Unavailable, WaitError};
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::{Command, Reply, RequestId, Time};
@@ -32,6 +32,8 @@ use watch::Inquiry;
 pub(crate) struct ApiState {
     /// The commands that wait for this node to settle, in order of arrival.
     queued: BTreeMap<RequestId, Command>,
+    /// The changes that have to wait for the store. `durability` gives them back as subcommands.
+    for_store: Vec<(RequestId, Command)>,
     searches: BTreeMap<u64, Search>,
     inquiries: BTreeMap<ChildKey, Inquiry>,
     /// Until when applies wait for their earlier starts to be delivered.
@@ -42,6 +44,10 @@ impl ApiState {
     /// The number of commands that wait for this node to settle.
     pub(super) fn queued_len(&self) -> usize {
         self.queued.len()
+    }
+
+    pub(super) fn take_for_store(&mut self) -> Vec<(RequestId, Command)> {
+        std::mem::take(&mut self.for_store)
     }
 
     pub(super) fn searches_len(&self) -> usize {
@@ -55,6 +61,27 @@ impl ApiState {
             Command::WaitUntilRunning { id, .. } => Some(id),
             _ => None,
         }
+    }
+}
+
+fn is_change(command: &Command) -> bool {
+    matches!(
+        command,
+        Command::Start { .. } | Command::Update { .. } | Command::Terminate { .. } | Command::Apply { .. }
+    )
+}
+
+/// Returns the reply to a command that needs a store, for a node that has none.
+fn refusal_without_store(command: &Command) -> Option<Reply> {
+    let error = SpecError::ExclusiveWithoutStore;
+    match command {
+        Command::Start { spec, .. } if spec.spec().is_exclusive() => Some(Reply::Started(Err(error.into()))),
+        Command::Update { spec, .. } if spec.spec().is_exclusive() => Some(Reply::Updated(Err(error.into()))),
+        Command::Apply { set, .. } => {
+            let id = set.children().iter().find(|child| child.spec().is_exclusive())?.id().clone();
+            Some(Reply::Applied(Err(ApplyError::Spec { id, reason: error })))
+        }
+        _ => None,
     }
 }
 
@@ -94,6 +121,12 @@ impl Api<'_> {
         if !self.sync.is_settled() {
             return self.queue(cx, request, command);
         }
+        if self.table.has_store() && is_change(&command) && !request.is_subcommand() {
+            return self.state.for_store.push((request, command));
+        }
+        if let Some(refusal) = refusal_without_store(&command).filter(|_| !self.table.has_store()) {
+            return cx.reply(request, refusal);
+        }
         match command {
             Command::Start { spec, replicated, .. } => match self.owners().group_conflict(&spec, false) {
                 Some(group_conflict) => cx.reply(request, Reply::Started(Err(group_conflict.into()))),
@@ -115,7 +148,10 @@ impl Api<'_> {
             Command::WaitUntilRunning { id, .. } => self.wait_until_running(cx, request, ChildKey::new(id)),
             Command::Seek { id, not, .. } => self.look_up(cx, request, ChildKey::new(id), not),
             Command::Watch { id, known, .. } => self.watch(cx, request, &ChildKey::new(id), known),
-            Command::JoinScope(_) | Command::SetKeyring { .. } | Command::Leave { .. } => {
+            Command::JoinScope(_)
+            | Command::JoinScopeWithStore(..)
+            | Command::SetKeyring { .. }
+            | Command::Leave { .. } => {
                 debug_assert!(false, "node commands are not routed to a scope");
             }
         }
@@ -139,9 +175,9 @@ impl Api<'_> {
         }
     }
 
-    /// Fails the queued commands if the cluster has refused this node for too long.
-    pub(super) fn refuse_queued(&mut self, cx: &mut Context) {
-        let Some(unavailable) = cx.shut_out() else { return };
+    /// Fails the queued commands if the cluster or the store has kept this node from settling for too long.
+    pub(super) fn refuse_queued(&mut self, cx: &mut Context, does_store_block: bool) {
+        let Some(unavailable) = cx.shut_out().or(does_store_block.then_some(Unavailable::Store)) else { return };
         for request in std::mem::take(&mut self.state.queued).into_keys() {
             cx.reply(request, Reply::Unavailable(unavailable));
         }
@@ -151,12 +187,6 @@ impl Api<'_> {
     pub(crate) fn cancel(&mut self, request: RequestId) {
         let applying = self.declarations.sets().applying().values_mut();
         applying.filter(|it| it.request == Some(request)).for_each(|it| it.request = None);
-        let is_change = |command: &Command| {
-            matches!(
-                command,
-                Command::Start { .. } | Command::Update { .. } | Command::Terminate { .. } | Command::Apply { .. }
-            )
-        };
         if self.state.queued.get(&request).is_some_and(|command| !is_change(command)) {
             self.state.queued.remove(&request);
         }

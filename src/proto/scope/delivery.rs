@@ -12,6 +12,7 @@ use crate::proto::base::silence::Silence;
 use crate::proto::context::Context;
 use crate::proto::crdt::{BucketMap, ChildKey};
 use crate::proto::{RequestId, Rule};
+use crate::status::Event;
 
 mod acks;
 mod batches;
@@ -44,6 +45,8 @@ pub(crate) struct DeliveryState {
     silence: Silence,
     /// Numbers the requests that `Found` and `Report` messages answer.
     tokens: u64,
+    /// In a scope with a store: the completions that all members know of. They are reported when the store does too.
+    completions: Vec<Event>,
 }
 
 impl DeliveryState {
@@ -65,6 +68,10 @@ impl DeliveryState {
     pub(super) fn next_token(&mut self) -> u64 {
         self.tokens += 1;
         self.tokens
+    }
+
+    pub(super) fn take_completions(&mut self) -> Vec<Event> {
+        std::mem::take(&mut self.completions)
     }
 
     pub(super) fn silence(&mut self) -> &mut Silence {
@@ -104,9 +111,16 @@ impl Delivery<'_> {
         affected
     }
 
+    fn report(&mut self, cx: &mut Context, completion: Event) {
+        match self.table.has_store() {
+            true => self.state.completions.push(completion),
+            false => cx.event(self.table.scope(), completion),
+        }
+    }
+
     /// Drops everything in flight, because the node has left. Events that waited for a removal are emitted now.
     pub(super) fn close(&mut self, cx: &mut Context) {
-        std::mem::take(&mut self.state.removals).into_events().for_each(|event| cx.event(self.table.scope(), event));
+        std::mem::take(&mut self.state.removals).into_events().for_each(|event| self.report(cx, event));
         self.state.puts = BucketMap::default();
         self.state.batches = Batches::default();
     }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::table::Table;
 use crate::logging::line;
 use crate::proto::context::Context;
-use crate::proto::crdt::{Capabilities, ChildKey, MemberRecord, Owned, OwnedKey, Record};
+use crate::proto::crdt::{Capabilities, ChildKey, MemberRecord, Owned, OwnedKey, Record, StoreLabel};
 use crate::proto::placement::Candidate;
 use crate::proto::wire::ScopeMessage;
 use crate::proto::{Identity, InstanceId, Rule, ScopeId};
@@ -183,6 +183,13 @@ impl Roster {
         let mut record = MemberRecord::clone(&member.record);
         change(&mut record);
         self.write_me(cx, table, record);
+    }
+
+    /// Publishes whether this node has a lease, if that has changed.
+    pub(super) fn set_lease(&mut self, cx: &mut Context, table: &mut Table, has_lease: bool) {
+        if let Some(store) = self.get(self.me).and_then(|me| me.store).filter(|store| store.has_lease != has_lease) {
+            self.change_me(cx, table, |record| record.set_store(StoreLabel { has_lease, ..store }));
+        }
     }
 
     /// Writes this node's member record, and publishes it.

@@ -9,6 +9,7 @@ use super::desired::{Declarations, Writer};
 use super::placement::{Owners, Placement};
 use super::roster::Roster;
 use super::state::{States, Transfers};
+use super::store::StoreState;
 use super::sync::SyncState;
 use super::table::{Downtimes, Table};
 use super::waiters::Waiters;
@@ -28,6 +29,7 @@ mod progress;
 mod reconcile;
 mod restarts;
 mod start_slots;
+mod store_requests;
 mod supervision;
 #[cfg(test)]
 mod tests;
@@ -104,6 +106,7 @@ impl RunnerState {
 /// [`RunnerState`] with the parts that it uses.
 pub(crate) struct Runner<'a> {
     pub(super) state: &'a mut RunnerState,
+    pub(super) store: Option<&'a mut StoreState>,
     pub(super) declarations: &'a mut Declarations,
     pub(super) table: &'a mut Table,
     pub(super) roster: &'a Roster,

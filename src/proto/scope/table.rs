@@ -25,7 +25,7 @@ mod tests;
 use children::Counts;
 pub(crate) use children::{Activity, Child};
 pub(crate) use downtime::{Downtime, Downtimes};
-pub(crate) use local::{Asker, Local, Phase, PreviousRun, Run, RunEnd};
+pub(crate) use local::{Asker, Local, Phase, PreviousRun, Run, RunEnd, StoreWait};
 pub(crate) use replication::Replicas;
 pub(crate) use round::{Round, Slot};
 pub(crate) use storage::Entry;
@@ -55,6 +55,8 @@ pub(crate) struct Table {
     dirty: Vec<ChildKey>,
     /// How many records were refused because another process wrote them under this node's instance id.
     forged: u32,
+    /// In a scope with a store: the children whose records this node has changed, each with the version that it replaced or removed.
+    changes: Option<Vec<(ChildKey, Option<Dot>)>>,
 }
 
 /// Whether a run is known of this version of a child, or of the one that it replaces.
@@ -77,6 +79,7 @@ impl Table {
             declined: BTreeSet::new(),
             dirty: Vec::new(),
             forged: 0,
+            changes: None,
         }
     }
 

@@ -19,9 +19,10 @@ impl Scope {
             }
             ScopeTimer::Sync => self.syncer().check(cx),
             ScopeTimer::Settle => {
-                self.api().refuse_queued(cx);
+                let does_store_block = self.durability.as_ref().is_some_and(|it| it.is_blocked(cx.now));
+                self.api().refuse_queued(cx, does_store_block);
                 if self.syncer().check_settling(cx) {
-                    self.settle(cx);
+                    self.settle_alone(cx);
                 }
             }
             ScopeTimer::Reminder(key) => self.waiters.remind(cx, &mut self.table, &self.roster, &key),
@@ -50,6 +51,7 @@ impl Scope {
             ScopeTimer::Search(token) => self.api().retry_search(cx, token),
             ScopeTimer::Inquiry(key, token) => self.api().retry_inquiry(cx, &key, token),
             ScopeTimer::Apply => self.api().continue_applies(cx),
+            ScopeTimer::Store => self.durability().into_iter().for_each(|mut it| it.handle_timer(cx)),
         }
     }
 
@@ -68,8 +70,10 @@ impl Scope {
         self.syncer().check(cx);
     }
 
-    /// Forgets writers that are long dead.
+    /// Forgets writers that are long dead. A store never does, and a node that did could not tell that its rows are outdated.
     pub(crate) fn prune(&mut self, cx: &mut Context) {
-        self.table.prune(cx, self.declarations.startup().writers());
+        if !self.table.has_store() {
+            self.table.prune(cx, self.declarations.startup().writers());
+        }
     }
 }

@@ -61,6 +61,7 @@ impl StartOrUpdate {
                 Ok(false) => return Ok(StartedOrUpdated::Existing),
                 Err(UpdateError::NotFound) => {}
                 Err(UpdateError::NotRunning(late)) => return Err(StartError::NotRunning(late)),
+                Err(UpdateError::Store(error)) => return Err(error.into()),
                 Err(UpdateError::Spec(error)) => return Err(error.into()),
                 Err(UpdateError::Unavailable(error)) => return Err(error.into()),
             }

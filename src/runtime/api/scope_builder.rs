@@ -15,6 +15,7 @@ use crate::proto::{Reply, ScopeSetup};
 use crate::runtime::child::context::{BoxError, Child, ChildContext};
 use crate::runtime::child::kinds::{self, Runner};
 use crate::runtime::observe::workers::{DeferredDrop, DeliveryQueue};
+use crate::runtime::store::Store;
 use crate::spec::{ChildSpec, Kind};
 use crate::status::{Event, MemberInfo};
 
@@ -24,6 +25,7 @@ pub struct ScopeBuilder {
     node: Node,
     setup: ScopeSetup,
     runners: BTreeMap<Kind, Runner>,
+    store: Option<Store>,
     error: Option<JoinScopeError>,
 }
 
@@ -32,6 +34,8 @@ pub(crate) struct ScopeParts {
     pub(crate) name: Arc<str>,
     /// Holds whatever the user's closures have captured.
     pub(crate) runners: DeferredDrop<BTreeMap<Kind, Runner>>,
+    /// The loop takes it when it registers the scope.
+    pub(crate) store: Option<Store>,
     pub(crate) events: broadcast::Sender<Event>,
     /// Delivers the member list to users' receivers, which may be holding a borrow of it.
     pub(crate) members: DeliveryQueue<Vec<MemberInfo>>,
@@ -48,7 +52,7 @@ impl ScopeBuilder {
             children: Vec::new(),
             members_min: 1,
         };
-        ScopeBuilder { node, setup, runners: BTreeMap::new(), error: None }
+        ScopeBuilder { node, setup, runners: BTreeMap::new(), store: None, error: None }
     }
 
     /// Registers a typed kind, so that this node can run children of type `C`. This includes children that were started under one of its
@@ -179,6 +183,27 @@ impl ScopeBuilder {
         self
     }
 
+    /// Gives the scope a store. Default: none, so children are lost when all nodes stop.
+    ///
+    /// With a store, a start, update, terminate or apply is durable when it returns, children can [save](ChildContext::save) state and be
+    /// [exclusive](ChildSpec::exclusive), and nodes find each other without seeds. Give every node of the scope the same store. It can be
+    /// added by a rolling deploy, and its guarantees hold once [every member](Supervisor::store_status) has it. A node with a store can
+    /// have 12 labels.
+    ///
+    /// # Example
+    /// ```no_run
+    /// # async fn example(node: haulout::Node) -> Result<(), haulout::BoxError> {
+    /// let store = haulout::Store::connect("postgres://app@db/app").await?;
+    /// let supervisor = node.scope("bank").store(store).join().await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    #[doc(alias = "database", alias = "persistence", alias = "durable")]
+    pub fn store(mut self, store: Store) -> Self {
+        self.store = Some(store);
+        self
+    }
+
     /// Sets how many members, including this node, must join before the scope's first child is placed. 0 counts as 1. Default: 1.
     ///
     /// This keeps the first nodes of a new cluster from running every child until the others arrive. It applies only to that initial
@@ -232,7 +257,7 @@ impl ScopeBuilder {
     /// # Errors
     /// [`JoinScopeError`]. Nothing was changed.
     pub async fn join(self) -> Result<Supervisor, JoinScopeError> {
-        let ScopeBuilder { node, setup, runners, error } = self;
+        let ScopeBuilder { node, setup, runners, store, error } = self;
         if let Some(error) = error {
             return Err(error);
         }
@@ -246,6 +271,7 @@ impl ScopeBuilder {
         let parts = ScopeParts {
             name: name.as_str().into(),
             runners: workers.defer_drop(runners),
+            store,
             events,
             members: workers.queue(move |infos| drop(members.send_replace(infos))),
         };

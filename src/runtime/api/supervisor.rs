@@ -17,7 +17,7 @@ use crate::proto::{self, Command, Page, Reply, ScopeId, ScopeStats, Time, Unknow
 use crate::runtime::clock::Clock;
 use crate::runtime::rpc::{Access, CallEach, ChildRef, Request};
 use crate::spec::{ChildId, ChildSpec};
-use crate::status::{ChildInfo, Event, Location, MemberInfo, NotRunning, Which};
+use crate::status::{ChildInfo, Event, Location, MemberInfo, NotRunning, StoreStatus, Which};
 
 /// The number of a scope's events that are buffered for a slow receiver.
 pub(crate) const EVENTS_KEPT: usize = 1_024;
@@ -440,6 +440,24 @@ impl Supervisor {
             Unknown::Child => WaitError::NotFound,
             Unknown::Scope => Unavailable::NodeGone.into(),
         })
+    }
+
+    /// Returns the status of the scope's store on this node, or `None` if the scope was joined without one. [`Event::Store`] and the log
+    /// report its changes.
+    ///
+    /// # Errors
+    /// [`Unavailable::NodeGone`] if the node has left.
+    ///
+    /// # Example
+    /// ```no_run
+    /// # async fn example(supervisor: haulout::Supervisor) -> Result<(), haulout::Unavailable> {
+    /// let is_durable = supervisor.store_status().await? == Some(haulout::StoreStatus::Durable);
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub async fn store_status(&self) -> Result<Option<StoreStatus>, Unavailable> {
+        let scope = self.inner.scope;
+        self.inner.node.read(move |node| node.store_status(scope)).await
     }
 
     /// Executes a command in this scope.

@@ -18,10 +18,11 @@ use super::blocking::Polls;
 use super::state_codec::{self, StateType};
 use super::state_use::{Reading, StateUse};
 use super::stop_signal::{PendingWakes, StopLevel, StopNotice, StopSignal, Unread};
+use super::store_use::StoreUse;
 use super::tasks::shortened;
 use crate::error::{SpecError, StateError};
 use crate::proto::rpc::{Ended, ReplyAddress, RunMark, Target};
-use crate::proto::{ChildEvent, Epoch, RunId, ScopeId, StartChild};
+use crate::proto::{ChildEvent, Epoch, RunId, ScopeId, StartChild, Time};
 use crate::runtime::clock::Clock;
 use crate::runtime::observe::log_writer::NodeSpan;
 use crate::runtime::rpc::{Access, ChildRef, Dispatcher, Inbox, InboxReader};
@@ -133,6 +134,8 @@ pub(crate) struct StartInfo {
     pub(crate) state_status: StateStatus,
     /// Present if the run waits for start permission after its `init`. Such a run does not share this struct either.
     pub(crate) permission: Option<OnceLock<Permission>>,
+    /// Present in a scope with a store, where no run shares this struct.
+    pub(crate) store: Option<Arc<StoreUse>>,
     pub(crate) services: Arc<NodeServices>,
 }
 
@@ -199,6 +202,30 @@ impl ChildContext {
         self.inner.start_info.services.polls.during(self.inner.run, poll)
     }
 
+    /// Polls the child. An exclusive run whose lease has ended is aborted instead.
+    pub(crate) fn poll_authorised<T>(&self, poll: impl FnOnce() -> Poll<T>) -> Poll<T> {
+        let Some(store) = self.store_use().filter(|store| store.is_exclusive()) else { return poll() };
+        store.execute(poll).unwrap_or_else(|| {
+            self.revoke().wake();
+            Poll::Pending
+        })
+    }
+
+    /// Aborts an exclusive run whose lease has ended.
+    pub(crate) fn revoke(&self) -> PendingWakes {
+        self.store_use().inspect(|store| store.revoke());
+        self.raise(StopLevel::Abort, StopNotice { reason: StopReason::LeaseEnding, abort_at: Some(Time::ZERO) })
+    }
+
+    pub(crate) fn store_use(&self) -> Option<&Arc<StoreUse>> {
+        self.inner.start_info.store.as_ref()
+    }
+
+    /// Sends an event of this run to the protocol loop. That fails only if the node is gone, and then the event is irrelevant.
+    pub(crate) fn send_event(&self, event: ChildEvent) {
+        let _ = self.inner.start_info.services.reports.send((self.inner.run, event));
+    }
+
     /// Returns the child's id.
     pub fn id(&self) -> &ChildId {
         &self.inner.id
@@ -206,7 +233,7 @@ impl ChildContext {
 
     /// Returns the number of this run, which is higher than that of every earlier run known to this node.
     ///
-    /// Epochs start over when the whole cluster restarts, so an epoch is not a fencing token across such a restart. With
+    /// Epochs start over when the whole cluster restarts, so an epoch is not a fencing token across such a restart; see [`token`](Self::token). With
     /// [`init_first`](crate::ChildSpec::init_first), the epoch is final only after `init` has returned.
     pub fn epoch(&self) -> Epoch {
         self.inner.start_info.permitted().map_or(self.inner.epoch, |permission| permission.epoch)
@@ -299,7 +326,7 @@ impl ChildContext {
     /// When the child moves, the next run starts as soon as its node has the state; 10 kB take about one round trip. Without state there is
     /// no delay. A leaving node stays until the next run has the state.
     ///
-    /// The state is kept only in memory, so write to disk whatever must survive a crash. The next run starts without it if either node
+    /// The state is kept only in memory, so [`save`](Self::save) whatever must survive a crash. The next run starts without it if either node
     /// dies, if the transfer stalls for [`state_timeout`](crate::NodeBuilder::state_timeout) or outlasts `leave_timeout`, or if no other
     /// node can take it. The loss is logged, counted, and reported to the next run by [`state_status`](Self::state_status). An update
     /// discards the state unless the spec has [`keep_state`](crate::ChildSpec::keep_state).
@@ -363,7 +390,7 @@ impl ChildContext {
             Err(error) => Reading::Failed(shortened(&error.to_string())),
         };
         if self.inner.signal.use_state(|state| state.note_reading(reading)) {
-            let _ = start_info.services.reports.send((self.inner.run, ChildEvent::UsesState));
+            self.send_event(ChildEvent::UsesState);
         }
         state
     }
@@ -531,18 +558,18 @@ impl ChildContext {
     /// Reports the state that this run leaves to the next one. Called when the run ends.
     pub(crate) fn report_state(&self, has_failed: bool) {
         if let Some(event) = self.inner.signal.take_state_use().and_then(|state| state.into_event(has_failed)) {
-            let _ = self.inner.start_info.services.reports.send((self.inner.run, event));
+            self.send_event(event);
         }
     }
 
-    /// Reports an event of this run. Sending fails only if the node is gone, and then the event is irrelevant.
+    /// Reports a step in the life cycle of this run.
     pub(crate) fn report(&self, event: ChildEvent) {
-        let reports = &self.inner.start_info.services.reports;
         if !matches!(event, ChildEvent::Started | ChildEvent::Prepared) {
             // Close the inbox before reporting the end, because the next run may start on this node.
             self.end_inbox(self.stop_level() == StopLevel::StartTimeout);
+            self.store_use().inspect(|store| store.end());
         }
-        let _ = reports.send((self.inner.run, event));
+        self.send_event(event);
     }
 
     /// Gives start permission to a prepared run.

@@ -19,6 +19,7 @@ use super::blocking::Threads;
 use super::context::{ChildContext, NodeServices, Permission, StartInfo};
 use super::kinds::{Failure, Runner, panic_text};
 use super::stop_signal::{StopLevel, StopNotice};
+use super::store_use::{Completed, SharedLease, StoreUse};
 use crate::logging::{line, target};
 use crate::proto::{ChildEvent, RunId, RunTable, StartChild, Time};
 use crate::runtime::clock::Clock;
@@ -34,6 +35,15 @@ const ERROR_BYTES_MAX: usize = 256;
 
 /// A wake-up this late means that the whole process was paused, including the children.
 const PAUSE_THRESHOLD: Duration = Duration::from_millis(500);
+
+/// How long an exclusive run may go on executing after its lease has ended, before that is reported.
+const OVERRUN_MAX: Duration = Duration::from_millis(100);
+
+/// How long the log has to write that report before the process is aborted.
+const ABORT_DELAY: Duration = Duration::from_millis(20);
+
+/// The name of a scope, and this node's lease if the scope has a store.
+pub(crate) type Place<'a> = (&'a Arc<str>, Option<&'a Arc<SharedLease>>);
 
 /// The size of the cache of [`StartInfo`]s. More are needed only if children arrive from more nodes than this.
 const START_INFOS_MAX: usize = 64;
@@ -64,6 +74,10 @@ enum Phase {
     Starting,
     Running,
     Stopping,
+    /// It is exclusive, and its lease has ended.
+    Revoked,
+    /// It has gone on executing, and has asked for the process to be aborted in that case.
+    Fatal,
 }
 
 impl Tasks {
@@ -97,13 +111,13 @@ impl Tasks {
     }
 
     /// Starts a run in the named scope.
-    pub(crate) fn start(&mut self, now: Time, start: StartChild, runner: &Runner, scope: &Arc<str>) {
-        let start_info = self.start_info(scope, &start);
+    pub(crate) fn start(&mut self, now: Time, start: StartChild, runner: &Runner, place: Place<'_>) {
+        let start_info = self.start_info(place, &start);
         self.begin(now, start, runner, start_info);
     }
 
     /// Runs the `init` of a child, which then waits for [`permit`](Self::permit).
-    pub(crate) fn prepare(&mut self, now: Time, start: StartChild, runner: &Runner, scope: &Arc<str>) {
+    pub(crate) fn prepare(&mut self, now: Time, start: StartChild, runner: &Runner, (scope, lease): Place<'_>) {
         let (scope, reason, services) = (scope.clone(), start.reason.clone(), self.services.clone());
         let start_info = StartInfo {
             scope,
@@ -111,6 +125,7 @@ impl Tasks {
             inherited: None,
             state_status: start.state_status,
             permission: Some(OnceLock::new()),
+            store: lease.map(|lease| Arc::new(StoreUse::new(lease, None))),
             services,
         };
         self.begin(now, start, runner, Arc::new(start_info));
@@ -139,7 +154,7 @@ impl Tasks {
     }
 
     /// Returns the data that a run shares with the others of its scope that have the same start reason, as nearly all do.
-    fn start_info(&mut self, scope: &Arc<str>, start: &StartChild) -> Arc<StartInfo> {
+    fn start_info(&mut self, (scope, lease): Place<'_>, start: &StartChild) -> Arc<StartInfo> {
         let (reason, state_status) = (&start.reason, start.state_status);
         let is_same = |start_info: &&Arc<StartInfo>| {
             start_info.reason == *reason && start_info.state_status == state_status && start_info.scope == *scope
@@ -148,10 +163,18 @@ impl Tasks {
             return start_info.clone();
         }
         let (scope, inherited, services) = (scope.clone(), start.inherited.clone(), self.services.clone());
-        let start_info =
-            Arc::new(StartInfo { scope, reason: reason.clone(), inherited, state_status, permission: None, services });
+        let store = lease.map(|lease| Arc::new(StoreUse::new(lease, start.token)));
+        let start_info = Arc::new(StartInfo {
+            scope,
+            reason: reason.clone(),
+            inherited,
+            state_status,
+            permission: None,
+            store,
+            services,
+        });
         // Errors differ from child to child.
-        if start.inherited.is_none() && !matches!(reason, StartReason::Restarted { .. }) {
+        if start.inherited.is_none() && lease.is_none() && !matches!(reason, StartReason::Restarted { .. }) {
             if self.start_infos.len() >= START_INFOS_MAX {
                 self.start_infos.retain(|start_info| Arc::strong_count(start_info) > 1);
                 self.start_infos.truncate(START_INFOS_MAX / 2);
@@ -206,12 +229,48 @@ impl Tasks {
         self.replace_deadline(run, old_deadline, new_deadline);
     }
 
+    /// Aborts an exclusive run whose lease has ended. Does nothing if it has ended.
+    pub(crate) fn revoke(&mut self, now: Time, run: RunId) {
+        let Some(Run { ctx, phase, deadline }) = self.runs.get_mut(run) else { return };
+        ctx.revoke().wake();
+        *phase = Phase::Revoked;
+        let old_deadline = deadline.replace(now + OVERRUN_MAX);
+        self.replace_deadline(run, old_deadline, Some(now + OVERRUN_MAX));
+    }
+
+    /// Passes the result of a load or save to its run.
+    pub(crate) fn complete(&mut self, run: RunId, completed: Completed) {
+        if let Some(store) = self.runs.get(run).and_then(|run| run.ctx.store_use()).cloned() {
+            self.wake_batches.add(move |_| store.complete(completed));
+        }
+    }
+
+    /// Reports a revoked run that still executes, and aborts the process if the run has asked for that.
+    fn check_overrun(&mut self, now: Time, run: RunId) {
+        let Some(Run { ctx, phase, deadline }) = self.runs.get_mut(run) else { return };
+        let Some(store) = ctx.store_use().filter(|store| store.is_executing()) else { return };
+        if *phase == Phase::Fatal {
+            std::process::abort();
+        }
+        line!(
+            SCOPE,
+            [scope = ctx.scope().to_owned(), id = ctx.id().clone(), aborts_process = store.aborts_process()],
+            error!(scope, child = %id, aborts_process, "exclusive child still runs after its lease has ended, so it may run twice; let it await")
+        );
+        if store.aborts_process() {
+            (*phase, *deadline) = (Phase::Fatal, Some(now + ABORT_DELAY));
+            self.deadlines.insert((now + ABORT_DELAY, run));
+        }
+    }
+
     /// Updates phases and deadlines from a report, before the report goes to the state machine.
     pub(crate) fn observe(&mut self, run: RunId, event: &ChildEvent) {
         match event {
             ChildEvent::Readable
             | ChildEvent::Leaves(_)
             | ChildEvent::UsesState
+            | ChildEvent::Load
+            | ChildEvent::Save(_)
             | ChildEvent::StateUnreadable(_)
             | ChildEvent::StateRefused
             | ChildEvent::StateUnsaved => {}
@@ -268,6 +327,10 @@ impl Tasks {
             self.deadlines.remove(&(deadline, run));
             let Some(overdue) = self.runs.get_mut(run) else { continue };
             overdue.deadline = None;
+            if matches!(overdue.phase, Phase::Revoked | Phase::Fatal) {
+                self.check_overrun(now, run);
+                continue;
+            }
             let stop_level = if overdue.phase == Phase::Stopping { StopLevel::Abort } else { StopLevel::StartTimeout };
             line!(
                 SCOPE,
@@ -297,6 +360,7 @@ impl Drop for Tasks {
     fn drop(&mut self) {
         for run in self.runs.values() {
             let notice = StopNotice { reason: StopReason::Leaving { to: None }, abort_at: Some(Time::ZERO) };
+            run.ctx.store_use().inspect(|store| store.end());
             run.ctx.raise(StopLevel::Abort, notice).wake();
         }
     }
@@ -338,10 +402,10 @@ where
     poll_fn(move |cx| {
         // The future is present until it has completed.
         let poll = || run.as_mut().as_pin_mut().map_or(Poll::Ready(Ok(())), |run| run.poll(cx));
-        match catch_unwind(AssertUnwindSafe(|| report.polled(poll))) {
+        report.ctx.poll_authorised(|| match catch_unwind(AssertUnwindSafe(|| report.polled(poll))) {
             Ok(poll) => poll.map(Ok),
             Err(panic) => Poll::Ready(Err(panic)),
-        }
+        })
     })
 }
 

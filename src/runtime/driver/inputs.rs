@@ -12,6 +12,7 @@ use crate::runtime::api::node::LoopRequest;
 use crate::runtime::api::scope_builder::ScopeParts;
 use crate::runtime::clock::DueTimer;
 use crate::runtime::net::connections::{Ending, Inbound};
+use crate::runtime::store::{ScopeName, Store};
 
 /// How many inputs of each kind are handled before the outputs are drained: enough that one datagram carries many messages of a burst, and
 /// few enough that replies wait only a few milliseconds.
@@ -50,6 +51,10 @@ impl Driver {
             self.node.write().handle_stream(now, conn, StreamEvent::Closed);
         }
         let mut taken = self.take_datagrams() + self.take_reports(now);
+        while let Ok((scope, ticket, result)) = self.stores.results.try_recv() {
+            self.node.write().handle_store(self.clock.now(), scope, ticket, result);
+            taken += 1;
+        }
         // A request may list every child and a frame may hold a thousand messages. Both are bounded by time, so that probes do not wait for
         // them.
         for _ in 0..BATCH_MAX {
@@ -131,16 +136,26 @@ impl Driver {
         now: Time,
         request: RequestId,
         setup: ScopeSetup,
-        parts: ScopeParts,
+        mut parts: ScopeParts,
         reply: oneshot::Sender<Reply>,
     ) {
         let scope = ScopeId::of(&setup.name);
         let new = !self.scopes.contains_key(&scope);
+        let store = parts.store.take();
+        let store_setup = store.as_ref().map(Store::setup);
         if new {
+            let name = ScopeName { cluster: self.config.cluster.as_str().into(), scope: setup.name.as_str().into() };
+            if let Some(store) = store {
+                self.stores.add(name, store, &self.clock);
+            }
             self.scopes.insert(scope, parts);
         }
         self.pending.insert(request, Pending { reply, deadline: None, joining: new.then_some(scope) });
-        self.node.write().command(now, request, Command::JoinScope(setup));
+        let command = match store_setup {
+            Some(store) => Command::JoinScopeWithStore(setup, store),
+            None => Command::JoinScope(setup),
+        };
+        self.node.write().command(now, request, command);
     }
 
     pub(super) fn on_report(&mut self, now: Time, run: RunId, event: ChildEvent) {

@@ -9,6 +9,7 @@ use crate::logging::line;
 use crate::proto::{ConnId, Output, Reply, RequestId, RunId, ScopeId, StartChild, Time};
 use crate::runtime::api::scope_builder::ScopeParts;
 use crate::runtime::child::kinds::Runner;
+use crate::runtime::child::store_use::Completed;
 use crate::runtime::rpc::Upgrade;
 use crate::spec::Spec;
 
@@ -88,6 +89,11 @@ impl Driver {
             Output::PermitChild(start) => self.tasks.permit(start),
             Output::ReadArguments { scope, run, spec } => self.read_arguments(scope, run, spec),
             Output::StopChild { run, shutdown, reason } => self.tasks.stop(now, run, shutdown, reason),
+            Output::RevokeChild { run } => self.tasks.revoke(now, run),
+            Output::Lease { scope, until } => self.stores.lease(scope).into_iter().for_each(|lease| lease.set(until)),
+            Output::Store(request) => self.stores.submit(*request),
+            Output::Loaded { run, result } => self.tasks.complete(run, Completed::Load(result)),
+            Output::Saved { run, result } => self.tasks.complete(run, Completed::Save(result)),
             Output::Reply { request: OWN_LEAVE, reply } => self.on_own_leave(now, reply),
             Output::Reply { request, reply } => self.on_reply(request, reply),
             Output::Event { scope, event } => self.observers.emit(now, &self.scopes, scope, event),
@@ -112,15 +118,17 @@ impl Driver {
     }
 
     fn start_child(&mut self, now: Time, start: StartChild) {
+        let lease = self.stores.lease(start.scope);
         match runner_of(&self.scopes, start.scope, &start.spec) {
-            Some((parts, runner)) => self.tasks.start(now, start, runner, &parts.name),
+            Some((parts, runner)) => self.tasks.start(now, start, runner, (&parts.name, lease)),
             None => self.tasks.decline(start.run, UNREGISTERED),
         }
     }
 
     fn prepare_child(&mut self, now: Time, start: StartChild) {
+        let lease = self.stores.lease(start.scope);
         match runner_of(&self.scopes, start.scope, &start.spec) {
-            Some((parts, runner)) => self.tasks.prepare(now, start, runner, &parts.name),
+            Some((parts, runner)) => self.tasks.prepare(now, start, runner, (&parts.name, lease)),
             None => self.tasks.decline(start.run, UNREGISTERED),
         }
     }
@@ -142,6 +150,7 @@ impl Driver {
             (Reply::Joined(Ok(_)), _) | (_, None) => {}
             (_, Some(scope)) => {
                 self.scopes.remove(&scope);
+                self.stores.remove(scope);
             }
         }
         // Fails only if the caller is gone, in which case its cancellation is on the way.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::logging::{self, line};
 use crate::proto::Time;
 use crate::spec::ChildId;
-use crate::status::{Event, MemberInfo, NotRunning};
+use crate::status::{Event, MemberInfo, NotRunning, StoreStatus};
 
 /// The rate limit for event lines: more than anyone reads. Without it, a failing batch could fill a disk.
 const LINES_PER_SECOND_MAX: u32 = 50;
@@ -70,8 +70,35 @@ impl EventLog {
         has_room
     }
 
+    fn store_status(&mut self, scope: &str, status: &StoreStatus) {
+        match status {
+            StoreStatus::Starting | StoreStatus::Durable => {
+                log_event!(self, [scope, status], info!(scope, %status, "the store works"))
+            }
+            StoreStatus::Partial { without } => log_event!(
+                self,
+                [scope, without],
+                warn!(scope, %without, "a member has no store, so changes are not durable yet; deploy the store there")
+            ),
+            StoreStatus::Failing(error) => {
+                log_event!(self, [scope, error], warn!(scope, %error, "the store is failing; see its error"))
+            }
+            StoreStatus::ClusterUnreachable { node, addr } => log_event!(
+                self,
+                [scope, node, addr],
+                warn!(scope, member = %node, %addr, "a node in the store can't be reached, so this one runs nothing; check that address")
+            ),
+            StoreStatus::OtherStore { node } => log_event!(
+                self,
+                [scope, node],
+                error!(scope, member = %node, "a member uses a different store; give all nodes the same one, and restart this node")
+            ),
+        }
+    }
+
     fn write(&mut self, scope: &str, event: &Event) {
         match event {
+            Event::Store(status) => self.store_status(scope, status),
             Event::Settled => log_event!(self, [scope], info!(scope, "settled")),
             Event::MembersMissing { missing } => log_event!(
                 self,

@@ -12,7 +12,7 @@ use tokio::task::{AbortHandle, JoinSet};
 use super::client_requests::{self, Change, Changed, List, Listed, Watch};
 use super::dispatcher::Dispatcher;
 use super::request::{self, Request};
-use crate::error::{StartError, TerminateError, Unavailable, UpdateError};
+use crate::error::{DurabilityError, NOT_DURABLE, StartError, TerminateError, Unavailable, UpdateError};
 use crate::proto::rpc::{self, Answer, CallNo, Ended, Question, RunMark, Target};
 use crate::proto::{Command, ConnId, Node, Page, Reply, ScopeId};
 use crate::runtime::api::node::unexpected;
@@ -175,6 +175,12 @@ async fn change(dispatcher: &Dispatcher, scope: ScopeId, change: Change) -> Resu
         Reply::Started(Err(StartError::AlreadyStarted { existing })) => Ok(Changed::AlreadyStarted(existing)),
         Reply::Updated(Err(UpdateError::NotFound)) | Reply::Terminated(Err(TerminateError::NotFound)) => {
             Ok(Changed::NotFound)
+        }
+        // A refusal would say that nothing was changed.
+        Reply::Started(Err(StartError::Store(DurabilityError::NotDurable(why))))
+        | Reply::Updated(Err(UpdateError::Store(DurabilityError::NotDurable(why))))
+        | Reply::Terminated(Err(TerminateError::Store(DurabilityError::NotDurable(why)))) => {
+            Err(Failure::Ended(Ended::Unsent(format!("{NOT_DURABLE}{why}"))))
         }
         Reply::Started(Err(StartError::Unavailable(why))) => Err(why.into()),
         Reply::Started(Err(error)) => Err(refused(error)),

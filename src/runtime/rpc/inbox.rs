@@ -17,6 +17,7 @@ use crate::proto::rpc::{Ended, ReplyAddress, RunMark, Taken, Target};
 use crate::proto::wire::values::to_plain;
 use crate::proto::{Command, Time};
 use crate::runtime::child::context::ChildContext;
+use crate::runtime::child::store_use::StoreUse;
 
 /// How long a child may take one request after the other before it yields. tokio's budget counts operations, and 128 slow requests would
 /// hold their replies back for seconds.
@@ -105,7 +106,7 @@ impl InboxReader {
         busy_since: &mut Option<Time>,
         cx: &Context<'_>,
     ) -> Poll<Step> {
-        if !ctx.has_inbox(self.generation) {
+        if !ctx.has_inbox(self.generation) || !ctx.is_authorised() {
             return Poll::Ready(Step::End);
         }
         dispatcher.with(|calls, now| {
@@ -184,7 +185,12 @@ impl Received {
         if !taken.request.wants_reply {
             end(self.ctx.dispatcher(), taken.back, Ok(Bytes::new()));
         }
-        Answering { dispatcher: self.ctx.dispatcher().clone(), back: taken.request.wants_reply.then_some(taken.back) }
+        let exclusive = self.ctx.store_use().filter(|store| store.is_exclusive()).cloned();
+        Answering {
+            dispatcher: self.ctx.dispatcher().clone(),
+            exclusive,
+            back: taken.request.wants_reply.then_some(taken.back),
+        }
     }
 }
 
@@ -216,6 +222,8 @@ pub struct ReplyTo<R> {
 
 struct Answering {
     dispatcher: Arc<Dispatcher>,
+    /// Present if the run is exclusive, and so may reply only while it is authorised.
+    exclusive: Option<Arc<StoreUse>>,
     /// `None` if nobody waits for a reply.
     back: Option<ReplyAddress>,
 }
@@ -225,6 +233,9 @@ impl Answering {
         let Some(back) = self.back.take() else { return };
         let max = self.dispatcher.body_bytes_max;
         let how = match body {
+            _ if self.exclusive.as_ref().is_some_and(|run| !run.is_authorised()) => {
+                Err(Ended::Unsent("the exclusive run no longer holds its lock".into()))
+            }
             Ok(body) if body.len() > max => {
                 Err(Ended::Unsent(format!("it has {} bytes, and the limit is {max}", body.len())))
             }

@@ -4,10 +4,11 @@ use std::time::{Duration, SystemTime};
 
 use crate::proto::crdt::{ChildKey, Claim, ClaimState};
 use crate::proto::scope::placement::Owners;
+use crate::proto::scope::roster::Member;
 use crate::proto::scope::table::{Entry, Local};
 use crate::proto::{Dot, Epoch, InstanceId, Page, Time};
 use crate::spec::ChildSpec;
-use crate::status::{ChildInfo, ChildState, Location, NotRunning, Which};
+use crate::status::{ChildInfo, ChildState, Location, NotRunning, Unplaced, Which};
 
 /// Read-only queries about children.
 #[derive(Clone, Copy)]
@@ -108,6 +109,26 @@ impl Listing<'_> {
     fn location(self, (instance, claim): MemberClaim<'_>) -> Option<Location> {
         let member = self.0.roster.get(instance).filter(|_| claim.state == ClaimState::Running)?;
         Some(Location { node: member.record.name.clone(), addr: member.addr, epoch: claim.epoch })
+    }
+
+    /// Like [`why_not_running`](Self::why_not_running), with the reasons that clients of 0.1.1 could not decode.
+    pub(crate) fn explain(self, now: Time, key: &ChildKey) -> Option<NotRunning> {
+        let (reason, spec) = (self.why_not_running(now, key)?, &self.0.table.live(key)?.value.spec);
+        let lacks_only_lease = |member: &Member| {
+            member.is_candidate() && member.knows_kind(spec) && member.is_selected(spec) && !member.has_lease_for(spec)
+        };
+        Some(match &reason {
+            NotRunning::Starting { node, last_error: Some(text) } => match Claim::lock_holder(text) {
+                Some(holder) if spec.is_exclusive() => {
+                    NotRunning::WaitingForLock { node: node.clone(), holder: holder.into() }
+                }
+                _ => reason,
+            },
+            NotRunning::Unplaced(Unplaced::NotReady) if self.0.roster.iter().any(|(_, it)| lacks_only_lease(it)) => {
+                NotRunning::NoLease
+            }
+            _ => reason,
+        })
     }
 
     /// Returns why a child is not running; `None` if its current version is running, or it is not known here.

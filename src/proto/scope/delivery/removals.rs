@@ -156,6 +156,7 @@ impl Delivery<'_> {
 
     /// Queues a removal that [`follow_removal`](Self::follow_removal) has returned.
     pub(crate) fn requeue_removal(&mut self, cx: &mut Context, mut removal: Removal) {
+        self.table.log_removal(&removal.key, removal.dot);
         if self.is_alone(cx) {
             self.notify(cx, std::mem::take(&mut removal.notices));
         }
@@ -168,7 +169,7 @@ impl Delivery<'_> {
             match notice {
                 Notice::Terminated { request, .. } => self.waiters.answer(cx, request, Reply::Terminated(Ok(()))),
                 Notice::Reply(request, reply) => self.waiters.answer(cx, request, *reply),
-                Notice::Event(event) => cx.event(self.table.scope(), *event),
+                Notice::Event(event) => self.report(cx, *event),
             }
         }
     }

@@ -54,6 +54,12 @@ impl Writer<'_> {
         }
     }
 
+    /// Merges the removal of a version that this node holds and the store has removed.
+    pub(crate) fn merge_indirect_removal(&mut self, cx: &mut Context, key: &ChildKey, dot: Dot) {
+        self.delivery().note_indirect_removal(cx, key, dot);
+        self.merge_removal(cx, key, dot, 0);
+    }
+
     /// Merges a span of records from a pull. Returns `false` if it is invalid.
     pub(crate) fn merge_span(&mut self, cx: &mut Context, span: Span<ChildKey, Desired>) -> bool {
         let Some((removed, written)) = self.table.merge_desired_span(span) else { return false };

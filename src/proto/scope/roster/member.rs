@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use crate::proto::InstanceId;
-use crate::proto::crdt::{Capabilities, Capability, MemberRecord};
+use crate::proto::crdt::{Capabilities, Capability, MemberRecord, StoreLabel};
 use crate::proto::placement::Candidate;
 use crate::spec::{Encoding, Spec};
 use crate::status::MemberInfo;
@@ -15,6 +15,7 @@ pub(crate) struct Member {
     pub(crate) record: Arc<MemberRecord>,
     pub(crate) addr: SocketAddr,
     pub(crate) capabilities: Capabilities,
+    pub(crate) store: Option<StoreLabel>,
     /// The hash of its start-up list; 0 if the list is empty.
     pub(crate) startup_hash: u64,
     /// The last stage that it is draining, while later stages have to wait.
@@ -64,6 +65,7 @@ impl Member {
             record: record.clone(),
             addr,
             capabilities: record.capabilities(),
+            store: record.store(),
             startup_hash: record.list(),
             leave_stage: record.leave_stage(),
             candidate,
@@ -82,7 +84,12 @@ impl Member {
 
     /// Whether it may own children of this spec.
     pub(crate) fn is_eligible(&self, spec: &Spec) -> bool {
-        self.is_candidate() && self.knows_kind(spec) && self.is_selected(spec)
+        self.is_candidate() && self.knows_kind(spec) && self.is_selected(spec) && self.has_lease_for(spec)
+    }
+
+    /// Whether it has a lease, if children of this spec need one.
+    pub(crate) fn has_lease_for(&self, spec: &Spec) -> bool {
+        spec.node_selector.is_empty() || self.store.is_some_and(|store| store.has_lease) || !spec.is_exclusive()
     }
 
     pub(crate) fn knows_kind(&self, spec: &Spec) -> bool {

@@ -31,7 +31,9 @@ impl Runner<'_> {
     pub(super) fn yield_run(&mut self, cx: &mut Context, key: &ChildKey, asker: &Asker) -> Verdict {
         let Some(run) = self.table.run(key) else { return Verdict::Free };
         let is_owner = self.table.owner(key) == Some(asker.instance);
-        let is_postponed = run.phase() == Phase::Stopping || is_owner && self.waits_for_stage(cx, key);
+        let is_postponed = run.phase() == Phase::Stopping
+            || is_owner && self.waits_for_stage(cx, key)
+            || self.is_being_recorded(cx, key);
         if !is_postponed && is_owner && run.phase() == Phase::Backoff {
             self.end_run(cx, key);
             return Verdict::Free;

@@ -38,13 +38,17 @@ impl Runner<'_> {
     /// Writes this node's claim on an active child.
     pub(super) fn write_claim(&mut self, cx: &mut Context, key: &ChildKey, state: ClaimState) {
         let Some(run) = self.table.run(key) else { return };
+        // A start that waits for the store has not failed.
+        let state =
+            if run.store_wait().is_some() && state == ClaimState::Backoff { ClaimState::Starting } else { state };
+        let holder = run.store_wait().and_then(|wait| wait.holder.as_deref()).map(Claim::lock_held_by);
         let claim = Claim {
             state,
             version: run.version,
             epoch: run.epoch,
             since_ms: cx.wall_ms(),
             restarts: run.restarts,
-            last_error: run.last_error().map(|error| Arc::new(error.to_string())),
+            last_error: holder.or_else(|| run.last_error().map(ToString::to_string)).map(Arc::new),
         };
         let predecessor = run.predecessor.and_then(|instance| cx.membership.identity_of(instance));
         let (scope, is_delayed) = (self.table.scope(), self.may_delay(cx, key, state));

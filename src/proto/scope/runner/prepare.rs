@@ -107,6 +107,7 @@ impl Runner<'_> {
             self.state.runs.insert(run, key.clone());
             self.state.preparations.set(&key, version, Stage::Init(run));
             cx.outputs.push_back(Output::PrepareChild(StartChild {
+                token: None,
                 scope: self.table.scope(),
                 run,
                 id: key.id().clone(),
@@ -134,7 +135,7 @@ impl Runner<'_> {
             ChildEvent::Prepared => self.ask_for_prepared(cx, key, version, run),
             ChildEvent::Exited(outcome) => self.preparation_failed(cx, key, run, start_error(outcome.error())),
             ChildEvent::Declined(error) => self.preparation_failed(cx, key, run, error.clone()),
-            ChildEvent::UsesState => return false,
+            ChildEvent::UsesState | ChildEvent::Load | ChildEvent::Save(_) => return false,
             ChildEvent::Started
             | ChildEvent::Readable
             | ChildEvent::Leaves(_)

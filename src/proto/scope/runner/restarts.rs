@@ -56,6 +56,9 @@ impl Runner<'_> {
             Attempt::Retry => cx.budget.may_retry(!self.state.ask_queue.is_empty()),
         };
         if has_slot || self.waiters.demand().is_admitted(key) {
+            if let Some(reason) = run.store_wait().map(|wait| wait.reason.clone()) {
+                return self.launch(cx, key, reason);
+            }
             run.restarts += 1;
             cx.stats.restarts += 1;
             let last_exit = run.history.as_ref().and_then(|history| history.last_exit.clone());
@@ -72,7 +75,7 @@ impl Runner<'_> {
         self.wait_for_slot(cx, key);
     }
 
-    fn back_off(&mut self, cx: &mut Context, key: &ChildKey) {
+    pub(super) fn back_off(&mut self, cx: &mut Context, key: &ChildKey) {
         let fraction = cx.fraction();
         let Some(run) = self.table.run_mut(key) else { return };
         let backoffs = &mut run.history().backoffs;

@@ -6,12 +6,13 @@ use super::Runner;
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, ClaimState};
 use crate::proto::scope::delivery::Notice;
+use crate::proto::scope::store::Action;
 use crate::proto::scope::table::{Downtime, Phase, PreviousRun, Run, RunEnd, has_run};
 use crate::proto::stats::nanos;
 use crate::proto::transport::state_transfer::Missing;
 use crate::proto::wire::Verdict;
 use crate::proto::{ChildEvent, Epoch, Output, Rule, RunId, StartChild, Time};
-use crate::spec::Restart;
+use crate::spec::{Restart, Shutdown};
 use crate::status::reasons::{StartReason, StopReason};
 use crate::status::{Event, Outcome};
 
@@ -66,6 +67,9 @@ impl Runner<'_> {
 
     /// Starts the next run of a child that is active here.
     pub(super) fn launch(&mut self, cx: &mut Context, key: &ChildKey, reason: StartReason) {
+        if self.waits_for_store(cx, key, &reason) {
+            return;
+        }
         let Some(record) = self.table.record(key) else { return };
         let (version, birth, last) = (record.dot, record.birth, record.value.run);
         let prepared = self.take_prepared(cx, key, version);
@@ -86,20 +90,40 @@ impl Runner<'_> {
             cx.budget.started(cx.now, run);
         }
         cx.stats.starts += 1;
-        let start = StartChild { scope: self.table.scope(), run, id, spec, epoch, reason, inherited, state_status };
+        let token = self.store.as_mut().and_then(|store| store.locks.assign(cx.now, key, run));
+        let start =
+            StartChild { scope: self.table.scope(), run, id, spec, epoch, reason, inherited, state_status, token };
         cx.outputs.push_back(if prepared.is_some() { Output::PermitChild(start) } else { Output::StartChild(start) });
         self.write_claim(cx, key, ClaimState::Starting);
     }
 
     /// Tells a run to stop, unless it is stopping. One that waits for a restart ends at once.
     pub(super) fn stop_run(&mut self, cx: &mut Context, key: &ChildKey, reason: StopReason) {
+        self.stop_run_within(cx, key, reason, None);
+    }
+
+    /// Like [`stop_run`](Self::stop_run), with another policy than that of the child's spec.
+    pub(super) fn stop_run_within(
+        &mut self,
+        cx: &mut Context,
+        key: &ChildKey,
+        reason: StopReason,
+        shutdown: Option<Shutdown>,
+    ) {
         self.transfers().note_survivor(cx, key);
         let Some(run) = self.table.run(key) else { return };
         match run.phase() {
             Phase::Stopping => {}
             Phase::Backoff => self.end_run(cx, key),
             Phase::Starting | Phase::Running => {
-                cx.outputs.push_back(Output::StopChild { run: run.id, shutdown: run.spec.shutdown, reason });
+                cx.outputs.push_back(Output::StopChild {
+                    run: run.id,
+                    shutdown: shutdown.unwrap_or(run.spec.shutdown),
+                    reason,
+                });
+                if cx.rules.lacks(Rule::ReleaseAwaitsExit) {
+                    self.release_in_store(cx, key);
+                }
                 self.table.set_phase(key, Phase::Stopping, &mut cx.budget);
                 self.write_claim(cx, key, ClaimState::Stopping);
             }
@@ -111,6 +135,7 @@ impl Runner<'_> {
         let was_stopped = self.table.run(key).is_some_and(|run| run.phase() == Phase::Stopping);
         let Some(mut run) = self.table.take_run(key, &mut cx.budget) else { return };
         self.release_claim(cx, key);
+        self.release_in_store(cx, key);
         if was_stopped {
             self.table.set_previous_run(key, run.version, PreviousRun { node: self.table.me(), end: RunEnd::Stopped });
         }
@@ -140,7 +165,12 @@ impl Runner<'_> {
     /// Handles what the runtime reports about a run.
     pub(crate) fn handle_event(&mut self, cx: &mut Context, run: RunId, event: ChildEvent) {
         let Some(key) = &self.state.runs.get(run).cloned() else { return };
+        if let (Some(store), ChildEvent::Declined(_) | ChildEvent::Exited(_)) = (&mut self.store, &event) {
+            store.saves.end_run(run, key);
+        }
         match event {
+            ChildEvent::Load => self.request_state(cx, key, run, Action::Load),
+            ChildEvent::Save(state) => self.request_state(cx, key, run, Action::Save(state)),
             _ if self.end_argument_check(cx, key, run, &event) || self.handle_preparing(cx, key, run, &event) => {}
             ChildEvent::Readable | ChildEvent::Prepared => {}
             ChildEvent::Leaves(state) => self.transfers().hold_state(cx, key, state),
@@ -224,6 +254,7 @@ impl Runner<'_> {
             }
         }
         match phase {
+            Phase::Stopping if self.restarts_after_superseded(cx, key) => self.back_off(cx, key),
             Phase::Stopping if !(is_done && outcome == Outcome::Success) => self.end_run(cx, key),
             Phase::Starting if restart != Restart::Temporary => self.retry_start(cx, key, has_dropped_state),
             Phase::Starting | Phase::Running | Phase::Stopping if is_done => self.complete(cx, key, outcome),

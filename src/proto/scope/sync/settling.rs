@@ -173,7 +173,6 @@ impl Syncer<'_> {
                 let asked = if cx.is_small() { cx.now - CHECK_INTERVAL } else { cx.now };
                 settling.confirming.get_or_insert(asked.max(settling.since));
                 if cx.membership.active().keys().all(|&instance| settling.has_answered(instance)) {
-                    cx.stats.settled_alone += 1;
                     return true;
                 }
             } else if settling.reported.is_none_or(|reported| cx.now.since(reported) >= REPORT_INTERVAL) {
@@ -183,6 +182,16 @@ impl Syncer<'_> {
         }
         self.ask_for_status(cx, CHECK_INTERVAL);
         false
+    }
+
+    /// Checks again soon, because this node could settle but its store does not allow that yet.
+    pub(crate) fn postpone_settling(&mut self, cx: &mut Context) {
+        // A node that has no member to ask checks often, so that its start is not delayed.
+        let is_alone = cx.membership.active().is_empty()
+            && self.state.settling_since().is_some_and(|it| cx.now.since(it) < CHECK_INTERVAL);
+        // The members are asked again, because one of them may settle meanwhile.
+        self.state.settling.iter_mut().for_each(|settling| settling.confirming = None);
+        self.ask_for_status(cx, if is_alone { CHECK_INTERVAL / 50 } else { CHECK_INTERVAL });
     }
 
     /// Ends the wait. Returns `false` if this node had settled before.

@@ -11,6 +11,7 @@ use crate::proto::crdt::ClaimState;
 use crate::proto::{Dot, Epoch, Identity, InstanceId, RunId, Time};
 use crate::spec::Spec;
 use crate::status::Outcome;
+use crate::status::reasons::StartReason;
 
 /// The last run of a child that is known to have ended, on any node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -105,6 +106,14 @@ pub(crate) struct Run {
     pub(crate) may_lack_state: bool,
 }
 
+/// A start that waits for the store.
+#[derive(Debug)]
+pub(crate) struct StoreWait {
+    pub(crate) reason: StartReason,
+    /// The node that holds the child's lock.
+    pub(crate) holder: Option<Arc<str>>,
+}
+
 /// The failures, restarts and duplicates of a child while it is on this node.
 #[derive(Debug, Default)]
 pub(crate) struct History {
@@ -127,6 +136,9 @@ pub(crate) struct History {
     pub(crate) is_return_reported: bool,
     /// Since when a run on another node may have existed beside this one.
     pub(crate) duplicate_since: Option<Time>,
+    pub(crate) store_wait: Option<Box<StoreWait>>,
+    /// Whether the current run was told to stop because a newer one has loaded its state.
+    pub(crate) is_superseded: bool,
     /// The round in which other members that claim the child are asked to stop it.
     challenge: Option<Box<Round>>,
 }
@@ -188,6 +200,10 @@ impl Run {
     /// Returns the history, and allocates it on first use.
     pub(crate) fn history(&mut self) -> &mut History {
         self.history.get_or_insert_default()
+    }
+
+    pub(crate) fn store_wait(&self) -> Option<&StoreWait> {
+        self.history.as_ref()?.store_wait.as_deref()
     }
 
     pub(crate) fn last_error(&self) -> Option<&Arc<str>> {

@@ -87,28 +87,59 @@ impl Table {
         }
     }
 
+    /// Logs this node's own changes of records from now on, for the store.
+    pub(crate) fn log_changes(&mut self) {
+        self.changes = Some(Vec::new());
+    }
+
+    pub(crate) fn has_store(&self) -> bool {
+        self.changes.is_some()
+    }
+
+    /// Returns the changes since the last call.
+    pub(crate) fn take_changes(&mut self) -> Vec<(ChildKey, Option<Dot>)> {
+        self.changes.as_mut().map(std::mem::take).unwrap_or_default()
+    }
+
+    /// Logs that this node is about to change the record of a child.
+    fn log_change(&mut self, key: &ChildKey) {
+        if let Some(changes) = &mut self.changes {
+            changes.push((key.clone(), self.storage.entries.get(key).and_then(|it| Some(it.record()?.dot))));
+        }
+    }
+
+    /// Logs that this node has removed a version, which it may never have held.
+    pub(crate) fn log_removal(&mut self, key: &ChildKey, version: Dot) {
+        self.changes.iter_mut().for_each(|changes| changes.push((key.clone(), Some(version))));
+    }
+
     /// R1: writes a new version of a child.
     pub(crate) fn write_desired(&mut self, key: &ChildKey, value: Desired) {
+        self.log_change(key);
         self.desired.write(&mut self.storage, key.clone(), value);
     }
 
     /// Writes a record that loses against any concurrent write of a user.
     pub(crate) fn write_lowest(&mut self, key: &ChildKey, value: Desired) {
+        self.log_change(key);
         self.desired.write_lowest(&mut self.storage, key.clone(), value);
     }
 
     /// Writes the same version of a child in other bytes.
     pub(crate) fn write_again(&mut self, key: &ChildKey, value: Desired) -> Record<Desired> {
+        self.log_change(key);
         self.desired.write_again(&mut self.storage, key.clone(), value).clone()
     }
 
     /// Writes a version under a dot that every node computes alike. Returns `false` if that dot has been seen before.
     pub(crate) fn write_fixed(&mut self, key: &ChildKey, dot: Dot, value: Desired) -> bool {
+        self.log_change(key);
         self.desired.write_fixed(&mut self.storage, key.clone(), dot, value)
     }
 
     /// R2: removes the record of a child.
     pub(crate) fn remove_desired(&mut self, key: &ChildKey) -> Option<Record<Desired>> {
+        self.log_change(key);
         self.desired.remove(&mut self.storage, key)
     }
 

@@ -104,6 +104,7 @@ impl Bench {
         let spec = Arc::new(ChildSpec::raw("x", "act", args).unwrap().spec().clone());
         let id = ChildId::new("x").unwrap();
         let start = StartChild {
+            token: None,
             scope: ScopeId::of("scope"),
             run,
             id,
@@ -113,7 +114,7 @@ impl Bench {
             inherited: None,
             state_status: crate::StateStatus::NoState,
         };
-        self.tasks.start(Time::ZERO, start, &runner, &"scope".into());
+        self.tasks.start(Time::ZERO, start, &runner, (&"scope".into(), None));
     }
 
     async fn report(&mut self) -> (RunId, ChildEvent) {

@@ -1,0 +1,191 @@
+//! Keeps a scope and its store in step: sends the requests that `store` has queued, and acts on the answers. The rule numbers refer to
+//! `docs/internals/store.md`.
+//!
+//! `commands` holds a command until the store has been read, and its reply until the change is committed. `merge` takes rows from the
+//! store, and `compare` does that for all children. `session` renews the lease and changes locks. `status` decides whether this node may
+//! use its store, and reports on it.
+
+use super::api::{Api, ApiState};
+use super::delivery::DeliveryState;
+use super::desired::{Declarations, Writer};
+use super::placement::Placement;
+use super::roster::Roster;
+use super::runner::{Runner, RunnerState};
+use super::state::States;
+use super::store::{Channel, StoreState};
+use super::sync::SyncState;
+use super::table::Table;
+use super::waiters::Waiters;
+use crate::error::StoreError;
+use crate::proto::context::{Context, ScopeTimer};
+use crate::proto::store::{Answer, StoreSetup};
+use crate::proto::{Time, Wakeup};
+
+mod applies;
+mod commands;
+mod compare;
+mod merge;
+mod session;
+mod status;
+
+use applies::Applies;
+use commands::Commands;
+use compare::Comparisons;
+use session::Closing;
+use status::Status;
+
+/// See the module.
+#[derive(Debug)]
+pub(crate) struct DurabilityState {
+    commands: Commands,
+    applies: Applies,
+    comparisons: Comparisons,
+    status: Status,
+    closing: Option<Closing>,
+    /// When the earliest timer fires.
+    timer: Option<Time>,
+}
+
+impl DurabilityState {
+    pub(super) fn new(setup: StoreSetup) -> Self {
+        DurabilityState {
+            commands: Commands::default(),
+            applies: Applies::default(),
+            comparisons: Comparisons::default(),
+            status: Status::new(setup.id),
+            closing: None,
+            timer: None,
+        }
+    }
+}
+
+/// [`DurabilityState`] with the parts that it uses, which are all of them.
+pub(crate) struct Durability<'a> {
+    pub(super) state: &'a mut DurabilityState,
+    pub(super) store: &'a mut StoreState,
+    pub(super) runner: &'a mut RunnerState,
+    pub(super) api: &'a mut ApiState,
+    pub(super) declarations: &'a mut Declarations,
+    pub(super) table: &'a mut Table,
+    pub(super) roster: &'a mut Roster,
+    pub(super) placement: &'a mut Placement,
+    pub(super) sync: &'a SyncState,
+    pub(super) states: &'a mut States,
+    pub(super) waiters: &'a mut Waiters,
+    pub(super) delivery: &'a mut DeliveryState,
+}
+
+impl Durability<'_> {
+    fn writer(&mut self) -> Writer<'_> {
+        let Durability { declarations, table, roster, placement, sync, states, waiters, delivery, .. } = self;
+        Writer { declarations, table, roster, placement, sync, states, waiters, delivery }
+    }
+
+    fn runner(&mut self) -> Runner<'_> {
+        let Durability {
+            runner, store, declarations, table, roster, placement, sync, states, waiters, delivery, ..
+        } = self;
+        Runner {
+            state: runner,
+            store: Some(store),
+            declarations,
+            table,
+            roster,
+            placement,
+            sync,
+            states,
+            waiters,
+            delivery,
+        }
+    }
+
+    fn api(&mut self) -> Api<'_> {
+        let Durability { api, declarations, table, roster, placement, sync, states, waiters, delivery, .. } = self;
+        Api { state: api, declarations, table, roster, placement, sync, states, waiters, delivery }
+    }
+
+    /// Returns all channels, that of the session first.
+    fn channels(&self) -> impl Iterator<Item = &Channel> {
+        let (store, state) = (&self.store, &self.state);
+        let single =
+            [&store.lease.channel, &store.journal.channel, &state.commands.channel, &state.comparisons.channel];
+        single.into_iter().chain(store.saves.channels())
+    }
+
+    /// Moves this node's own changes of records into the journal.
+    fn note_changes(&mut self) {
+        for (key, replaced) in self.table.take_changes() {
+            self.store.journal.mark(&key, replaced);
+        }
+    }
+
+    /// Acts on what the last input has changed. The caller reconciles afterwards.
+    pub(crate) fn advance(&mut self, cx: &mut Context) {
+        self.check_lease(cx);
+        self.note_changes();
+        self.take_commands(cx);
+        self.advance_applies(cx);
+        self.collect_replies(cx);
+        self.release_replies(cx);
+        self.store.saves.expire(cx, self.state.status.refusal());
+    }
+
+    /// Handles the result of a request. One that has timed out before is ignored.
+    pub(crate) fn handle_result(&mut self, cx: &mut Context, ticket: u64, result: Result<Answer, StoreError>) {
+        self.check_lease(cx);
+        self.note_changes();
+        if self.store.lease.channel.awaits(ticket) {
+            self.handle_session(cx, result);
+        } else if self.store.journal.channel.awaits(ticket) {
+            self.handle_written(cx, result);
+        } else if self.state.commands.channel.awaits(ticket) {
+            self.handle_read(cx, result);
+        } else if self.state.comparisons.channel.awaits(ticket) {
+            self.handle_snapshot(cx, result);
+        } else {
+            let findings = self.store.saves.handle(cx, self.table, ticket, result);
+            self.store.lease.note_token(findings.highest_token);
+            findings.over.iter().for_each(|key| self.store.journal.mark(key, None));
+            findings.superseded.iter().for_each(|key| self.runner().supersede(cx, key));
+        }
+        self.report_status(cx);
+    }
+
+    pub(crate) fn handle_timer(&mut self, cx: &mut Context) {
+        self.state.timer.take_if(|due| *due <= cx.now);
+        let overdue: Vec<u64> = self.channels().filter_map(|channel| channel.overdue(cx.now)).collect();
+        for ticket in overdue {
+            self.handle_result(cx, ticket, Err(StoreError::Timeout));
+        }
+        self.continue_comparison(cx);
+    }
+
+    /// Sends the requests that are due, and sets the timer. Call before packets go out, so that a batch of inputs shares its requests.
+    pub(crate) fn flush(&mut self, cx: &mut Context) {
+        self.collect_replies(cx);
+        self.release_replies(cx);
+        let may_send = self.state.status.refusal().is_none();
+        if may_send {
+            self.send_session(cx);
+            self.send_reads(cx);
+            self.store.journal.send(cx, self.table);
+            self.send_snapshot(cx);
+            self.store.saves.send(cx, self.table, self.store.lease.floor());
+        }
+        let (store, state) = (&self.store, &self.state);
+        let requests = [
+            self.session_deadline(),
+            state.commands.read_deadline(),
+            store.journal.deadline(),
+            state.comparisons.deadline(),
+            store.saves.deadline(),
+        ];
+        let others =
+            [store.lease.next_phase(), state.commands.expiry(&store.journal), state.applies.next_check(cx.now)];
+        let due = requests.into_iter().filter(|_| may_send).chain(others).flatten().min().map(|due| due.max(cx.now));
+        if let Some(due) = due.filter(|due| state.timer.is_none_or(|set| *due < set)) {
+            self.state.timer = Some(due);
+            cx.set_scope_timer(self.table.scope(), due.since(cx.now), Wakeup::Store, ScopeTimer::Store);
+        }
+    }
+}

@@ -1,0 +1,122 @@
+//! Makes an apply durable. It concerns children that it does not list, so all children are compared with the store before it begins.
+//!
+//! They are compared again afterwards, because it may have relied on another node's change that is not stored yet. In a scope in which
+//! nothing else happens, both comparisons end at the checksum.
+
+use std::time::Duration;
+
+use super::Durability;
+use super::commands::COMMAND_TIMEOUT;
+use crate::error::DurabilityError;
+use crate::proto::context::Context;
+use crate::proto::{Command, Reply, RequestId, Rule, Time};
+
+/// How often waiting applies are checked for their timeout.
+const CHECK_INTERVAL: Duration = Duration::from_millis(250);
+
+#[derive(Debug)]
+enum Step {
+    /// Waits for this comparison.
+    Read(u64, Box<Command>),
+    /// Is carried out as the subcommand of this parent.
+    Run(u32),
+    /// Waits for this barrier of the journal.
+    Commit(u64),
+    /// Waits for this comparison.
+    Verify(u64),
+    /// Waits for the barrier behind what that comparison has found.
+    Repair(u64),
+}
+
+#[derive(Debug)]
+struct Apply {
+    request: RequestId,
+    step: Step,
+    reply: Option<Reply>,
+    /// When it last made progress.
+    since: Time,
+}
+
+/// The applies in progress, in order of arrival.
+#[derive(Debug, Default)]
+pub(super) struct Applies(Vec<Apply>);
+
+impl Applies {
+    pub(super) fn next_check(&self, now: Time) -> Option<Time> {
+        self.0.first().map(|_| now + CHECK_INTERVAL)
+    }
+}
+
+impl Durability<'_> {
+    pub(super) fn begin_apply(&mut self, cx: &Context, request: RequestId, command: Command) {
+        let comparison = if cx.rules.lacks(Rule::CommandsReadFirst) { 0 } else { self.state.comparisons.request() };
+        let step = Step::Read(comparison, Box::new(command));
+        self.state.applies.0.push(Apply { request, step, reply: None, since: cx.now });
+    }
+
+    pub(super) fn advance_applies(&mut self, cx: &mut Context) {
+        for apply in std::mem::take(&mut self.state.applies.0) {
+            let unfinished = self.advance_apply(cx, apply);
+            self.state.applies.0.extend(unfinished);
+        }
+    }
+
+    /// Takes the steps that are possible now. Returns the apply unless it has ended.
+    fn advance_apply(&mut self, cx: &mut Context, mut apply: Apply) -> Option<Apply> {
+        loop {
+            self.note_changes();
+            let (comparisons, journal) = (&mut self.state.comparisons, &self.store.journal);
+            apply.step = match apply.step {
+                Step::Read(comparison, command) if comparisons.has_finished(comparison) => {
+                    let parent = cx.subcommands.begin();
+                    let subcommand = cx.subcommands.next(parent);
+                    self.api().command(cx, subcommand, *command);
+                    Step::Run(parent)
+                }
+                Step::Run(parent) => match cx.subcommands.take(|it| it == parent).pop() {
+                    None => return Some(apply),
+                    Some((_, reply @ Reply::Applied(Ok(_)))) if !cx.rules.lacks(Rule::RepliesAwaitCommit) => {
+                        apply.reply = Some(reply);
+                        Step::Commit(journal.barrier())
+                    }
+                    Some((_, reply)) => {
+                        self.state.commands.answer(cx, apply.request, reply);
+                        return None;
+                    }
+                },
+                Step::Commit(barrier) if journal.has_passed(barrier) => Step::Verify(comparisons.request()),
+                Step::Verify(comparison) if comparisons.has_finished(comparison) => Step::Repair(journal.barrier()),
+                Step::Repair(barrier) if journal.has_passed(barrier) => {
+                    self.state.commands.answer(cx, apply.request, apply.reply?);
+                    return None;
+                }
+                _ => return self.check_apply(cx, apply),
+            };
+            apply.since = cx.now;
+        }
+    }
+
+    /// Fails an apply if the store has made no progress for too long. Otherwise returns it.
+    fn check_apply(&mut self, cx: &mut Context, mut apply: Apply) -> Option<Apply> {
+        let (comparisons, journal) = (&self.state.comparisons, &self.store.journal);
+        let channel = match apply.step {
+            Step::Read(..) | Step::Verify(_) => {
+                // A large snapshot takes long, so it counts as progress while the store answers renewals.
+                if comparisons.channel.failing(cx.now).is_none() && self.store.lease.is_fresh(cx.now) {
+                    apply.since = cx.now;
+                }
+                &comparisons.channel
+            }
+            Step::Run(_) | Step::Commit(_) | Step::Repair(_) => &journal.channel,
+        };
+        if cx.now.since(apply.since.max(channel.succeeded())) < COMMAND_TIMEOUT {
+            return Some(apply);
+        }
+        let error = match (&apply.reply, channel.error(cx.now)) {
+            (None, error) => DurabilityError::NotApplied(error),
+            (Some(_), error) => DurabilityError::NotDurable(error),
+        };
+        self.state.commands.fail(cx, apply.request, error);
+        None
+    }
+}

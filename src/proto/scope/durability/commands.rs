@@ -1,0 +1,275 @@
+//! Makes a start, update or terminate durable: reads its child from the store, carries it out as a subcommand, and answers it when the
+//! store has confirmed the child (D2, D3). The report of a completion waits in the same way (D4).
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
+
+use super::merge::{Merged, differences};
+use super::{Durability, DurabilityState};
+use crate::error::{DurabilityError, StoreError, TerminateError, Unavailable, UpdateError};
+use crate::proto::context::Context;
+use crate::proto::crdt::ChildKey;
+use crate::proto::scope::store::{Channel, Journal, REQUEST_TIMEOUT};
+use crate::proto::store::{Answer, Difference, Operation};
+use crate::proto::{Command, Dot, Reply, RequestId, Rule, Time};
+use crate::status::Event;
+
+/// How long a command waits for a store that makes no progress.
+pub(super) const COMMAND_TIMEOUT: Duration = Duration::from_secs(5);
+/// The most commands that share one read.
+const READS_MAX: usize = 1_024;
+
+/// Makes the reply for a command that the store has failed.
+type Failure = fn(DurabilityError) -> Reply;
+
+/// A command that waits for its child to be read.
+#[derive(Debug)]
+struct Unread {
+    request: RequestId,
+    key: ChildKey,
+    command: Command,
+    since: Time,
+}
+
+/// A reply that waits for the journal.
+#[derive(Debug)]
+struct Uncommitted {
+    request: RequestId,
+    reply: Reply,
+    barrier: u64,
+    since: Time,
+}
+
+/// See the module.
+#[derive(Debug, Default)]
+pub(super) struct Commands {
+    pub(super) channel: Channel,
+    /// The commands that a user still waits for, including applies.
+    open: BTreeMap<RequestId, Failure>,
+    unread: VecDeque<Unread>,
+    /// How many of the first unread commands the read in flight is for.
+    reading: usize,
+    /// The versions that it names, and the serial number of this node's next write when it was sent.
+    asked: (BTreeMap<ChildKey, Option<Dot>>, u64),
+    /// The commands that are being carried out, by the number of their subcommand.
+    deciding: BTreeMap<u32, (RequestId, ChildKey)>,
+    uncommitted: VecDeque<Uncommitted>,
+    completions: VecDeque<(u64, Event)>,
+}
+
+impl Commands {
+    pub(super) fn answer(&mut self, cx: &mut Context, request: RequestId, reply: Reply) {
+        if self.open.remove(&request).is_some() {
+            cx.reply(request, reply);
+        }
+    }
+
+    pub(super) fn fail(&mut self, cx: &mut Context, request: RequestId, error: DurabilityError) {
+        if let Some(failure) = self.open.remove(&request) {
+            cx.reply(request, failure(error));
+        }
+    }
+
+    pub(super) fn is_idle(&self) -> bool {
+        self.unread.is_empty() && self.uncommitted.is_empty()
+    }
+
+    pub(super) fn read_deadline(&self) -> Option<Time> {
+        self.channel.deadline(self.unread.front().map(|_| Time::ZERO))
+    }
+
+    /// Returns when the next command fails, unless the store answers.
+    pub(super) fn expiry(&self, journal: &Journal) -> Option<Time> {
+        let uncommitted = self.uncommitted.front().map(|it| it.since.max(journal.channel.succeeded()));
+        self.unread.front().map(|it| it.since).into_iter().chain(uncommitted).min().map(|since| since + COMMAND_TIMEOUT)
+    }
+
+    fn remove_unread(&mut self, at: usize) -> Option<Unread> {
+        self.reading -= usize::from(at < self.reading);
+        self.unread.remove(at)
+    }
+}
+
+impl DurabilityState {
+    /// Drops the reply to a command. It is still carried out.
+    pub(crate) fn cancel(&mut self, request: RequestId) {
+        self.commands.open.remove(&request);
+    }
+}
+
+/// Whether a reply tells the user what state the child is in now, and so has to be true after a full stop.
+fn promises(reply: &Reply) -> bool {
+    matches!(
+        reply,
+        Reply::Started(Ok(_))
+            | Reply::Updated(Ok(_) | Err(UpdateError::NotFound))
+            | Reply::Terminated(Ok(()) | Err(TerminateError::NotFound))
+    )
+}
+
+impl Durability<'_> {
+    /// Takes over the commands that the API has received.
+    pub(super) fn take_commands(&mut self, cx: &mut Context) {
+        for (request, command) in self.api.take_for_store() {
+            let (id, failure): (_, Failure) = match &command {
+                Command::Start { spec, .. } => (Some(spec.id()), |error| Reply::Started(Err(error.into()))),
+                Command::Update { spec, .. } => (Some(spec.id()), |error| Reply::Updated(Err(error.into()))),
+                Command::Terminate { id, .. } => (Some(id), |error| Reply::Terminated(Err(error.into()))),
+                _ => (None, |error| Reply::Applied(Err(error.into()))),
+            };
+            let (key, commands) = (id.cloned().map(ChildKey::new), &mut self.state.commands);
+            commands.open.insert(request, failure);
+            match (self.state.status.refusal(), key) {
+                (Some(error), _) => commands.fail(cx, request, DurabilityError::NotApplied(error.clone())),
+                (None, None) => self.begin_apply(cx, request, command),
+                (None, Some(key)) if cx.rules.lacks(Rule::CommandsReadFirst) => self.decide(cx, request, key, command),
+                (None, Some(_)) if commands.unread.len() >= cx.config.limits.children_max => {
+                    cx.stats.refused_limit += 1;
+                    commands.answer(cx, request, Reply::Unavailable(Unavailable::Busy));
+                }
+                (None, Some(key)) => commands.unread.push_back(Unread { request, key, command, since: cx.now }),
+            }
+        }
+    }
+
+    pub(super) fn send_reads(&mut self, cx: &mut Context) {
+        let commands = &self.state.commands;
+        if commands.unread.is_empty() || !commands.channel.is_ready(cx.now) {
+            return;
+        }
+        let reading = commands.unread.len().min(READS_MAX);
+        let asked: BTreeMap<_, _> =
+            commands.unread.range(..reading).map(|it| (it.key.clone(), self.held(&it.key))).collect();
+        let commands = &mut self.state.commands;
+        let read = Operation::Read(asked.clone().into_iter().collect());
+        (commands.reading, commands.asked) = (reading, (asked, self.table.desired().next_dot().n));
+        commands.channel.send(cx, self.table.scope(), commands.channel.stretched(REQUEST_TIMEOUT), read);
+    }
+
+    /// Carries out the commands whose children have been read, in their order.
+    pub(super) fn handle_read(&mut self, cx: &mut Context, result: Result<Answer, StoreError>) {
+        let commands = &mut self.state.commands;
+        let (reading, (asked, next)) = (std::mem::take(&mut commands.reading), std::mem::take(&mut commands.asked));
+        let Some((_, (top, mut differences))) = commands.channel.finish(cx, result.and_then(differences)) else {
+            return;
+        };
+        let read: Vec<Unread> = commands.unread.drain(..reading).collect();
+        self.table.replicas().desired.note_top(top);
+        let mut unsure = BTreeSet::new();
+        for (key, asked) in asked {
+            let (stored, merged) = match differences.remove(&key) {
+                None => (asked, Merged::Done),
+                Some(Difference { row, is_over, .. }) => {
+                    (row.as_ref().map(|row| row.record.dot), self.merge_row(cx, &key, row, asked.filter(|_| is_over)))
+                }
+            };
+            // A version that has arrived since the request may be one that the store has removed.
+            let is_checked = |held: Dot| {
+                Some(held) == asked || Some(held) == stored || held.writer == self.table.me() && held.n >= next
+            };
+            if merged == Merged::Later || !self.held(&key).is_none_or(is_checked) {
+                unsure.insert(key);
+            } else if merged == Merged::Done && self.held(&key) != stored {
+                self.store.journal.mark(&key, stored);
+            }
+        }
+        let (again, ready): (Vec<_>, Vec<_>) = read.into_iter().partition(|it| unsure.contains(&it.key));
+        ready.into_iter().for_each(|it| self.decide(cx, it.request, it.key, it.command));
+        let commands = &mut self.state.commands;
+        if !again.is_empty() {
+            commands.channel.pause(cx.now);
+        }
+        again.into_iter().rev().for_each(|it| commands.unread.push_front(it));
+    }
+
+    fn decide(&mut self, cx: &mut Context, request: RequestId, key: ChildKey, command: Command) {
+        // No member is asked for the child: what it has and the store lacks was either never acknowledged, or has been terminated.
+        let is_unknown = self.table.live(&key).is_none() && self.state.status.is_shared_by_all();
+        let parent = cx.subcommands.begin();
+        let subcommand = cx.subcommands.next(parent);
+        self.state.commands.deciding.insert(parent, (request, key));
+        match command {
+            Command::Update { .. } if is_unknown => cx.reply(subcommand, Reply::Updated(Err(UpdateError::NotFound))),
+            command => self.api().command(cx, subcommand, command),
+        }
+    }
+
+    /// Takes the replies to subcommands and the reports of completions, and holds them if the store lacks their child.
+    pub(super) fn collect_replies(&mut self, cx: &mut Context) {
+        self.note_changes();
+        let (commands, journal) = (&mut self.state.commands, &self.store.journal);
+        let must_wait =
+            |key: &ChildKey, cx: &Context| journal.contains(key) && !cx.rules.lacks(Rule::RepliesAwaitCommit);
+        for (parent, reply) in cx.subcommands.take(|parent| commands.deciding.contains_key(&parent)) {
+            let Some((request, key)) = commands.deciding.remove(&parent) else { continue };
+            if promises(&reply) && must_wait(&key, cx) {
+                commands.uncommitted.push_back(Uncommitted {
+                    request,
+                    reply,
+                    barrier: journal.barrier(),
+                    since: cx.now,
+                });
+            } else {
+                commands.answer(cx, request, reply);
+            }
+        }
+        for event in self.delivery.take_completions() {
+            match &event {
+                Event::ChildCompleted { id, .. } if must_wait(&ChildKey::new(id.clone()), cx) => {
+                    commands.completions.push_back((journal.barrier(), event));
+                }
+                _ => cx.event(self.table.scope(), event),
+            }
+        }
+    }
+
+    /// Releases what the store has confirmed, and fails the commands that have waited too long.
+    pub(super) fn release_replies(&mut self, cx: &mut Context) {
+        let (commands, journal) = (&mut self.state.commands, &self.store.journal);
+        while let Some(first) = commands.uncommitted.front() {
+            let is_late = cx.now.since(first.since.max(journal.channel.succeeded())) >= COMMAND_TIMEOUT;
+            let is_committed = journal.has_passed(first.barrier);
+            let Some(first) = (is_committed || is_late).then(|| commands.uncommitted.pop_front()).flatten() else {
+                break;
+            };
+            match is_committed {
+                true => commands.answer(cx, first.request, first.reply),
+                false => commands.fail(cx, first.request, DurabilityError::NotDurable(journal.channel.error(cx.now))),
+            }
+        }
+        while commands.completions.front().is_some_and(|(barrier, _)| journal.has_passed(*barrier))
+            && let Some((_, event)) = commands.completions.pop_front()
+        {
+            cx.event(self.table.scope(), event);
+        }
+        while commands.unread.front().is_some_and(|first| cx.now.since(first.since) >= COMMAND_TIMEOUT)
+            && let Some(first) = commands.remove_unread(0)
+        {
+            commands.fail(cx, first.request, DurabilityError::NotApplied(commands.channel.error(cx.now)));
+        }
+    }
+
+    /// Fails a command whose user waits no longer, if it is waiting for the store.
+    pub(crate) fn time_out(&mut self, cx: &mut Context, request: RequestId) -> Option<Reply> {
+        let (commands, journal) = (&mut self.state.commands, &self.store.journal);
+        let failure = commands.open.remove(&request)?;
+        if let Some(at) = commands.unread.iter().position(|it| it.request == request) {
+            commands.remove_unread(at);
+            return Some(failure(DurabilityError::NotApplied(commands.channel.error(cx.now))));
+        }
+        let is_confirmed = commands.deciding.values().any(|(it, key)| *it == request && !journal.contains(key));
+        (!is_confirmed).then(|| failure(DurabilityError::NotDurable(journal.channel.error(cx.now))))
+    }
+
+    /// Fails all commands, because the node has left. Call after the API has failed their subcommands.
+    pub(crate) fn close(&mut self, cx: &mut Context) {
+        self.advance(cx);
+        let (commands, error) = (&mut self.state.commands, self.store.journal.channel.error(cx.now));
+        for Uncommitted { request, .. } in std::mem::take(&mut commands.uncommitted) {
+            commands.fail(cx, request, DurabilityError::NotDurable(error.clone()));
+        }
+        for request in std::mem::take(&mut commands.open).into_keys() {
+            cx.reply(request, Reply::Unavailable(Unavailable::NodeGone));
+        }
+    }
+}

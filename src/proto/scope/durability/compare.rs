@@ -1,0 +1,178 @@
+//! Compares all children of this node with the store's, and repairs both sides (D5).
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use super::Durability;
+use super::merge::Merged;
+use crate::error::StoreError;
+use crate::proto::context::Context;
+use crate::proto::crdt::{ChildKey, Seen};
+use crate::proto::scope::store::{Channel, unexpected};
+use crate::proto::store::{Answer, Operation, Row, Snapshot};
+use crate::proto::{Dot, Rule, Time};
+
+/// The timeout of a snapshot, which may have a million rows.
+const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(10);
+/// How many rows are merged before other inputs get their turn.
+const ROWS_PER_TURN: usize = 1_024;
+/// The delay before rows are merged that an open pull held back.
+const PULL_RETRY: Duration = Duration::from_millis(10);
+/// Checksums that differ and stay the same for this long are not explained by a write in flight.
+const STABLE_FOR: Duration = Duration::from_millis(500);
+/// In a scope that changes all the time the checksums rarely agree, so its children are compared at this interval.
+const BUSY_INTERVAL: Duration = Duration::from_secs(60);
+
+/// A snapshot that is being merged.
+#[derive(Debug)]
+struct Merging {
+    rows: VecDeque<(ChildKey, Row)>,
+    seen: Seen,
+    /// The versions of the rows that have been merged.
+    stored: Seen,
+    has_refused: bool,
+    due: Time,
+}
+
+/// Checksums that disagree.
+#[derive(Debug)]
+struct Disagreement {
+    since: Time,
+    /// The store's checksum and this node's.
+    checksums: (u64, u64),
+    /// Since when they have had these values; `None` once a comparison was made for them.
+    stable_since: Option<Time>,
+}
+
+/// The comparisons of this node. They are numbered, and one runs at a time.
+#[derive(Debug, Default)]
+pub(super) struct Comparisons {
+    pub(super) channel: Channel,
+    wanted: u64,
+    begun: u64,
+    finished: u64,
+    /// The checksum that the request in flight names.
+    named: Option<u64>,
+    /// Whether the next request asks for the rows in any case.
+    needs_rows: bool,
+    merging: Option<Merging>,
+    disagreement: Option<Disagreement>,
+    /// Whether a change may have been lost: with a member, or during an outage of the store.
+    pub(super) is_suspicious: bool,
+}
+
+impl Comparisons {
+    /// Asks for a comparison that begins after now, and returns its number.
+    pub(super) fn request(&mut self) -> u64 {
+        self.wanted = self.begun + 1;
+        self.wanted
+    }
+
+    pub(super) fn has_finished(&self, comparison: u64) -> bool {
+        self.finished >= comparison
+    }
+
+    pub(super) fn deadline(&self) -> Option<Time> {
+        let next = || self.channel.deadline((self.wanted > self.finished).then_some(Time::ZERO));
+        self.merging.as_ref().map(|merging| merging.due).or_else(next)
+    }
+
+    /// Notes the checksums after a renewal, and begins a comparison if they call for one.
+    pub(super) fn note_checksums(&mut self, cx: &Context, checksums: (u64, u64)) {
+        let now = cx.now;
+        if checksums.0 == checksums.1 {
+            return (self.disagreement, self.is_suspicious) = (None, false);
+        }
+        let seen = self.disagreement.get_or_insert(Disagreement { since: now, checksums, stable_since: Some(now) });
+        if std::mem::replace(&mut seen.checksums, checksums) != checksums {
+            seen.stable_since = Some(now);
+        }
+        let is_stable = seen.stable_since.is_some_and(|since| now.since(since) >= STABLE_FOR);
+        let is_due = self.is_suspicious || is_stable || now.since(seen.since) >= BUSY_INTERVAL;
+        if is_due && self.wanted <= self.finished && !cx.rules.lacks(Rule::StoreIsCompared) {
+            (seen.since, seen.stable_since, self.is_suspicious) = (now, None, false);
+            self.request();
+        }
+    }
+}
+
+impl Durability<'_> {
+    pub(super) fn send_snapshot(&mut self, cx: &mut Context) {
+        let comparisons = &mut self.state.comparisons;
+        if comparisons.wanted > comparisons.finished
+            && comparisons.merging.is_none()
+            && comparisons.channel.is_ready(cx.now)
+        {
+            comparisons.begun += 1;
+            comparisons.named = (!comparisons.needs_rows).then(|| self.table.desired().checksum());
+            let (timeout, unless) = (comparisons.channel.stretched(SNAPSHOT_TIMEOUT), comparisons.named);
+            comparisons.channel.send(cx, self.table.scope(), timeout, Operation::Snapshot { unless });
+        }
+    }
+
+    pub(super) fn handle_snapshot(&mut self, cx: &mut Context, result: Result<Answer, StoreError>) {
+        let comparisons = &mut self.state.comparisons;
+        let result = result.and_then(|answer| match answer {
+            Answer::Snapshot(snapshot) if snapshot.rows.is_some() || comparisons.named.is_some() => Ok(snapshot),
+            _ => Err(unexpected()),
+        });
+        let Some((_, Snapshot { top, seen, rows })) = comparisons.channel.finish(cx, result) else { return };
+        self.table.replicas().desired.note_top(top);
+        match rows {
+            Some(rows) => {
+                cx.stats.store_comparisons += 1;
+                let merging =
+                    Merging { rows: rows.into(), seen, stored: Seen::default(), has_refused: false, due: cx.now };
+                comparisons.merging = Some(merging);
+                self.continue_comparison(cx);
+            }
+            None if comparisons.named == Some(self.table.desired().checksum()) => self.finish_comparison(Some(seen)),
+            None => comparisons.needs_rows = true,
+        }
+    }
+
+    /// Merges the next rows of the snapshot.
+    pub(super) fn continue_comparison(&mut self, cx: &mut Context) {
+        let Some(mut merging) = self.state.comparisons.merging.take_if(|merging| merging.due <= cx.now) else { return };
+        for _ in 0..merging.rows.len().min(ROWS_PER_TURN) {
+            let Some((key, row)) = merging.rows.pop_front() else { break };
+            let stored = row.record.dot;
+            let ended = self.held(&key).filter(|held| *held != stored && merging.seen.contains(*held));
+            merging.stored.insert(stored);
+            match self.merge_row(cx, &key, Some(row.clone()), ended) {
+                Merged::Done => {}
+                Merged::Refused => merging.has_refused = true,
+                Merged::Later => {
+                    merging.rows.push_back((key, row));
+                    merging.due = cx.now + PULL_RETRY;
+                }
+            }
+        }
+        if merging.rows.is_empty() {
+            self.compare_unstored(cx, &merging);
+            // The store's seen versions include those of its rows, and must not hide a row that was refused.
+            self.finish_comparison(Some(merging.seen).filter(|_| !merging.has_refused));
+        } else {
+            self.state.comparisons.merging = Some(merging);
+        }
+    }
+
+    /// Handles the records that the snapshot has no row for: the store has either removed them or never had them.
+    fn compare_unstored(&mut self, cx: &mut Context, merging: &Merging) {
+        let held = self.table.iter().filter_map(|(key, entry)| Some((key, entry.record()?.dot)));
+        let unstored = held.filter(|(_, held)| !merging.stored.contains(*held));
+        let unstored: Vec<(ChildKey, Dot)> = unstored.map(|(key, held)| (key.clone(), held)).collect();
+        for (key, held) in unstored {
+            match merging.seen.contains(held) {
+                true => self.drop_ended(cx, &key, Some(held)),
+                false => self.store.journal.mark(&key, None),
+            }
+        }
+    }
+
+    fn finish_comparison(&mut self, seen: Option<Seen>) {
+        seen.into_iter().for_each(|seen| self.table.replicas().desired.adopt_seen(seen));
+        let comparisons = &mut self.state.comparisons;
+        (comparisons.finished, comparisons.needs_rows) = (comparisons.begun, false);
+    }
+}

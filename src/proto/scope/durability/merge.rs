@@ -1,0 +1,107 @@
+//! Merges rows from the store into the table, and handles the answers to writes.
+
+use std::collections::BTreeMap;
+
+use super::Durability;
+use crate::error::StoreError;
+use crate::proto::Dot;
+use crate::proto::context::Context;
+use crate::proto::crdt::{ChildKey, Desired, Record};
+use crate::proto::scope::store::unexpected;
+use crate::proto::store::{Answer, Difference, Row};
+
+/// The result of merging a row.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Merged {
+    Done,
+    /// An open pull may bring the row's version. Nothing was changed.
+    Later,
+    /// The row exceeds a limit of this node.
+    Refused,
+}
+
+/// Takes the answer to a read or write apart.
+pub(super) fn differences(answer: Answer) -> Result<(u64, BTreeMap<ChildKey, Difference>), StoreError> {
+    let Answer::Compared { top, differences } = answer else { return Err(unexpected()) };
+    Ok((top, differences.into_iter().map(|difference| (difference.key.clone(), difference)).collect()))
+}
+
+impl Durability<'_> {
+    pub(super) fn held(&self, key: &ChildKey) -> Option<Dot> {
+        self.table.record(key).map(|record| record.dot)
+    }
+
+    /// D2: merges the row of a child, and drops the version `ended`, which the store has seen and does not hold. If the store then lacks
+    /// something, the child goes into the journal.
+    pub(super) fn merge_row(
+        &mut self,
+        cx: &mut Context,
+        key: &ChildKey,
+        row: Option<Row>,
+        ended: Option<Dot>,
+    ) -> Merged {
+        let (before, stored) = (self.held(key), row.as_ref().map(|row| row.record.dot));
+        let new = row.map(|row| row.record).filter(|record| !self.table.has_seen(record.dot));
+        if new.as_ref().is_some_and(|record| self.table.desired().is_left_to_pull(record.dot)) {
+            return Merged::Later;
+        }
+        // If the row wins anyway, it goes first, so that the child sees an update and not a terminate.
+        let wins = |new: &Record<Desired>, own: &Record<Desired>| {
+            new.over == Some(own.dot) || (new.birth, new.dot) > (own.birth, own.dot)
+        };
+        if !new.as_ref().zip(self.table.record(key)).is_some_and(|(new, own)| wins(new, own)) {
+            self.drop_ended(cx, key, ended);
+        }
+        if new.is_some_and(|record| !self.writer().merge(cx, key, record)) {
+            return Merged::Refused;
+        }
+        self.drop_ended(cx, key, ended);
+        let held = self.held(key);
+        if held != stored || before.is_some() && before != held && before != ended {
+            self.store.journal.mark(key, stored.into_iter().chain(before));
+        }
+        Merged::Done
+    }
+
+    pub(super) fn drop_ended(&mut self, cx: &mut Context, key: &ChildKey, ended: Option<Dot>) {
+        if let Some(ended) = ended.filter(|ended| self.held(key) == Some(*ended)) {
+            self.writer().merge_indirect_removal(cx, key, ended);
+        }
+    }
+
+    /// Confirms the children of a write that the store holds as they were sent, and queues the others again.
+    pub(super) fn handle_written(&mut self, cx: &mut Context, result: Result<Answer, StoreError>) {
+        let all = self.store.journal.take_sent();
+        let Some((_, (top, mut differences))) = self.store.journal.channel.finish(cx, result.and_then(differences))
+        else {
+            return all.into_iter().for_each(|sent| self.store.journal.retry(sent));
+        };
+        self.table.replicas().desired.note_top(top);
+        for sent in all {
+            let key = &sent.key.clone();
+            match differences.remove(key) {
+                None if sent.runs_here && self.store.journal.note_runner(key, sent.held) => {
+                    self.runner().resume(cx, key)
+                }
+                None => {}
+                Some(Difference { row: Some(row), .. }) if Some(row.record.dot) == sent.held => {
+                    if self.held(key) == sent.held {
+                        self.runner().end_temporary(cx, key);
+                    } else {
+                        self.store.journal.retry(sent);
+                    }
+                }
+                Some(Difference { row, is_over, .. }) => {
+                    match self.merge_row(cx, key, row, sent.held.filter(|_| is_over)) {
+                        Merged::Done => self.store.journal.retry(sent),
+                        Merged::Later => {
+                            self.store.journal.retry(sent);
+                            self.store.journal.channel.pause(cx.now);
+                        }
+                        Merged::Refused => {}
+                    }
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,258 @@
+//! Opens, renews and closes this node's session, passes grants to the runner, and ends exclusive runs with the lease (L1 to L7).
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use super::Durability;
+use crate::error::StoreError;
+use crate::logging::line;
+use crate::proto::context::Context;
+use crate::proto::crdt::ChildKey;
+use crate::proto::scope::store::unexpected;
+use crate::proto::store::{Answer, Grant, LEASE_RANGE, Operation, Renewal, Renewed, Session, TOKEN_MAX};
+use crate::proto::{Output, Rule, Time};
+
+/// How long a leaving node waits for the store to take its last changes and delete its session.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
+/// After this wait for a lock, its holder is published. In a planned move the lock is free sooner.
+const HOLDER_DELAY: Duration = Duration::from_millis(50);
+
+/// The end of the session of a leaving node.
+#[derive(Debug)]
+pub(super) struct Closing {
+    until: Time,
+    step: CloseStep,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum CloseStep {
+    /// Changes are still being written.
+    Flush,
+    /// This session is being deleted.
+    Delete(u64),
+    Done,
+}
+
+fn are_valid(sessions: &[Session]) -> bool {
+    sessions.iter().all(|session| session.id < TOKEN_MAX && LEASE_RANGE.contains(&session.lease))
+}
+
+impl Durability<'_> {
+    /// L6, L7: stops and aborts the exclusive children as the lease runs out, and publishes whether this node has one.
+    pub(super) fn check_lease(&mut self, cx: &mut Context) {
+        let is_ending = self.store.lease.begins_to_end(cx.now);
+        let has_lease = self.store.lease.is_valid(cx.now) || cx.rules.lacks(Rule::OwnersNeedLease);
+        self.roster.set_lease(cx, self.table, has_lease);
+        let voids = !cx.rules.lacks(Rule::LapsedGrantsAreVoid);
+        if is_ending && self.state.closing.is_none() && voids {
+            let (children, left) = (self.store.locks.children(), self.store.lease.until().since(cx.now));
+            cx.stats.leases_lost += 1;
+            if let Some(first) = children.first() {
+                line!(
+                    SCOPE,
+                    [scope = self.table.scope_name(), id = first.id().clone(), children = children.len()],
+                    warn!(scope = &*scope, child = %id, children, "the lease was not renewed in time, so exclusive children stop; check the store")
+                );
+            }
+            children.iter().for_each(|key| self.runner().stop_for_lease(cx, key, left));
+        }
+        if self.store.lease.lapses(cx.now) && voids {
+            cx.outputs.extend(self.store.locks.void(cx.now).into_iter().map(|run| Output::RevokeChild { run }));
+        }
+    }
+
+    fn close_step(&self) -> Option<CloseStep> {
+        self.state.closing.as_ref().map(|closing| closing.step)
+    }
+
+    pub(super) fn session_deadline(&self) -> Option<Time> {
+        let (lease, locks) = (&self.store.lease, &self.store.locks);
+        lease.channel.deadline(match self.close_step() {
+            Some(CloseStep::Done) => None,
+            _ => {
+                Some(locks.next_due().filter(|_| lease.id().is_some()).map_or(lease.due(), |due| due.min(lease.due())))
+            }
+        })
+    }
+
+    pub(super) fn send_session(&mut self, cx: &mut Context) {
+        if self.store.lease.channel.is_busy() || self.session_deadline().is_none_or(|due| due > cx.now) {
+            return;
+        }
+        let operation = match (self.close_step(), self.store.lease.id()) {
+            (Some(CloseStep::Delete(id)), _) => Some(Operation::Close(id)),
+            (_, Some(_)) => self.renewal(cx).map(Operation::Renew),
+            (_, None) => {
+                let (me, lease, is_settled) = (cx.me(), self.store.lease.length(), self.sync.is_settled());
+                let session = Session {
+                    id: 0,
+                    number: 0,
+                    lease,
+                    instance: me.instance,
+                    name: cx.name.clone(),
+                    addr: me.addr,
+                    is_settled,
+                };
+                Some(Operation::Open { session, floor: self.store.lease.floor() })
+            }
+        };
+        let lease = &mut self.store.lease;
+        operation.into_iter().for_each(|it| lease.channel.send(cx, self.table.scope(), lease.timeout(), it));
+    }
+
+    /// Returns the next renewal, unless it is not due and all changes of locks have to wait.
+    fn renewal(&mut self, cx: &Context) -> Option<Renewal> {
+        let (lease, locks, journal) = (&mut self.store.lease, &mut self.store.locks, &self.store.journal);
+        let expire = lease.expired(cx.now);
+        if !expire.is_empty() {
+            locks.hurry(cx.now);
+        }
+        let version_of = |key: &ChildKey| self.table.run(key).map(|run| run.version);
+        let must_wait = |key: &ChildKey| journal.contains(key) && !cx.rules.lacks(Rule::ReleaseAwaitsCommit);
+        let changes = locks.take_due((cx.now, lease.interval()), version_of, must_wait);
+        if changes.is_empty() && lease.due() > cx.now {
+            return None;
+        }
+        let release = changes.iter().filter(|it| it.version.is_none()).map(|it| it.key.clone()).collect();
+        let acquire = changes.iter().filter_map(|it| Some((it.key.clone(), it.version?))).collect();
+        let (session, number) = lease.next_request()?;
+        Some(Renewal {
+            session,
+            number,
+            is_settled: self.sync.is_settled(),
+            floor: lease.floor(),
+            expire,
+            release,
+            acquire,
+        })
+    }
+
+    /// Checks that an answer belongs to the request in flight, and is within the limits.
+    fn checked(&self, answer: Answer) -> Result<Answer, StoreError> {
+        let is_valid = match (&answer, self.store.lease.id()) {
+            (Answer::Done, None) => matches!(self.close_step(), Some(CloseStep::Delete(_))),
+            (Answer::Opened { id, sessions }, None) => *id < TOKEN_MAX && are_valid(sessions),
+            (Answer::SessionGone, Some(_)) => true,
+            // The request was repeated on its way, and the first answer is lost.
+            (Answer::Ignored, Some(_)) => return Err(StoreError::Timeout),
+            (Answer::Renewed(Renewed { sessions, released, grants, .. }), Some(_)) => {
+                let is_too_high = |grant: &Grant| matches!(grant, Grant::Token(TOKEN_MAX..));
+                (released.len(), grants.len()) == self.store.locks.sent_len()
+                    && are_valid(sessions)
+                    && !grants.iter().any(is_too_high)
+            }
+            _ => false,
+        };
+        is_valid.then_some(answer).ok_or_else(unexpected)
+    }
+
+    pub(super) fn handle_session(&mut self, cx: &mut Context, result: Result<Answer, StoreError>) {
+        let result = result.and_then(|answer| self.checked(answer));
+        self.state.comparisons.is_suspicious |= result.is_err();
+        match self.store.lease.channel.finish(cx, result) {
+            Some((sent, Answer::Opened { id, sessions })) => {
+                self.store.lease.open(id);
+                self.extend_lease(cx, sent, sessions);
+            }
+            Some((_, Answer::Renewed(renewed))) if self.store.lease.has_lost_commits(renewed.previous) => {
+                line!(
+                    SCOPE,
+                    [scope = self.table.scope_name()],
+                    error!(
+                        scope = &*scope,
+                        "the database has lost committed transactions, so saves may be lost; use synchronous replication"
+                    )
+                );
+                self.abandon_session(cx);
+            }
+            Some((sent, Answer::Renewed(renewed))) => return self.handle_renewed(cx, sent, renewed),
+            Some((_, Answer::SessionGone)) => self.abandon_session(cx),
+            Some(_) => self.state.closing.iter_mut().for_each(|closing| closing.step = CloseStep::Done),
+            None => {}
+        }
+        for sent in self.store.locks.take_sent() {
+            self.store.locks.retry((cx.now, Duration::ZERO), &sent);
+        }
+    }
+
+    fn abandon_session(&mut self, cx: &mut Context) {
+        self.store.lease.abandon(cx.now);
+        self.state.comparisons.is_suspicious = true;
+        self.publish_lease(cx);
+    }
+
+    fn extend_lease(&mut self, cx: &mut Context, sent: Time, sessions: Vec<Session>) {
+        if self.store.lease.extend(cx, sent, sessions) {
+            self.store.locks.hurry(cx.now);
+        }
+        self.publish_lease(cx);
+    }
+
+    fn publish_lease(&mut self, cx: &mut Context) {
+        cx.outputs.push_back(Output::Lease { scope: self.table.scope(), until: self.store.lease.until() });
+        self.check_lease(cx);
+    }
+
+    fn handle_renewed(&mut self, cx: &mut Context, sent: Time, renewed: Renewed) {
+        let Renewed { checksum, sessions, released, grants, .. } = renewed;
+        self.extend_lease(cx, sent, sessions);
+        let retry = (cx.now, self.store.lease.interval());
+        let mut changes = self.store.locks.take_sent().into_iter();
+        for (is_released, change) in released.into_iter().zip(changes.by_ref()) {
+            match is_released {
+                true => self.store.locks.released(cx.now, &change),
+                false => self.store.locks.retry(retry, &change),
+            }
+        }
+        for (grant, change) in grants.into_iter().zip(changes) {
+            let is_slow = self.store.locks.waited(cx.now, &change).is_some_and(|waited| waited >= HOLDER_DELAY);
+            match grant {
+                Grant::Token(token) => self.store.lease.note_token(token),
+                Grant::HeldBy(session) => {
+                    let holder = self.store.lease.peer(session).filter(|_| is_slow).map(|holder| holder.name.clone());
+                    holder.iter().for_each(|holder| self.runner().note_holder(cx, &change.key, holder));
+                }
+                // The answer to a write says what has become of the child.
+                Grant::Over => self.store.journal.mark(&change.key, None),
+                Grant::Busy => {}
+            }
+            match grant {
+                Grant::Token(token)
+                    if self.store.lease.is_valid(cx.now) && self.store.locks.granted(cx.now, &change, token) =>
+                {
+                    self.runner().resume(cx, &change.key);
+                }
+                _ => self.store.locks.retry(retry, &change),
+            }
+        }
+        if self.sync.is_settled() && self.state.status.compares() {
+            self.state.comparisons.note_checksums(cx, (checksum, self.table.desired().checksum()));
+        }
+    }
+
+    /// M1: returns the addresses of the nodes in the store that are not members here.
+    pub(crate) fn seeds(&self, cx: &Context) -> Vec<SocketAddr> {
+        self.store.lease.seeds(cx).map(|session| session.addr).collect()
+    }
+
+    /// Tells the store at once that this node has settled.
+    pub(crate) fn settled(&mut self, cx: &mut Context) {
+        self.store.lease.renew_soon();
+        self.members_changed(cx);
+    }
+
+    /// L7: deletes the session of a node whose last run has ended. Returns whether the node should wait for that.
+    pub(crate) fn finish(&mut self, cx: &mut Context) -> bool {
+        self.note_changes();
+        let (store, state) = (&*self.store, &mut *self.state);
+        let is_flushed = store.journal.len() == 0 && store.saves.is_idle() && state.commands.is_idle();
+        let closing = state.closing.get_or_insert(Closing { until: cx.now + CLOSE_TIMEOUT, step: CloseStep::Flush });
+        if closing.step == CloseStep::Flush && is_flushed && !store.lease.channel.is_busy() {
+            closing.step = store.lease.id().map_or(CloseStep::Done, CloseStep::Delete);
+            self.store.lease.abandon(cx.now);
+            self.publish_lease(cx);
+        }
+        let is_open = |closing: &Closing| closing.step != CloseStep::Done && cx.now < closing.until;
+        self.state.closing.as_ref().is_some_and(is_open) && self.state.status.refusal().is_none()
+    }
+}

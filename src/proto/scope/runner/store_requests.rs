@@ -1,0 +1,133 @@
+//! What runs need from the store: the lock of an exclusive child or the record of a temporary one before they start, and their loads and
+//! saves afterwards.
+//!
+//! A run that waits for the store is in the phase `Backoff`, so it holds no start slot, and ends at once if it is stopped.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::Runner;
+use crate::error::{LoadError, SaveError};
+use crate::proto::context::Context;
+use crate::proto::crdt::{ChildKey, ClaimState};
+use crate::proto::scope::store::Action;
+use crate::proto::scope::table::{Phase, StoreWait};
+use crate::proto::{Output, Rule, RunId};
+use crate::spec::{Restart, Shutdown};
+use crate::status::Outcome;
+use crate::status::reasons::{StartReason, StopReason};
+
+impl Runner<'_> {
+    /// Whether the next run of a child has to wait for the store. If so, it has been asked, and [`resume`](Self::resume) follows.
+    pub(super) fn waits_for_store(&mut self, cx: &mut Context, key: &ChildKey, reason: &StartReason) -> bool {
+        let (Some(store), Some(record)) = (&mut self.store, self.table.record(key)) else { return false };
+        let (spec, version) = (&record.value.spec, record.dot);
+        let needs_record = spec.restart == Restart::Temporary && !cx.rules.lacks(Rule::TemporaryRunsAreRecorded);
+        // The lock comes first, because a temporary child that is recorded can start nowhere else.
+        let may_start = (!spec.is_exclusive()
+            || store.locks.acquire(cx.now, key, version) && store.lease.is_valid(cx.now))
+            && (!needs_record || store.journal.record_runner(key, version));
+        let Some(run) = self.table.run_mut(key) else { return false };
+        if may_start {
+            store.journal.forget_runner(key);
+            run.history.iter_mut().for_each(|history| history.store_wait = None);
+        } else if run.store_wait().is_none() {
+            run.history().store_wait = Some(Box::new(StoreWait { reason: reason.clone(), holder: None }));
+            self.table.set_phase(key, Phase::Backoff, &mut cx.budget);
+            if self.table.claim(key, self.table.me()).is_some() {
+                self.write_claim(cx, key, ClaimState::Backoff);
+            }
+        }
+        !may_start
+    }
+
+    /// Continues a start after the store has answered.
+    pub(crate) fn resume(&mut self, cx: &mut Context, key: &ChildKey) {
+        let Some(run) = self.table.run(key).filter(|run| run.store_wait().is_some() && !run.is_held) else { return };
+        let may_be_runner = self.store.as_ref().is_some_and(|store| store.journal.may_be_runner(key));
+        let is_wanted = self.table.live(key).is_some_and(|record| record.value.spec.is_same(&run.spec));
+        if is_wanted && (self.table.is_owner(key) || may_be_runner) {
+            self.end_backoff(cx, key, run.id);
+        } else {
+            self.end_run(cx, key);
+        }
+    }
+
+    /// Publishes which node holds the lock that a child waits for.
+    pub(crate) fn note_holder(&mut self, cx: &mut Context, key: &ChildKey, holder: &Arc<str>) {
+        let wait = self.table.run_mut(key).and_then(|run| run.history.as_mut()?.store_wait.as_mut());
+        if let Some(wait) = wait.filter(|wait| wait.holder.as_ref() != Some(holder)) {
+            wait.holder = Some(holder.clone());
+            self.write_claim(cx, key, ClaimState::Backoff);
+        }
+    }
+
+    /// Removes a temporary child whose only run the store has recorded for another node.
+    pub(crate) fn end_temporary(&mut self, cx: &mut Context, key: &ChildKey) {
+        if self.table.run(key).is_some_and(|run| run.store_wait().is_some()) {
+            cx.stats.temporaries_ended += 1;
+            self.writer().remove(cx, key, None);
+            self.end_run(cx, key);
+        }
+    }
+
+    /// Whether a temporary child must start here, because the store is about to record that.
+    pub(super) fn is_being_recorded(&self, cx: &Context, key: &ChildKey) -> bool {
+        let journal = self.store.as_ref().map(|store| &store.journal);
+        journal.is_some_and(|journal| journal.may_be_runner(key) && journal.channel.failing(cx.now).is_none())
+    }
+
+    /// Gives up what a child that has become idle holds in the store.
+    pub(super) fn release_in_store(&mut self, cx: &Context, key: &ChildKey) {
+        if let Some(store) = &mut self.store {
+            store.locks.release(cx.now, key);
+            store.journal.forget_runner(key);
+        }
+    }
+
+    /// L6: stops an exclusive child within the time that is left of the lease.
+    pub(crate) fn stop_for_lease(&mut self, cx: &mut Context, key: &ChildKey, left: Duration) {
+        let shutdown = match self.table.run(key).map(|run| run.spec.shutdown) {
+            None => return,
+            Some(Shutdown::Brutal) => Shutdown::Brutal,
+            Some(Shutdown::Timeout(timeout)) => Shutdown::Timeout(timeout.min(left)),
+            Some(Shutdown::Infinity) => Shutdown::Timeout(left),
+        };
+        self.stop_run_within(cx, key, StopReason::LeaseEnding, Some(shutdown));
+    }
+
+    /// S3: stops a run whose token is outdated.
+    pub(crate) fn supersede(&mut self, cx: &mut Context, key: &ChildKey) {
+        let Some(run) = self.table.run_mut(key).filter(|run| run.phase() != Phase::Stopping) else { return };
+        run.history().is_superseded = true;
+        cx.stats.runs_superseded += 1;
+        let by = self.table.up_elsewhere(key).map(|instance| self.roster.display_name(instance));
+        self.stop_run(cx, key, StopReason::Superseded { by });
+    }
+
+    /// Whether a run that has stopped was superseded, and its child is to restart here. It then backs off, or the two sides of a partition
+    /// would take the state from each other as fast as they can.
+    pub(super) fn restarts_after_superseded(&mut self, cx: &Context, key: &ChildKey) -> bool {
+        let spec = self.table.live(key).map(|record| record.value.spec.clone()).filter(|_| self.table.is_owner(key));
+        let Some(run) = self.table.run_mut(key) else { return false };
+        let Some(history) = run.history.as_mut().filter(|history| history.is_superseded) else { return false };
+        (history.is_superseded, history.last_exit) = (false, Some(Outcome::Stopped));
+        if cx.now.since(run.started) > run.spec.max_restart_window {
+            history.backoffs = 0;
+        }
+        run.asker.is_none() && spec.is_some_and(|spec| spec.is_same(&run.spec) && spec.restart != Restart::Temporary)
+    }
+
+    /// Passes a load or save of a run to the store.
+    pub(super) fn request_state(&mut self, cx: &mut Context, key: &ChildKey, run: RunId, action: Action) {
+        let active = self.table.run(key).filter(|active| active.id == run);
+        let is_in_init = active.is_none_or(|run| run.spec.inits_first() && run.phase() == Phase::Starting);
+        let refusal = match (&mut self.store, action) {
+            (None, Action::Load) => Output::Loaded { run, result: Err(LoadError::NoStore) },
+            (None, Action::Save(_)) => Output::Saved { run, result: Err(SaveError::NoStore) },
+            (Some(_), Action::Load) if is_in_init => Output::Loaded { run, result: Err(LoadError::InInit) },
+            (Some(store), action) => return store.saves.push(cx, (run, key), store.locks.token_of(key, run), action),
+        };
+        cx.outputs.push_back(refusal);
+    }
+}

@@ -1,0 +1,158 @@
+//! The children whose state on this node the store has not confirmed (D3, D4).
+//!
+//! An entry names a child and not a change. Each write sends what the node holds at that moment, and the entry stays until the store
+//! answers that it holds the same.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use smallvec::SmallVec;
+
+use super::{Channel, REQUEST_TIMEOUT};
+use crate::proto::context::Context;
+use crate::proto::crdt::ChildKey;
+use crate::proto::scope::table::Table;
+use crate::proto::store::{Change, Operation};
+use crate::proto::{Dot, Time};
+
+/// The most children in one write.
+const CHANGES_MAX: usize = 2_048;
+/// A write ends at this many bytes of arguments.
+const BYTES_TARGET: usize = 2 << 20;
+
+/// What the store has to learn about one child.
+#[derive(Debug, Default)]
+pub(crate) struct Entry {
+    /// Its place in the queue.
+    serial: u64,
+    /// Versions that the store may hold or be about to receive. Those that the node does not hold are removed there.
+    versions: SmallVec<[Dot; 2]>,
+}
+
+/// An entry that is being written.
+#[derive(Debug)]
+pub(crate) struct Sent {
+    pub(crate) key: ChildKey,
+    pub(crate) held: Option<Dot>,
+    pub(crate) runs_here: bool,
+    entry: Entry,
+}
+
+/// See the module.
+#[derive(Debug, Default)]
+pub(crate) struct Journal {
+    pub(crate) channel: Channel,
+    queued: BTreeMap<ChildKey, Entry>,
+    order: BTreeMap<u64, ChildKey>,
+    /// Sorted by child.
+    sent: Vec<Sent>,
+    /// The lowest serial number in `sent`.
+    first_sent: Option<u64>,
+    serial: u64,
+    /// The temporary children that are to start here, each with the version for which the store has recorded that.
+    runners: BTreeMap<ChildKey, Option<Dot>>,
+}
+
+impl Journal {
+    /// Queues a child, with versions that this node has replaced or removed.
+    pub(crate) fn mark(&mut self, key: &ChildKey, versions: impl IntoIterator<Item = Dot>) {
+        self.serial += 1;
+        self.insert(key, self.serial, versions);
+    }
+
+    /// Queues a child again at its old place, because its write has failed or was refused.
+    pub(crate) fn retry(&mut self, sent: Sent) {
+        self.insert(&sent.key, sent.entry.serial, sent.entry.versions);
+    }
+
+    fn insert(&mut self, key: &ChildKey, serial: u64, versions: impl IntoIterator<Item = Dot>) {
+        let entry = self.queued.entry(key.clone()).or_insert_with(|| Entry { serial: u64::MAX, ..Entry::default() });
+        if serial < entry.serial {
+            self.order.remove(&std::mem::replace(&mut entry.serial, serial));
+            self.order.insert(serial, key.clone());
+        }
+        entry.versions.extend(versions);
+    }
+
+    pub(crate) fn contains(&self, key: &ChildKey) -> bool {
+        self.queued.contains_key(key) || self.sent.binary_search_by(|sent| sent.key.cmp(key)).is_ok()
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.queued.len() + self.sent.len()
+    }
+
+    /// Returns a mark for everything that is queued now.
+    pub(crate) fn barrier(&self) -> u64 {
+        self.serial
+    }
+
+    /// Whether the store has confirmed everything up to a [`barrier`](Self::barrier).
+    pub(crate) fn has_passed(&self, barrier: u64) -> bool {
+        self.order.keys().next().into_iter().chain(&self.first_sent).all(|first| *first > barrier)
+    }
+
+    /// Whether the store has recorded that this node runs this version of a temporary child. If not, asks it to.
+    pub(crate) fn record_runner(&mut self, key: &ChildKey, version: Dot) -> bool {
+        let is_recorded = *self.runners.entry(key.clone()).or_default() == Some(version);
+        if !is_recorded {
+            self.mark(key, None);
+        }
+        is_recorded
+    }
+
+    /// Notes that the store has recorded the runner. Returns whether the child still waits for that.
+    pub(crate) fn note_runner(&mut self, key: &ChildKey, version: Option<Dot>) -> bool {
+        self.runners.get_mut(key).map(|recorded| *recorded = version).is_some()
+    }
+
+    /// Whether the store may have recorded this node as the runner of a child that has not started.
+    pub(crate) fn may_be_runner(&self, key: &ChildKey) -> bool {
+        self.runners.contains_key(key)
+    }
+
+    pub(crate) fn forget_runner(&mut self, key: &ChildKey) {
+        self.runners.remove(key);
+    }
+
+    /// Writes the oldest entries, unless a write is in flight.
+    pub(crate) fn send(&mut self, cx: &mut Context, table: &Table) {
+        if self.order.is_empty() || !self.channel.is_ready(cx.now) {
+            return;
+        }
+        self.first_sent = self.order.keys().next().copied();
+        let (mut changes, mut bytes) = (Vec::new(), 0);
+        while changes.len() < CHANGES_MAX
+            && bytes < BYTES_TARGET
+            && let Some((_, key)) = self.order.pop_first()
+        {
+            let mut entry = self.queued.remove(&key).unwrap_or_default();
+            let record = table.record(&key).cloned();
+            let held = record.as_ref().map(|record| record.dot);
+            // The version that is sent is remembered too: a request that has timed out may arrive after it has lost to another.
+            entry.versions.extend(record.iter().flat_map(|record| record.over).chain(held));
+            entry.versions.sort_unstable();
+            entry.versions.dedup();
+            let removed =
+                entry.versions.iter().copied().filter(|it| Some(*it) != held && table.has_seen(*it)).collect();
+            let runs_here = self.runners.contains_key(&key) && table.run(&key).map(|run| run.version) == held;
+            bytes += record.as_ref().map_or(0, |record| record.value.spec.payload_bytes());
+            changes.push(Change { key: key.clone(), removed, record, runs_here });
+            self.sent.push(Sent { key, held, runs_here, entry });
+        }
+        self.sent.sort_unstable_by(|one, other| one.key.cmp(&other.key));
+        let timeout = self.channel.stretched(REQUEST_TIMEOUT + Duration::from_micros(bytes as u64));
+        let write = Operation::Write { instance: table.me(), top: table.desired().top(), changes };
+        self.channel.send(cx, table.scope(), timeout, write);
+    }
+
+    /// Takes the entries of the write that has ended. Those that the caller does not [`retry`](Self::retry) are confirmed.
+    pub(crate) fn take_sent(&mut self) -> Vec<Sent> {
+        self.first_sent = None;
+        std::mem::take(&mut self.sent)
+    }
+
+    pub(crate) fn deadline(&self) -> Option<Time> {
+        self.channel.deadline((!self.order.is_empty()).then_some(Time::ZERO))
+    }
+}

@@ -1,0 +1,248 @@
+//! This node's session in the store, the lease that its renewals extend, and the sessions of the other nodes (L1 to L4).
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::Channel;
+use crate::proto::context::Context;
+use crate::proto::store::Session;
+use crate::proto::{Rule, Time};
+
+/// The longest interval between two renewals. It bounds how late the last renewal of a dead node is noticed.
+const INTERVAL_MAX: Duration = Duration::from_secs(1);
+/// A session that was not renewed while this node watched it for this long probably belongs to a dead node.
+const WATCHED_MIN: Duration = Duration::from_millis(2_500);
+/// The delay before an expiry is tried again. It fails if another transaction has locked the session's row.
+const EXPIRY_RETRY: Duration = Duration::from_millis(50);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Phase {
+    /// Exclusive children may start.
+    Valid,
+    /// They have been told to stop.
+    Ending,
+    /// They have been aborted, or there has never been a lease.
+    Lapsed,
+}
+
+/// This node's session.
+#[derive(Clone, Copy, Debug)]
+struct Own {
+    id: u64,
+    /// The number of the last request, and of the last one that was acknowledged.
+    sent: u64,
+    acknowledged: u64,
+}
+
+/// Another session.
+#[derive(Debug)]
+struct Peer {
+    session: Session,
+    first_seen: Time,
+    /// When it may be deleted, if its number is still the same.
+    expires: Time,
+    is_renewed: bool,
+}
+
+/// See the module.
+#[derive(Debug)]
+pub(crate) struct Lease {
+    pub(crate) channel: Channel,
+    length: Duration,
+    own: Option<Own>,
+    /// L3: until when this node's runs are authorised.
+    until: Time,
+    phase: Phase,
+    /// When the last acknowledged request was sent.
+    renewed: Time,
+    /// When the next request is due, for a renewal or an expiry.
+    due: Time,
+    peers: BTreeMap<u64, Peer>,
+    /// S5: the highest token or session id that this node has seen.
+    floor: u64,
+}
+
+impl Lease {
+    pub(super) fn new(length: Duration) -> Self {
+        Lease {
+            channel: Channel::default(),
+            // The store keeps whole milliseconds, and the holder must not assume more than the others wait.
+            length: Duration::from_millis(length.as_millis() as u64),
+            own: None,
+            until: Time::ZERO,
+            phase: Phase::Lapsed,
+            renewed: Time::ZERO,
+            due: Time::ZERO,
+            peers: BTreeMap::new(),
+            floor: 0,
+        }
+    }
+
+    pub(crate) fn length(&self) -> Duration {
+        self.length
+    }
+
+    pub(crate) fn interval(&self) -> Duration {
+        (self.length / 10).min(INTERVAL_MAX)
+    }
+
+    /// The timeout of a renewal. With the default lease, a request that is lost at the end of a 4 s outage is repeated in time.
+    pub(crate) fn timeout(&self) -> Duration {
+        self.length * 3 / 20
+    }
+
+    pub(crate) fn id(&self) -> Option<u64> {
+        self.own.map(|own| own.id)
+    }
+
+    pub(crate) fn until(&self) -> Time {
+        self.until
+    }
+
+    /// L6: when exclusive children are told to stop.
+    fn stop_at(&self) -> Time {
+        self.until - self.length / 5
+    }
+
+    /// Whether an exclusive child may start.
+    pub(crate) fn is_valid(&self, now: Time) -> bool {
+        self.phase == Phase::Valid && now < self.stop_at()
+    }
+
+    /// Whether the last renewals have succeeded.
+    pub(crate) fn is_fresh(&self, now: Time) -> bool {
+        self.is_valid(now) && now.since(self.renewed) <= self.interval() + self.timeout()
+    }
+
+    /// Returns `true` once, when exclusive children have to stop.
+    pub(crate) fn begins_to_end(&mut self, now: Time) -> bool {
+        self.enter(Phase::Ending, self.phase == Phase::Valid && now >= self.stop_at())
+    }
+
+    /// Returns `true` once after [`begins_to_end`](Self::begins_to_end), when they have to be aborted.
+    pub(crate) fn lapses(&mut self, now: Time) -> bool {
+        self.enter(Phase::Lapsed, self.phase == Phase::Ending && now >= self.until)
+    }
+
+    fn enter(&mut self, phase: Phase, is_due: bool) -> bool {
+        if is_due {
+            self.phase = phase;
+        }
+        is_due
+    }
+
+    pub(crate) fn floor(&self) -> u64 {
+        self.floor
+    }
+
+    pub(crate) fn note_token(&mut self, token: u64) {
+        self.floor = self.floor.max(token);
+    }
+
+    /// Returns when the next request is due.
+    pub(crate) fn due(&self) -> Time {
+        self.due
+    }
+
+    pub(crate) fn renew_soon(&mut self) {
+        self.due = Time::ZERO;
+    }
+
+    /// Returns when the phase changes, unless a renewal succeeds.
+    pub(crate) fn next_phase(&self) -> Option<Time> {
+        match self.phase {
+            Phase::Valid => Some(self.stop_at()),
+            Phase::Ending => Some(self.until),
+            Phase::Lapsed => None,
+        }
+    }
+
+    /// Returns the id of the session and the number of its next request.
+    pub(crate) fn next_request(&mut self) -> Option<(u64, u64)> {
+        let own = self.own.as_mut()?;
+        own.sent += 1;
+        Some((own.id, own.sent))
+    }
+
+    /// L4: returns the sessions that have not been renewed for their lease, with their numbers.
+    pub(crate) fn expired(&self, now: Time) -> Vec<(u64, u64)> {
+        self.peers
+            .values()
+            .filter(|peer| peer.expires <= now)
+            .map(|peer| (peer.session.id, peer.session.number))
+            .collect()
+    }
+
+    pub(crate) fn open(&mut self, id: u64) {
+        self.own = Some(Own { id, sent: 0, acknowledged: 0 });
+    }
+
+    /// Whether the store has forgotten an acknowledged renewal, given the number that it had before the last one.
+    pub(crate) fn has_lost_commits(&self, previous: u64) -> bool {
+        self.own.is_some_and(|own| previous < own.acknowledged)
+    }
+
+    /// Ends the lease now. If the session still exists, it expires like that of any other node.
+    pub(crate) fn abandon(&mut self, now: Time) {
+        (self.own, self.until, self.due) = (None, self.until.min(now), Time::ZERO);
+    }
+
+    /// Extends the lease after the request that was sent at `sent` has succeeded. Returns whether another session has ended.
+    pub(crate) fn extend(&mut self, cx: &Context, sent: Time, sessions: Vec<Session>) -> bool {
+        self.own.iter_mut().for_each(|own| own.acknowledged = own.sent);
+        let from = if cx.rules.lacks(Rule::LeaseCountsFromSending) { cx.now } else { sent };
+        // The margin allows for clocks that are 5 % slow here and 5 % fast on the observer.
+        let usable = if cx.rules.lacks(Rule::LeaseHasMargin) { self.length } else { self.length * 9 / 10 };
+        (self.until, self.renewed) = (from + usable, sent);
+        if cx.now < self.stop_at() {
+            self.phase = Phase::Valid;
+        }
+        let has_ended = self.observe(cx, sent, sessions);
+        self.due = self.peers.values().map(|peer| peer.expires).fold(sent + self.interval(), Time::min);
+        has_ended
+    }
+
+    fn observe(&mut self, cx: &Context, sent: Time, sessions: Vec<Session>) -> bool {
+        let mut before = std::mem::take(&mut self.peers);
+        let seen = if cx.rules.lacks(Rule::ExpiryCountsFromArrival) { sent } else { cx.now };
+        for session in sessions {
+            self.note_token(session.id);
+            if Some(session.id) == self.id() {
+                continue;
+            }
+            let expires = seen + if cx.rules.lacks(Rule::ExpiryUsesHoldersLease) { self.length } else { session.lease };
+            let peer = match before.remove(&session.id) {
+                None => Peer { session, first_seen: cx.now, expires, is_renewed: false },
+                Some(old) if old.session.number != session.number => Peer { session, expires, is_renewed: true, ..old },
+                Some(old) if old.expires <= sent => Peer { expires: cx.now + EXPIRY_RETRY, ..old },
+                Some(old) => old,
+            };
+            self.peers.insert(peer.session.id, peer);
+        }
+        !before.is_empty()
+    }
+
+    pub(crate) fn peer(&self, id: u64) -> Option<&Session> {
+        self.peers.get(&id).map(|peer| &peer.session)
+    }
+
+    /// Returns the sessions of the nodes that are not members here.
+    fn strangers<'a>(&'a self, cx: &'a Context) -> impl Iterator<Item = &'a Peer> {
+        let is_known = |instance| instance == cx.me().instance || cx.membership.identity_of(instance).is_some();
+        self.peers.values().filter(move |peer| !is_known(peer.session.instance))
+    }
+
+    /// M1: returns the sessions of the nodes that this one should try to join.
+    pub(crate) fn seeds<'a>(&'a self, cx: &'a Context) -> impl Iterator<Item = &'a Session> {
+        self.strangers(cx).map(|peer| &peer.session)
+    }
+
+    /// M2: returns a node that may be alive and that this one must join rather than begin a cluster, and whether it is certainly alive.
+    /// Of two nodes that have not settled, the one with the older session may begin.
+    pub(crate) fn awaited<'a>(&'a self, cx: &'a Context) -> Option<(&'a Session, bool)> {
+        let goes_first = |peer: &&Peer| peer.session.is_settled || self.id().is_none_or(|id| peer.session.id < id);
+        let is_watched = |peer: &Peer| self.renewed.since(peer.first_seen) >= WATCHED_MIN;
+        let awaited = self.strangers(cx).filter(goes_first).filter(|peer| peer.is_renewed || !is_watched(peer));
+        awaited.map(|peer| (&peer.session, peer.is_renewed && is_watched(peer))).max_by_key(|(_, is_alive)| *is_alive)
+    }
+}

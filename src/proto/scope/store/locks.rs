@@ -1,0 +1,193 @@
+//! The locks of the exclusive children on this node (L2, L5, L7). Changes travel with the renewals of the session.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use crate::proto::crdt::ChildKey;
+use crate::proto::{Dot, RunId, Time};
+
+/// The most locks that one renewal changes. More would delay it.
+const CHANGES_MAX: usize = 1_024;
+/// The shortest delay before a change is tried again. In a planned move the old node's release arrives within about that time.
+const RETRY_MIN: Duration = Duration::from_millis(1);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Step {
+    Wanted,
+    /// Granted for a version, with a token that no run has had.
+    Granted(Dot, u64),
+    /// A run has the token.
+    Used(RunId, u64),
+    /// To be released. The store may have granted it without this node's knowledge.
+    Unwanted,
+}
+
+#[derive(Debug)]
+struct Lock {
+    step: Step,
+    /// Changes with the step. An answer counts only if its request was sent for this one.
+    serial: u64,
+    since: Time,
+    /// When to send the step, unless it is in flight or needs no request.
+    due: Option<Time>,
+}
+
+/// A change in flight.
+#[derive(Debug)]
+pub(crate) struct Sent {
+    pub(crate) key: ChildKey,
+    serial: u64,
+    /// The version for which the lock was asked; `None` for a release.
+    pub(crate) version: Option<Dot>,
+}
+
+/// See the module.
+#[derive(Debug, Default)]
+pub(crate) struct Locks {
+    locks: BTreeMap<ChildKey, Lock>,
+    due: BTreeSet<(Time, ChildKey)>,
+    sent: Vec<Sent>,
+    serial: u64,
+}
+
+impl Locks {
+    fn set(&mut self, now: Time, key: &ChildKey, step: Step) {
+        self.schedule(key, None);
+        self.serial += 1;
+        self.locks.insert(key.clone(), Lock { step, serial: self.serial, since: now, due: None });
+        self.schedule(key, matches!(step, Step::Wanted | Step::Unwanted).then_some(now));
+    }
+
+    fn schedule(&mut self, key: &ChildKey, due: Option<Time>) {
+        let Some(lock) = self.locks.get_mut(key) else { return };
+        if let Some(old) = std::mem::replace(&mut lock.due, due) {
+            self.due.remove(&(old, key.clone()));
+        }
+        self.due.extend(due.map(|due| (due, key.clone())));
+    }
+
+    fn step(&self, key: &ChildKey) -> Option<Step> {
+        self.locks.get(key).map(|lock| lock.step)
+    }
+
+    /// Whether there is an unused grant for this version. If not, asks for one.
+    pub(crate) fn acquire(&mut self, now: Time, key: &ChildKey, version: Dot) -> bool {
+        match self.step(key) {
+            Some(Step::Granted(granted, _)) if granted == version => return true,
+            Some(Step::Wanted) => {}
+            _ => self.set(now, key, Step::Wanted),
+        }
+        false
+    }
+
+    /// Gives an unused grant to a run, and returns its token.
+    pub(crate) fn assign(&mut self, now: Time, key: &ChildKey, run: RunId) -> Option<u64> {
+        let Step::Granted(_, token) = self.step(key)? else { return None };
+        self.set(now, key, Step::Used(run, token));
+        Some(token)
+    }
+
+    /// Returns the token that a run was granted.
+    pub(crate) fn token_of(&self, key: &ChildKey, run: RunId) -> Option<u64> {
+        match self.step(key)? {
+            Step::Used(user, token) if user == run => Some(token),
+            _ => None,
+        }
+    }
+
+    /// Gives a lock up, if it was ever asked for.
+    pub(crate) fn release(&mut self, now: Time, key: &ChildKey) {
+        if self.step(key).is_some_and(|step| step != Step::Unwanted) {
+            self.set(now, key, Step::Unwanted);
+        }
+    }
+
+    /// Returns the children that hold or want their lock.
+    pub(crate) fn children(&self) -> Vec<ChildKey> {
+        self.locks.iter().filter(|(_, lock)| lock.step != Step::Unwanted).map(|(key, _)| key.clone()).collect()
+    }
+
+    /// Voids all grants, because the lease has lapsed. Returns the runs that have one.
+    pub(crate) fn void(&mut self, now: Time) -> Vec<RunId> {
+        let mut runs = Vec::new();
+        for key in self.children() {
+            match self.step(&key) {
+                Some(Step::Granted(..)) => self.set(now, &key, Step::Wanted),
+                Some(Step::Used(run, _)) => runs.push(run),
+                Some(Step::Wanted | Step::Unwanted) | None => {}
+            }
+        }
+        runs
+    }
+
+    /// Sends all waiting changes with the next renewal, because a session has ended or is about to.
+    pub(crate) fn hurry(&mut self, now: Time) {
+        for (_, key) in self.due.split_off(&(now, ChildKey::lowest())) {
+            self.schedule(&key, Some(now));
+        }
+    }
+
+    pub(crate) fn next_due(&self) -> Option<Time> {
+        self.due.first().map(|(due, _)| *due)
+    }
+
+    /// Returns the changes for the next renewal. `version_of` names the version that a child wants to run. A release waits while
+    /// `must_wait` holds for its child.
+    pub(crate) fn take_due(
+        &mut self,
+        (now, retry_max): (Time, Duration),
+        version_of: impl Fn(&ChildKey) -> Option<Dot>,
+        must_wait: impl Fn(&ChildKey) -> bool,
+    ) -> &[Sent] {
+        while self.sent.len() < CHANGES_MAX
+            && let Some((_, key)) = self.due.first().filter(|(due, _)| *due <= now).cloned()
+        {
+            self.schedule(&key, None);
+            let (step, serial) = (self.locks[&key].step, self.locks[&key].serial);
+            let sent = Sent { version: version_of(&key).filter(|_| step == Step::Wanted), key, serial };
+            if step == Step::Unwanted && must_wait(&sent.key) {
+                self.retry((now, retry_max), &sent);
+            } else {
+                self.sent.push(sent);
+            }
+        }
+        // Releases first, as in the renewal and its answer.
+        self.sent.sort_by_key(|sent| sent.version.is_some());
+        &self.sent
+    }
+
+    /// Returns how many releases and acquisitions are in flight.
+    pub(crate) fn sent_len(&self) -> (usize, usize) {
+        let releases = self.sent.partition_point(|sent| sent.version.is_none());
+        (releases, self.sent.len() - releases)
+    }
+
+    /// Takes the changes of the renewal that has ended. The caller passes each to one of the following methods.
+    pub(crate) fn take_sent(&mut self) -> Vec<Sent> {
+        std::mem::take(&mut self.sent)
+    }
+
+    /// Returns for how long a change has been tried, unless the lock has changed since it was sent.
+    pub(crate) fn waited(&self, now: Time, sent: &Sent) -> Option<Duration> {
+        self.locks.get(&sent.key).filter(|lock| lock.serial == sent.serial).map(|lock| now.since(lock.since))
+    }
+
+    /// Tries a change again after as long as it has waited so far, and at most `retry_max`.
+    pub(crate) fn retry(&mut self, (now, retry_max): (Time, Duration), sent: &Sent) {
+        if let Some(waited) = self.waited(now, sent) {
+            self.schedule(&sent.key, Some(now + waited.min(retry_max).max(RETRY_MIN)));
+        }
+    }
+
+    pub(crate) fn released(&mut self, now: Time, sent: &Sent) {
+        if self.waited(now, sent).is_some() {
+            self.locks.remove(&sent.key);
+        }
+    }
+
+    /// Records a grant. Returns whether it counts.
+    pub(crate) fn granted(&mut self, now: Time, sent: &Sent, token: u64) -> bool {
+        let version = self.waited(now, sent).and(sent.version);
+        version.map(|version| self.set(now, &sent.key, Step::Granted(version, token))).is_some()
+    }
+}

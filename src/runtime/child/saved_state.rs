@@ -1,0 +1,172 @@
+//! What a run does with the store: loading and saving its state, and its fencing token.
+
+use std::any::type_name;
+use std::future::Future;
+
+use bytes::Bytes;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::context::ChildContext;
+use super::state_codec::{self, StateType};
+use super::store_use::Completed;
+use crate::error::{LoadError, SaveError, StateError};
+use crate::proto::ChildEvent;
+use crate::proto::store::SAVED_BYTES_MAX;
+use crate::runtime::codec::values;
+
+impl ChildContext {
+    /// Returns the state that a run of this child has [saved](Self::save), or `None` if there is none. Call it once, before the first save.
+    ///
+    /// From now on only this run can save: an older one that still runs elsewhere is refused and stopped. The state belongs to the child's
+    /// id, and outlives updates, terminations and a stop of all nodes until it is [deleted](Self::delete_saved). If the child also
+    /// [hands over](Self::hand_over) state, trust what is loaded.
+    ///
+    /// It costs one or two statements, shared with the other children of this node. While the store fails, it keeps trying for the length
+    /// of the lease, 10 s by default. It is cancel safe.
+    ///
+    /// # Errors
+    /// [`LoadError`]. The saved state is unchanged. In particular, a state that does not deserialize is kept, and this run can't save over
+    /// it. The type may change between versions of the service in the same ways as [arguments](crate::Child#how-arguments-may-change).
+    ///
+    /// # Example
+    /// ```
+    /// # use haulout::{BoxError, ChildContext};
+    /// #[derive(Default, serde::Serialize, serde::Deserialize)]
+    /// struct Books { balance: u64 }
+    ///
+    /// async fn deposit(ctx: &ChildContext, amount: u64) -> Result<u64, BoxError> {
+    ///     let mut books: Books = ctx.load().await?.unwrap_or_default();
+    ///     books.balance += amount;
+    ///     ctx.save(&books).await?;
+    ///     Ok(books.balance)
+    /// }
+    /// ```
+    #[doc(alias = "restore", alias = "read_state")]
+    pub async fn load<S: DeserializeOwned>(&self) -> Result<Option<S>, LoadError> {
+        let store = self.store_use().ok_or(LoadError::NoStore)?;
+        let Some(Completed::Load(result)) = store.request(|| self.send_event(ChildEvent::Load)).await else {
+            return Err(LoadError::Superseded);
+        };
+        let state = result?.1.as_deref().map(values::read).transpose();
+        store.note_load(StateType::of::<S>(), state.is_ok());
+        state.map_err(|reason| LoadError::Deserialize { type_name: type_name::<S>(), reason })
+    }
+
+    /// Replaces the child's saved state, which may take up to 16 MiB. When this returns `Ok`, the database has committed it, so reply to a
+    /// caller after that. See [`load`](Self::load) for an example.
+    ///
+    /// The state is serialized at once. Saves of all children of this node share their statements. While the store fails, it keeps trying
+    /// for the length of the lease. A child may save after its stop signal. If the future is dropped, the save may still take effect, but
+    /// not after a later one.
+    ///
+    /// # Errors
+    /// [`SaveError`], which says whether the state may have been saved. The simplest reaction is to return the error: the next run loads
+    /// what was really saved.
+    #[doc(alias = "persist", alias = "checkpoint", alias = "write_state")]
+    pub fn save<'a, S: Serialize + ?Sized>(
+        &'a self,
+        state: &S,
+    ) -> impl Future<Output = Result<(), SaveError>> + Send + use<'a, S> {
+        let written = self.store_use().ok_or(SaveError::NoStore).and_then(|store| {
+            let read_as = store.loaded_as().ok_or(SaveError::NotLoaded)?;
+            state_codec::write(state, Some(read_as), SAVED_BYTES_MAX).map_err(|error| match error {
+                StateError::TooLarge { len, max, .. } => SaveError::TooLarge { len, max },
+                error => error.into(),
+            })
+        });
+        async move { self.replace_saved(Some(written?)).await }
+    }
+
+    /// Deletes the child's saved state. It needs a [`load`](Self::load) before, even one that could not deserialize the state. Otherwise it
+    /// works like a [`save`](Self::save).
+    ///
+    /// # Errors
+    /// As for [`save`](Self::save).
+    ///
+    /// # Example
+    /// ```
+    /// # use haulout::{BoxError, ChildContext, StopReason};
+    /// async fn clean_up(ctx: &ChildContext) -> Result<(), BoxError> {
+    ///     ctx.stopping().await;
+    ///     if ctx.stop_reason() == Some(StopReason::Terminated) {
+    ///         ctx.delete_saved().await?;
+    ///     }
+    ///     Ok(())
+    /// }
+    /// ```
+    #[doc(alias = "clear_state")]
+    pub async fn delete_saved(&self) -> Result<(), SaveError> {
+        self.replace_saved(None).await
+    }
+
+    async fn replace_saved(&self, state: Option<Bytes>) -> Result<(), SaveError> {
+        let store = self.store_use().ok_or(SaveError::NoStore)?;
+        let mut may_be_saved = false;
+        let send = || {
+            may_be_saved = true;
+            self.send_event(ChildEvent::Save(state));
+        };
+        match store.request(send).await {
+            Some(Completed::Save(result)) => result,
+            _ => Err(SaveError::Superseded { may_be_saved }),
+        }
+    }
+
+    /// Returns the fencing token of this run: a number below 2^53 that is higher than that of every earlier run of the child, also across
+    /// a stop of all nodes.
+    ///
+    /// An [exclusive](crate::ChildSpec::exclusive) run has it from its start. Any other run has it after its first [`load`](Self::load),
+    /// and `None` before. Pass it to a resource that rejects lower tokens than it has seen. In the store's own PostgreSQL database,
+    /// `SELECT haulout.check_token(id, token)` does that within your transaction.
+    ///
+    /// # Example
+    /// ```
+    /// # use haulout::{BoxError, ChildContext};
+    /// # async fn charge(_: u64) -> Result<(), BoxError> { Ok(()) }
+    /// async fn bill(ctx: &ChildContext) -> Result<(), BoxError> {
+    ///     charge(ctx.token().ok_or("start this child with exclusive()")?).await
+    /// }
+    /// ```
+    #[doc(alias = "fencing_token")]
+    pub fn token(&self) -> Option<u64> {
+        self.store_use()?.token()
+    }
+
+    /// Whether this run still holds its lock. Always `true` for a child that is not [exclusive](crate::ChildSpec::exclusive).
+    ///
+    /// The run's own future is not polled again once this is `false`, so only code that does not await, and tasks or threads that the run
+    /// has spawned, need to ask. It reads a clock and takes no lock.
+    ///
+    /// # Example
+    /// ```
+    /// # use haulout::ChildContext;
+    /// # fn export_next_row() -> bool { false }
+    /// fn export(ctx: ChildContext) {
+    ///     while ctx.is_authorised() && export_next_row() {}
+    /// }
+    /// ```
+    #[doc(alias = "is_authorized", alias = "is_leader")]
+    pub fn is_authorised(&self) -> bool {
+        self.store_use().is_none_or(|store| store.is_authorised())
+    }
+
+    /// Aborts the whole process if this [exclusive](crate::ChildSpec::exclusive) run is still executing, without awaiting, 100 ms after
+    /// its lease has ended. Default: an error is logged, and the run goes on until it awaits, possibly beside its successor.
+    ///
+    /// Call it at the start of a child that blocks, and whose effects no token can fence. It has no effect on other children.
+    ///
+    /// # Example
+    /// ```
+    /// # use haulout::{BoxError, ChildContext};
+    /// # fn drive_the_crane() {}
+    /// async fn run(ctx: ChildContext) -> Result<(), BoxError> {
+    ///     ctx.abort_process_on_overrun();
+    ///     drive_the_crane();
+    ///     Ok(())
+    /// }
+    /// ```
+    pub fn abort_process_on_overrun(&self) {
+        self.store_use().inspect(|store| store.abort_process_on_overrun());
+    }
+}

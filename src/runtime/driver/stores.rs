@@ -1,0 +1,58 @@
+//! Passes the requests of the state machine to the stores of its scopes, and their results back to the loop.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use tokio::sync::mpsc;
+
+use crate::error::StoreError;
+use crate::proto::ScopeId;
+use crate::proto::store::{Answer, StoreRequest};
+use crate::runtime::child::store_use::SharedLease;
+use crate::runtime::clock::Clock;
+use crate::runtime::store::{Job, ScopeName, Store};
+
+/// The result of the request with this ticket.
+pub(super) type StoreResult = (ScopeId, u64, Result<Answer, StoreError>);
+
+struct ScopeStore {
+    store: Store,
+    name: Arc<ScopeName>,
+    lease: Arc<SharedLease>,
+}
+
+/// The stores of the scopes that have one.
+pub(super) struct Stores {
+    scopes: BTreeMap<ScopeId, ScopeStore>,
+    sender: mpsc::UnboundedSender<StoreResult>,
+    /// A scope has only a few requests in flight, which bounds this queue.
+    pub(super) results: mpsc::UnboundedReceiver<StoreResult>,
+}
+
+impl Stores {
+    pub(super) fn new() -> Self {
+        let (sender, results) = mpsc::unbounded_channel();
+        Stores { scopes: BTreeMap::new(), sender, results }
+    }
+
+    pub(super) fn add(&mut self, name: ScopeName, store: Store, clock: &Clock) {
+        let lease = Arc::new(SharedLease::new(clock.clone()));
+        self.scopes.insert(ScopeId::of(&name.scope), ScopeStore { store, name: Arc::new(name), lease });
+    }
+
+    pub(super) fn remove(&mut self, scope: ScopeId) {
+        self.scopes.remove(&scope);
+    }
+
+    pub(super) fn lease(&self, scope: ScopeId) -> Option<&Arc<SharedLease>> {
+        self.scopes.get(&scope).map(|scope| &scope.lease)
+    }
+
+    pub(super) fn submit(&self, StoreRequest { scope, ticket, timeout, operation }: StoreRequest) {
+        let Some(ScopeStore { store, name, .. }) = self.scopes.get(&scope) else { return };
+        let sender = self.sender.clone();
+        // Sending fails only if the node is gone.
+        let done = Box::new(move |result| drop(sender.send((scope, ticket, result))));
+        store.submit(Job { scope: name.clone(), operation, timeout, done });
+    }
+}
