@@ -187,9 +187,9 @@ pub use proto::{Epoch, Figure, FigureKind, InstanceId, ScopeStats, Stats};
 pub use runtime::doctor;
 #[cfg(feature = "runtime")]
 pub use runtime::{
-    Apply, BoxError, CallChild, CallEach, Child, ChildContext, ChildRef, ChildWatch, Client, Inbox, Node, NodeBuilder,
-    Received, Replies, ReplyTo, Request, ScopeBuilder, SendToChild, StartChild, StartOrUpdate, Started,
-    StartedOrUpdated, Store, Supervisor, TerminateChild, UpdateChild,
+    Apply, BoxError, CallChild, CallEach, Child, ChildContext, ChildRef, ChildWatch, Client, DeleteStateError, Inbox,
+    Node, NodeBuilder, Received, Replies, ReplyTo, Request, SavedState, SavedStates, ScopeBuilder, SendToChild,
+    StartChild, StartOrUpdate, Started, StartedOrUpdated, Store, Supervisor, TerminateChild, UpdateChild,
 };
 pub use spec::{
     ARGS_BYTES_MAX, Applied, ChildId, ChildSpec, GROUP_CHILDREN_MAX, Kind, NAME_BYTES_MAX, NODE_SELECTOR_MAX,

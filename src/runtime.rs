@@ -21,4 +21,4 @@ pub use api::supervisor::{StartChild, Started, Supervisor, TerminateChild, Updat
 pub use child::context::{BoxError, Child, ChildContext};
 pub use client::Client;
 pub use rpc::{CallChild, CallEach, ChildRef, ChildWatch, Inbox, Received, Replies, ReplyTo, Request, SendToChild};
-pub use store::Store;
+pub use store::{DeleteStateError, SavedState, SavedStates, Store};

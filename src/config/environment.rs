@@ -69,6 +69,9 @@ fn from_variables(all: impl Iterator<Item = (OsString, OsString)>) -> (Result<Co
         } else if let Some(field) = security::NAMES.into_iter().find(|field| is("security", field)) {
             secured.push((field.to_owned(), value));
             Ok(())
+        } else if name == "STORE" {
+            // `Store::from_env` reads it.
+            continue;
         } else {
             unknown.push(name);
             continue;
@@ -136,6 +139,7 @@ mod tests {
             ("HAULOUT_LIMITS_CHILDREN_MAX", "1000"),
             ("HAULOUT_SECURITY_ENV", "HAULOUT_RING"),
             ("HAULOUT_RING", "AAEC"),
+            ("HAULOUT_STORE", "sqlite:haulout.db"),
         ]);
         let expected = Config {
             cluster: "7".into(),

@@ -1,18 +1,35 @@
 //! The store: a database that remembers children, their saved state and their locks.
+//!
+//! A [`Store`] is the sending end of a queue of [jobs](Job). A back end works through that queue on a thread of its own.
 
+#[cfg(any(feature = "postgres", feature = "sqlite"))]
+mod columns;
+mod saved_states;
+mod schema;
+#[cfg(feature = "sqlite")]
+mod sqlite;
+#[cfg(any(feature = "postgres", feature = "sqlite"))]
+mod worker;
+
+use std::fmt;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 
 use crate::error::StoreError;
-use crate::proto::store::{Answer, Operation, StoreSetup};
+use crate::proto::store::{Answer, LEASE_DEFAULT, Operation, StoreSetup};
 
-/// A connection to a store. Cheap to clone.
-#[derive(Clone, Debug)]
+pub use saved_states::{DeleteStateError, SavedState, SavedStates};
+
+/// A connection to a PostgreSQL database or an SQLite file, in which scopes keep their children, saved state and locks.
+///
+/// Clones are cheap and share their connections, so one `Store` serves all scopes of a process. It has a thread of its own, which ends
+/// after the last clone is dropped, and it reconnects by itself.
+#[derive(Clone)]
 pub struct Store {
     setup: StoreSetup,
-    jobs: mpsc::UnboundedSender<Job>,
+    jobs: mpsc::UnboundedSender<Queued>,
 }
 
 /// A scope within a store, which several clusters may share.
@@ -23,6 +40,7 @@ pub(crate) struct ScopeName {
 }
 
 /// An operation on its way to the back end.
+#[cfg_attr(not(any(feature = "postgres", feature = "sqlite")), allow(dead_code, reason = "only back ends read it"))]
 pub(crate) struct Job {
     pub(crate) scope: Arc<ScopeName>,
     pub(crate) operation: Operation,
@@ -32,13 +50,181 @@ pub(crate) struct Job {
     pub(crate) done: Box<dyn FnOnce(Result<Answer, StoreError>) + Send>,
 }
 
+/// A job, and when it times out.
+type Queued = (Job, Instant);
+
+/// A longer timeout is cut to this, so that adding it to the clock cannot overflow.
+const TIMEOUT_MAX: Duration = Duration::from_secs(86_400);
+
 impl Store {
+    /// Connects to the database at `url`, and creates haulout's tables if they do not exist.
+    ///
+    /// The URL is `postgres://...`, `postgresql://...` or a libpq `key=value` string with the feature `postgres`, and `sqlite:PATH`
+    /// with the feature `sqlite`. This makes one attempt, so retry if the database may start later than the service.
+    ///
+    /// # Errors
+    /// [`StoreError::Config`] if the URL is invalid or its feature is off. Otherwise the variant names what the database refused.
+    ///
+    /// # Example
+    /// ```no_run
+    /// # async fn example() -> Result<(), haulout::StoreError> {
+    /// let store = haulout::Store::connect("postgres://app@db/app?sslmode=verify-full&sslrootcert=system").await?;
+    /// # Ok(()) }
+    /// ```
+    pub async fn connect(url: impl AsRef<str>) -> Result<Store, StoreError> {
+        let url = url.as_ref().trim();
+        let (id, jobs) = if let Some(path) = url.strip_prefix("sqlite:") {
+            start_sqlite(path).await?
+        } else if is_postgres(url) {
+            start_postgres(url).await?
+        } else {
+            return Err(invalid("the URL must begin with postgres://, postgresql:// or sqlite:"));
+        };
+        Ok(Store { setup: StoreSetup { id, lease: LEASE_DEFAULT }, jobs })
+    }
+
+    /// Connects to the URL in `HAULOUT_STORE`, or else in `DATABASE_URL`, or else to the database that the `PG*` variables describe.
+    ///
+    /// An empty variable counts as unset. The last case needs one of `PGHOST`, `PGHOSTADDR` and `PGDATABASE`.
+    ///
+    /// # Errors
+    /// [`StoreError::Config`] if none of these is set, and those of [`Store::connect`].
+    ///
+    /// # Example
+    /// ```no_run
+    /// # async fn example() -> Result<(), haulout::StoreError> {
+    /// // HAULOUT_STORE=sqlite:haulout.db
+    /// let store = haulout::Store::from_env().await?;
+    /// # Ok(()) }
+    /// ```
+    pub async fn from_env() -> Result<Store, StoreError> {
+        Store::connect(url_from(variable)?).await
+    }
+
+    /// Sets the lease of the scopes that are joined with the returned store: from 1 s to 1 h, and 10 s by default.
+    ///
+    /// After a crash, exclusive children resume when the lease has expired. A longer lease lets them keep running through a longer
+    /// outage of the database. Joining a scope fails if the lease is out of range.
+    ///
+    /// # Example
+    /// ```no_run
+    /// # async fn example() -> Result<(), haulout::StoreError> {
+    /// let store = haulout::Store::from_env().await?.lease(std::time::Duration::from_secs(30));
+    /// # Ok(()) }
+    /// ```
+    #[must_use]
+    pub fn lease(mut self, lease: Duration) -> Store {
+        self.setup.lease = lease;
+        self
+    }
+
+    /// Returns the SQL that creates or migrates haulout's tables and functions in the PostgreSQL schema with this name.
+    ///
+    /// An administrator runs it for a service that may not create tables. It is one statement, and is safe to run again. The default
+    /// schema is `haulout`.
+    ///
+    /// # Errors
+    /// [`StoreError::Config`] unless the name is 1 to 63 lower-case letters, digits and underscores.
+    ///
+    /// # Example
+    /// ```
+    /// println!("{}", haulout::Store::schema_sql("haulout")?);
+    /// # Ok::<(), haulout::StoreError>(())
+    /// ```
+    pub fn schema_sql(schema_name: &str) -> Result<String, StoreError> {
+        schema::postgres_sql(schema_name)
+    }
+
+    /// Returns the saved states of a scope, for an operator to read, export or delete. It needs no node.
+    ///
+    /// `cluster` is the [`cluster`](crate::Config::cluster) of the nodes' configuration. An unknown cluster or scope has no states.
+    ///
+    /// # Example
+    /// ```no_run
+    /// # async fn example(store: haulout::Store) -> Result<(), haulout::BoxError> {
+    /// if let Some(state) = store.saved_states("shop", "bank").get("account-7").await? {
+    ///     println!("{}", state.decode::<serde_json::Value>()?);
+    /// }
+    /// # Ok(()) }
+    /// ```
+    pub fn saved_states(&self, cluster: &str, scope: &str) -> SavedStates {
+        SavedStates::new(self.clone(), ScopeName { cluster: cluster.into(), scope: scope.into() })
+    }
+
     pub(crate) fn setup(&self) -> StoreSetup {
         self.setup
     }
 
     /// Queues a job. Never blocks, so the protocol loop may call it.
     pub(crate) fn submit(&self, job: Job) {
-        let _ = self.jobs.send(job);
+        let deadline = now() + job.timeout.min(TIMEOUT_MAX);
+        if let Err(mpsc::error::SendError((job, _))) = self.jobs.send((job, deadline)) {
+            (job.done)(Err(thread_ended()));
+        }
     }
+
+    /// Carries out one operation.
+    async fn run(&self, scope: &Arc<ScopeName>, operation: Operation, timeout: Duration) -> Result<Answer, StoreError> {
+        let (sender, answer) = oneshot::channel();
+        let done = Box::new(|result| _ = sender.send(result));
+        self.submit(Job { scope: scope.clone(), operation, timeout, done });
+        answer.await.map_err(|_| thread_ended())?
+    }
+}
+
+impl fmt::Debug for Store {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let id = format_args!("{:016x}", self.setup.id).to_string();
+        f.debug_struct("Store").field("id", &id).field("lease", &self.setup.lease).finish_non_exhaustive()
+    }
+}
+
+/// The id of a store, and the queue of its thread.
+type Started = (u64, mpsc::UnboundedSender<Queued>);
+
+#[cfg(feature = "sqlite")]
+use sqlite::start as start_sqlite;
+
+#[cfg(not(feature = "sqlite"))]
+async fn start_sqlite(_: &str) -> Result<Started, StoreError> {
+    Err(invalid("an SQLite store needs haulout's feature \"sqlite\": add it in Cargo.toml"))
+}
+
+async fn start_postgres(_: &str) -> Result<Started, StoreError> {
+    Err(invalid("a PostgreSQL store needs haulout's feature \"postgres\": add it in Cargo.toml"))
+}
+
+/// Whether the text is a PostgreSQL URL, or begins like a `key=value` string.
+fn is_postgres(url: &str) -> bool {
+    let is_key = |key: &str| key.trim_end().bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'_');
+    url.starts_with("postgres://")
+        || url.starts_with("postgresql://")
+        || url.split_once('=').is_some_and(|(key, _)| is_key(key))
+}
+
+/// Returns the URL that the environment names. An empty PostgreSQL URL takes everything from the `PG*` variables.
+fn url_from(variable: impl Fn(&str) -> Option<String>) -> Result<String, StoreError> {
+    let has_postgres = || ["PGHOST", "PGHOSTADDR", "PGDATABASE"].into_iter().any(|name| variable(name).is_some());
+    let url = variable("HAULOUT_STORE").or_else(|| variable("DATABASE_URL"));
+    url.or_else(|| has_postgres().then(|| "postgres://".to_owned()))
+        .ok_or_else(|| invalid("set HAULOUT_STORE or DATABASE_URL to the URL of the database, or set PGHOST"))
+}
+
+/// Returns an environment variable, unless it is empty.
+fn variable(name: &str) -> Option<String> {
+    std::env::var_os(name).filter(|value| !value.is_empty()).map(|value| value.to_string_lossy().into_owned())
+}
+
+#[allow(clippy::disallowed_methods, reason = "it only decides when a request is given up; leases use the node's clock")]
+fn now() -> Instant {
+    Instant::now()
+}
+
+/// The reason must not quote the URL, any part of which may be a misplaced password.
+fn invalid(reason: impl Into<Arc<str>>) -> StoreError {
+    StoreError::Config(reason.into())
+}
+
+fn thread_ended() -> StoreError {
+    StoreError::Unreachable("the store's thread has ended".into())
 }

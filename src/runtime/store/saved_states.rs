@@ -1,0 +1,195 @@
+//! An operator's access to saved states: reading, exporting and deleting them without a node.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use serde::de::DeserializeOwned;
+use thiserror::Error;
+
+use super::{ScopeName, Store};
+use crate::error::{LoadError, StoreError};
+use crate::proto::crdt::ChildKey;
+use crate::proto::store::{Answer, Basis, Load, Loaded, Operation, Save, Saved};
+use crate::proto::{InstanceId, RunId};
+use crate::runtime::codec::values;
+use crate::spec::ChildId;
+
+/// Enough for a page of 24 MiB over a slow link.
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+/// How often a delete tries again at once, because a running child's save has locked the row or its next run has loaded.
+const DELETE_ATTEMPTS: u64 = 20;
+
+/// The saved states of one scope, from [`Store::saved_states`].
+///
+/// Reading does not disturb running children. Each request times out after 60 s.
+#[derive(Clone, Debug)]
+pub struct SavedStates {
+    store: Store,
+    scope: Arc<ScopeName>,
+}
+
+/// The saved state of one child.
+#[derive(Clone, PartialEq, Eq)]
+pub struct SavedState {
+    id: ChildId,
+    bytes: Bytes,
+}
+
+/// The error returned by [`SavedStates::delete`].
+#[derive(Clone, Debug, Error, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum DeleteStateError {
+    /// The child is exclusive, and a node holds its lock. Nothing was changed. The lock of a crashed node remains until another node
+    /// of the scope has seen its lease expire.
+    #[error("nothing was deleted, because a node holds the lock of this exclusive child: terminate the child first")]
+    Locked,
+    /// The store has failed. The state may or may not be deleted, and it is safe to try again.
+    #[error("the state may or may not be deleted: {0}")]
+    Store(#[from] StoreError),
+}
+
+impl SavedStates {
+    pub(super) fn new(store: Store, scope: ScopeName) -> Self {
+        SavedStates { store, scope: Arc::new(scope) }
+    }
+
+    /// Returns the saved state of a child, or `None` if it has none.
+    ///
+    /// # Errors
+    /// [`StoreError`] if the database fails.
+    ///
+    /// # Example
+    /// ```no_run
+    /// # async fn example(states: haulout::SavedStates) -> Result<(), haulout::BoxError> {
+    /// let balance: Option<u64> = states.get("account-7").await?.map(|state| state.decode()).transpose()?;
+    /// # Ok(()) }
+    /// ```
+    pub async fn get(&self, id: impl AsRef<[u8]>) -> Result<Option<SavedState>, StoreError> {
+        let Ok(id) = ChildId::new(id) else { return Ok(None) };
+        Ok(self.read(Operation::Get(ChildKey::new(id))).await?.pop())
+    }
+
+    /// Returns the next states in the order of their ids' bytes: from the beginning, or after this id. An empty page is the last.
+    ///
+    /// A page has up to 1,000 states, and ends early after 8 MiB. Each page is read at one moment, but different pages are not.
+    ///
+    /// # Errors
+    /// [`StoreError`] if the database fails.
+    ///
+    /// # Example
+    /// ```no_run
+    /// # async fn example(states: haulout::SavedStates) -> Result<(), haulout::BoxError> {
+    /// let mut page = states.page(None).await?;
+    /// while let Some(last) = page.last() {
+    ///     for state in &page {
+    ///         println!("{} {}", state.id(), state.decode::<serde_json::Value>()?);
+    ///     }
+    ///     page = states.page(Some(last.id())).await?;
+    /// }
+    /// # Ok(()) }
+    /// ```
+    #[doc(alias = "list", alias = "export")]
+    pub async fn page(&self, after: Option<&ChildId>) -> Result<Vec<SavedState>, StoreError> {
+        self.read(Operation::List(after.cloned().map(ChildKey::new))).await
+    }
+
+    /// Deletes the saved state of a child, and returns whether it had one.
+    ///
+    /// A run that has loaded the state is superseded: its next save fails, and it restarts without state.
+    ///
+    /// # Errors
+    /// [`DeleteStateError::Locked`] while a node holds the lock of an exclusive child. [`DeleteStateError::Store`] if the database fails.
+    ///
+    /// # Example
+    /// ```no_run
+    /// # async fn example(states: haulout::SavedStates) -> Result<(), haulout::BoxError> {
+    /// if !states.delete("account-7").await? {
+    ///     println!("account-7 had no saved state");
+    /// }
+    /// # Ok(()) }
+    /// ```
+    pub async fn delete(&self, id: impl AsRef<[u8]>) -> Result<bool, DeleteStateError> {
+        // A mistyped name must not create rows, and a run without state need not be superseded.
+        let Some(SavedState { id, .. }) = self.get(id).await? else { return Ok(false) };
+        let key = ChildKey::new(id);
+        let random = getrandom::u64().map_err(|error| StoreError::Unreachable(error.to_string().into()))?;
+        for attempt in 1..=DELETE_ATTEMPTS {
+            let Some(token) = self.take_token(&key, InstanceId::new(random), RunId(attempt)).await? else { continue };
+            let save = Save { key: key.clone(), token, number: 1, state: None };
+            if matches!(self.run(Operation::Save(vec![save])).await?, Answer::Saved(saved) if saved == [Saved::Done]) {
+                // The state is gone, and an empty row that stays behind does no harm.
+                let _ = self.run(Operation::Forget(vec![(key, token)])).await;
+                return Ok(true);
+            }
+        }
+        Err(StoreError::Timeout.into())
+    }
+
+    /// Supersedes the child's run. Returns `None` if its row is busy.
+    async fn take_token(
+        &self,
+        key: &ChildKey,
+        instance: InstanceId,
+        run: RunId,
+    ) -> Result<Option<u64>, DeleteStateError> {
+        let loads = vec![Load { key: key.clone(), basis: Basis::First { run, version: None } }];
+        let Answer::Loaded(loaded) = self.run(Operation::Load { instance, floor: 0, loads }).await? else {
+            return Err(unexpected_answer().into());
+        };
+        match loaded.first() {
+            Some(Loaded::State(token, _)) => Ok(Some(*token)),
+            Some(Loaded::Locked) => Err(DeleteStateError::Locked),
+            _ => Ok(None),
+        }
+    }
+
+    async fn read(&self, operation: Operation) -> Result<Vec<SavedState>, StoreError> {
+        let Answer::States(states) = self.run(operation).await? else { return Err(unexpected_answer()) };
+        Ok(states.into_iter().map(|(key, bytes)| SavedState { id: key.id().clone(), bytes }).collect())
+    }
+
+    async fn run(&self, operation: Operation) -> Result<Answer, StoreError> {
+        self.store.run(&self.scope, operation, TIMEOUT).await
+    }
+}
+
+fn unexpected_answer() -> StoreError {
+    StoreError::Database("the answer does not match the request".into())
+}
+
+impl SavedState {
+    /// Returns the id of the child.
+    pub fn id(&self) -> &ChildId {
+        &self.id
+    }
+
+    /// Returns the state as it is stored.
+    pub fn bytes(&self) -> &[u8] {
+        &self.bytes
+    }
+
+    /// Deserializes the state, as the child's `load` would. `serde_json::Value` reads any state that JSON can represent.
+    ///
+    /// # Errors
+    /// [`LoadError::Deserialize`] if the state is not a `T`.
+    ///
+    /// # Example
+    /// ```no_run
+    /// # fn example(state: haulout::SavedState) -> Result<(), haulout::LoadError> {
+    /// println!("{:#}", state.decode::<serde_json::Value>()?);
+    /// # Ok(()) }
+    /// ```
+    pub fn decode<T: DeserializeOwned>(&self) -> Result<T, LoadError> {
+        values::read(&self.bytes)
+            .map_err(|reason| LoadError::Deserialize { type_name: std::any::type_name::<T>(), reason })
+    }
+}
+
+impl fmt::Debug for SavedState {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("SavedState").field("id", &self.id).field("len", &self.bytes.len()).finish()
+    }
+}

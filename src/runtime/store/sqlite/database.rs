@@ -1,0 +1,178 @@
+//! An open SQLite file: its settings, its schema, and one transaction for each operation.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use rusqlite::{Connection, OptionalExtension, TransactionBehavior};
+
+use super::errors::classify;
+use super::tables::ScopeTables;
+use crate::error::StoreError;
+use crate::proto::Rules;
+use crate::proto::store::transactions::{self, Header, Result, Tables};
+use crate::proto::store::{Answer, Operation, Snapshot};
+use crate::runtime::store::{ScopeName, columns, invalid, schema};
+
+/// The migration at index `n` leads from version `n` to the next.
+const MIGRATIONS: [&str; schema::VERSION as usize] = [include_str!("1.sql")];
+
+/// `fullfsync` makes a commit durable on macOS. The size limit shrinks the log again after a large save.
+const SETTINGS: &str = "PRAGMA synchronous = FULL; PRAGMA fullfsync = ON; PRAGMA journal_size_limit = 33554432";
+
+/// Where the database is.
+pub(super) enum Location {
+    File(PathBuf),
+    Memory,
+}
+
+impl Location {
+    /// Parses the part of a URL after `sqlite:`.
+    pub(super) fn parse(text: &str) -> Result<Location> {
+        let text = text.strip_prefix("//").unwrap_or(text);
+        // Other libraries need this parameter to create the file, so a shared DATABASE_URL often has it.
+        match text.strip_suffix("?mode=rwc").unwrap_or(text) {
+            ":memory:" => Ok(Location::Memory),
+            path if path.contains('?') => Err(invalid("an SQLite URL takes no parameters: write sqlite:PATH")),
+            path => std::path::absolute(path)
+                .map(Location::File)
+                .map_err(|_| invalid("the SQLite URL has no valid path: write it like sqlite:haulout.db")),
+        }
+    }
+
+    fn connect(&self) -> Result<Connection> {
+        let Location::File(path) = self else { return Connection::open_in_memory().map_err(classify) };
+        if path.is_dir() {
+            return Err(invalid("the path of the SQLite URL is a directory: add the name of a file"));
+        }
+        if let Some(directory) = path.parent().filter(|directory| matches!(directory.try_exists(), Ok(false))) {
+            return Err(StoreError::NoDatabase(format!("there is no directory {}", directory.display()).into()));
+        }
+        Connection::open(path).map_err(classify)
+    }
+}
+
+pub(super) struct Database {
+    connection: Connection,
+    id: i64,
+    /// SQLite keeps writing to a file that was deleted, so each operation checks that the path still leads to it.
+    file: Option<(PathBuf, FileId)>,
+}
+
+impl Database {
+    /// Opens the file, and creates or migrates the tables.
+    pub(super) fn open(location: &Location) -> Result<Database> {
+        let mut connection = location.connect()?;
+        connection.busy_timeout(Duration::ZERO).map_err(classify)?;
+        connection.set_prepared_statement_cache_capacity(64);
+        let file = match location {
+            Location::File(path) => file_id(path).map(|id| (path.clone(), id)),
+            Location::Memory => None,
+        };
+        if connection.is_readonly("main").map_err(classify)? {
+            return Err(StoreError::ReadOnly("this process may not write to the SQLite file".into()));
+        }
+        connection.execute_batch(SETTINGS).map_err(classify)?;
+        connection.pragma_update(None, "journal_mode", "WAL").map_err(classify)?;
+        if version(&connection)? < MIGRATIONS.len() {
+            migrate(&mut connection)?;
+        }
+        Ok(Database { id: checked_id(&connection)?, connection, file })
+    }
+
+    pub(super) fn id(&self) -> u64 {
+        self.id.cast_unsigned()
+    }
+
+    /// Carries out an operation. [`StoreError::Timeout`] means that another process has the lock, and that nothing was done.
+    pub(super) fn execute(&mut self, scope: &ScopeName, operation: &Operation) -> Result<Answer> {
+        let behavior = if is_read(operation) { TransactionBehavior::Deferred } else { TransactionBehavior::Immediate };
+        let creates_scope =
+            matches!(operation, Operation::Open { .. } | Operation::Write { .. } | Operation::Load { .. });
+        let (answer, is_miscounted) = self.transaction(scope, (behavior, creates_scope), |tables| {
+            let answer = transactions::execute(tables, Rules::default(), operation)?;
+            let Answer::Snapshot(Snapshot { rows: Some(rows), .. }) = &answer else { return Ok((answer, false)) };
+            let is_miscounted = columns::checksum(rows) != tables.header()?.checksum;
+            Ok((answer, is_miscounted))
+        })?;
+        // An operator has deleted a row. If the repair fails, the next snapshot tries again.
+        if is_miscounted {
+            let _ = self.transaction(scope, (TransactionBehavior::Immediate, false), |tables| {
+                let header = Header { checksum: columns::checksum(&tables.rows()?), ..tables.header()? };
+                tables.set_header(header)
+            });
+        }
+        Ok(answer)
+    }
+
+    fn transaction<T>(
+        &mut self,
+        scope: &ScopeName,
+        (behavior, creates_scope): (TransactionBehavior, bool),
+        body: impl FnOnce(&mut ScopeTables<'_>) -> Result<T>,
+    ) -> Result<T> {
+        if self.file.as_ref().is_some_and(|(path, id)| file_id(path) != Some(*id)) {
+            return Err(StoreError::Replaced);
+        }
+        let transaction = self.connection.transaction_with_behavior(behavior).map_err(classify)?;
+        if checked_id(&transaction)? != self.id {
+            return Err(StoreError::Replaced);
+        }
+        let result = body(&mut ScopeTables::find(&transaction, scope, creates_scope)?)?;
+        transaction.commit().map_err(classify)?;
+        Ok(result)
+    }
+
+    #[cfg(test)]
+    pub(super) fn connection(&self) -> &Connection {
+        &self.connection
+    }
+}
+
+/// Whether the operation needs no write lock.
+pub(super) fn is_read(operation: &Operation) -> bool {
+    matches!(operation, Operation::Read(_) | Operation::Snapshot { .. } | Operation::Get(_) | Operation::List(_))
+}
+
+/// Returns the id of the store, if this release supports its schema.
+fn checked_id(connection: &Connection) -> Result<i64> {
+    let mut statement = connection.prepare_cached("SELECT id, version FROM haulout_store").map_err(classify)?;
+    let row = statement.query_row([], |row| Ok((row.get(0)?, row.get(1)?))).optional().map_err(classify)?;
+    let (id, version) = row.ok_or(StoreError::Replaced)?;
+    columns::check_version(version).map(|()| id)
+}
+
+/// Returns the version of the schema, or 0 if there are no tables. Some tables without the others are an error.
+fn version(connection: &Connection) -> Result<usize> {
+    let tables =
+        "SELECT count(*) FROM sqlite_schema WHERE name IN ('haulout_store', 'haulout_scopes', 'haulout_states')";
+    if connection.query_row(tables, [], |row| row.get::<_, i64>(0)).map_err(classify)? == 0 {
+        return Ok(0);
+    }
+    let version = connection.query_row("SELECT version FROM haulout_store", [], |row| row.get::<_, u32>(0));
+    Ok(version.optional().map_err(classify)?.ok_or(StoreError::Replaced)? as usize)
+}
+
+fn migrate(connection: &mut Connection) -> Result<()> {
+    let transaction = connection.transaction_with_behavior(TransactionBehavior::Immediate).map_err(classify)?;
+    // Another process may have migrated since the first check.
+    for (to, sql) in (1u32..).zip(MIGRATIONS).skip(version(&transaction)?) {
+        transaction.execute_batch(sql).map_err(classify)?;
+        transaction.execute("UPDATE haulout_store SET version = ?", [to]).map_err(classify)?;
+    }
+    transaction.commit().map_err(classify)
+}
+
+/// The device and the inode.
+type FileId = (u64, u64);
+
+#[cfg(unix)]
+fn file_id(path: &Path) -> Option<FileId> {
+    use std::os::unix::fs::MetadataExt;
+    path.metadata().ok().map(|file| (file.dev(), file.ino()))
+}
+
+/// Windows does not delete or rename a file that SQLite has open.
+#[cfg(not(unix))]
+fn file_id(_: &Path) -> Option<FileId> {
+    None
+}
