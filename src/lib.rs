@@ -127,6 +127,7 @@
 //! - `docs/configuration.md`: every field of [`Config`], keys and key rotation, profiles, limits, `haulout-doctor`.
 //! - `docs/calls.md`: how to call a child from any node, and what to do when a call fails.
 //! - `docs/clients.md`: how to call and manage children from outside the cluster.
+//! - `docs/store.md`, `docs/store-databases.md`: durable and exclusive children and saved state, in PostgreSQL or SQLite.
 //! - `docs/placement.md`: where children run, how to spread a few heavy ones evenly, and how to keep them from moving.
 //! - `docs/deployments.md`: how a new version of a service adds, updates and terminates children.
 //! - `docs/arguments.md`: how the arguments of children may change between versions of a service.
@@ -146,6 +147,7 @@
 //! | `runtime` (default) | The tokio-based API. Without it, only the deterministic state machine is built, for the simulator. |
 //! | `metrics` | Publishing all of a node's metrics through the `metrics` facade; see [`operations`]. |
 //! | `doctor` | The `doctor` module and the `haulout-doctor` program, which check whether nodes can reach each other. |
+//! | `postgres`, `sqlite` | A `Store` in that database. |
 //! | `simulation` | For `haulout-sim` only: lets a simulated node disable protocol rules and force rare code paths. |
 
 // Compiles the examples of the README with the other documentation tests.
@@ -160,6 +162,10 @@ mod calls_page {}
 #[cfg(all(doctest, feature = "runtime"))]
 #[doc = include_str!("../docs/clients.md")]
 mod clients_page {}
+
+#[cfg(all(doctest, feature = "runtime"))]
+#[doc = include_str!("../docs/store.md")]
+mod store_page {}
 
 mod config;
 mod error;

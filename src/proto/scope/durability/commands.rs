@@ -14,8 +14,8 @@ use crate::proto::store::{Answer, Difference, Operation};
 use crate::proto::{Command, Dot, Reply, RequestId, Rule, Time};
 use crate::status::Event;
 
-/// How long a command waits for a store that makes no progress.
-pub(super) const COMMAND_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a command waits for a store that makes no progress. A client waits 5 s for the reply, and should learn the reason.
+pub(super) const COMMAND_TIMEOUT: Duration = Duration::from_secs(4);
 /// The most commands that share one read.
 const READS_MAX: usize = 1_024;
 
