@@ -4,10 +4,14 @@
 
 #[cfg(any(feature = "postgres", feature = "sqlite"))]
 mod columns;
+#[cfg(feature = "postgres")]
+mod postgres;
 mod saved_states;
 mod schema;
 #[cfg(feature = "sqlite")]
 mod sqlite;
+#[cfg(test)]
+mod tests;
 #[cfg(any(feature = "postgres", feature = "sqlite"))]
 mod worker;
 
@@ -190,6 +194,10 @@ async fn start_sqlite(_: &str) -> Result<Started, StoreError> {
     Err(invalid("an SQLite store needs haulout's feature \"sqlite\": add it in Cargo.toml"))
 }
 
+#[cfg(feature = "postgres")]
+use postgres::start as start_postgres;
+
+#[cfg(not(feature = "postgres"))]
 async fn start_postgres(_: &str) -> Result<Started, StoreError> {
     Err(invalid("a PostgreSQL store needs haulout's feature \"postgres\": add it in Cargo.toml"))
 }

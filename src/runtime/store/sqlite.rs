@@ -6,6 +6,8 @@
 mod database;
 mod errors;
 mod tables;
+#[cfg(test)]
+mod tests;
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};

@@ -1,0 +1,118 @@
+//! The operations on durable children. Their SQL is in `sql/1-children.sql`.
+
+use super::statement::{Caller, Parameter, dots, get, ids, malformed};
+use crate::proto::crdt::replica::record_hash;
+use crate::proto::crdt::{ChildKey, Desired, Record};
+use crate::proto::store::transactions::Result;
+use crate::proto::store::{Answer, Change, Difference, Row, Snapshot};
+use crate::proto::{Dot, InstanceId};
+use crate::runtime::store::columns::{self, ChildColumns, RowDecoder, ordered};
+
+// Reads and snapshots return a row about the scope, and then rows that begin with the columns of a child. These columns follow.
+const TOP: usize = 10;
+const IS_OVER: usize = 11;
+const CHECKSUM: usize = 11;
+const SEEN: usize = 12;
+
+pub(super) async fn read(caller: &Caller<'_>, held: &[(ChildKey, Option<Dot>)]) -> Result<Answer> {
+    compare(caller, held, false).await.map(|(top, differences)| Answer::Compared { top, differences })
+}
+
+/// With `all`, this also returns the children that do not differ.
+async fn compare(caller: &Caller<'_>, held: &[(ChildKey, Option<Dot>)], all: bool) -> Result<(u64, Vec<Difference>)> {
+    let (writers, serials) = dots(held.iter().map(|(_, dot)| *dot));
+    let rows = caller.call("read_children", &[&ids(held.iter().map(|(key, _)| key)), &writers, &serials, &all]).await?;
+    let ((scope, rows), mut decoder) = (rows.split_first().ok_or_else(malformed)?, RowDecoder::default());
+    let differences = rows.iter().map(|columns| {
+        let (key, row) = child(&mut decoder, columns)?;
+        Ok(Difference { key, row, is_over: get(columns, IS_OVER)? })
+    });
+    Ok((top(get(scope, TOP)?)?, differences.collect::<Result<_>>()?))
+}
+
+pub(super) async fn write(caller: &Caller<'_>, instance: InstanceId, top: u64, changes: &[Change]) -> Result<Answer> {
+    let removed = || changes.iter().flat_map(|change| change.removed.iter().map(|dot| (&change.key, *dot)));
+    let (removed_ids, removed) = (ids(removed().map(|(key, _)| key)), dots(removed().map(|(_, dot)| Some(dot))));
+    let column = |of: &dyn Fn(&Change, &Record<Desired>) -> Option<u64>| -> Vec<Option<i64>> {
+        changes.iter().map(|change| of(change, change.record.as_ref()?).map(u64::cast_signed)).collect()
+    };
+    let births = column(&|_, record| Some(record.birth));
+    let runs = column(&|_, record| Some(record.value.run.into()));
+    let runners = column(&|change, _| change.runs_here.then_some(instance.get()));
+    let hashes = column(&|change, record| Some(record_hash(change.key.hash(), record.dot)));
+    let (ids, dot) = (ids(changes.iter().map(|change| &change.key)), dots(changes.iter().map(held)));
+    let over = dots(changes.iter().map(|change| change.record.as_ref()?.over));
+    let spec = |change: &Change| change.record.as_ref().map(|it| columns::spec_column(&it.value.spec)).transpose();
+    let specs = changes.iter().map(spec).collect::<Result<Vec<_>>>()?;
+    let removals: [&dyn Parameter; 4] = [&ordered(top), &removed_ids, &removed.0, &removed.1];
+    let rows: [&dyn Parameter; 10] =
+        [&ids, &dot.0, &dot.1, &births, &over.0, &over.1, &runs, &runners, &hashes, &specs];
+    let result = caller.call_one("write_children", &[&removals[..], &rows].concat()).await?;
+    let at = |position: i64| changes.get(usize::try_from(position).ok()?.checked_sub(1)?);
+    let differing: Option<Vec<&Change>> = get::<Vec<i64>>(&result, 1)?.into_iter().map(at).collect();
+    match &differing.ok_or_else(malformed)?[..] {
+        [] => Ok(Answer::Compared { top: self::top(get(&result, 0)?)?, differences: Vec::new() }),
+        differing => read_differences(caller, instance, differing).await,
+    }
+}
+
+/// Reads the rows that a write found to differ, now that it holds no lock. They may have changed since, as they may on the way to the node.
+async fn read_differences(caller: &Caller<'_>, instance: InstanceId, changes: &[&Change]) -> Result<Answer> {
+    let asked: Vec<_> = changes.iter().map(|change| (change.key.clone(), held(change))).collect();
+    let (top, rows) = compare(caller, &asked, true).await?;
+    if !rows.iter().map(|it| &it.key).eq(changes.iter().map(|change| &change.key)) {
+        return Err(malformed());
+    }
+    let differs = |(Difference { row, .. }, change): &(Difference, &&Change)| {
+        let is_refused = change.runs_here && row.as_ref().is_some_and(|row| row.runner != Some(instance));
+        row.as_ref().map(|row| row.record.dot) != held(change) || is_refused
+    };
+    Ok(Answer::Compared { top, differences: rows.into_iter().zip(changes).filter(differs).map(|(it, _)| it).collect() })
+}
+
+pub(super) async fn snapshot(caller: &Caller<'_>, unless: Option<u64>) -> Result<Answer> {
+    let result = caller.call("snapshot", &[&unless.map(u64::cast_signed)]).await?;
+    let (scope, children) = result.split_first().ok_or_else(malformed)?;
+    let (top, checksum) = (top(get(scope, TOP)?)?, get::<i64>(scope, CHECKSUM)?.cast_unsigned());
+    let seen = columns::seen(get::<Vec<i64>>(scope, SEEN)?.as_chunks().0.iter().copied())?;
+    if unless == Some(checksum) {
+        return Ok(Answer::Snapshot(Snapshot { top, seen, rows: None }));
+    }
+    let (mut decoder, mut rows) = (RowDecoder::default(), Vec::with_capacity(children.len()));
+    for columns in children {
+        let (key, row) = child(&mut decoder, columns)?;
+        rows.push((key, row.ok_or_else(malformed)?));
+        // Renewals share this thread.
+        tokio::task::coop::consume_budget().await;
+    }
+    if columns::checksum(&rows) != checksum {
+        caller.call("recount", &[]).await?;
+    }
+    Ok(Answer::Snapshot(Snapshot { top, seen, rows: Some(rows) }))
+}
+
+fn held(change: &Change) -> Option<Dot> {
+    change.record.as_ref().map(|record| record.dot)
+}
+
+fn top(column: i64) -> Result<u64> {
+    columns::counter(column, "the logical clock of the scope")
+}
+
+fn child(decoder: &mut RowDecoder, columns: &tokio_postgres::Row) -> Result<(ChildKey, Option<Row>)> {
+    let key = columns::key(get(columns, 0)?)?;
+    let Some(writer) = get(columns, 1)? else { return Ok((key, None)) };
+    let child = ChildColumns {
+        dot: (writer, get(columns, 2)?),
+        birth: get(columns, 3)?,
+        over: (get(columns, 4)?, get(columns, 5)?),
+        run: get(columns, 6)?,
+        runner: get(columns, 7)?,
+        spec: get(columns, 9)?,
+    };
+    let row = decoder.decode(&key, &child)?;
+    if get::<i64>(columns, 8)?.cast_unsigned() != record_hash(key.hash(), row.record.dot) {
+        return Err(columns::corrupt_child(&key, "a hash that does not match its id and version"));
+    }
+    Ok((key, Some(row)))
+}

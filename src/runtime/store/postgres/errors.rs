@@ -1,0 +1,66 @@
+//! Classifies the errors of PostgreSQL, PgBouncer and the connection.
+
+use std::error::Error as _;
+use std::sync::Arc;
+
+use tokio_postgres::Error;
+use tokio_postgres::error::DbError;
+
+use crate::error::StoreError;
+use crate::runtime::store::columns::{check_version, corrupt};
+
+pub(super) fn classify(error: &Error) -> StoreError {
+    if let Some(error) = error.as_db_error() {
+        return classify_reply(error);
+    }
+    let text = printable(&error.source().map_or_else(|| error.to_string(), |source| format!("{error}: {source}")));
+    let cause = error.source().and_then(|source| source.downcast_ref::<std::io::Error>());
+    let is_from_rustls = cause.and_then(|cause| cause.get_ref()).is_some_and(|cause| cause.is::<rustls::Error>());
+    // tokio-postgres has no accessor for the kind of an error.
+    if is_from_rustls || (text.starts_with("error performing TLS handshake") && cause.is_none()) {
+        StoreError::Tls(text)
+    } else if text.starts_with("authentication error") || text.contains("password missing") {
+        StoreError::Authentication(text)
+    } else if text.starts_with("error encoding") || text.starts_with("error serializing") {
+        StoreError::Database(text)
+    } else {
+        StoreError::Unreachable(text)
+    }
+}
+
+/// Leaves out the error's detail, which may quote a saved state.
+fn classify_reply(error: &DbError) -> StoreError {
+    let (code, text) = (error.code().code(), printable(error.message()));
+    match code {
+        // Raised by `enter`, or the schema, a table or a function is missing.
+        "HL001" | "3F000" | "42P01" | "42883" => StoreError::Replaced,
+        "HL002" => check_version(text.parse().unwrap_or(0)).err().unwrap_or_else(|| corrupt("the schema's version")),
+        "3D000" => StoreError::NoDatabase(text),
+        "42501" => StoreError::Permission(text),
+        "53100" => StoreError::DiskFull(text),
+        "25006" => StoreError::ReadOnly(text),
+        // A lock timeout or a statement timeout.
+        "55P03" | "57014" => StoreError::Timeout,
+        "XX001" | "XX002" => StoreError::Corrupt(text),
+        // PgBouncer has one code for all its errors.
+        "08P01"
+            if text.contains("no such database") || (text.starts_with("database") && text.ends_with("not exist")) =>
+        {
+            StoreError::NoDatabase(text)
+        }
+        "08P01" if text.contains("authentication failed") || text.contains("no such user") => {
+            StoreError::Authentication(text)
+        }
+        "08P01" if text.contains("SSL required") => StoreError::Tls(text),
+        "08P01" if text.contains("unsupported startup parameter") => StoreError::Config(text),
+        _ if code.starts_with("28") => StoreError::Authentication(text),
+        // The connection failed, the server is starting or stopping, or it has too many connections.
+        _ if code.starts_with("08") || code.starts_with("57P") || code == "53300" => StoreError::Unreachable(text),
+        _ => StoreError::Database(printable(&format!("{code}: {text}"))),
+    }
+}
+
+/// Bounds a message from the network, and keeps it on one line.
+fn printable(text: &str) -> Arc<str> {
+    text.chars().take(500).map(|it| if it.is_control() { ' ' } else { it }).collect::<String>().into()
+}

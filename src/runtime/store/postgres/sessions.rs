@@ -1,0 +1,63 @@
+//! The operations on sessions and locks. Their SQL is in `sql/1-sessions.sql`.
+
+use tokio_postgres::Row;
+
+use super::statement::{BUSY, Caller, LOCKED, OVER, Parameter, array, dots, get, ids};
+use crate::proto::store::transactions::Result;
+use crate::proto::store::{Answer, Grant, Renewal, Renewed, Session};
+use crate::runtime::store::columns::{self, SessionColumns, ordered};
+
+pub(super) async fn open(caller: &Caller<'_>, session: &Session, floor: u64) -> Result<Answer> {
+    let (lease, instance) = (columns::lease_column(session.lease), columns::instance_column(session.instance));
+    let (name, addr) = (session.name.as_bytes(), session.addr.to_string());
+    let arguments: [&dyn Parameter; 6] = [&ordered(floor), &lease, &instance, &name, &addr, &session.is_settled];
+    let result = caller.call_one("open_session", &arguments).await?;
+    Ok(Answer::Opened { id: columns::token(get(&result, 3)?)?, sessions: sessions(&result)? })
+}
+
+pub(super) async fn close(caller: &Caller<'_>, id: u64) -> Result<Answer> {
+    caller.call("close_session", &[&ordered(id)]).await.map(|_| Answer::Done)
+}
+
+pub(super) async fn renew(caller: &Caller<'_>, renewal: &Renewal) -> Result<Answer> {
+    let Renewal { session, number, is_settled, floor, expire, release, acquire } = renewal;
+    let expired: (Vec<i64>, Vec<i64>) = expire.iter().map(|&(id, number)| (ordered(id), ordered(number))).unzip();
+    let (released, acquired) = (ids(release.iter()), ids(acquire.iter().map(|(key, _)| key)));
+    let (writers, serials) = dots(acquire.iter().map(|(_, version)| Some(*version)));
+    let own: [&dyn Parameter; 4] = [&ordered(*session), &ordered(*number), is_settled, &ordered(*floor)];
+    let changes: [&dyn Parameter; 6] = [&expired.0, &expired.1, &released, &acquired, &writers, &serials];
+    let result = caller.call_one("renew_session", &[&own[..], &changes].concat()).await?;
+    let Some(previous) = get(&result, 3)? else { return Ok(Answer::SessionGone) };
+    if previous >= ordered(*number) {
+        return Ok(Answer::Ignored);
+    }
+    let grants = array(&result, 6, acquire.len())?.into_iter().zip(array(&result, 7, acquire.len())?);
+    Ok(Answer::Renewed(Renewed {
+        previous: columns::counter(previous, "the number of a session")?,
+        checksum: get::<i64>(&result, 4)?.cast_unsigned(),
+        sessions: sessions(&result)?,
+        released: array(&result, 5, release.len())?,
+        grants: grants.map(grant).collect::<Result<_>>()?,
+    }))
+}
+
+fn grant((verdict, holder): (i64, i64)) -> Result<Grant> {
+    match verdict {
+        BUSY => Ok(Grant::Busy),
+        OVER => Ok(Grant::Over),
+        LOCKED => columns::token(holder).map(Grant::HeldBy),
+        token => columns::token(token).map(Grant::Token),
+    }
+}
+
+/// Reads the first three columns, which come from `list_sessions`.
+fn sessions(result: &Row) -> Result<Vec<Session>> {
+    let names: Vec<&[u8]> = get(result, 1)?;
+    let (numbers, addrs) = (array::<i64>(result, 0, names.len() * 5)?, array::<&str>(result, 2, names.len())?);
+    let sessions = numbers.as_chunks().0.iter().zip(names).zip(addrs);
+    sessions
+        .map(|((&[id, number, lease_ms, instance, is_settled], name), addr)| {
+            SessionColumns { id, number, lease_ms, instance, name, addr, is_settled: is_settled != 0 }.decode()
+        })
+        .collect()
+}

@@ -1,0 +1,113 @@
+//! The operations on saved state. Their SQL is in `sql/1-states.sql`.
+
+use bytes::Bytes;
+
+use super::statement::{self, BUSY, Caller, LOCKED, OVER, Parameter, SUPERSEDED, array, dots, ids, malformed};
+use crate::proto::InstanceId;
+use crate::proto::crdt::ChildKey;
+use crate::proto::store::transactions::Result;
+use crate::proto::store::{ANSWER_BYTES_TARGET, Answer, Basis, LISTED_MAX, Load, Loaded, Save, Saved};
+use crate::runtime::store::columns::{self, ordered};
+
+pub(super) async fn load(caller: &Caller<'_>, instance: InstanceId, floor: u64, loads: &[Load]) -> Result<Answer> {
+    let result = take_tokens(caller, instance, floor, loads).await?;
+    let (verdicts, sizes) = (array(&result, 0, loads.len())?, array::<Option<i32>>(&result, 1, loads.len())?);
+    let states: Option<Vec<Option<&[u8]>>> = statement::get(&result, 2)?;
+    let (mut loaded, mut unread, mut total) = (Vec::with_capacity(loads.len()), Vec::new(), 0);
+    for (at, (verdict, size)) in verdicts.into_iter().zip(sizes).enumerate() {
+        loaded.push(match verdict {
+            OVER => Loaded::Over,
+            SUPERSEDED => Loaded::Superseded,
+            LOCKED => Loaded::Locked,
+            _ if verdict == BUSY || total > ANSWER_BYTES_TARGET => Loaded::Busy,
+            token => {
+                let state = states.as_ref().and_then(|states| *states.get(at)?);
+                unread.extend((size.is_some() && state.is_none()).then_some(at));
+                total += size.unwrap_or(0).unsigned_abs() as usize;
+                Loaded::State(columns::token(token)?, state_of(&loads[at].key, state)?)
+            }
+        });
+    }
+    if !unread.is_empty() {
+        let slots = read(caller, &Vec::from_iter(unread.iter().map(|at| &loads[*at].key))).await?;
+        for (at, (current, state)) in unread.into_iter().zip(slots) {
+            loaded[at] = match loaded[at] {
+                Loaded::State(token, _) if Some(token) == current => Loaded::State(token, state),
+                _ => Loaded::Superseded,
+            };
+        }
+    }
+    Ok(Answer::Loaded(loaded))
+}
+
+async fn take_tokens(
+    caller: &Caller<'_>,
+    instance: InstanceId,
+    floor: u64,
+    loads: &[Load],
+) -> Result<tokio_postgres::Row> {
+    let (mut tokens, mut numbers, mut runs, mut versions) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
+    for load in loads {
+        let (token, number, run, version) = match load.basis {
+            Basis::First { run, version } => (None, None, Some(run.0), version),
+            Basis::Token { token, number } => (Some(token), Some(number), None, None),
+        };
+        tokens.push(token.map(ordered));
+        numbers.push(number.map(ordered));
+        runs.push(run.map(ordered));
+        versions.push(version);
+    }
+    let (ids, (writers, serials)) = (ids(loads.iter().map(|load| &load.key)), dots(versions.into_iter()));
+    let (instance, floor) = (columns::instance_column(instance), ordered(floor));
+    caller.call_one("load_states", &[&instance, &floor, &ids, &tokens, &numbers, &runs, &writers, &serials]).await
+}
+
+/// Returns the token and the state of each child, without taking a lock.
+async fn read(caller: &Caller<'_>, keys: &[&ChildKey]) -> Result<Vec<(Option<u64>, Option<Bytes>)>> {
+    let rows = caller.call("read_states", &[&ids(keys.iter().copied())]).await?;
+    if rows.len() != keys.len() {
+        return Err(malformed());
+    }
+    let slot = |(key, row): (&&ChildKey, &tokio_postgres::Row)| {
+        Ok((statement::get::<Option<i64>>(row, 0)?.map(i64::cast_unsigned), state_of(key, statement::get(row, 1)?)?))
+    };
+    keys.iter().zip(&rows).map(slot).collect()
+}
+
+fn state_of(key: &ChildKey, column: Option<&[u8]>) -> Result<Option<Bytes>> {
+    column.map(|state| columns::state(key, state)).transpose()
+}
+
+pub(super) async fn save(caller: &Caller<'_>, saves: &[Save]) -> Result<Answer> {
+    let (tokens, numbers): (Vec<_>, Vec<_>) = saves.iter().map(|it| (ordered(it.token), ordered(it.number))).unzip();
+    let states: Vec<Option<&[u8]>> = saves.iter().map(|save| save.state.as_deref()).collect();
+    let ids = ids(saves.iter().map(|save| &save.key));
+    let result = caller.call_one("save_states", &[&ids, &tokens, &numbers, &states]).await?;
+    let saved = array(&result, 0, saves.len())?.into_iter().map(|verdict: i64| match verdict {
+        1 => Ok(Saved::Done),
+        BUSY => Ok(Saved::Busy),
+        SUPERSEDED => Ok(Saved::Superseded),
+        _ => Err(malformed()),
+    });
+    saved.collect::<Result<_>>().map(Answer::Saved)
+}
+
+pub(super) async fn forget(caller: &Caller<'_>, slots: &[(ChildKey, u64)]) -> Result<Answer> {
+    let tokens: Vec<i64> = slots.iter().map(|(_, token)| ordered(*token)).collect();
+    caller.call("forget_slots", &[&ids(slots.iter().map(|(key, _)| key)), &tokens]).await.map(|_| Answer::Done)
+}
+
+pub(super) async fn get(caller: &Caller<'_>, key: &ChildKey) -> Result<Answer> {
+    let state = read(caller, &[key]).await?.pop().and_then(|(_, state)| state);
+    Ok(Answer::States(Vec::from_iter(state.map(|state| (key.clone(), state)))))
+}
+
+pub(super) async fn list(caller: &Caller<'_>, after: Option<&ChildKey>) -> Result<Answer> {
+    let after = after.map_or(&[][..], |key| key.id().as_bytes());
+    let arguments: [&dyn Parameter; 3] = [&after, &(LISTED_MAX as i64), &(ANSWER_BYTES_TARGET as i64)];
+    let state = |row: &tokio_postgres::Row| {
+        let key = columns::key(statement::get(row, 0)?)?;
+        columns::state(&key, statement::get(row, 1)?).map(|state| (key, state))
+    };
+    caller.call("list_states", &arguments).await?.iter().map(state).collect::<Result<_>>().map(Answer::States)
+}

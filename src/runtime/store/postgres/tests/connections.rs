@@ -1,0 +1,210 @@
+//! Logins, rights, TLS, several hosts, and the pool.
+
+use std::time::Duration;
+
+use tokio::net::TcpListener;
+use tokio::task::JoinSet;
+
+use super::*;
+use crate::error::StoreError;
+use crate::proto::store::Operation;
+use crate::runtime::store::Store;
+use crate::runtime::store::tests::support::*;
+
+const PRIMARY: &str = "HAULOUT_TEST_POSTGRES";
+const STANDBY: &str = "HAULOUT_TEST_STANDBY";
+
+fn port(server: &str) -> u16 {
+    Settings::read(&required(server), |_| None).unwrap().hosts[0].port
+}
+
+/// Returns a connection string for the primary and a new schema, with these parameters on top. `DIR` is the servers' directory.
+fn with(parameters: &str) -> String {
+    let (port, schema) = (port(PRIMARY), unique_name());
+    let parameters = parameters.replace("DIR", &required("HAULOUT_TEST_POSTGRES_DIR"));
+    format!(
+        "host=127.0.0.1 port={port} user=haulout password=test-password dbname=haulout schema={schema} {parameters}"
+    )
+}
+
+async fn connect(parameters: &str) -> Scope {
+    Scope::of(&Store::connect(with(parameters)).await.unwrap(), "shop", "bank")
+}
+
+/// Connects, and compares how that ends: with `TLS`, `plain`, or the name of an error.
+async fn check(parameters: &str, expected: &str) {
+    let name = unique_name();
+    let result = Store::connect(with(&format!("application_name={name} {parameters}"))).await;
+    let is_encrypted = format!(
+        "SELECT coalesce(bool_or(ssl), false) FROM pg_stat_ssl JOIN pg_stat_activity USING (pid) WHERE application_name = '{name}'"
+    );
+    let found = match &result {
+        Ok(_) if value(&admin().await, &is_encrypted).await == "t" => "TLS".to_owned(),
+        Ok(_) => "plain".to_owned(),
+        Err(error) => format!("{error:?}"),
+    };
+    assert!(found.starts_with(expected), "{parameters}: {found}");
+    assert!(!format!("{result:?}").contains("-password"), "{result:?}");
+}
+
+async fn create_role(name: &str, options: &str) {
+    let sql = format!(
+        "DO $$ BEGIN CREATE ROLE {name} LOGIN PASSWORD 'test-password' {options}; EXCEPTION WHEN duplicate_object THEN END $$"
+    );
+    admin().await.batch_execute(&sql).await.unwrap();
+}
+
+#[tokio::test]
+#[ignore = "needs .ci/postgres"]
+async fn each_refusal_has_its_error() {
+    for server in [PRIMARY, "HAULOUT_TEST_PGBOUNCER"].map(|server| format!("port={}", port(server))) {
+        check(&format!("{server} password=wrong-password"), "Authentication").await;
+        check(&format!("{server} user=nobody"), "Authentication").await;
+        check(&format!("{server} dbname=missing"), "NoDatabase").await;
+    }
+    let url = format!("postgres://haulout@127.0.0.1:{}/haulout", port(PRIMARY));
+    assert!(matches!(Store::connect(url).await, Err(StoreError::Authentication(_))));
+    check(&format!("port={}", port(STANDBY)), "ReadOnly").await;
+    check("host=DIR/missing", "Unreachable").await;
+    let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    check(&format!("port={} connect_timeout=1", silent.local_addr().unwrap().port()), "Unreachable").await;
+}
+
+#[tokio::test]
+#[ignore = "needs .ci/postgres"]
+async fn each_sslmode_means_what_it_does_in_libpq() {
+    for role in ["only_tls", "never_tls", "by_certificate"] {
+        create_role(role, "SUPERUSER").await;
+    }
+    let (pooler, standby) = (port("HAULOUT_TEST_PGBOUNCER"), port(STANDBY));
+    for (parameters, expected) in [
+        ("", "TLS"),
+        ("host=DIR sslmode=require", "plain"),
+        ("sslmode=disable", "plain"),
+        ("sslmode=disable user=only_tls", "Authentication"),
+        ("sslmode=allow", "plain"),
+        ("sslmode=allow user=only_tls", "TLS"),
+        ("sslmode=prefer user=never_tls", "plain"),
+        ("sslmode=require channel_binding=require", "TLS"),
+        ("sslmode=require user=never_tls", "Authentication"),
+        ("sslmode=require sslrootcert=DIR/other.crt", "Tls"),
+        (&format!("sslmode=require port={pooler}"), "Tls"),
+        ("sslmode=verify-ca sslrootcert=DIR/ca.crt", "TLS"),
+        ("sslmode=verify-ca sslrootcert=DIR/other.crt", "Tls"),
+        ("sslmode=verify-ca sslrootcert=DIR/missing.crt", "Config"),
+        ("sslmode=verify-ca sslrootcert=DIR/users.txt", "Config"),
+        ("sslmode=verify-full sslrootcert=DIR/ca.crt", "Tls"),
+        ("sslmode=verify-full sslrootcert=DIR/ca.crt host=localhost hostaddr=127.0.0.1", "TLS"),
+        ("sslrootcert=system host=localhost hostaddr=127.0.0.1", "Tls"),
+        ("user=by_certificate sslcert=DIR/client.crt sslkey=DIR/client.key", "TLS"),
+        ("user=by_certificate sslmode=require", "Authentication"),
+        // The standby's certificate is self-signed, and it is refused only after the handshake.
+        (
+            &format!("port={standby} sslmode=verify-full sslrootcert=DIR/other.crt host=localhost hostaddr=127.0.0.1"),
+            "ReadOnly",
+        ),
+        (&format!("port={standby} sslmode=verify-ca sslrootcert=DIR/ca.crt"), "Tls"),
+    ] {
+        check(parameters, expected).await;
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs .ci/postgres"]
+async fn the_host_that_accepts_writes_is_chosen() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let ports = format!("1,{},{},{}", listener.local_addr().unwrap().port(), port(STANDBY), port(PRIMARY));
+    let hosts = format!("host=DIR,127.0.0.1,127.0.0.1,127.0.0.1 port={ports} connect_timeout=600");
+    tokio::time::timeout(PATIENCE, connect(&hosts)).await.expect("the silent host held up the others").snapshot().await;
+    check(&format!("{hosts} connect_timeout=3 password=wrong-password"), "Authentication").await;
+}
+
+/// Method: the grants are taken from the manual.
+#[tokio::test]
+#[ignore = "needs .ci/postgres"]
+async fn the_documented_grants_suffice() {
+    let (name, admin) = (unique_name(), admin().await);
+    let parameters = format!("user={name} schema={name}");
+    create_role(&name, "").await;
+    check(&parameters, "Permission").await;
+    for _ in 0..2 {
+        admin.batch_execute(&Store::schema_sql(&name).unwrap()).await.unwrap();
+    }
+    check(&parameters, "Permission").await;
+    let grants =
+        include_str!("../../../../../docs/store-databases.md").lines().filter(|line| line.starts_with("GRANT"));
+    admin.batch_execute(&grants.collect::<String>().replace("haulout", &name).replace("app", &name)).await.unwrap();
+    let scope = connect(&parameters).await;
+    for operation in one_of_each_operation() {
+        scope.run(operation).await.unwrap();
+    }
+    admin.batch_execute(&format!("REVOKE ALL ON {name}.slots FROM {name}")).await.unwrap();
+    assert!(matches!(scope.run(Operation::List(None)).await, Err(StoreError::Permission(_))));
+}
+
+/// Method: a trigger changes the session's settings, or raises the server's error, when a scope is written.
+#[tokio::test]
+#[ignore = "needs .ci/postgres"]
+async fn errors_of_an_open_connection_are_handled() {
+    let place = Place::postgres(PRIMARY);
+    let url = place.url() + "&options=-c%20synchronous_commit%3Doff";
+    let scope = Scope::of(&Store::connect(url).await.unwrap(), "shop", "bank");
+    let on_write = async |body: &str| {
+        let function = format!(
+            "CREATE OR REPLACE FUNCTION @hook() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN {body}; RETURN NEW; END $$"
+        );
+        let trigger = "DROP TRIGGER IF EXISTS hook ON @scopes; CREATE TRIGGER hook AFTER UPDATE ON @scopes EXECUTE FUNCTION @hook()";
+        place.sql(&format!("{function}; {trigger}")).await;
+        scope.run(write(Vec::new())).await
+    };
+    on_write("ASSERT current_setting('synchronous_commit') = 'on'").await.unwrap();
+    assert!(matches!(on_write("RAISE disk_full").await, Err(StoreError::DiskFull(_))));
+    assert!(matches!(on_write("RAISE read_only_sql_transaction").await, Err(StoreError::ReadOnly(_))));
+    let terminate = "PERFORM pg_terminate_backend(pg_backend_pid()), pg_sleep(1)";
+    assert!(matches!(on_write(terminate).await, Err(StoreError::Unreachable(_))));
+    // The second write finds its connection read-only, as after a failover, and succeeds on a new one.
+    on_write("SET default_transaction_read_only = on").await.unwrap();
+    on_write("NULL").await.unwrap();
+}
+
+/// Goal: blocked jobs open three connections and no more, do not delay a renewal, and lose their connections when they time out.
+#[tokio::test]
+#[ignore = "needs .ci/postgres"]
+async fn renewals_have_a_connection_of_their_own() {
+    let (name, blocker, observer) = (unique_name(), admin().await, admin().await);
+    let scope = connect(&format!("schema={name} application_name={name}")).await;
+    let (session, count) =
+        (scope.open().await, format!("SELECT count(*) FROM pg_stat_activity WHERE application_name = '{name}'"));
+    assert_eq!(value(&observer, &count).await, "1");
+    blocker.batch_execute(&format!("BEGIN; SELECT FROM {name}.scopes FOR UPDATE")).await.unwrap();
+    let blocked =
+        |Scope { store, name }| async move { store.run(&name, write(Vec::new()), Duration::from_secs(4)).await };
+    let writes = JoinSet::from_iter(std::iter::repeat_n(scope.clone(), 3).map(blocked));
+    await_value(&observer, &format!("{count} AND wait_event_type = 'Lock'"), "3").await;
+    let queued = scope.store.run(&scope.name, Operation::List(None), Duration::from_millis(50)).await;
+    assert_eq!(queued.unwrap_err(), StoreError::Timeout);
+    scope.renew(renewal(session, 1)).await;
+    assert_eq!(value(&observer, &count).await, "4");
+    assert!(writes.join_all().await.iter().all(|result| matches!(result, Err(StoreError::Timeout))));
+    await_value(&observer, &count, "1").await;
+    drop(scope);
+    await_value(&observer, &count, "0").await;
+}
+
+#[tokio::test]
+#[ignore = "needs .ci/postgres"]
+async fn a_stricter_default_isolation_causes_no_errors() {
+    let url = with(r"options='-c default_transaction_isolation=repeatable\\ read'");
+    let node = |writer| {
+        let url = url.clone();
+        async move {
+            let scope = Scope::of(&Store::connect(url).await.unwrap(), "shop", "bank");
+            for n in 1..=20 {
+                scope.run(write(vec![start(&format!("{writer}-{n}"), dot(writer, n))])).await.unwrap();
+            }
+            scope
+        }
+    };
+    let scopes = JoinSet::from_iter((1..=4).map(node)).join_all().await;
+    assert_eq!(scopes[0].snapshot().await.rows.unwrap().len(), 80);
+}

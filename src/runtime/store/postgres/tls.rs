@@ -1,0 +1,175 @@
+//! TLS with libpq's meaning of `sslmode` and `sslrootcert`, and the adapter between rustls and tokio-postgres.
+
+use std::io;
+use std::path::Path;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
+use rustls::crypto::{self, WebPkiSupportedAlgorithms};
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
+use rustls::server::ParsedCertificate;
+use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio_postgres::tls::{ChannelBinding, TlsConnect, TlsStream};
+
+use super::certificate;
+use super::settings::{Roots, Settings, SslMode};
+use crate::error::StoreError;
+use crate::runtime::store::invalid;
+
+/// Reads the certificates that the settings name.
+pub(super) fn configure(settings: &Settings) -> Result<ClientConfig, StoreError> {
+    #[allow(deprecated, reason = "the alternative with post-quantum key exchange, aws-lc, takes far longer to build")]
+    let provider = Arc::new(crypto::ring::default_provider());
+    let trusted = match &settings.roots {
+        Roots::None => Vec::new(),
+        Roots::System => rustls_native_certs::load_native_certs().certs,
+        Roots::File(file) => read_certificates(file, "sslrootcert")?,
+    };
+    let mut roots = RootCertStore::empty();
+    roots.add_parsable_certificates(trusted.iter().cloned());
+    if roots.is_empty() && settings.roots != Roots::None {
+        return Err(invalid(
+            "sslrootcert has no valid certificate: name a PEM file, or for system install ca-certificates",
+        ));
+    }
+    let verifier = Verifier {
+        roots: (settings.roots != Roots::None).then_some(roots),
+        trusted,
+        checks_name: settings.ssl_mode == SslMode::VerifyFull,
+        algorithms: provider.signature_verification_algorithms,
+    };
+    let builder = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
+    let builder = builder.map_err(|error| StoreError::Tls(error.to_string().into()))?;
+    let builder = builder.dangerous().with_custom_certificate_verifier(Arc::new(verifier));
+    let mut config = match &settings.identity {
+        None => builder.with_no_client_auth(),
+        Some((chain, key)) => {
+            let key = PrivateKeyDer::from_pem_file(key)
+                .map_err(|_| invalid("sslkey must be a readable PEM file with an unencrypted key"))?;
+            let config = builder.with_client_auth_cert(read_certificates(chain, "sslcert")?, key);
+            config.map_err(|error| invalid(format!("sslcert and sslkey cannot be used ({error})")))?
+        }
+    };
+    config.alpn_protocols = vec![b"postgresql".to_vec()];
+    Ok(config)
+}
+
+fn read_certificates(file: &Path, parameter: &str) -> Result<Vec<CertificateDer<'static>>, StoreError> {
+    let pem =
+        std::fs::read(file).map_err(|error| invalid(format!("the file in {parameter} cannot be read ({error})")))?;
+    let certificates: Result<_, _> = CertificateDer::pem_slice_iter(&pem).collect();
+    certificates.map_err(|_| invalid(format!("{parameter} must be a file with certificates in PEM format")))
+}
+
+#[derive(Debug)]
+struct Verifier {
+    /// Without roots, any certificate is accepted.
+    roots: Option<RootCertStore>,
+    /// The certificates of the roots. A server may present one of them itself.
+    trusted: Vec<CertificateDer<'static>>,
+    checks_name: bool,
+    algorithms: WebPkiSupportedAlgorithms,
+}
+
+impl ServerCertVerifier for Verifier {
+    fn verify_server_cert(
+        &self,
+        own: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        name: &ServerName<'_>,
+        _: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, rustls::Error> {
+        // A self-signed certificate is usually marked as an authority, which rustls does not accept from a server.
+        if let Some(roots) = self.roots.as_ref().filter(|_| !self.trusted.contains(own)) {
+            let own = ParsedCertificate::try_from(own)?;
+            verify_server_cert_signed_by_trust_anchor(&own, roots, intermediates, now, self.algorithms.all)?;
+        }
+        if self.checks_name {
+            verify_server_name(&ParsedCertificate::try_from(own)?, name)?;
+        }
+        Ok(ServerCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        own: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        crypto::verify_tls12_signature(message, own, signature, &self.algorithms)
+    }
+
+    /// Takes the key out itself, because rustls cannot parse the version 1 certificates that `openssl x509 -req` makes.
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        own: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        if ParsedCertificate::try_from(own).is_ok() {
+            return crypto::verify_tls13_signature(message, own, signature, &self.algorithms);
+        }
+        let key = certificate::public_key(own).ok_or(CertificateError::BadEncoding)?;
+        crypto::verify_tls13_signature_with_raw_key(message, &key.into(), signature, &self.algorithms)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.algorithms.supported_schemes()
+    }
+}
+
+/// The TLS handshake with one host.
+pub(super) struct Handshake {
+    pub(super) config: Arc<ClientConfig>,
+    pub(super) host: String,
+}
+
+impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> TlsConnect<S> for Handshake {
+    type Stream = Encrypted<S>;
+    type Error = io::Error;
+    type Future = Pin<Box<dyn Future<Output = io::Result<Encrypted<S>>> + Send>>;
+
+    fn connect(self, socket: S) -> Self::Future {
+        Box::pin(async move {
+            let unnamed = |_| io::Error::other(rustls::Error::General("the host's name is not valid in TLS".into()));
+            let name = ServerName::try_from(self.host).map_err(unnamed)?;
+            tokio_rustls::TlsConnector::from(self.config).connect(name, socket).await.map(Encrypted)
+        })
+    }
+}
+
+pub(super) struct Encrypted<S>(tokio_rustls::client::TlsStream<S>);
+
+impl<S: AsyncRead + AsyncWrite + Unpin> TlsStream for Encrypted<S> {
+    fn channel_binding(&self) -> ChannelBinding {
+        let own = self.0.get_ref().1.peer_certificates().and_then(<[_]>::first);
+        let hash = own.and_then(|own| certificate::end_point_hash(own));
+        hash.map_or_else(ChannelBinding::none, ChannelBinding::tls_server_end_point)
+    }
+}
+
+impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for Encrypted<S> {
+    fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.0).poll_read(cx, buf)
+    }
+}
+
+impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Encrypted<S> {
+    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.0).poll_write(cx, buf)
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.0).poll_flush(cx)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.0).poll_shutdown(cx)
+    }
+}

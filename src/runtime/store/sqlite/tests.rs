@@ -1,0 +1,113 @@
+//! The errors and the locks of SQLite.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use super::*;
+use crate::proto::store::{Operation, Saved};
+use crate::runtime::store::tests::support::*;
+use crate::runtime::store::{Store, variable};
+
+fn path(place: &Place) -> String {
+    place.url().replace("sqlite:", "")
+}
+
+#[tokio::test]
+async fn each_bad_path_has_its_error() {
+    let place = Place::sqlite();
+    let error = async |url: String| Store::connect(url).await.unwrap_err();
+    assert!(matches!(error(place.url().replace("store.db", "missing/store.db")).await, StoreError::NoDatabase(_)));
+    assert!(matches!(error(place.url().replace("store.db", "")).await, StoreError::Config(_)));
+    assert!(matches!(error(place.url() + "?mode=ro").await, StoreError::Config(_)));
+    assert!(matches!(error("sqlite:".into()).await, StoreError::Config(_)));
+    std::fs::write(path(&place), [b'x'; 4096]).unwrap();
+    assert!(matches!(error(place.url()).await, StoreError::Corrupt(_)));
+}
+
+#[tokio::test]
+async fn the_usual_forms_of_a_url_name_the_same_file() {
+    let place = Place::sqlite();
+    let other = Store::connect(format!("sqlite://{}?mode=rwc", path(&place))).await.unwrap();
+    assert_eq!(other.setup().id, place.connect().await.store.setup().id);
+}
+
+#[cfg(unix)]
+#[tokio::test]
+async fn a_deleted_file_is_not_written_to() {
+    let place = Place::sqlite();
+    let scope = place.connect().await;
+    std::fs::remove_file(path(&place)).unwrap();
+    assert_eq!(scope.run(write(Vec::new())).await.unwrap_err(), StoreError::Replaced);
+}
+
+#[tokio::test]
+async fn a_full_or_read_only_database_says_so_and_keeps_its_state() {
+    let place = Place::sqlite();
+    let scope = place.connect().await;
+    let (token, _) = scope.load("a", 1).await;
+    assert_eq!(scope.save("a", token, 1, b"kept").await, Saved::Done);
+    let mut database = Database::open(&Location::parse(&path(&place)).unwrap()).unwrap();
+    let large = save("a", token, 2, &[0; 100_000]);
+    database.connection().pragma_update(None, "max_page_count", 1).unwrap();
+    assert!(matches!(database.execute(&scope.name, &large), Err(StoreError::DiskFull(_))));
+    database.connection().pragma_update(None, "query_only", true).unwrap();
+    assert!(matches!(database.execute(&scope.name, &large), Err(StoreError::ReadOnly(_))));
+    assert_eq!(scope.load("a", 2).await.1.unwrap(), &b"kept"[..]);
+}
+
+/// Goal: while another connection has the write lock, reads go ahead, a write times out, and afterwards a session's job is first.
+#[tokio::test]
+async fn jobs_wait_for_the_write_lock_in_order_of_urgency() {
+    let place = Place::sqlite();
+    let (scope, other) = (place.connect().await, rusqlite::Connection::open(path(&place)).unwrap());
+    other.execute_batch("BEGIN IMMEDIATE").unwrap();
+    let (load, open) = (scope.load("a", 1), scope.open());
+    let meanwhile = async {
+        scope.snapshot().await;
+        let result = scope.store.run(&scope.name, write(Vec::new()), Duration::from_millis(20)).await;
+        assert_eq!(result.unwrap_err(), StoreError::Timeout);
+        other.execute_batch("COMMIT").unwrap();
+    };
+    let ((token, _), session, ()) = tokio::join!(biased; load, open, meanwhile);
+    assert!(session < token);
+}
+
+/// Method: one store has 300 saves queued. Ten renewals of another must get through before they are done.
+#[tokio::test]
+async fn a_stream_of_saves_lets_other_processes_renew() {
+    let place = Place::sqlite();
+    let (saver, renewer, saved) = (place.connect().await, place.connect().await, Arc::new(AtomicU64::new(0)));
+    let ((token, _), session) = (saver.load("a", 1).await, renewer.open().await);
+    let states = [save("a", token, 1, &[0; 2_000_000]), save("a", token, 1, &[1; 1_999_999])];
+    for operation in states.into_iter().cycle().take(300) {
+        let saved = saved.clone();
+        let done = Box::new(move |_| _ = saved.fetch_add(1, Ordering::Relaxed));
+        saver.store.submit(crate::runtime::store::Job {
+            scope: saver.name.clone(),
+            operation,
+            timeout: PATIENCE,
+            done,
+        });
+    }
+    for number in 1..=10 {
+        renewer.renew(renewal(session, number)).await;
+    }
+    assert!(saved.load(Ordering::Relaxed) < 300);
+}
+
+/// Method: the test starts itself eight times. Each process opens the same new file, and a session in it.
+#[tokio::test]
+async fn simultaneous_first_opens_by_processes_succeed() {
+    if let Some(url) = variable("HAULOUT_TEST_OPEN") {
+        Scope::of(&Store::connect(url).await.unwrap(), "shop", "bank").open().await;
+        return;
+    }
+    let (place, mut command) = (Place::sqlite(), std::process::Command::new(std::env::current_exe().unwrap()));
+    command.arg("simultaneous_first_opens_by_processes_succeed").env("HAULOUT_TEST_OPEN", place.url());
+    let processes: Vec<_> = (0..8).map(|_| command.stdout(std::process::Stdio::piped()).spawn().unwrap()).collect();
+    for output in processes.into_iter().map(|process| process.wait_with_output().unwrap()) {
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stdout));
+    }
+    let opened = place.connect().await.run(Operation::Open { session: session(1), floor: 0 }).await;
+    assert!(matches!(opened, Ok(crate::proto::store::Answer::Opened { sessions, .. }) if sessions.len() == 9));
+}

@@ -1,0 +1,226 @@
+//! What random operations do not reach: limits, concurrency, and damaged tables.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::task::JoinSet;
+
+use super::support::*;
+use crate::error::{LoadError, StoreError};
+use crate::proto::store::{Answer, Grant, LISTED_MAX, Loaded, Operation, Renewal, SAVED_BYTES_MAX, Save, Saved};
+use crate::runtime::codec::values;
+use crate::runtime::store::{DeleteStateError, Store};
+
+super::for_each_back_end!(
+    the_largest_state_is_saved_and_fills_an_answer,
+    full_batches_are_stored_and_listed_in_pages,
+    simultaneous_first_connections_get_one_store,
+    concurrent_sessions_never_share_a_lock,
+    concurrent_runs_lose_no_acknowledged_save,
+    tokens_start_at_the_clock_and_rise_across_scopes,
+    an_operator_reads_and_deletes_states,
+    a_newer_schema_is_refused,
+    dropped_or_replaced_tables_fail_every_operation,
+    invalid_rows_are_reported,
+    the_checksum_recovers_from_a_deleted_row,
+    a_job_that_has_timed_out_is_not_sent,
+    queued_jobs_finish_after_the_last_clone_is_dropped,
+);
+
+async fn the_largest_state_is_saved_and_fills_an_answer(place: Place) {
+    let (scope, state) = (place.connect().await, b"0123456789abcdef".repeat(SAVED_BYTES_MAX / 16));
+    let ((large, _), (small, _)) = (scope.load("a", 1).await, scope.load("b", 1).await);
+    assert_eq!(scope.save("a", large, 1, &state).await, Saved::Done);
+    assert_eq!(scope.save("b", small, 1, b"small").await, Saved::Done);
+    let loaded = scope.load_all(vec![first_load("a", 2), first_load("b", 2)]).await;
+    assert!(matches!(&loaded[..], [Loaded::State(_, Some(found)), Loaded::Busy] if *found == state));
+    assert_eq!(scope.load("b", 2).await.1.unwrap(), &b"small"[..]);
+    assert_eq!(scope.store.saved_states("shop", "bank").page(None).await.unwrap().len(), 1);
+}
+
+async fn full_batches_are_stored_and_listed_in_pages(place: Place) {
+    let (scope, ids) = (place.connect().await, Vec::from_iter((0..2_048).map(|n| format!("child-{n:04}"))));
+    // Every other serial number first, so that the second batch closes 1,024 gaps.
+    for parity in [0, 1] {
+        let changes = (0..).zip(&ids).filter(|(n, _)| n % 2 == parity).map(|(n, id)| start(id, dot(1, n + 1)));
+        let answer = scope.run(write(changes.collect())).await;
+        assert!(matches!(answer, Ok(Answer::Compared { differences, .. }) if differences.is_empty()));
+    }
+    let snapshot = scope.snapshot().await;
+    let rows = snapshot.rows.unwrap();
+    assert_eq!((rows.len(), snapshot.seen.ranges()), (ids.len(), 1));
+    assert!(rows.iter().all(|(_, row)| Arc::ptr_eq(&row.record.value.spec, &rows[0].1.record.value.spec)));
+
+    let loaded = scope.load_all(ids.iter().map(|id| first_load(id, 1)).collect()).await;
+    let saves = ids.iter().zip(loaded).map(|(id, loaded)| {
+        let Loaded::State(token, None) = loaded else { panic!("{loaded:?}") };
+        Save { key: key(id), token, number: 1, state: Some(id.clone().into()) }
+    });
+    scope.run(Operation::Save(saves.collect())).await.unwrap();
+    let (states, mut listed) = (scope.store.saved_states("shop", "bank"), Vec::new());
+    for len in [LISTED_MAX, LISTED_MAX, 48, 0] {
+        let page = states.page(listed.last().map(crate::SavedState::id)).await.unwrap();
+        assert_eq!(page.len(), len);
+        listed.extend(page);
+    }
+    assert!(listed.iter().map(|state| state.bytes()).eq(ids.iter().map(String::as_bytes)));
+}
+
+async fn simultaneous_first_connections_get_one_store(place: Place) {
+    let stores = JoinSet::from_iter((0..12).map(|_| Store::connect(place.url()))).join_all().await;
+    let ids: Vec<u64> = stores.into_iter().map(|store| store.unwrap().setup().id).collect();
+    assert!(ids.iter().all(|id| *id == ids[0]), "{ids:?}");
+}
+
+/// Method: four stores ask for the same new lock at once, 30 times.
+async fn concurrent_sessions_never_share_a_lock(place: Place) {
+    let mut nodes = Vec::new();
+    for _ in 0..4 {
+        let scope = place.connect().await;
+        nodes.push((scope.open().await, scope));
+    }
+    for round in 1..=30 {
+        let ask =
+            |(session, scope): (u64, Scope)| async move { scope.acquire(session, round, &format!("{round}")).await };
+        let grants = JoinSet::from_iter(nodes.iter().cloned().map(ask)).join_all().await;
+        assert_eq!(grants.iter().filter(|grant| matches!(grant, Grant::Token(_))).count(), 1, "{grants:?}");
+    }
+}
+
+/// Method: four stores supersede each other while they increment one counter. It must end at the number of acknowledged saves.
+async fn concurrent_runs_lose_no_acknowledged_save(place: Place) {
+    let count =
+        |state: Option<bytes::Bytes>| state.map_or(0, |state| u64::from_be_bytes(state[..].try_into().unwrap()));
+    let mut runs = JoinSet::new();
+    for instance in (2..6).map(crate::InstanceId::new) {
+        let scope = place.connect().await;
+        runs.spawn(async move {
+            let mut acknowledged = 0;
+            for run in 1..=60 {
+                let load = Operation::Load { instance, floor: 0, loads: vec![first_load("a", run)] };
+                let Ok(Answer::Loaded(mut loaded)) = scope.run(load).await else { panic!("the load failed") };
+                let Loaded::State(token, state) = loaded.remove(0) else { continue };
+                let saved = scope.save("a", token, 1, &(count(state) + 1).to_be_bytes()).await;
+                acknowledged += u64::from(saved == Saved::Done);
+            }
+            acknowledged
+        });
+    }
+    let acknowledged: u64 = runs.join_all().await.into_iter().sum();
+    assert!(acknowledged > 0);
+    assert_eq!(count(place.connect().await.load("a", 1).await.1), acknowledged);
+}
+
+async fn tokens_start_at_the_clock_and_rise_across_scopes(place: Place) {
+    let since_2020 = || (crate::runtime::clock::wall_ms() - 1_577_836_800_000) * 1_000;
+    let (before, scope) = (since_2020(), place.connect().await);
+    let first = scope.open().await;
+    assert!((before..since_2020() + 2_000).contains(&first));
+    assert!(Scope::of(&scope.store, "other", "bank").load("a", 1).await.0 > first);
+}
+
+async fn an_operator_reads_and_deletes_states(place: Place) {
+    let (scope, books) = (place.connect().await, serde_json::json!({ "balance": 7, "notes": ["a", null] }));
+    let (states, (token, _)) = (scope.store.saved_states("shop", "bank"), scope.load("a", 1).await);
+    scope.save("a", token, 1, &values::write(&books).unwrap()).await;
+    let state = states.get("a").await.unwrap().unwrap();
+    assert_eq!(state.decode::<serde_json::Value>().unwrap(), books);
+    assert!(matches!(state.decode::<u64>(), Err(LoadError::Deserialize { .. })));
+    assert_eq!(scope.store.saved_states("other", "bank").get("a").await, Ok(None));
+
+    let session = scope.open().await;
+    let Grant::Token(token) = scope.acquire(session, 1, "a").await else { panic!("no grant") };
+    assert_eq!(states.delete("a").await, Err(DeleteStateError::Locked));
+    scope.renew(Renewal { release: vec![key("a")], ..renewal(session, 2) }).await;
+    assert_eq!((states.delete("a").await, states.delete("a").await), (Ok(true), Ok(false)));
+    assert_eq!(scope.save("a", token, 2, b"late").await, Saved::Superseded);
+    assert_eq!(states.page(None).await, Ok(Vec::new()));
+}
+
+async fn assert_all_fail(scope: &Scope, error: StoreError) {
+    for operation in one_of_each_operation() {
+        assert_eq!(scope.run(operation.clone()).await.err().as_ref(), Some(&error), "{operation:?}");
+    }
+}
+
+async fn a_newer_schema_is_refused(place: Place) {
+    let (scope, error) = (place.connect().await, StoreError::NewerSchema { found: 99, supported: 1 });
+    place.sql("UPDATE @store SET version = 99").await;
+    assert_eq!(Store::connect(place.url()).await.unwrap_err(), error);
+    assert_all_fail(&scope, error).await;
+}
+
+async fn dropped_or_replaced_tables_fail_every_operation(place: Place) {
+    let scope = place.connect().await;
+    scope.open().await;
+    place.sql("DROP TABLE @store").await;
+    assert_all_fail(&scope, StoreError::Replaced).await;
+    assert!(Store::connect(place.url()).await.is_err(), "the remaining tables were taken for a new store");
+    if place.is_sqlite() {
+        for table in ["scopes", "children", "seen", "sessions", "slots", "states"] {
+            place.sql(&format!("DROP TABLE @{table}")).await;
+        }
+    } else {
+        place.sql(&format!("DROP SCHEMA {} CASCADE", place.expand("@").trim_end_matches('.'))).await;
+    }
+    assert_all_fail(&scope, StoreError::Replaced).await;
+    assert_ne!(place.connect().await.store.setup().id, scope.store.setup().id);
+    assert_all_fail(&scope, StoreError::Replaced).await;
+}
+
+async fn invalid_rows_are_reported(place: Place) {
+    let store = place.connect().await.store;
+    let (snapshot, open) = (Operation::Snapshot { unless: None }, Operation::Open { session: session(1), floor: 0 });
+    let damages = [
+        ("children SET spec = substr(spec, 1, 3)", &snapshot, r#"child "a\n" has an invalid spec"#),
+        ("children SET run = -1", &snapshot, "an invalid run number"),
+        ("children SET writer = 0", &snapshot, "the instance 0"),
+        ("children SET over_writer = 1", &snapshot, "an incomplete previous version"),
+        ("children SET id = substr(id, 1, 0)", &snapshot, "an id of 0 bytes"),
+        ("seen SET high = low - 1", &snapshot, "an invalid range"),
+        ("scopes SET top = -1", &snapshot, "is negative"),
+        ("sessions SET lease_ms = 0", &open, "an invalid lease"),
+        ("sessions SET addr = 'x'", &open, "an invalid address"),
+    ];
+    for (damage, operation, expected) in damages {
+        let scope = Scope::of(&store, "shop", damage);
+        scope.open().await;
+        scope.run(write(vec![start("a\n", dot(1, 1))])).await.unwrap();
+        place.sql(&format!("UPDATE @{damage}")).await;
+        let result = scope.run(operation.clone()).await;
+        assert!(matches!(&result, Err(StoreError::Corrupt(text)) if text.contains(expected)), "{damage}: {result:?}");
+    }
+}
+
+/// Goal: after an operator has deleted an invalid row, nodes do not find the store different for ever.
+async fn the_checksum_recovers_from_a_deleted_row(place: Place) {
+    let scope = place.connect().await;
+    let session = scope.open().await;
+    scope.run(write(vec![start("a", dot(1, 1))])).await.unwrap();
+    let checksum = scope.renew(renewal(session, 1)).await.checksum;
+    scope.run(write(vec![start("b", dot(1, 2))])).await.unwrap();
+    place.sql("DELETE FROM @children WHERE serial = 2").await;
+    scope.snapshot().await;
+    assert_eq!(scope.renew(renewal(session, 2)).await.checksum, checksum);
+}
+
+async fn a_job_that_has_timed_out_is_not_sent(place: Place) {
+    let scope = place.connect().await;
+    let result = scope.store.run(&scope.name, write(vec![start("a", dot(1, 1))]), Duration::ZERO).await;
+    assert_eq!(result.unwrap_err(), StoreError::Timeout);
+    assert_eq!(scope.snapshot().await.rows, Some(Vec::new()));
+}
+
+async fn queued_jobs_finish_after_the_last_clone_is_dropped(place: Place) {
+    let (Scope { store, name }, (sender, answer)) = (place.connect().await, tokio::sync::oneshot::channel());
+    let (exit_sender, exited) = tokio::sync::oneshot::channel::<()>();
+    thread_local!(static ON_EXIT: std::cell::Cell<Option<tokio::sync::oneshot::Sender<()>>> = const { std::cell::Cell::new(None) });
+    let done = Box::new(move |result| {
+        ON_EXIT.set(Some(exit_sender));
+        let _ = sender.send(result);
+    });
+    store.submit(crate::runtime::store::Job { scope: name, operation: Operation::Close(1), timeout: PATIENCE, done });
+    drop(store);
+    assert!(matches!(answer.await, Ok(Ok(Answer::Done))));
+    assert!(tokio::time::timeout(PATIENCE, exited).await.is_ok(), "the thread did not end");
+}

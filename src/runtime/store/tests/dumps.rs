@@ -1,0 +1,62 @@
+//! Opens the dump of each version of the schema. `tests/store/README.md` says how to make the dumps of a new version.
+
+use super::support::*;
+use crate::InstanceId;
+use crate::proto::crdt::Record;
+use crate::proto::store::{Change, Grant, Row, Saved, Session};
+use crate::runtime::store::{Store, columns, schema, variable};
+
+super::for_each_back_end!(the_dump_of_each_version_opens_whole);
+
+fn updated() -> Record<crate::proto::crdt::Desired> {
+    Record { over: Some(dot(1, 2)), ..record(dot(u64::MAX, 1), b"\0\xff") }
+}
+
+/// Writes the data of the dumps to the new store in `HAULOUT_TEST_FILL`. Without that variable, it checks only that it could.
+#[tokio::test]
+async fn the_data_of_the_dumps_can_be_written() {
+    let Some(url) = variable("HAULOUT_TEST_FILL").or(cfg!(feature = "sqlite").then(|| "sqlite::memory:".into())) else {
+        return;
+    };
+    let scope = Scope::of(&Store::connect(url).await.unwrap(), "shop", "bank");
+    let update =
+        Change { removed: [dot(1, 2)].into(), record: Some(updated()), runs_here: true, ..start("job", dot(1, 2)) };
+    scope.run(write(vec![start("account", dot(1, 1)), update])).await.unwrap();
+    let (session, (token, _)) = (scope.open().await, scope.load("account", 4).await);
+    scope.save("account", token, 3, b"\x07").await;
+    scope.acquire(session, 6, "job").await;
+}
+
+async fn the_dump_of_each_version_opens_whole(place: Place) {
+    let back_end = if place.is_sqlite() { "sqlite" } else { "postgres" };
+    for version in 1..=schema::VERSION {
+        let place = place.another();
+        let dump =
+            std::fs::read_to_string(format!("{}/tests/store/{back_end}-{version}.sql", env!("CARGO_MANIFEST_DIR")));
+        place.sql(&dump.unwrap().replace("dumped_schema", place.expand("@").trim_end_matches('.'))).await;
+        check(&place.connect().await).await;
+    }
+}
+
+async fn check(scope: &Scope) {
+    let snapshot = scope.snapshot().await;
+    let mut rows = snapshot.rows.unwrap();
+    rows.sort_by(|one, other| one.0.id().cmp(other.0.id()));
+    let account = (key("account"), Row { record: record(dot(1, 1), b"args"), runner: None });
+    assert_eq!(rows, [account, (key("job"), Row { record: updated(), runner: Some(InstanceId::new(1)) })]);
+    assert_eq!((snapshot.top, snapshot.seen.ranges(), snapshot.seen.contains(dot(1, 2))), (5, 2, true));
+
+    let own = scope.open().await;
+    let renewed = scope.renew(renewal(own, 1)).await;
+    let holder = renewed.sessions[0].id;
+    assert_eq!(renewed.checksum, columns::checksum(&rows));
+    assert_eq!(renewed.sessions[0], Session { id: holder, number: 6, is_settled: true, ..session(1) });
+    assert_eq!(scope.acquire(own, 2, "job").await, Grant::HeldBy(holder));
+
+    let (token, state) = scope.load("account", 4).await;
+    assert!((holder..own).contains(&token), "the run that had loaded keeps its token");
+    assert_eq!(state.unwrap(), &b"\x07"[..]);
+    assert_eq!(scope.save("account", token, 2, b"").await, Saved::Superseded);
+    assert_eq!(scope.save("account", token, 4, b"").await, Saved::Done);
+    Scope::of(&scope.store, "shop", "new").open().await;
+}

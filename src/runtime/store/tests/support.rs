@@ -1,0 +1,232 @@
+//! An empty place for a store in each back end, and short forms of the operations.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+
+use crate::error::StoreError;
+use crate::proto::crdt::{ChildKey, Desired, Record};
+use crate::proto::store::{
+    Answer, Basis, Change, Grant, Load, Loaded, Operation, Renewal, Renewed, Save, Saved, Session, Snapshot,
+};
+use crate::proto::{Dot, InstanceId, RunId};
+#[cfg(feature = "postgres")]
+use crate::runtime::store::postgres::tests::admin;
+use crate::runtime::store::{ScopeName, Store};
+use crate::spec::{ChildId, Kind, Restart, Shutdown, Spec};
+
+pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
+
+pub(crate) fn unique_name() -> String {
+    format!("test_{:016x}", getrandom::u64().unwrap())
+}
+
+/// A file or a schema that no other test uses.
+pub(crate) enum Place {
+    #[cfg(feature = "sqlite")]
+    Sqlite(Directory),
+    #[cfg(feature = "postgres")]
+    Postgres { server: String, schema: String },
+}
+
+/// A temporary directory.
+#[cfg(feature = "sqlite")]
+pub(crate) struct Directory(pub(crate) std::path::PathBuf);
+
+#[cfg(feature = "sqlite")]
+impl Drop for Directory {
+    fn drop(&mut self) {
+        let _ = std::fs::remove_dir_all(&self.0);
+    }
+}
+
+impl Place {
+    #[cfg(feature = "sqlite")]
+    pub(crate) fn sqlite() -> Place {
+        let directory = std::env::temp_dir().join(format!("haulout_{}", unique_name()));
+        std::fs::create_dir(&directory).unwrap();
+        Place::Sqlite(Directory(directory))
+    }
+
+    #[cfg(feature = "postgres")]
+    pub(crate) fn postgres(variable: &str) -> Place {
+        Place::Postgres { server: crate::runtime::store::postgres::tests::required(variable), schema: unique_name() }
+    }
+
+    /// Returns a new place in the same back end.
+    pub(crate) fn another(&self) -> Place {
+        match self {
+            #[cfg(feature = "sqlite")]
+            Place::Sqlite(_) => Place::sqlite(),
+            #[cfg(feature = "postgres")]
+            Place::Postgres { server, .. } => Place::Postgres { server: server.clone(), schema: unique_name() },
+        }
+    }
+
+    pub(crate) fn url(&self) -> String {
+        match self {
+            #[cfg(feature = "sqlite")]
+            Place::Sqlite(directory) => format!("sqlite:{}/store.db", directory.0.display()),
+            #[cfg(feature = "postgres")]
+            Place::Postgres { server, schema } => format!("{server}?schema={schema}"),
+        }
+    }
+
+    pub(crate) fn is_sqlite(&self) -> bool {
+        self.url().starts_with("sqlite:")
+    }
+
+    /// Puts the prefix of haulout's tables in place of each `@`.
+    pub(crate) fn expand(&self, sql: &str) -> String {
+        match self {
+            #[cfg(feature = "sqlite")]
+            Place::Sqlite(_) => sql.replace('@', "haulout_"),
+            #[cfg(feature = "postgres")]
+            Place::Postgres { schema, .. } => sql.replace('@', &format!("{schema}.")),
+        }
+    }
+
+    /// Runs SQL as an administrator. See [`Place::expand`].
+    pub(crate) async fn sql(&self, sql: &str) {
+        match self {
+            #[cfg(feature = "sqlite")]
+            Place::Sqlite(directory) => {
+                let connection = rusqlite::Connection::open(directory.0.join("store.db")).unwrap();
+                connection.execute_batch(&self.expand(sql)).unwrap();
+            }
+            #[cfg(feature = "postgres")]
+            Place::Postgres { .. } => admin().await.batch_execute(&self.expand(sql)).await.unwrap(),
+        }
+    }
+
+    pub(crate) async fn connect(&self) -> Scope {
+        Scope::of(&Store::connect(self.url()).await.unwrap(), "shop", "bank")
+    }
+}
+
+/// One scope of a store.
+#[derive(Clone)]
+pub(crate) struct Scope {
+    pub(crate) store: Store,
+    pub(crate) name: Arc<ScopeName>,
+}
+
+impl Scope {
+    pub(crate) fn of(store: &Store, cluster: &str, scope: &str) -> Scope {
+        Scope { store: store.clone(), name: Arc::new(ScopeName { cluster: cluster.into(), scope: scope.into() }) }
+    }
+
+    pub(crate) async fn run(&self, operation: Operation) -> Result<Answer, StoreError> {
+        self.store.run(&self.name, operation, PATIENCE).await
+    }
+
+    pub(crate) async fn open(&self) -> u64 {
+        match self.run(Operation::Open { session: session(1), floor: 0 }).await {
+            Ok(Answer::Opened { id, .. }) => id,
+            other => panic!("{other:?}"),
+        }
+    }
+
+    pub(crate) async fn renew(&self, renewal: Renewal) -> Renewed {
+        match self.run(Operation::Renew(renewal)).await {
+            Ok(Answer::Renewed(renewed)) => renewed,
+            other => panic!("{other:?}"),
+        }
+    }
+
+    pub(crate) async fn acquire(&self, session: u64, number: u64, id: &str) -> Grant {
+        self.renew(Renewal { acquire: vec![(key(id), dot(9, 1))], ..renewal(session, number) }).await.grants[0]
+    }
+
+    pub(crate) async fn snapshot(&self) -> Snapshot {
+        match self.run(Operation::Snapshot { unless: None }).await {
+            Ok(Answer::Snapshot(snapshot)) => snapshot,
+            other => panic!("{other:?}"),
+        }
+    }
+
+    pub(crate) async fn load_all(&self, loads: Vec<Load>) -> Vec<Loaded> {
+        match self.run(Operation::Load { instance: InstanceId::new(1), floor: 0, loads }).await {
+            Ok(Answer::Loaded(loaded)) => loaded,
+            other => panic!("{other:?}"),
+        }
+    }
+
+    pub(crate) async fn load(&self, id: &str, run: u64) -> (u64, Option<Bytes>) {
+        match self.load_all(vec![first_load(id, run)]).await.remove(0) {
+            Loaded::State(token, state) => (token, state),
+            other => panic!("{other:?}"),
+        }
+    }
+
+    pub(crate) async fn save(&self, id: &str, token: u64, number: u64, state: &[u8]) -> Saved {
+        match self.run(save(id, token, number, state)).await {
+            Ok(Answer::Saved(saved)) => saved[0],
+            other => panic!("{other:?}"),
+        }
+    }
+}
+
+pub(crate) fn key(id: impl AsRef<[u8]>) -> ChildKey {
+    ChildKey::new(ChildId::new(id).unwrap())
+}
+
+pub(crate) fn dot(writer: u64, n: u64) -> Dot {
+    Dot { writer: InstanceId::new(writer), n }
+}
+
+pub(crate) fn record(dot: Dot, args: &[u8]) -> Record<Desired> {
+    let spec = Spec {
+        kind: Kind::new("account").unwrap(),
+        args: Bytes::copy_from_slice(args),
+        restart: Restart::Transient,
+        shutdown: Shutdown::Timeout(Duration::from_secs(7)),
+        max_restarts: 3,
+        max_restart_window: Duration::from_secs(5),
+        node_selector: [("zone".into(), "a".into())].into(),
+    };
+    Record { dot, birth: dot.n, over: None, value: Desired { spec: Arc::new(spec), run: 2 } }
+}
+
+pub(crate) fn start(id: &str, dot: Dot) -> Change {
+    Change { key: key(id), removed: Default::default(), record: Some(record(dot, b"args")), runs_here: false }
+}
+
+pub(crate) fn write(changes: Vec<Change>) -> Operation {
+    Operation::Write { instance: InstanceId::new(1), top: 5, changes }
+}
+
+pub(crate) fn session(instance: u64) -> Session {
+    let (name, addr) = ("node '\0é".into(), "[::1]:7946".parse().unwrap());
+    let instance = InstanceId::new(instance);
+    Session { id: 0, number: 0, lease: Duration::from_secs(10), instance, name, addr, is_settled: false }
+}
+
+pub(crate) fn renewal(session: u64, number: u64) -> Renewal {
+    Renewal { session, number, is_settled: true, floor: 0, expire: vec![], release: vec![], acquire: vec![] }
+}
+
+pub(crate) fn first_load(id: &str, run: u64) -> Load {
+    Load { key: key(id), basis: Basis::First { run: RunId(run), version: None } }
+}
+
+pub(crate) fn save(id: &str, token: u64, number: u64, state: &[u8]) -> Operation {
+    Operation::Save(vec![Save { key: key(id), token, number, state: Some(Bytes::copy_from_slice(state)) }])
+}
+
+pub(crate) fn one_of_each_operation() -> [Operation; 11] {
+    [
+        Operation::Open { session: session(1), floor: 0 },
+        Operation::Renew(renewal(1, 1)),
+        Operation::Close(1),
+        Operation::Read(vec![(key("a"), None)]),
+        write(vec![start("a", dot(1, 1))]),
+        Operation::Snapshot { unless: None },
+        Operation::Load { instance: InstanceId::new(1), floor: 0, loads: vec![first_load("a", 1)] },
+        save("a", 1, 1, b""),
+        Operation::Forget(vec![(key("a"), 1)]),
+        Operation::Get(key("a")),
+        Operation::List(None),
+    ]
+}
