@@ -9,5 +9,6 @@ pub mod knowledge;
 pub mod minimise;
 pub mod reference_model;
 pub mod scope_view;
+pub mod store_log;
 pub mod time_bounds;
 pub mod verdict;

@@ -10,6 +10,7 @@ mod options;
 mod process;
 mod pulls;
 mod scopes;
+mod store;
 mod traffic;
 mod workload;
 
@@ -34,6 +35,7 @@ pub(crate) use options::HostNetwork;
 pub(crate) use options::address;
 pub use options::{NodeOptions, Options, Resume};
 use process::{Input, Process};
+pub use store::{Backup, Passage, SAVES, STORE, StoreMessage, StorePath};
 pub use traffic::Traffic;
 use workload::commands::LOOK;
 pub use workload::commands::Request;
@@ -90,6 +92,7 @@ pub struct Cluster {
     /// For hosts behind a stateful firewall, when they last sent a datagram to each peer.
     asked_by_datagram: BTreeMap<(NodeIdx, NodeIdx), Time>,
     children: Children,
+    stores: store::Stores,
     journal: Journal,
     history: History,
     trace: Trace,
@@ -202,6 +205,7 @@ enum Scheduled {
     Call(NodeIdx, u32, workload::rpc::Due),
     /// A call from an `init` begins or, if `true`, times out.
     InitCall(NodeIdx, u32, usize, bool),
+    Store(Box<store::StoreEvent>),
     /// A shared processor is free.
     Turn,
 }
@@ -222,6 +226,7 @@ impl Cluster {
             version: "1".into(),
             asked_by_datagram: BTreeMap::new(),
             children: Children::new(options.seed),
+            stores: store::Stores::new(options.seed),
             journal: Journal::default(),
             history: History::default(),
             trace: Trace::new(options.trace),
@@ -390,6 +395,7 @@ impl Cluster {
             Scheduled::Late(node, boot, input) => self.late_input(node, boot, *input),
             Scheduled::Call(node, boot, due) => self.feed(node, boot, Input::Call(due)),
             Scheduled::InitCall(node, boot, number, is_late) => self.feed(node, boot, Input::InitCall(number, is_late)),
+            Scheduled::Store(event) => self.store_event(*event),
             Scheduled::Turn => self.processor_turns(),
         }
         true
@@ -504,8 +510,10 @@ impl Cluster {
                 process.node.handle_child(local, run, event);
                 if is_up {
                     self.opens_inbox(at, boot, run);
+                    self.begin_saving(at, boot, run);
                 }
             }
+            Input::Store(input) => self.store_input(at, *input),
             Input::Seeds => self.answer_lookups(at),
             Input::InitCall(number, is_late) => self.init_call_step(number, is_late),
             Input::Call(due) => {
@@ -592,9 +600,10 @@ impl Cluster {
             }
             Output::StartChild(start) => {
                 self.trace.show(now, at, "start", &(&start.id, start.run, start.epoch));
-                let simulated = self.begin_run(at, boot, &start);
+                let (simulated, token) = (self.begin_run(at, boot, &start), start.token);
                 if let Some(process) = &mut self.slots[at.0].process {
                     process.begin_child(now, at, start, simulated, &mut self.journal);
+                    self.authorise(token);
                 }
             }
             Output::PrepareChild(start) => {
@@ -626,6 +635,7 @@ impl Cluster {
             Output::Event { scope, event } => {
                 self.trace.show(now, at, "event", &(scope, &event));
                 self.note_entered(at, &event);
+                self.note_founding(at, scope, &event);
                 self.slots[at.0].events.push((now, scope, event));
             }
             Output::Members { scope } => {
@@ -634,7 +644,7 @@ impl Cluster {
             }
             Output::Standing(standing) => self.slots[at.0].standing = standing,
             Output::Left => self.trace.show(now, at, "left", &()),
-            calls => self.follow_calls(at, boot, calls),
+            other => self.follow_store(at, boot, other),
         }
     }
 
@@ -643,6 +653,7 @@ impl Cluster {
         let now = self.now;
         self.trace.show(now, at, "stop", &(run, shutdown));
         self.stops_replies(at, run);
+        self.note_stop(at, boot, run, reason);
         let (process, journal) = (self.slots[at.0].process.as_mut(), &mut self.journal);
         let how = (shutdown, reason);
         if let Some(due) = process.and_then(|process| process.stop_child(now, run, how, journal)) {

@@ -64,7 +64,7 @@ use std::fmt;
 pub use base::{event_queue as queue, parallel as crew, percentiles as figures, random, trace, wall_clock as wall};
 pub use checker::{
     availability as measures, convergence as converge, history, journal, knowledge, minimise,
-    reference_model as reference, scope_view as view, time_bounds as bounds, verdict,
+    reference_model as reference, scope_view as view, store_log, time_bounds as bounds, verdict,
 };
 #[cfg(feature = "cli")]
 pub use experiments::bench;
@@ -77,8 +77,8 @@ pub use checker::time_bounds::Bounds;
 pub use checker::verdict::{Class, Verdict, Violation};
 pub use children::{Plan, Start};
 pub use cluster::{
-    Ask, Cluster, Datagram, FIRST_RELEASE, Firewall, NameService, NodeOptions, NodeState, Options, Packet, Request,
-    Resume, Traffic, Treatment, Watch,
+    Ask, Backup, Cluster, Datagram, FIRST_RELEASE, Firewall, NameService, NodeOptions, NodeState, Options, Packet,
+    Passage, Request, Resume, SAVES, STORE, StoreMessage, StorePath, Traffic, Treatment, Watch,
 };
 pub use invariants::{CaseCounts, Cases, Evidence, Invariant};
 pub use network::{Class as PacketClass, Link};

@@ -105,6 +105,15 @@ impl Trace {
         }
     }
 
+    /// Like `show`, for frequent events: only the number goes into the digest.
+    pub(crate) fn numbered(&mut self, now: Time, node: NodeIdx, what: &'static str, number: u64, shown: &dyn Debug) {
+        self.stamp(now, node, what);
+        self.digest.word(number);
+        if self.text != TraceText::Off {
+            self.line(format!("{} {node} {what} #{number} {shown:?}", At(now)));
+        }
+    }
+
     fn stamp(&mut self, now: Time, node: NodeIdx, what: &'static str) {
         self.events += 1;
         self.digest.word(now.as_nanos());

@@ -9,6 +9,7 @@ use haulout::proto::{
 use haulout::{Kind, Outcome, Shutdown, StopReason};
 
 use super::Clock;
+use super::store::StoreInput;
 use super::workload::rpc::{Due, RpcState};
 use crate::NodeIdx;
 use crate::base::trace::At;
@@ -33,6 +34,7 @@ pub(super) enum Input {
     Call(Due),
     /// A call from an `init` begins or, if `true`, times out.
     InitCall(usize, bool),
+    Store(Box<StoreInput>),
     Command(RequestId, Box<Command>),
     Cancel(RequestId),
 }

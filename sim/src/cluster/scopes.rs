@@ -1,6 +1,6 @@
 //! The scopes of a cluster: the main scope, which every node joins, and additional ones.
 
-use haulout::proto::{Command, ScopeId, ScopeSetup};
+use haulout::proto::{ScopeId, ScopeSetup};
 use haulout::{Kind, MemberInfo};
 
 use super::Cluster;
@@ -57,7 +57,8 @@ impl Cluster {
                 children: options.children.clone(),
                 members_min: 1,
             };
-            let _ = self.send(node, Command::JoinScope(setup));
+            let join = self.join_command(node, setup);
+            let _ = self.send(node, join);
         }
     }
 }

@@ -1,0 +1,176 @@
+//! What an observer could record about a store: its commits, the loads and saves of children, the authority of exclusive runs, and the
+//! faults that were injected.
+
+use std::collections::BTreeMap;
+
+use haulout::ChildId;
+use haulout::ChildInfo;
+use haulout::proto::crdt::{Desired, Record};
+use haulout::proto::store::StoreSetup;
+use haulout::proto::{Dot, InstanceId, ScopeId, Time};
+
+use crate::NodeIdx;
+
+/// Later than any event.
+pub(crate) const NEVER: Time = Time::from_nanos(u64::MAX);
+
+/// A period in which an exclusive run was authorised. A run has a second one only if its lease was extended after it had lapsed.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Authority {
+    /// The index of the run in the journal.
+    pub run: usize,
+    /// Its fencing token.
+    pub token: u64,
+    /// When the period began.
+    pub from: Time,
+    /// When the run was revoked or its lease ends. The run may have exited before.
+    pub to: Time,
+}
+
+/// A load or save of a run.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Access {
+    /// The index of the run in the journal.
+    pub run: usize,
+    /// What the run asked for.
+    pub kind: AccessKind,
+    /// The token of the run. A load has one only if it has succeeded.
+    pub token: Option<u64>,
+    /// When the run asked.
+    pub asked: Time,
+    /// When it got the result.
+    pub answered: Option<Time>,
+    /// The result.
+    pub result: AccessResult,
+}
+
+/// What a run asks of the store.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum AccessKind {
+    /// A load.
+    Load,
+    /// A save. The state names this access, and the save whose state the run had before.
+    Save,
+    /// A save of nothing.
+    Delete,
+}
+
+/// The result of a load or save.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum AccessResult {
+    /// There was no answer, or it said that the state may have been saved.
+    InDoubt,
+    /// It had no effect.
+    Failed,
+    /// The save is committed.
+    Saved,
+    /// The load returned the state of the save with this index, or none.
+    Loaded(Option<usize>),
+}
+
+/// A token that the store has issued.
+#[derive(Clone, Debug)]
+pub(crate) struct Issue {
+    pub(crate) scope: ScopeId,
+    pub(crate) id: ChildId,
+    pub(crate) token: u64,
+    /// When the request was sent, and when it was carried out.
+    pub(crate) sent: Time,
+    pub(crate) at: Time,
+    pub(crate) instance: InstanceId,
+    /// For the grant of a lock, the version and the session.
+    pub(crate) grant: Option<(Dot, u64)>,
+}
+
+/// A change of a child's row.
+#[derive(Clone, Debug)]
+pub(crate) struct RowChange {
+    pub(crate) at: Time,
+    pub(crate) record: Option<Record<Desired>>,
+}
+
+/// A session, with the times of its renewals since its node has settled.
+#[derive(Clone, Debug)]
+pub(crate) struct SessionLog {
+    pub(crate) scope: ScopeId,
+    pub(crate) instance: InstanceId,
+    pub(crate) renewals: Vec<Time>,
+    pub(crate) ended: Time,
+}
+
+/// A node that has settled without the state of another member.
+#[derive(Clone, Debug)]
+pub(crate) struct Founding {
+    pub(crate) scope: ScopeId,
+    pub(crate) instance: InstanceId,
+    pub(crate) at: Time,
+    /// Whether it knew of another settled member.
+    pub(crate) had_members: bool,
+    pub(crate) children: Option<Vec<ChildInfo>>,
+}
+
+/// A fault of the store, or of the path to it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct StoreFault {
+    /// The node that it affects; `None` for all.
+    pub(crate) node: Option<NodeIdx>,
+    /// Whether messages are only lost or refused, and not delayed.
+    pub(crate) is_outage: bool,
+    pub(crate) from: Time,
+    pub(crate) to: Time,
+}
+
+/// A restore, which has lost the commits since its backup.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Restore {
+    pub(crate) backup: Time,
+    pub(crate) at: Time,
+}
+
+/// See the module. Commits are those of the first store that a node was given.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct StoreLog {
+    /// The periods in which exclusive runs were authorised, in the order in which they began.
+    pub authorities: Vec<Authority>,
+    /// The loads and saves, in the order in which runs asked for them.
+    pub accesses: Vec<Access>,
+    /// The runs that were stopped because their lease was ending, by their index in the journal.
+    pub lease_stops: BTreeMap<usize, Time>,
+    /// The store that each instance was given.
+    pub(crate) setups: BTreeMap<InstanceId, StoreSetup>,
+    pub(crate) issues: Vec<Issue>,
+    pub(crate) rows: BTreeMap<(ScopeId, ChildId), Vec<RowChange>>,
+    /// Every version that a node has sent to the store.
+    pub(crate) versions: BTreeMap<(ScopeId, ChildId), Vec<Record<Desired>>>,
+    pub(crate) sessions: BTreeMap<u64, SessionLog>,
+    /// When each instance sent a request other than for saved state.
+    pub(crate) requests: BTreeMap<(ScopeId, InstanceId), Vec<Time>>,
+    pub(crate) foundings: Vec<Founding>,
+    pub(crate) faults: Vec<StoreFault>,
+    pub(crate) restores: Vec<Restore>,
+    /// When the store's clock was first set back.
+    pub(crate) clock_set_back: Option<Time>,
+}
+
+impl StoreLog {
+    /// Whether a restore may have undone something that happened from `from` to `to`.
+    pub(crate) fn may_be_lost(&self, from: Time, to: Time) -> bool {
+        self.restores.iter().any(|restore| restore.backup <= to && from <= restore.at)
+    }
+
+    /// Returns the faults that affected a node at any time from `from` to `to`.
+    pub(crate) fn faults_of(&self, node: NodeIdx, from: Time, to: Time) -> impl Iterator<Item = &StoreFault> {
+        self.faults.iter().filter(move |it| it.node.is_none_or(|it| it == node) && it.from <= to && from <= it.to)
+    }
+
+    /// Returns the index of the issue of a token that a run held at `at`. After a restore, a number may be issued twice.
+    pub(crate) fn issue_of(&self, id: &ChildId, instance: InstanceId, token: u64, at: Time) -> Option<usize> {
+        let before = &self.issues[..self.issues.partition_point(|issue| issue.at <= at)];
+        before.iter().rposition(|issue| issue.token == token && issue.instance == instance && issue.id == *id)
+    }
+}

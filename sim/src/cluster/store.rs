@@ -1,0 +1,180 @@
+//! The store of a simulated cluster: which nodes use it, and what they do with their outputs for it.
+//!
+//! `database` carries out requests, `transport` takes them there and back, `authority` follows the leases of exclusive runs, and
+//! `saved_state` makes children load and save.
+
+mod authority;
+mod database;
+mod saved_state;
+mod transport;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use haulout::proto::store::{Answer, LEASE_DEFAULT, StoreSetup};
+use haulout::proto::{Command, InstanceId, Output, RunId, ScopeId, ScopeSetup};
+use haulout::{Event, StoreError};
+
+pub use database::Backup;
+pub use saved_state::SAVES;
+pub use transport::{Passage, StoreMessage, StorePath};
+
+use super::{Cluster, Input, Scheduled};
+use crate::NodeIdx;
+use crate::checker::store_log::{Founding, StoreLog};
+
+/// The usual store, with the default lease.
+pub const STORE: StoreSetup = StoreSetup { id: 1, lease: LEASE_DEFAULT };
+
+/// Everything about the stores of a cluster.
+pub(super) struct Stores {
+    /// The store of nodes that start now, and the exceptions by name.
+    default: Option<StoreSetup>,
+    by_name: BTreeMap<String, Option<StoreSetup>>,
+    databases: database::Databases,
+    transport: transport::Transport,
+    leases: authority::Leases,
+    savers: saved_state::Savers,
+    log: StoreLog,
+}
+
+impl Stores {
+    pub(super) fn new(seed: u64) -> Self {
+        Stores {
+            default: None,
+            by_name: BTreeMap::new(),
+            databases: database::Databases::default(),
+            transport: transport::Transport::new(seed),
+            leases: authority::Leases::default(),
+            savers: saved_state::Savers::new(seed),
+            log: StoreLog::default(),
+        }
+    }
+}
+
+/// An event in the simulator's queue.
+pub(super) enum StoreEvent {
+    Arrival(transport::Message),
+    Input(NodeIdx, u32, StoreInput),
+    /// The children of the node of this founding are listed.
+    List(NodeIdx, usize),
+}
+
+/// An input of a node.
+pub(super) enum StoreInput {
+    Result(ScopeId, u64, Result<Answer, StoreError>),
+    /// A run loads or saves.
+    Access(RunId),
+}
+
+impl Cluster {
+    /// Gives this store to the nodes that start from now on, in all their scopes. Default: none.
+    ///
+    /// Setups with the same id share a database. The faults of the database and the invariants concern the first one that is given here.
+    ///
+    /// ```
+    /// use std::time::Duration;
+    /// use haulout::ChildSpec;
+    /// use haulout_sim::{Cluster, Options, STORE};
+    ///
+    /// let mut cluster = Cluster::new(Options::seeded(7));
+    /// cluster.use_store(Some(STORE));
+    /// let node = cluster.add_node("a");
+    /// let start = cluster.start(node, ChildSpec::raw("billing", "kind", Vec::new())?.exclusive()?);
+    /// cluster.wait(start);
+    /// cluster.crash(node);
+    /// cluster.restart(node);
+    /// cluster.converge_to(Duration::from_secs(30), &["billing"]);
+    /// # Ok::<(), haulout::SpecError>(())
+    /// ```
+    pub fn use_store(&mut self, store: Option<StoreSetup>) {
+        self.stores.default = store;
+        self.stores.databases.main = self.stores.databases.main.or(store.map(|store| store.id));
+    }
+
+    /// Makes an exception from [`use_store`](Self::use_store) for the node with this name, from its next start on.
+    pub fn use_store_on(&mut self, name: &str, store: Option<StoreSetup>) {
+        self.stores.by_name.insert(name.into(), store);
+    }
+
+    /// Returns what was recorded about the store.
+    pub fn store_log(&self) -> &StoreLog {
+        &self.stores.log
+    }
+
+    /// Whether any node was given a store.
+    pub(crate) fn has_store(&self) -> bool {
+        !self.stores.log.setups.is_empty()
+    }
+
+    /// Returns the lease of an instance, if it uses the store of the cluster.
+    pub(crate) fn lease_of(&self, instance: InstanceId) -> Option<Duration> {
+        let setup = self.stores.log.setups.get(&instance)?;
+        (Some(setup.id) == self.stores.databases.main).then_some(setup.lease)
+    }
+
+    /// Returns the command with which a node joins a scope.
+    pub(super) fn join_command(&mut self, node: NodeIdx, setup: ScopeSetup) -> Command {
+        let store = self.stores.by_name.get(self.name(node)).copied().unwrap_or(self.stores.default);
+        match store.zip(self.instance(node)) {
+            Some((store, instance)) => {
+                self.stores.log.setups.insert(instance, store);
+                Command::JoinScopeWithStore(setup, store)
+            }
+            None => Command::JoinScope(setup),
+        }
+    }
+
+    /// Carries out an output that concerns the store. Any other is passed on to the calls to children.
+    pub(super) fn follow_store(&mut self, at: NodeIdx, boot: u32, output: Output) {
+        match output {
+            Output::Store(request) => self.send_to_store(at, boot, *request),
+            Output::Lease { scope, until } => self.set_lease(at, scope, until),
+            Output::RevokeChild { run } => self.revoke(at, boot, run),
+            Output::Loaded { run, result } => self.loaded(at, boot, run, result),
+            Output::Saved { run, result } => self.saved(at, boot, run, &result),
+            calls => self.follow_calls(at, boot, calls),
+        }
+    }
+
+    pub(super) fn store_event(&mut self, event: StoreEvent) {
+        match event {
+            StoreEvent::Arrival(message) => self.store_message_arrives(message),
+            StoreEvent::Input(node, boot, input) => self.feed(node, boot, Input::Store(Box::new(input))),
+            StoreEvent::List(node, founding) => {
+                let Founding { scope, instance, .. } = self.stores.log.foundings[founding];
+                if self.instance(node) == Some(instance) {
+                    self.stores.log.foundings[founding].children = self.listing_in(node, scope);
+                }
+            }
+        }
+    }
+
+    pub(super) fn store_input(&mut self, at: NodeIdx, input: StoreInput) {
+        match input {
+            StoreInput::Access(run) => self.access(at, run),
+            StoreInput::Result(scope, ticket, result) => {
+                self.trace.numbered(self.now, at, "store answer", ticket, &result);
+                if let Some(process) = &mut self.slots[at.0].process {
+                    process.node.handle_store(process.local(self.now), scope, ticket, result);
+                }
+            }
+        }
+    }
+
+    fn schedule_store(&mut self, after: Duration, event: StoreEvent) {
+        self.queue.push(self.now + after, Scheduled::Store(Box::new(event)));
+    }
+
+    /// Records that a node with the store has settled alone.
+    pub(super) fn note_founding(&mut self, node: NodeIdx, scope: ScopeId, event: &Event) {
+        let instance = self.instance(node).filter(|it| matches!(event, Event::Settled) && self.lease_of(*it).is_some());
+        let Some((instance, machine)) = instance.zip(self.node(node)) else { return };
+        let foundings = &self.stores.log.foundings;
+        if machine.stats().settled_alone > foundings.iter().filter(|it| it.instance == instance).count() as u64 {
+            let had_members = machine.members(scope).iter().any(|it| it.settled && it.instance != instance);
+            self.schedule_store(Duration::ZERO, StoreEvent::List(node, foundings.len()));
+            self.stores.log.foundings.push(Founding { scope, instance, at: self.now, had_members, children: None });
+        }
+    }
+}

@@ -1,0 +1,161 @@
+//! The databases of a cluster: they carry out requests, and record their commits. Rows can be locked, and a backup can be restored.
+
+use std::collections::BTreeMap;
+
+use haulout::proto::crdt::ChildKey;
+use haulout::proto::store::memory::{MemoryScope, MemoryStore};
+use haulout::proto::store::{Answer, Grant, Operation};
+use haulout::proto::{InstanceId, ScopeId, Time};
+
+use crate::checker::store_log::{Issue, NEVER, Restore, RowChange, SessionLog, StoreFault};
+use crate::cluster::Cluster;
+
+/// The clock of a database at the beginning of every simulation: 2025-01-01, in microseconds since 2020.
+const CLOCK_AT_ZERO: u64 = 157_852_800_000_000;
+
+/// See the module.
+#[derive(Default)]
+pub(super) struct Databases {
+    /// The id of the store of the cluster.
+    pub(super) main: Option<u64>,
+    by_id: BTreeMap<u64, MemoryStore>,
+    clock_offset_us: i64,
+    /// The index of the fault that keeps the rows locked.
+    locked: Option<usize>,
+}
+
+/// A copy of the store.
+#[derive(Clone, Debug)]
+pub struct Backup {
+    taken: Time,
+    store: MemoryStore,
+}
+
+impl Cluster {
+    /// Returns the tables that the store has for a scope.
+    pub fn stored(&self, scope: ScopeId) -> MemoryScope {
+        self.back_up_store().store.scope(scope).clone()
+    }
+
+    /// Returns a copy of the store.
+    pub fn back_up_store(&self) -> Backup {
+        let databases = &self.stores.databases;
+        let store = databases.main.and_then(|id| databases.by_id.get(&id)).cloned().unwrap_or_default();
+        Backup { taken: self.now, store }
+    }
+
+    /// Replaces the store with a backup, which loses all later commits.
+    pub fn restore_store(&mut self, backup: Backup) {
+        let Some(id) = self.stores.databases.main else { return };
+        self.stores.log.restores.push(Restore { backup: backup.taken, at: self.now });
+        self.stores.databases.by_id.insert(id, backup.store);
+        for (scope, child) in self.stores.log.rows.keys().cloned().collect::<Vec<_>>() {
+            self.note_row(id, scope, &ChildKey::new(child));
+        }
+    }
+
+    /// Steps the clock of the database, from which it takes its tokens.
+    pub fn step_store_clock(&mut self, by_ms: i64) {
+        let offset = &mut self.stores.databases.clock_offset_us;
+        *offset = offset.saturating_add(by_ms.saturating_mul(1_000));
+        if by_ms < 0 {
+            self.stores.log.clock_set_back.get_or_insert(self.now);
+        }
+    }
+
+    /// Sets whether transactions of users have locked the rows with the locks and states of all children.
+    pub fn lock_store_rows(&mut self, are_locked: bool) {
+        let (locked, faults) = (&mut self.stores.databases.locked, &mut self.stores.log.faults);
+        if let Some(fault) = locked.take() {
+            faults[fault].to = self.now;
+        }
+        if are_locked {
+            *locked = Some(faults.len());
+            faults.push(StoreFault { node: None, is_outage: false, from: self.now, to: NEVER });
+        }
+    }
+
+    fn tables(&mut self, id: u64, scope: ScopeId) -> &mut MemoryScope {
+        self.stores.databases.by_id.entry(id).or_default().scope(scope)
+    }
+
+    /// Carries out a request that an instance has sent at `sent`.
+    pub(super) fn execute(
+        &mut self,
+        (instance, sent): (InstanceId, Time),
+        scope: ScopeId,
+        operation: &Operation,
+    ) -> Answer {
+        let id = self.stores.log.setups[&instance].id;
+        let is_locked = self.stores.databases.locked.is_some();
+        let tables = self.tables(id, scope);
+        tables.busy = if is_locked { tables.slots.keys().cloned().collect() } else { Default::default() };
+        let token_of = |tables: &MemoryScope, key| tables.slots.get(key).map(|(slot, _)| slot.token);
+        let loads = if let Operation::Load { loads, .. } = operation { &loads[..] } else { &[] };
+        let tokens_before: Vec<_> = loads.iter().map(|load| token_of(tables, &load.key)).collect();
+        let databases = &mut self.stores.databases;
+        let clock = (CLOCK_AT_ZERO + self.now.as_nanos() / 1_000).saturating_add_signed(databases.clock_offset_us);
+        let answer = databases.by_id.entry(id).or_default().execute(scope, (clock, self.options.sabotage), operation);
+        if databases.main != Some(id) {
+            return answer;
+        }
+        let at = self.now;
+        let issue =
+            |key: &ChildKey, token, grant| Issue { scope, id: key.id().clone(), token, sent, at, instance, grant };
+        for (load, before) in loads.iter().zip(tokens_before) {
+            let token = token_of(self.tables(id, scope), &load.key).filter(|token| Some(*token) != before);
+            self.stores.log.issues.extend(token.map(|token| issue(&load.key, token, None)));
+        }
+        if let (Operation::Renew(renewal), Answer::Renewed(renewed)) = (operation, &answer) {
+            for ((key, version), grant) in renewal.acquire.iter().zip(&renewed.grants) {
+                if let Grant::Token(token) = grant {
+                    self.stores.log.issues.push(issue(key, *token, Some((*version, renewal.session))));
+                }
+            }
+        }
+        self.note_commit((id, scope), instance, operation, &answer);
+        answer
+    }
+
+    /// Records what a request has done to rows and sessions.
+    fn note_commit(
+        &mut self,
+        (id, scope): (u64, ScopeId),
+        instance: InstanceId,
+        operation: &Operation,
+        answer: &Answer,
+    ) {
+        let (now, log) = (self.now, &mut self.stores.log);
+        let mut end_session =
+            |id: &u64| log.sessions.get_mut(id).into_iter().for_each(|it| it.ended = it.ended.min(now));
+        match (operation, answer) {
+            (Operation::Write { changes, .. }, _) => {
+                for change in changes {
+                    let versions = self.stores.log.versions.entry((scope, change.key.id().clone())).or_default();
+                    versions.extend(change.record.clone().filter(|new| versions.iter().all(|it| it.dot != new.dot)));
+                    self.note_row(id, scope, &change.key);
+                }
+            }
+            (_, Answer::Opened { id, .. }) => {
+                log.sessions.insert(*id, SessionLog { scope, instance, renewals: Vec::new(), ended: NEVER });
+            }
+            (Operation::Renew(renewal), Answer::Renewed(renewed)) => {
+                let named = renewal.expire.iter().map(|(id, _)| id);
+                named.filter(|id| renewed.sessions.iter().all(|it| it.id != **id)).for_each(end_session);
+                let own = log.sessions.get_mut(&renewal.session).filter(|_| renewal.is_settled);
+                own.into_iter().for_each(|own| own.renewals.push(now));
+            }
+            (Operation::Close(id), _) => end_session(id),
+            _ => {}
+        }
+    }
+
+    /// Records the row of a child, if it has changed.
+    fn note_row(&mut self, id: u64, scope: ScopeId, key: &ChildKey) {
+        let record = self.tables(id, scope).rows.get(key).map(|row| row.record.clone());
+        let changes = self.stores.log.rows.entry((scope, key.id().clone())).or_default();
+        if changes.last().and_then(|last| last.record.as_ref()) != record.as_ref() {
+            changes.push(RowChange { at: self.now, record });
+        }
+    }
+}

@@ -1,0 +1,197 @@
+//! Takes requests to the store and answers back. Either may be lost, repeated, held or delayed for any time.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::time::Duration;
+
+use haulout::StoreError;
+use haulout::proto::store::{Answer, Operation, StoreRequest};
+use haulout::proto::{InstanceId, Time};
+
+use super::{StoreEvent, StoreInput};
+use crate::base::random::Random;
+use crate::checker::store_log::{NEVER, StoreFault};
+use crate::cluster::{Cluster, Treatment};
+use crate::{Link, NodeIdx};
+
+/// The path between a node and its store.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+#[non_exhaustive]
+pub struct StorePath {
+    /// Its delay, tail, loss, duplicates and replays apply to each request and answer. With the probability `reset`, the node gets an
+    /// error instead of the answer, before or after the commit.
+    pub link: Link,
+    /// What happens to requests.
+    pub requests: Passage,
+    /// What happens to answers.
+    pub answers: Passage,
+}
+
+/// What happens to the messages in one direction of a [`StorePath`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum Passage {
+    /// They pass.
+    #[default]
+    Open,
+    /// They wait until the passage changes.
+    Held,
+    /// The node gets an error instead.
+    Refused,
+    /// They are lost.
+    Cut,
+}
+
+impl StorePath {
+    /// Returns a healthy link with these passages for requests and answers.
+    pub fn with(requests: Passage, answers: Passage) -> Self {
+        StorePath { requests, answers, ..StorePath::default() }
+    }
+}
+
+/// A request or an answer, as the hook of [`Cluster::on_store_message`] sees it.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct StoreMessage<'a> {
+    /// The node that has sent the request.
+    pub node: NodeIdx,
+    /// The request.
+    pub operation: &'a Operation,
+    /// The answer, if the message is one.
+    pub answer: Option<&'a Answer>,
+}
+
+type Hook = Box<dyn FnMut(StoreMessage<'_>) -> Treatment>;
+
+/// A request, or with a result its answer.
+#[derive(Clone)]
+pub(in crate::cluster) struct Message {
+    node: NodeIdx,
+    boot: u32,
+    sender: (InstanceId, Time),
+    request: Rc<StoreRequest>,
+    result: Option<Result<Answer, StoreError>>,
+}
+
+/// See the module.
+pub(super) struct Transport {
+    random: Random,
+    /// The faulty paths, each with the index of its fault.
+    paths: BTreeMap<NodeIdx, (StorePath, usize)>,
+    hook: Option<Hook>,
+    /// The messages that a path holds, and those that the hook holds.
+    clogged: Vec<Message>,
+    held: Vec<Message>,
+}
+
+impl Transport {
+    pub(super) fn new(seed: u64) -> Self {
+        let random = Random::stream(seed, "store");
+        Transport { random, paths: BTreeMap::new(), hook: None, clogged: Vec::new(), held: Vec::new() }
+    }
+
+    fn path(&self, node: NodeIdx) -> StorePath {
+        self.paths.get(&node).map(|(path, _)| *path).unwrap_or_default()
+    }
+}
+
+impl Cluster {
+    /// Sets the path between a node and its store.
+    pub fn set_store_path(&mut self, node: NodeIdx, path: StorePath) {
+        let (transport, faults) = (&mut self.stores.transport, &mut self.stores.log.faults);
+        if transport.path(node) == path {
+            return;
+        }
+        if let Some((old, fault)) = transport.paths.remove(&node) {
+            // The fault lasts until its last copy has arrived.
+            let Link { delay, tail, tail_delay, replay, replay_after, .. } = old.link;
+            let late = [(tail, tail_delay), (replay, replay_after)].into_iter().filter(|(chance, _)| *chance > 0.0);
+            faults[fault].to = self.now + if faults[fault].is_outage { Duration::ZERO } else { delay.max * 2 };
+            faults[fault].to = faults[fault].to + late.map(|(_, by)| by.max * 2).sum::<Duration>();
+        }
+        if path != StorePath::default() {
+            let is_outage = path.link == Link::default() && ![path.requests, path.answers].contains(&Passage::Held);
+            transport.paths.insert(node, (path, faults.len()));
+            faults.push(StoreFault { node: Some(node), is_outage, from: self.now, to: NEVER });
+        }
+        let waiting: Vec<_> = transport.clogged.extract_if(.., |message| message.node == node).collect();
+        waiting.into_iter().for_each(|message| self.travel_store_path(message, Duration::ZERO));
+    }
+
+    /// Passes every request to a store and every answer from now on to `hook`, which decides its fate. This is not recorded as a fault, so
+    /// it excuses nothing.
+    pub fn on_store_message(&mut self, hook: impl FnMut(StoreMessage<'_>) -> Treatment + 'static) {
+        self.stores.transport.hook = Some(Box::new(hook));
+    }
+
+    /// Releases the messages that the hook has held, in the order in which they were sent.
+    pub fn release_store_messages(&mut self) {
+        for (place, message) in std::mem::take(&mut self.stores.transport.held).into_iter().enumerate() {
+            self.schedule_store(Duration::from_nanos(place as u64), StoreEvent::Arrival(message));
+        }
+    }
+
+    pub(super) fn send_to_store(&mut self, node: NodeIdx, boot: u32, request: StoreRequest) {
+        let Some(instance) = self.instance(node) else { return };
+        self.trace.numbered(self.now, node, "store request", request.ticket, &request.operation);
+        if !matches!(request.operation, Operation::Load { .. } | Operation::Save(_) | Operation::Forget(_)) {
+            self.stores.log.requests.entry((request.scope, instance)).or_default().push(self.now);
+        }
+        self.dispatch(Message { node, boot, sender: (instance, self.now), request: Rc::new(request), result: None });
+    }
+
+    fn dispatch(&mut self, message: Message) {
+        let answer = message.result.as_ref().and_then(|result| result.as_ref().ok());
+        let seen = StoreMessage { node: message.node, operation: &message.request.operation, answer };
+        let delays = match self.stores.transport.hook.as_mut().map_or(Treatment::Pass, |hook| hook(seen)) {
+            Treatment::Pass => return self.travel_store_path(message, Duration::ZERO),
+            Treatment::Hold => return self.stores.transport.held.push(message),
+            Treatment::Drop => Vec::new(),
+            Treatment::Delay(delay) => vec![delay],
+            Treatment::Duplicate(copies) => vec![Duration::ZERO; copies + 1],
+            Treatment::Again(after) => vec![Duration::ZERO, after],
+        };
+        delays.into_iter().for_each(|delay| self.travel_store_path(message.clone(), delay));
+    }
+
+    fn travel_store_path(&mut self, mut message: Message, extra: Duration) {
+        let transport = &mut self.stores.transport;
+        let StorePath { link, requests, answers } = transport.path(message.node);
+        let (passage, random) = (if message.result.is_some() { answers } else { requests }, &mut transport.random);
+        if passage == Passage::Held {
+            return transport.clogged.push(message);
+        }
+        if passage == Passage::Cut || random.chance(link.loss) {
+            return;
+        }
+        if passage == Passage::Refused || random.chance(link.reset) {
+            message.result = Some(Err(StoreError::Unreachable("the connection was reset".into())));
+        }
+        let tail = if random.chance(link.tail) { random.duration(link.tail_delay) } else { Duration::ZERO };
+        let delay = extra + random.duration(link.delay) + tail;
+        let copies = [(link.duplicate, link.delay), (link.replay, link.replay_after)]
+            .map(|(chance, after)| random.chance(chance).then(|| random.duration(after)));
+        for after in copies.into_iter().flatten() {
+            self.schedule_store(delay + after, StoreEvent::Arrival(message.clone()));
+        }
+        self.schedule_store(delay, StoreEvent::Arrival(message));
+    }
+
+    pub(super) fn store_message_arrives(&mut self, message: Message) {
+        let Message { node, boot, sender, request, result } = message;
+        match result {
+            Some(result) => {
+                self.store_event(StoreEvent::Input(
+                    node,
+                    boot,
+                    StoreInput::Result(request.scope, request.ticket, result),
+                ));
+            }
+            None => {
+                let answer = self.execute(sender, request.scope, &request.operation);
+                self.trace.numbered(self.now, node, "store commit", request.ticket, &());
+                self.dispatch(Message { node, boot, sender, request, result: Some(Ok(answer)) });
+            }
+        }
+    }
+}
