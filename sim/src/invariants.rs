@@ -11,6 +11,7 @@ mod command_index;
 mod commands;
 mod facts;
 mod nodes;
+mod store;
 mod table;
 #[cfg(test)]
 pub(crate) mod testing;
@@ -24,6 +25,7 @@ pub use children::placement::{Snapshot, minimum_moves};
 pub(crate) use commands::startup_lists::FOLLOWED_WITHIN;
 use facts::END;
 pub use nodes::healing::unanswered;
+pub(crate) use store::liveness::difference as store_difference;
 pub use table::ALL;
 
 use crate::checker::convergence::Listings;

@@ -3,6 +3,7 @@
 mod asserts;
 mod client_sessions;
 mod steps;
+mod store_faults;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -159,8 +160,11 @@ impl<'a> Runner<'a> {
             let listed = ids_of(scenario, version);
             always.into_iter().filter(|id| listed.contains(id)).collect()
         });
+        let mut bounds = Bounds::new(&scenario.config, scenario.nodes().len() + 1, scenario.network);
+        // A lock is free only after its lease, and a late request may open a session that has to expire too.
+        bounds.healing += scenario.lease_max() * 2;
         Runner {
-            bounds: Bounds::new(&scenario.config, scenario.nodes().len() + 1, scenario.network),
+            bounds,
             steps: Steps::new(scenario),
             scenario,
             cluster,
@@ -188,6 +192,10 @@ impl<'a> Runner<'a> {
         }
         self.heal();
         self.healed = Some(self.cluster.now());
+        // Requests that are still on their way to the store are a fault.
+        if let Some(end) = self.cluster.store_log().faults.iter().map(|fault| fault.to).max() {
+            self.cluster.run_for(end.since(self.cluster.now()));
+        }
         if self.core.is_empty() {
             return Ok(());
         }
@@ -236,6 +244,8 @@ impl<'a> Runner<'a> {
         for (kind, _) in calm {
             self.cluster.children().plan_kind(kind, children::Plan::default());
         }
+        self.cluster.set_save_interval(None);
+        self.steps.finish_adding_store(&mut self.cluster);
         self.bring_back();
         self.let_leavers_leave();
         // If all nodes were leaving, as in a rolling restart, none would be left.
@@ -291,10 +301,22 @@ impl<'a> Runner<'a> {
             let _ = self.cluster.run_until(invariants::PLACED_WITHIN, |cluster| !waits(cluster));
         }
         self.cases.note("converges", Cases::judged(1));
-        self.cluster.converge_core(&core, &self.bounds).map_err(|pending| {
-            let waited = self.cluster.now().since(from);
-            Violation::liveness("converges", self.cluster.now(), format!("after {waited:?}: {pending}"))
-        })
+        loop {
+            let listings = self.cluster.converge_core(&core, &self.bounds).map_err(|pending| {
+                let waited = self.cluster.now().since(from);
+                Violation::liveness("converges", self.cluster.now(), format!("after {waited:?}: {pending}"))
+            })?;
+            let difference = |(scope, children): (&ScopeId, &Vec<_>)| {
+                invariants::store_difference(&self.cluster, *scope, &core, children)
+            };
+            match listings.iter().find_map(difference) {
+                None => return Ok(listings),
+                Some(detail) if self.cluster.now().since(from) > self.bounds.healing_max => {
+                    return Err(Violation::liveness("store-agrees", self.cluster.now(), detail));
+                }
+                Some(_) => self.cluster.run_for(Duration::from_millis(500)),
+            }
+        }
     }
 
     /// Makes a node join or leave the idle cluster, and checks that only the necessary children move.
@@ -306,8 +328,9 @@ impl<'a> Runner<'a> {
         }
         let leaver = end.leave.as_ref().and_then(|name| self.cluster.named(name));
         let leaver = leaver.filter(|node| self.core.contains(node) && self.core.len() > 2);
-        // A new node can't find the cluster without a seed.
-        let is_reachable = self.cluster.nodes().take(self.scenario.cluster.seeds).any(|seed| self.core.contains(&seed));
+        // A new node can't find the cluster without a seed or a store.
+        let is_reachable = self.cluster.has_store()
+            || self.cluster.nodes().take(self.scenario.cluster.seeds).any(|seed| self.core.contains(&seed));
         let newcomer = end.join.as_ref().filter(|_| is_reachable);
         if newcomer.is_none() && leaver.is_none() {
             return Ok(children);

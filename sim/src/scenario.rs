@@ -10,6 +10,7 @@ pub mod faults;
 mod file;
 mod generator;
 pub mod span;
+mod store;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -22,6 +23,7 @@ use serde::{Deserialize, Serialize};
 pub use act::{Act, Direction, How, LinkName, SpecPlan, Timed, Wrong};
 pub use faults::FaultKind;
 pub use generator::{Draw, Profile};
+pub use store::STORE_HOST;
 
 use crate::base::random::Range;
 use crate::children::{Plan, Start};
@@ -363,11 +365,13 @@ impl Scenario {
         }
     }
 
-    /// Returns all nodes: first the numbered ones, then the listed ones. A listed node with the name of a numbered one replaces it.
+    /// Returns all nodes: first the numbered ones, then the listed ones. A listed node with the name of a numbered one replaces it. The
+    /// [store](STORE_HOST) is not a node.
     pub fn nodes(&self) -> Vec<NodePlan> {
         let listed = |name: &str| self.cluster.nodes.iter().find(|node| node.name == name);
         let counted: Vec<String> = (0..self.cluster.count).map(|number| format!("node-{number}")).collect();
-        let more = self.cluster.nodes.iter().filter(|node| !counted.contains(&node.name)).cloned();
+        let more =
+            self.cluster.nodes.iter().filter(|node| !counted.contains(&node.name) && node.name != STORE_HOST).cloned();
         let first = counted.iter().map(|name| listed(name).cloned().unwrap_or_else(|| NodePlan::named(name)));
         first.chain(more).collect()
     }
@@ -409,17 +413,18 @@ impl Scenario {
         if let Some(twice) = nodes.iter().find(|node| !names.insert(&node.name)) {
             return Err(ScenarioError(format!("duplicate node {}", twice.name)));
         }
-        let known = |name: &str| match nodes.iter().any(|node| node.name == name) {
+        let known = |name: &str| match nodes.iter().chain(self.store_host()).any(|node| node.name == name) {
             true => Ok(()),
             false => Err(ScenarioError(format!("there is no node {name}"))),
         };
-        for (name, at) in nodes.iter().map(|node| (&node.name, node.at)) {
+        for (name, at) in nodes.iter().chain(self.store_host()).map(|node| (&node.name, node.at)) {
             if at > self.duration {
                 return Err(ScenarioError(format!("{name} starts after the end of the scenario")));
             }
         }
         self.check_scopes(&nodes)?;
         self.check_kinds(&nodes)?;
+        self.check_store()?;
         let is_keyed = matches!(self.config.security, Security::Keyring { .. });
         for timed in &self.events {
             if matches!(timed.act, Act::Rotate { .. } | Act::Stranger { wrong: Wrong::Key, .. }) && !is_keyed {

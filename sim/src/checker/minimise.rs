@@ -71,7 +71,7 @@ impl<F: FnMut(&Scenario) -> bool, M: FnMut() -> bool> Search<F, M> {
         for node in self.best.nodes().into_iter().rev() {
             self.try_change(|scenario| {
                 let nodes = scenario.nodes().into_iter().filter(|other| other.name != node.name);
-                scenario.cluster.nodes = nodes.collect();
+                scenario.cluster.nodes = nodes.chain(scenario.store_host().cloned()).collect();
                 scenario.cluster.count = 0;
                 scenario.events.retain(|timed| !timed.act.nodes().contains(&node.name.as_str()));
                 let end = &mut scenario.end;

@@ -147,6 +147,8 @@ pub struct StoreLog {
     pub(crate) rows: BTreeMap<(ScopeId, ChildId), Vec<RowChange>>,
     /// Every version that a node has sent to the store.
     pub(crate) versions: BTreeMap<(ScopeId, ChildId), Vec<Record<Desired>>>,
+    /// When a write first removed each version.
+    pub(crate) removals: BTreeMap<(ScopeId, Dot), Time>,
     pub(crate) sessions: BTreeMap<u64, SessionLog>,
     /// When each instance sent a request other than for saved state.
     pub(crate) requests: BTreeMap<(ScopeId, InstanceId), Vec<Time>>,

@@ -29,10 +29,10 @@ pub(crate) struct Given {
     /// How long faults and commands go on, in virtual time [default: 1m, or the scenario's].
     #[arg(long, value_parser = span::parse)]
     duration: Option<Duration>,
-    /// The mix of faults: swarm (at least three kinds of fault), gentle (planned changes and mild loss), storm (most faults, often) or
-    /// rest (only those given with `--fault`) [default: swarm].
+    /// The mix of faults: swarm (at least three kinds of fault), gentle (planned changes and mild loss), storm (most faults, often),
+    /// rest (only those given with `--fault`) or store (a cluster with a store, and its faults) [default: swarm].
     #[arg(long, value_parser = profile_named, conflicts_with = "scenario")]
-    profile: Option<Profile>,
+    profile: Option<Mix>,
     /// The timings of failure detection: local, lan or wan [default: random, or the scenario's].
     #[arg(long, value_parser = timings_named)]
     timings: Option<haulout::Profile>,
@@ -47,7 +47,33 @@ pub(crate) struct Given {
     pub(crate) without: Vec<Rule>,
 }
 
+/// The value of `--profile`. [`Profile`] is released, so it can't gain a variant.
+#[derive(Clone, Copy, PartialEq)]
+enum Mix {
+    Plain(Profile),
+    Store,
+}
+
+impl Mix {
+    fn name(self) -> String {
+        match self {
+            Mix::Plain(profile) => profile.to_string(),
+            Mix::Store => "store".into(),
+        }
+    }
+}
+
 impl Given {
+    /// Returns these options with the store profile, unless they name a scenario or a profile.
+    pub(crate) fn with_store(&self) -> Self {
+        Given { profile: self.profile.or(self.scenario.is_none().then_some(Mix::Store)), ..self.clone() }
+    }
+
+    /// Returns every option of a generated run, on one line.
+    pub(crate) fn describe(&self, seed: u64) -> String {
+        self.named(seed).iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join(" ")
+    }
+
     /// Returns the scenario for a seed.
     pub(crate) fn scenario(&self, seed: Option<u64>) -> Result<Scenario, Wrong> {
         let mut scenario = match &self.scenario {
@@ -59,6 +85,7 @@ impl Given {
                 scenario.config.sync_interval = self.sync_interval.unwrap_or(scenario.config.sync_interval);
                 scenario
             }
+            None if self.profile == Some(Mix::Store) => self.draw(seed.unwrap_or_default()).store_scenario(),
             None => self.draw(seed.unwrap_or_default()).scenario(),
         };
         scenario.cluster.without.extend(self.without.iter().map(|rule| format!("{rule:?}")));
@@ -74,7 +101,7 @@ impl Given {
             children: self.children.map(|children| children as usize),
             scopes: self.scopes.map(usize::from),
             duration: self.duration.unwrap_or(defaults.duration),
-            profile: self.profile.unwrap_or_default(),
+            profile: if let Some(Mix::Plain(profile)) = self.profile { profile } else { Profile::default() },
             timings: self.timings,
             sync_interval: self.sync_interval,
             faults: self.fault.iter().cloned().collect(),
@@ -86,6 +113,7 @@ impl Given {
     pub(crate) fn named(&self, seed: u64) -> Vec<(String, String)> {
         match &self.scenario {
             Some(path) => vec![("scenario".into(), path.display().to_string())],
+            None if self.profile == Some(Mix::Store) => self.draw(seed).store_options(),
             None => self.draw(seed).options(),
         }
     }
@@ -101,7 +129,7 @@ impl Given {
         add("children", self.children.map(|children| children.to_string()));
         add("scopes", self.scopes.map(|scopes| scopes.to_string()));
         add("duration", self.duration.map(span::format));
-        add("profile", self.profile.map(|profile| profile.to_string()));
+        add("profile", self.profile.map(Mix::name));
         add("timings", self.timings.map(|timings| format!("{timings:?}").to_lowercase()));
         add("sync-interval", self.sync_interval.map(span::format));
         self.fault.iter().for_each(|(name, number)| add("fault", Some(format!("{name}={number}"))));
@@ -151,9 +179,10 @@ pub(crate) fn read(path: &Path) -> Result<Scenario, Wrong> {
     Ok(Scenario::read(path)?)
 }
 
-fn profile_named(text: &str) -> Result<Profile, String> {
-    let named = Profile::ALL.into_iter().find(|profile| profile.to_string() == text);
-    named.ok_or_else(|| format!("expected one of {}", Profile::ALL.map(|profile| profile.to_string()).join(", ")))
+fn profile_named(text: &str) -> Result<Mix, String> {
+    let all = Profile::ALL.into_iter().map(Mix::Plain).chain([Mix::Store]);
+    let named = all.clone().find(|mix| mix.name() == text);
+    named.ok_or_else(|| format!("expected one of {}", all.map(Mix::name).collect::<Vec<_>>().join(", ")))
 }
 
 pub(crate) fn timings_named(text: &str) -> Result<haulout::Profile, String> {
@@ -177,7 +206,8 @@ fn fault_given(text: &str) -> Result<(String, f64), String> {
     let sites: Vec<String> = Site::ALL.iter().map(Site::to_string).collect();
     let fault = faults::named(name);
     if fault.is_none() && !sites.iter().any(|site| site == name) {
-        let names = faults::ALL.iter().map(|fault| fault.name).chain(sites.iter().map(String::as_str));
+        let names =
+            faults::ALL.iter().chain(faults::OF_STORE).map(|fault| fault.name).chain(sites.iter().map(String::as_str));
         let meant = nearest(name, names).map(|meant| format!("did you mean {meant}? ")).unwrap_or_default();
         return Err(format!("unknown fault {name}; {meant}see `list faults`"));
     }

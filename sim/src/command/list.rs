@@ -38,7 +38,7 @@ impl List {
         match self.what {
             What::Scenarios => self.scenarios()?,
             What::Faults => {
-                for fault in faults::ALL {
+                for fault in faults::ALL.iter().chain(faults::OF_STORE) {
                     println!("{:<14}  {:<8}  {:<11}  {}", fault.name, family(fault.family), fault.unit(), fault.about);
                 }
                 for site in Site::ALL {

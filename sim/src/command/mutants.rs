@@ -200,6 +200,11 @@ const QUICK: &[Rule] = &[
     Rule::ScopesAreNamed,
 ];
 
+/// Whether a rule has an effect only in a scope with a store. Such rules are tried with the store profile.
+fn is_of_store(rule: Rule) -> bool {
+    (Rule::StoreRemembersRemovals as usize..=Rule::OneStorePerScope as usize).contains(&(rule as usize))
+}
+
 /// How many seeds violated each invariant.
 #[derive(Default)]
 struct Findings {
@@ -215,23 +220,38 @@ impl Mutants {
         // Panics of mutants are counted. Hundreds of backtraces would hide the table.
         std::panic::set_hook(Box::new(|_| {}));
         println!("{:<34}  {:>5}  {:>5}  {:>5}  {:>7}  violated", "disabled", "found", "tried", "first", "wall");
-        let clean = self.findings(&[], &Findings::default())?;
-        println!("{:<34}  {clean}", "nothing");
+        let (mut missed, mut failing) = (Vec::new(), 0);
+        let (of_store, others): (Vec<_>, Vec<_>) = self.mutants().into_iter().partition(|it| is_of_store(it[0]));
+        for (name, given, mutants) in
+            [("nothing", self.given.clone(), others), ("nothing, with a store", self.given.with_store(), of_store)]
+        {
+            if !mutants.is_empty() {
+                let clean = self.findings(&given, &[], &Findings::default())?;
+                println!("{name:<34}  {clean}");
+                failing += clean.seeds.len();
+                missed.extend(self.undetected(&given, mutants, &clean)?);
+            }
+        }
+        if missed.is_empty() && failing == 0 {
+            println!("PASSED the absence of every necessary rule was detected");
+            return Ok(0);
+        }
+        println!("FAILED undetected: {missed:?}; seeds that fail with all rules enabled: {failing}");
+        Ok(1)
+    }
+
+    /// Tries these mutants, and returns the names of those that should have been detected.
+    fn undetected(&self, given: &Given, mutants: Vec<Vec<Rule>>, clean: &Findings) -> Result<Vec<String>, Wrong> {
         let mut missed = Vec::new();
-        for mutant in self.mutants() {
-            let findings = self.findings(&mutant, &clean)?;
+        for mutant in mutants {
+            let findings = self.findings(given, &mutant, clean)?;
             let name: Vec<String> = mutant.iter().map(|rule| format!("{rule:?}")).collect();
             println!("{:<34}  {findings}", name.join("+"));
             if findings.seeds.is_empty() && !self.excused(&mutant) {
                 missed.push(name.join("+"));
             }
         }
-        if missed.is_empty() && clean.seeds.is_empty() {
-            println!("PASSED the absence of every necessary rule was detected");
-            return Ok(0);
-        }
-        println!("FAILED undetected: {missed:?}; seeds that fail with all rules enabled: {}", clean.seeds.len());
-        Ok(1)
+        Ok(missed)
     }
 
     /// Returns every rule on its own, then the pairs of redundant rules.
@@ -271,9 +291,9 @@ impl Mutants {
     }
 
     /// Runs the seeds without these rules. Invariants that also fail with all rules enabled are ignored.
-    fn findings(&self, without: &[Rule], clean: &Findings) -> Result<Findings, Wrong> {
+    fn findings(&self, given: &Given, without: &[Rule], clean: &Findings) -> Result<Findings, Wrong> {
         let began = Stopwatch::start();
-        let mut given = self.given.clone();
+        let mut given = given.clone();
         given.without = without.to_vec();
         let mut findings = Findings::default();
         let scenario = |seed| given.scenario(Some(seed)).map_err(|error| error.to_string());

@@ -70,7 +70,7 @@ fn head(scenario: &Scenario, given: &Given) {
         Some(path) => {
             println!("scenario={} nodes={} events={}", path.display(), scenario.nodes().len(), scenario.events.len())
         }
-        None => println!("{}", given.draw(scenario.seed)),
+        None => println!("{}", given.describe(scenario.seed)),
     }
 }
 

@@ -102,7 +102,9 @@ pub(super) fn by_child(history: &History) -> BTreeMap<&ChildId, Vec<Entry<'_>>> 
 /// Whether nodes have listed a start-up child differently, or some not at all. An operator's command about it may then no longer hold.
 pub(super) fn has_entry_changed(history: &History, id: &ChildId) -> bool {
     let mut entries = history.calls.iter().filter_map(|call| match &call.command {
-        Command::JoinScope(setup) => Some(setup.children.iter().find(|child| child.id() == id)),
+        Command::JoinScope(setup) | Command::JoinScopeWithStore(setup, _) => {
+            Some(setup.children.iter().find(|child| child.id() == id))
+        }
         _ => None,
     });
     let first = entries.next().flatten();
@@ -113,7 +115,7 @@ pub(super) fn has_entry_changed(history: &History, id: &ChildId) -> bool {
 pub(super) fn startup_specs(history: &History) -> BTreeMap<&ChildId, Vec<&Spec>> {
     let mut specs: BTreeMap<&ChildId, Vec<&Spec>> = BTreeMap::new();
     for call in &history.calls {
-        let Command::JoinScope(setup) = &call.command else { continue };
+        let (Command::JoinScope(setup) | Command::JoinScopeWithStore(setup, _)) = &call.command else { continue };
         for child in &setup.children {
             specs.entry(child.id()).or_default().push(child.spec());
         }

@@ -6,6 +6,7 @@ use super::children::{
 };
 use super::commands::{desired_state, ordering, sets, startup_lists};
 use super::nodes::{admission, healing, membership, pauses, resources};
+use super::store::{durability, exclusive, liveness, saved_state};
 use super::{Checked, Evidence, Invariant};
 use crate::checker::verdict::Class::{Liveness, Safety};
 
@@ -420,5 +421,98 @@ pub(super) const ROWS: &[Row] = &[
         init_calls::called_children_start,
         "a child that an init waits for begins to start within 3 s, however many others wait for a start slot, unless a fault, \
          a backoff or its absent node delays it",
+    ),
+    row!(
+        Safety,
+        "store",
+        "commands-are-durable",
+        durability::commands_are_durable,
+        "the store, a node after a cold start and the final cluster have each child as a command left it that no acknowledged \
+         command has superseded; a command in doubt may take effect late, and a failed one never",
+    ),
+    row!(
+        Safety,
+        "store",
+        "completions-are-durable",
+        durability::completions_are_durable,
+        "from the report of a completion on, the store does not hold the version that has completed",
+    ),
+    row!(
+        Safety,
+        "store",
+        "temporaries-run-once",
+        durability::temporaries_run_once,
+        "a version of a Temporary child runs at most once on nodes with the store",
+    ),
+    row!(
+        Safety,
+        "store",
+        "saves-are-kept",
+        saved_state::saves_are_kept,
+        "a load returns the last acknowledged save or a later one that is in doubt, and no save with an older token takes effect \
+         after a newer load",
+    ),
+    row!(
+        Safety,
+        "store",
+        "one-authorised-run",
+        exclusive::one_authorised_run,
+        "an exclusive child never has two authorised runs",
+    ),
+    row!(
+        Safety,
+        "store",
+        "tokens-rise",
+        exclusive::tokens_rise,
+        "each authorised run of an exclusive child has a higher token than the one before it",
+    ),
+    row!(
+        Safety,
+        "store",
+        "jobs-are-granted-once",
+        exclusive::jobs_are_granted_once,
+        "an exclusive job that has succeeded is not granted again, unless its node loses its session before it has stored that",
+    ),
+    row!(
+        Safety,
+        "store",
+        "one-cluster",
+        liveness::one_cluster,
+        "no node begins a cluster while a settled node keeps renewing its session",
+    ),
+    row!(
+        Liveness,
+        "store",
+        "store-agrees",
+        liveness::store_agrees,
+        "after healing the store has exactly the children of the nodes, and one session for each node",
+    ),
+    row!(
+        Liveness,
+        "store",
+        "empty-slots-go",
+        liveness::empty_slots_go,
+        "a slot without a state is deleted after its run, unless its node died or a fault kept the token from it",
+    ),
+    row!(
+        Liveness,
+        "store",
+        "store-rests",
+        liveness::store_rests,
+        "an idle node sends only its renewals to the store: one a second with the default lease",
+    ),
+    row!(
+        Liveness,
+        "store",
+        "leases-hold",
+        liveness::leases_hold,
+        "no child is stopped for its lease without a fault, nor with the default lease for an outage of the store of 4 s",
+    ),
+    row!(
+        Liveness,
+        "store",
+        "locks-move",
+        liveness::locks_move,
+        "without other faults, an exclusive child moves within a second, and fails over within the lease plus 2 s after a crash",
     ),
 ];

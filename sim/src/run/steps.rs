@@ -4,11 +4,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use haulout::proto::store::StoreSetup;
 use haulout::proto::{ChildSet, Command, Fanout, FaultSites, Reply, ScopeId, Time};
 use haulout::{ChildId, ChildSpec, Key, Security};
 
 use super::client_sessions::Sessions;
 use super::startup;
+use super::store_faults::{StoreFaults, is_of_database};
 use crate::base::event_queue::Queue;
 use crate::base::random::Random;
 use crate::base::trace::TraceText;
@@ -38,6 +40,7 @@ pub(super) struct Steps {
     /// The three keyrings that each rotation gives to every node in turn.
     rotations: BTreeMap<usize, [Vec<Key>; 3]>,
     sessions: Sessions,
+    store_faults: StoreFaults,
     /// The service version of nodes that start now.
     version: usize,
 }
@@ -59,6 +62,8 @@ struct Links {
 
 #[derive(Clone, Copy, Debug)]
 enum Step {
+    /// Nodes that start from now on use the store.
+    AddStore,
     /// A node starts for the first time.
     Add(usize),
     /// An event begins.
@@ -133,6 +138,12 @@ pub(super) fn add(
     options.scopes.values_mut().for_each(|weight| *weight = plan.weight);
     plan.scopes.iter().for_each(|scopes| options.scopes.clone_from(scopes));
     options.labels.clone_from(&plan.labels);
+    if let Some(store) = scenario.store() {
+        options.labels.retain(|label, _| !NodePlan::is_store_label(label));
+        if cluster.now() >= Time::ZERO + scenario.store_host().map_or(Duration::ZERO, |host| host.at) {
+            cluster.use_store_on(&plan.name, plan.store(store).unwrap_or_default());
+        }
+    }
     options.weight = plan.weight;
     options.children = startup(scenario, version).collect();
     options.clock_ahead = plan.clock_ahead;
@@ -144,6 +155,7 @@ pub(super) fn add(
 impl Steps {
     pub(super) fn new(scenario: &Scenario) -> Self {
         let mut queue = Queue::default();
+        scenario.store_host().into_iter().for_each(|store| queue.push(Time::ZERO + store.at, Step::AddStore));
         for (number, node) in scenario.nodes().iter().enumerate() {
             queue.push(Time::ZERO + node.at, Step::Add(number));
         }
@@ -165,6 +177,7 @@ impl Steps {
             },
             rotations: BTreeMap::new(),
             sessions: Sessions::default(),
+            store_faults: StoreFaults::default(),
             version: 0,
         }
     }
@@ -197,8 +210,33 @@ impl Steps {
         }
     }
 
+    /// Returns the store that a node gets at its next start, once the store has been added.
+    fn store_of(&self, cluster: &Cluster, node: NodeIdx) -> Option<StoreSetup> {
+        let plan = self.scenario.cluster.nodes.iter().find(|plan| plan.name == cluster.name(node));
+        plan.map_or(self.scenario.store(), |plan| plan.store(self.scenario.store()?).ok()?)
+    }
+
+    /// Kills the processes that should have the store and have started before it was added.
+    pub(super) fn finish_adding_store(&self, cluster: &mut Cluster) {
+        for node in cluster.nodes() {
+            let is_old = cluster.instance(node).is_some_and(|it| !cluster.store_log().setups.contains_key(&it));
+            if is_old && self.store_of(cluster, node).is_some() {
+                cluster.crash(node);
+            }
+        }
+    }
+
+    fn add_store(&self, cluster: &mut Cluster) {
+        cluster.use_store(self.scenario.store());
+        for node in cluster.nodes() {
+            let (name, store) = (cluster.name(node).to_owned(), self.store_of(cluster, node));
+            cluster.use_store_on(&name, store);
+        }
+    }
+
     fn step(&mut self, cluster: &mut Cluster, step: Step) {
         match step {
+            Step::AddStore => self.add_store(cluster),
             Step::Add(number) => {
                 let node = self.scenario.nodes()[number].clone();
                 add(cluster, &self.scenario, &node, self.name_service(&node.name), self.version);
@@ -246,6 +284,7 @@ impl Steps {
                     named(cluster, links).into_iter().map(|(one, other)| (one.min(other), one.max(other))).collect();
                 ends.into_iter().for_each(|(one, other)| cluster.reset_streams(one, other));
             }
+            Act::SetWallClock { by_ms, .. } if is_of_database(&act) => cluster.step_store_clock(*by_ms),
             Act::Deploy {} => cluster.deploy(self.scenario.sabotage()),
             Act::HandOver {} => cluster.children().hand_over(),
             Act::List { version } => {
@@ -275,7 +314,7 @@ impl Steps {
             }
             _ => {
                 let node = act.nodes().first().and_then(|name| cluster.named(name));
-                match (act.about_a_process(), node) {
+                match (act.about_a_process() && !is_of_database(&act), node) {
                     (true, Some(node)) => self.begin_at(cluster, number, &act, node),
                     (true, None) => {}
                     (false, _) => {
@@ -406,7 +445,7 @@ impl Steps {
             }
             (Act::Slow { .. }, Some(node)) => cluster.slow(node, None),
             (Act::Lack { .. }, Some(node)) => cluster.children().lack(node, false),
-            (Act::Twin { .. } | Act::Stranger { .. }, _) => {
+            (Act::Twin { .. } | Act::Stranger { .. }, _) if !is_of_database(&act) => {
                 if let Some(&extra) = self.extras.get(&number) {
                     cluster.crash(extra);
                 }
@@ -547,6 +586,10 @@ impl Steps {
             }
         }
         self.links = wanted;
+        if self.scenario.store_host().is_some() {
+            let active = self.active.difference(&self.open).map(|&number| (number, &self.scenario.events[number].act));
+            self.store_faults.refresh(cluster, &active.collect::<Vec<_>>());
+        }
     }
 
     fn wanted(&self, cluster: &Cluster) -> Links {

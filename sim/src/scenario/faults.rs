@@ -207,7 +207,64 @@ pub const ALL: &[FaultKind] = &[
 /// A seed with too few faults gets more from this many first entries. Later entries are excluded, so that existing seeds do not change.
 pub(super) const FILLING: usize = ALL.len() - 16;
 
+/// The faults that only scenarios with a store have.
+pub const OF_STORE: &[FaultKind] = &[
+    fault("store-down", Family::Process, "the database refuses requests, or falls silent"),
+    fault(
+        "store-pause",
+        Family::Process,
+        "the database is stopped, and then carries out the requests that have waited",
+    ),
+    fault("store-locks", Family::Process, "transactions of users lock the rows of all children"),
+    fault(
+        "store-restore",
+        Family::Process,
+        "the database is restored from a backup, half the time with its clock set back",
+    ),
+    fault("store-cut", Family::Network, "requests to the store or its answers are lost, for one node or all"),
+    fault("store-clog", Family::Network, "requests to the store or its answers are held up, then delivered at once"),
+    fault("store-degrade", Family::Network, "requests and answers are slow, lost, failed, repeated or very late"),
+    fault("full-stop", Family::Plot, "all nodes lose power just after users have sent commands"),
+    fault("leases", Family::Clock, "nodes have different leases"),
+    fault("no-seeds", Family::Process, "nodes have no seeds, and find each other in the store (any number but 0)"),
+    fault("add-store", Family::Process, "a rolling deploy adds the store to a running cluster (any number but 0)"),
+];
+
+/// The faults of scenarios with a store, each with the probability that a seed has it.
+pub(super) const STORE_PROFILE: &[(&str, f64)] = &[
+    ("store-down", 0.3),
+    ("store-pause", 0.15),
+    ("store-locks", 0.15),
+    ("store-restore", 0.1),
+    ("store-cut", 0.35),
+    ("store-clog", 0.25),
+    ("store-degrade", 0.5),
+    ("full-stop", 0.25),
+    ("leases", 0.3),
+    ("no-seeds", 0.4),
+    ("add-store", 0.1),
+    ("drift", 0.5),
+    ("lateness", 0.2),
+    ("loss", 0.15),
+    ("split", 0.45),
+    ("cut", 0.15),
+    ("clog", 0.15),
+    ("crash", 0.3),
+    ("power", 0.15),
+    ("leave", 0.25),
+    ("pause", 0.35),
+    ("slow", 0.1),
+    ("join", 0.3),
+    ("restart-all", 0.2),
+    ("rolling", 0.15),
+    ("lists", 0.08),
+    ("temporary", 0.5),
+    ("conflict", 0.5),
+    ("errands", 0.25),
+    ("sets", 0.25),
+];
+
 /// Returns the fault with this name.
 pub fn named(name: &str) -> Option<FaultKind> {
-    ALL.iter().find(|fault| fault.name == name).copied()
+    ALL.iter().chain(OF_STORE).find(|fault| fault.name == name).copied()
 }

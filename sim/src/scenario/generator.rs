@@ -9,6 +9,7 @@ mod long_runs;
 mod network;
 mod nodes;
 mod scopes;
+mod store;
 mod workload;
 
 use std::collections::BTreeMap;
@@ -489,13 +490,23 @@ fn lasting(random: &mut Random) -> Duration {
 impl Draw {
     /// Returns every option by name, given or derived.
     pub fn options(&self) -> Vec<(String, String)> {
-        let scenario = self.scenario();
+        Draw::options_of(&self.scenario(), &self.profile.to_string(), &self.faults())
+    }
+
+    /// Like [`options`](Self::options), for the [`store_scenario`](Self::store_scenario).
+    pub fn store_options(&self) -> Vec<(String, String)> {
+        let scenario = self.store_scenario();
+        let lease = scenario.store().map(|store| ("lease".into(), span::format(store.lease)));
+        Draw::options_of(&scenario, "store", &self.store_faults()).into_iter().chain(lease).collect()
+    }
+
+    fn options_of(scenario: &Scenario, profile: &str, faults: &BTreeMap<String, f64>) -> Vec<(String, String)> {
         let (nodes, config) = (scenario.nodes(), &scenario.config);
         let newcomers = nodes.iter().filter(|node| node.name.starts_with("newcomer")).count();
         let optional = |duration: Option<Duration>| duration.map_or("never".into(), span::format);
         let list = |names: &[String]| if names.is_empty() { "nobody".into() } else { names.join("+") };
         let mut options = vec![
-            ("profile", self.profile.to_string()),
+            ("profile", profile.to_owned()),
             ("nodes", (nodes.len() - newcomers).to_string()),
             ("newcomers", newcomers.to_string()),
             ("fanout", scenario.cluster.fanout.to_string()),
@@ -516,7 +527,6 @@ impl Draw {
             ("joins_in_the_end", list(scenario.end.join.as_slice())),
             ("leaves_in_the_end", list(scenario.end.leave.as_slice())),
         ];
-        let faults = self.faults();
         options.extend(faults.iter().map(|(name, number)| (name.as_str(), number.to_string())));
         options.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
     }

@@ -42,6 +42,16 @@ mod replication {
     pub(crate) mod startup_lists;
 }
 
+/// Durable children, saved state and exclusive children.
+mod store {
+    pub(crate) mod durable_children;
+    pub(crate) mod leases;
+    pub(crate) mod locks;
+    pub(crate) mod membership;
+    pub(crate) mod saved_state;
+    mod support;
+}
+
 /// When an owner may start a child.
 mod starts {
     pub(crate) mod argument_decoding;

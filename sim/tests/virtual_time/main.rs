@@ -52,6 +52,14 @@ mod input {
     pub(crate) mod security;
 }
 
+/// Scopes with a store.
+mod store {
+    pub(crate) mod durable_children;
+    pub(crate) mod exclusive_children;
+    pub(crate) mod membership;
+    mod support;
+}
+
 /// Where children run, and when they move.
 mod moves {
     pub(crate) mod declines;

@@ -133,6 +133,10 @@ impl Cluster {
                 for change in changes {
                     let versions = self.stores.log.versions.entry((scope, change.key.id().clone())).or_default();
                     versions.extend(change.record.clone().filter(|new| versions.iter().all(|it| it.dot != new.dot)));
+                    change
+                        .removed
+                        .iter()
+                        .for_each(|dot| _ = self.stores.log.removals.entry((scope, *dot)).or_insert(now));
                     self.note_row(id, scope, &change.key);
                 }
             }

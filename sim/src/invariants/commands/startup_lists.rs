@@ -21,7 +21,11 @@ fn lists<'a>(evidence: &Evidence<'a>) -> Vec<List<'a>> {
     let present: BTreeSet<_> = evidence.core.iter().filter_map(|node| view.cluster.instance(*node)).collect();
     let joined = view.history.calls.iter().filter(|call| call.instance.is_some_and(|one| present.contains(&one)));
     let setups = joined.filter_map(|call| match &call.command {
-        Command::JoinScope(setup) if haulout::proto::ScopeId::of(&setup.name) == view.scope => Some(setup),
+        Command::JoinScope(setup) | Command::JoinScopeWithStore(setup, _)
+            if haulout::proto::ScopeId::of(&setup.name) == view.scope =>
+        {
+            Some(setup)
+        }
         _ => None,
     });
     setups.map(|setup| setup.children.iter().map(|child| (child.id(), child.spec())).collect()).collect()

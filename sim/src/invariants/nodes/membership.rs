@@ -55,7 +55,7 @@ pub(in crate::invariants) fn members_are_as_they_joined(evidence: &Evidence<'_>)
     let mut cases = Cases::default();
     let (view, core) = (evidence.view, if evidence.converged.is_some() { evidence.core } else { &[] });
     let joins = view.history.calls.iter().filter_map(|call| match &call.command {
-        Command::JoinScope(setup) => {
+        Command::JoinScope(setup) | Command::JoinScopeWithStore(setup, _) => {
             let mut setup = setup.clone();
             // Listings have them sorted.
             setup.kinds.sort();

@@ -82,7 +82,8 @@ fn add_calls(story: &mut Story, cluster: &Cluster, node: NodeIdx) {
         // The checker requests listings all the time.
         if !matches!(call.command, Command::WhichChildren { .. }) {
             let asked = describe::command(&call.command);
-            let about = scope_of(&call.command).filter(|_| !matches!(call.command, Command::JoinScope(_)));
+            let about = scope_of(&call.command)
+                .filter(|_| !matches!(call.command, Command::JoinScope(_) | Command::JoinScopeWithStore(..)));
             let scope = about.map(|scope| describe::in_scope(cluster, scope)).unwrap_or_default();
             story.add(call.called, format!("It was asked to {asked}{scope} and {answer}."));
         }

@@ -1,0 +1,270 @@
+//! Durable children. The store, a node after a cold start and the final cluster must each have every child as some command left it that no
+//! acknowledged command has superseded. A command in doubt may take effect at any later time, and one that failed never does.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use haulout::proto::{Command, Reply, Time};
+use haulout::{
+    ApplyError, ChildId, ChildSpec, DurabilityError, Event, Restart, Spec, StartError, TerminateError, UpdateError,
+};
+
+use super::{has_outsider, life_of};
+use crate::base::trace::At;
+use crate::checker::history::Call;
+use crate::checker::journal::{Ending, Run};
+use crate::checker::scope_view::View;
+use crate::checker::store_log::{NEVER, RowChange};
+use crate::checker::verdict::Violation;
+use crate::invariants::{Cases, Checked, Evidence};
+
+/// What one command says about one child.
+#[derive(Clone, Copy)]
+struct Effect<'a> {
+    /// `None` if the child is gone.
+    spec: Option<&'a Spec>,
+    called: Time,
+    /// When it was acknowledged as durable; `NEVER` if it is in doubt.
+    acknowledged: Time,
+}
+
+/// What the reply to a command says about its effect.
+#[derive(Clone, Copy, PartialEq)]
+enum Fate {
+    Done,
+    /// The child was not found.
+    Absent,
+    InDoubt,
+    Failed,
+}
+
+fn fate_of(call: &Call) -> Fate {
+    let of_store = |error: &DurabilityError| match error {
+        DurabilityError::NotApplied(_) => Fate::Failed,
+        DurabilityError::NotDurable(_) => Fate::InDoubt,
+    };
+    let Some((_, reply)) = &call.answer else { return Fate::InDoubt };
+    match reply {
+        _ if call.instance.is_none() => Fate::Failed,
+        Reply::Started(Ok(_)) | Reply::Updated(Ok(_)) | Reply::Terminated(Ok(())) | Reply::Applied(Ok(_)) => Fate::Done,
+        Reply::Updated(Err(UpdateError::NotFound)) | Reply::Terminated(Err(TerminateError::NotFound)) => Fate::Absent,
+        Reply::Started(Err(StartError::Store(error)))
+        | Reply::Updated(Err(UpdateError::Store(error)))
+        | Reply::Terminated(Err(TerminateError::Store(error)))
+        | Reply::Applied(Err(ApplyError::Store(error))) => of_store(error),
+        Reply::Started(Err(_)) | Reply::Updated(Err(UpdateError::Spec(_))) => Fate::Failed,
+        _ => Fate::InDoubt,
+    }
+}
+
+/// The effects of all commands, by child.
+struct Model<'a> {
+    view: &'a View<'a>,
+    effects: BTreeMap<&'a ChildId, Vec<Effect<'a>>>,
+    /// The start-up children that the lists of the nodes disagree about. They come and go without a command.
+    relisted: BTreeSet<&'a ChildId>,
+    excused: usize,
+}
+
+impl<'a> Model<'a> {
+    fn of(view: &'a View<'a>) -> Self {
+        let mut model = Model { view, effects: BTreeMap::new(), relisted: BTreeSet::new(), excused: 0 };
+        model.add_startup_children();
+        let applied = view.history.calls.iter().flat_map(|call| match &call.command {
+            Command::Apply { set, .. } => set.children(),
+            _ => &[],
+        });
+        let applied: BTreeSet<&ChildId> = applied.map(ChildSpec::id).collect();
+        for call in &view.history.calls {
+            match &call.command {
+                Command::Start { spec, .. } | Command::Update { spec, .. } => {
+                    model.add(call, spec.id(), Some(spec.spec()))
+                }
+                Command::Terminate { id, .. } => model.add(call, id, None),
+                Command::Apply { set, .. } => {
+                    set.children().iter().for_each(|child| model.add(call, child.id(), Some(child.spec())));
+                    applied.iter().filter(|id| set.lacks(id)).for_each(|id| model.add(call, id, None));
+                }
+                _ => {}
+            }
+        }
+        model
+    }
+
+    fn add_startup_children(&mut self) {
+        let lists = self.view.history.calls.iter().filter_map(|call| match &call.command {
+            Command::JoinScope(setup) | Command::JoinScopeWithStore(setup, _) => Some(&setup.children),
+            _ => None,
+        });
+        for child in lists.clone().flatten() {
+            if !lists.clone().all(|list| list.contains(child)) {
+                self.relisted.insert(child.id());
+            }
+            let listed = Effect { spec: Some(child.spec()), called: Time::ZERO, acknowledged: Time::ZERO };
+            self.effects.insert(child.id(), vec![listed]);
+        }
+    }
+
+    fn add(&mut self, call: &Call, id: &'a ChildId, spec: Option<&'a Spec>) {
+        let (fate, called) = (fate_of(call), call.called);
+        let effects = self.effects.entry(id).or_default();
+        let answered = call.answer.as_ref().map(|(at, _)| *at).filter(|_| fate != Fate::InDoubt);
+        let log = self.view.cluster.store_log();
+        let is_promised = |at: &Time| !log.may_be_lost(called, *at) && !has_outsider(self.view, called, *at);
+        if fate != Fate::Failed {
+            let acknowledged = answered.filter(is_promised);
+            self.excused += usize::from(acknowledged != answered);
+            let spec = spec.filter(|_| fate != Fate::Absent);
+            effects.push(Effect { spec, called, acknowledged: acknowledged.unwrap_or(NEVER) });
+        }
+    }
+
+    /// Returns the specs that a child may have at `at`, given the commands that were acknowledged by `known`. `None` stands for no child.
+    fn allowed(&self, id: &ChildId, known: Time, at: Time) -> Vec<Option<&'a Spec>> {
+        let effects = self.effects.get(id).map_or(&[][..], Vec::as_slice);
+        let acknowledged = effects.iter().filter(|it| it.acknowledged <= known && it.acknowledged > Time::ZERO);
+        let last_call = acknowledged.map(|it| it.called).max();
+        let current =
+            effects.iter().filter(|it| it.called <= at && last_call.is_none_or(|last| it.acknowledged >= last));
+        let mut allowed: Vec<_> = current.map(|it| it.spec).collect();
+        let has_completed = |spec: &&Spec| {
+            let is_done = |run: &Run| run.is_done() && run.ended <= Some(at) && *run.spec == **spec;
+            spec.restart == Restart::Temporary || self.view.journal.of(id).any(is_done)
+        };
+        if last_call.is_none() || allowed.iter().flatten().any(has_completed) {
+            allowed.push(None);
+        }
+        allowed
+    }
+
+    /// Checks what `holder` has of a child.
+    fn check(&self, holder: &str, id: &ChildId, held: Option<&Spec>, at: Time) -> Result<(), Violation> {
+        let allowed = self.allowed(id, at, at);
+        if self.relisted.contains(id) || allowed.contains(&held) {
+            return Ok(());
+        }
+        let show =
+            |spec: &Option<&Spec>| spec.map_or("nothing".into(), |spec| format!("{} {:?}", spec.kind, spec.args));
+        let allowed: Vec<String> = allowed.iter().map(show).collect();
+        let detail = format!("{holder} has {}, but the commands allow only {}", show(&held), allowed.join(" or "));
+        Err(Violation::safety("commands-are-durable", at, detail).of(id))
+    }
+
+    /// Checks the children of each node that began a cluster, against the commands that were acknowledged before it started.
+    fn check_cold_starts(&self) -> Result<(), Violation> {
+        let view = self.view;
+        for founding in view.cluster.store_log().foundings.iter().filter(|it| it.scope == view.scope) {
+            let Some((children, life)) = founding.children.as_ref().zip(life_of(view, founding.instance)) else {
+                continue;
+            };
+            for id in self.effects.keys().filter(|id| !self.relisted.contains(*id)) {
+                let is_listed = children.iter().any(|child| child.id == **id);
+                if self.allowed(id, life.from, founding.at).iter().all(|spec| spec.is_some() != is_listed) {
+                    let detail = format!("after a cold start the child is {}", if is_listed { "back" } else { "lost" });
+                    return Err(Violation::safety("commands-are-durable", founding.at, detail).of(id).on(life.node));
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+fn rows_of<'a>(view: &'a View<'_>, id: &ChildId) -> &'a [RowChange] {
+    view.cluster.store_log().rows.get(&(view.scope, id.clone())).map_or(&[], Vec::as_slice)
+}
+
+/// Returns the logical clock and the spec of the live child that the store had at a time.
+fn stored_at<'a>(view: &'a View<'_>, id: &ChildId, at: Time) -> Option<(u64, &'a Spec)> {
+    let record = rows_of(view, id).iter().rfind(|change| change.at <= at)?.record.as_ref()?;
+    (!record.is_ended()).then(|| (record.birth, &*record.value.spec))
+}
+
+/// A start in doubt may take effect late, but not after its own version was removed.
+fn check_removals(view: &View<'_>, id: &ChildId) -> Result<(), Violation> {
+    let log = view.cluster.store_log();
+    for (at, record) in rows_of(view, id).iter().filter_map(|change| Some((change.at, change.record.as_ref()?))) {
+        let removed = log.removals.get(&(view.scope, record.dot));
+        if let Some(removed) = removed.filter(|removed| **removed < at && !log.may_be_lost(**removed, at)) {
+            let detail = format!("the store has a version that was removed at {}", At(*removed));
+            return Err(Violation::safety("commands-are-durable", at, detail).of(id));
+        }
+    }
+    Ok(())
+}
+
+pub(in crate::invariants) fn commands_are_durable(evidence: &Evidence<'_>) -> Checked {
+    let (view, now) = (evidence.view, evidence.view.cluster.now());
+    if !view.cluster.has_store() {
+        return Ok(Cases::default());
+    }
+    let model = Model::of(view);
+    let mut cases = Cases::excused(model.excused);
+    for (id, effects) in &model.effects {
+        let acknowledged = effects.iter().map(|effect| effect.acknowledged).filter(|at| *at != NEVER);
+        cases += Cases::judged(acknowledged.clone().count());
+        let times: BTreeSet<Time> = acknowledged.chain(rows_of(view, id).iter().map(|change| change.at)).collect();
+        for at in times {
+            model.check("the store", id, stored_at(view, id, at).map(|(_, spec)| spec), at)?;
+        }
+        check_removals(view, id)?;
+        let run = view.journal.of(id).find(|run| run.is_alive() && evidence.core.contains(&run.node));
+        let is_listed = evidence.converged.map(|children| children.iter().any(|child| child.id == **id));
+        if is_listed == Some(run.is_some()) {
+            model.check("the cluster", id, run.map(|run| &*run.spec), now)?;
+        }
+    }
+    model.check_cold_starts()?;
+    Ok(cases)
+}
+
+/// Returns how many versions a run may belong to. Concurrent starts of one spec can have the same logical clock.
+fn versions_like(view: &View<'_>, run: &Run) -> usize {
+    let all = view.cluster.store_log().versions.get(&(view.scope, run.id.clone()));
+    all.into_iter().flatten().filter(|it| it.birth == run.epoch.birth && it.value.spec == run.spec).count()
+}
+
+pub(in crate::invariants) fn completions_are_durable(evidence: &Evidence<'_>) -> Checked {
+    let (view, mut cases) = (evidence.view, Cases::default());
+    for life in view.history.lives.iter().filter(|life| view.cluster.lease_of(life.instance).is_some()) {
+        let mut reports: BTreeMap<&ChildId, usize> = BTreeMap::new();
+        let events = view.events(life.node).skip_while(|(before, ..)| *before < life.told_before);
+        for (_, at, event) in events.take_while(|(_, at, _)| *at <= life.to.unwrap_or(NEVER)) {
+            let Event::ChildCompleted { id, .. } = event else { continue };
+            let reported = *reports.entry(id).and_modify(|count| *count += 1).or_insert(1);
+            let is_done = |run: &&Run| run.instance == life.instance && run.is_done() && run.ended <= Some(at);
+            let done: Vec<&Run> = view.journal.of(id).filter(is_done).collect();
+            let first_end = done.first().and_then(|run| run.ended).unwrap_or(at);
+            let times = rows_of(view, id).iter().map(|change| change.at).filter(|later| *later > at).chain([at]);
+            let is_stored =
+                |run: &Run| times.clone().any(|at| stored_at(view, id, at) == Some((run.epoch.birth, &run.spec)));
+            // A report does not name its run, so there must be as many ended versions as reports.
+            let ended = done.iter().filter(|run| versions_like(view, run) > 1 || !is_stored(run)).count();
+            if cases.judges(view.cluster.store_log().may_be_lost(first_end, at)) && ended < reported {
+                let detail = format!("its completion was reported at {}, but the store has it then or later", At(at));
+                return Err(Violation::safety("completions-are-durable", at, detail).of(id).on(life.node));
+            }
+        }
+    }
+    Ok(cases)
+}
+
+pub(in crate::invariants) fn temporaries_run_once(evidence: &Evidence<'_>) -> Checked {
+    let (view, mut cases) = (evidence.view, Cases::default());
+    let is_recorded = |run: &&Run| {
+        run.spec.restart == Restart::Temporary
+            && run.ending != Some(Ending::Declined)
+            && view.cluster.lease_of(run.instance).is_some()
+    };
+    let runs: Vec<&Run> = view.journal.runs().iter().filter(is_recorded).collect();
+    for (place, run) in runs.iter().enumerate() {
+        let is_same =
+            |other: &&&Run| other.id == run.id && other.epoch.birth == run.epoch.birth && other.spec == run.spec;
+        let earlier: Vec<_> = runs[..place].iter().filter(is_same).collect();
+        let first_stored = rows_of(view, &run.id).first().map_or(Time::ZERO, |change| change.at);
+        let is_excused = !earlier.is_empty() && view.cluster.store_log().may_be_lost(first_stored, run.began);
+        if cases.judges(is_excused) && earlier.len() >= versions_like(view, run).max(1) {
+            let detail = format!("its version has run on {} before", view.cluster.name(earlier[0].node));
+            return Err(Violation::safety("temporaries-run-once", run.began, detail).of(&run.id).on(run.node));
+        }
+    }
+    Ok(cases)
+}

@@ -1,0 +1,130 @@
+//! Exclusive children: one authorised run at a time, rising tokens, and no grant for a job that is done.
+
+use std::collections::BTreeMap;
+
+use haulout::ChildId;
+use haulout::proto::Time;
+
+use crate::base::trace::At;
+use crate::checker::journal::Run;
+use crate::checker::scope_view::View;
+use crate::checker::store_log::{Authority, Issue, NEVER};
+use crate::checker::verdict::Violation;
+use crate::invariants::{Cases, Checked, Evidence};
+
+/// A period of authority, with its run and the grant of its token.
+pub(super) struct Holder<'a> {
+    pub(super) period: &'a Authority,
+    pub(super) run: &'a Run,
+    pub(super) grant: Option<&'a Issue>,
+}
+
+impl Holder<'_> {
+    fn to(&self) -> Time {
+        self.period.to.min(self.run.ended.unwrap_or(NEVER))
+    }
+
+    fn granted(&self) -> Time {
+        self.grant.map_or(self.period.from, |grant| grant.at)
+    }
+}
+
+/// Returns the periods of authority of each child, in the order in which they began.
+pub(super) fn holders<'a>(view: &View<'a>) -> BTreeMap<&'a ChildId, Vec<Holder<'a>>> {
+    let (log, mut by_child) = (view.cluster.store_log(), BTreeMap::<_, Vec<_>>::new());
+    for period in &log.authorities {
+        let run = &view.cluster.journal().runs()[period.run];
+        if run.scope == view.scope && view.cluster.lease_of(run.instance).is_some() {
+            let grant = log.issue_of(&run.id, run.instance, period.token, run.began).map(|issue| &log.issues[issue]);
+            by_child.entry(&run.id).or_default().push(Holder { period, run, grant });
+        }
+    }
+    by_child
+}
+
+pub(in crate::invariants) fn one_authorised_run(evidence: &Evidence<'_>) -> Checked {
+    let (cluster, mut cases) = (evidence.view.cluster, Cases::default());
+    let (log, runs) = (cluster.store_log(), cluster.journal().runs());
+    let wrong =
+        |run: &Run, at, detail: String| Violation::safety("one-authorised-run", at, detail).of(&run.id).on(run.node);
+    for (index, run) in runs.iter().enumerate().filter(|(_, run)| run.spec.is_exclusive()) {
+        if log.authorities.iter().all(|period| period.run != index) {
+            return Err(wrong(run, run.began, "an exclusive run has no token".into()));
+        }
+    }
+    for holders in holders(evidence.view).values() {
+        for (place, later) in holders.iter().enumerate().skip(1) {
+            let from = later.period.from;
+            let other = holders[..place].iter().find(|earlier| from < earlier.to().min(later.to()));
+            let earlier = other.unwrap_or(&holders[place - 1]);
+            // The lost commits may be the earlier grant, a renewal after it, or an expiry before the later grant.
+            let is_excused = log.may_be_lost(earlier.granted().min(later.granted()), from);
+            if cases.judges(is_excused) && other.is_some() {
+                let detail =
+                    format!("the run on {} is authorised until {}", cluster.name(earlier.run.node), At(earlier.to()));
+                return Err(wrong(later.run, from, detail));
+            }
+        }
+    }
+    Ok(cases)
+}
+
+pub(in crate::invariants) fn tokens_rise(evidence: &Evidence<'_>) -> Checked {
+    let (view, mut cases) = (evidence.view, Cases::default());
+    let log = view.cluster.store_log();
+    for holders in holders(view).values() {
+        // A grant may arrive after a later one has been used. Such a run is never authorised.
+        let mut authorised: Vec<&Holder<'_>> = holders.iter().filter(|it| it.period.from < it.to()).collect();
+        authorised.dedup_by_key(|holder| holder.period.run);
+        for (earlier, later) in authorised.iter().zip(authorised.iter().skip(1)) {
+            let knows_earlier =
+                later.grant.is_some_and(|it| it.instance == earlier.run.instance && earlier.run.began <= it.sent);
+            let has_lost_counter = log.clock_set_back.is_some_and(|at| at <= later.granted()) && !knows_earlier;
+            let is_restored = log.may_be_lost(earlier.granted().min(later.granted()), later.period.from);
+            // After a restore, only the store's clock and the floor of the node keep tokens rising.
+            let is_excused = has_lost_counter && log.may_be_lost(Time::ZERO, later.granted())
+                || is_restored && later.granted() < earlier.granted();
+            if cases.judges(is_excused) && later.period.token <= earlier.period.token {
+                let detail = format!("its token is {}, after {}", later.period.token, earlier.period.token);
+                return Err(Violation::safety("tokens-rise", later.period.from, detail)
+                    .of(&later.run.id)
+                    .on(later.run.node));
+            }
+        }
+    }
+    Ok(cases)
+}
+
+/// A completion that the store never learns of is lost with its node's session. Until then, the lock must stay with that node.
+pub(in crate::invariants) fn jobs_are_granted_once(evidence: &Evidence<'_>) -> Checked {
+    let (view, mut cases) = (evidence.view, Cases::default());
+    let log = view.cluster.store_log();
+    for (id, holders) in holders(view) {
+        let rows = log.rows.get(&(view.scope, id.clone())).map_or(&[][..], Vec::as_slice);
+        for holder in holders.iter().filter(|holder| holder.run.succeeded() && holder.run.is_done()) {
+            let (Some((version, session)), Some(ended)) = (holder.grant.and_then(|it| it.grant), holder.run.ended)
+            else {
+                continue;
+            };
+            let lost_at = log.sessions.get(&session).map_or(NEVER, |session| session.ended);
+            let is_held = |at: Time| {
+                rows.iter().rfind(|it| it.at <= at).and_then(|it| Some(it.record.as_ref()?.dot)) == Some(version)
+            };
+            let was_removed = |at: Time| rows.iter().any(|it| it.at < at && is_held(it.at)) && !is_held(at);
+            let is_again =
+                |it: &&Issue| it.scope == view.scope && it.id == *id && it.grant.is_some_and(|it| it.0 == version);
+            let again = log
+                .issues
+                .iter()
+                .filter(is_again)
+                .find(|it| it.sent > ended && (it.at < lost_at || was_removed(it.at)));
+            if cases.judges(log.may_be_lost(holder.granted(), again.map_or(ended, |again| again.at)))
+                && let Some(again) = again
+            {
+                let detail = format!("it is granted again, although it succeeded at {}", At(ended));
+                return Err(Violation::safety("jobs-are-granted-once", again.at, detail).of(id).on(holder.run.node));
+            }
+        }
+    }
+    Ok(cases)
+}

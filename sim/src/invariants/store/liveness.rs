@@ -1,0 +1,220 @@
+//! What a cluster with a store achieves in time: it agrees with the store, stays one cluster, is cheap when idle, keeps its leases, and
+//! moves its locks.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use haulout::proto::{InstanceId, ScopeId, Time};
+use haulout::{ChildId, ChildInfo, ChildState, Event, Outcome, StoreStatus};
+
+use super::exclusive::holders;
+use super::{has_outsider, life_of};
+use crate::NodeIdx;
+use crate::base::trace::At;
+use crate::checker::history::{FaultKind, LifeEnd};
+use crate::checker::journal::{Ending, Run};
+use crate::checker::scope_view::View;
+use crate::checker::store_log::{NEVER, SessionLog};
+use crate::checker::verdict::Violation;
+use crate::cluster::Cluster;
+use crate::invariants::{Cases, Checked, Evidence};
+
+/// A session is alive for a new node if it is renewed at least this often.
+const RENEWED_WITHIN: Duration = Duration::from_millis(1_500);
+/// The outage that a lease of at least the default length survives.
+const OUTAGE_MAX: Duration = Duration::from_secs(4);
+/// The longest downtime of an exclusive child in a planned move, and beyond the lease after a crash.
+const MOVED_WITHIN: Duration = Duration::from_millis(900);
+const FAILED_OVER_WITHIN: Duration = Duration::from_secs(2);
+
+/// Returns how the store differs from the nodes in `core`, which agree on `children`.
+pub(crate) fn difference(
+    cluster: &Cluster,
+    scope: ScopeId,
+    core: &[NodeIdx],
+    children: &[ChildInfo],
+) -> Option<String> {
+    let with_store = |nodes: &[NodeIdx]| -> BTreeSet<InstanceId> {
+        let instances = cluster.taking_part(nodes, scope).into_iter().filter_map(|node| cluster.instance(node));
+        instances.filter(|instance| cluster.lease_of(*instance).is_some()).collect()
+    };
+    let alive = with_store(&cluster.up());
+    // A node that stays cut off from the others still uses the store.
+    if alive.is_empty() || alive != with_store(core) {
+        return None;
+    }
+    let stored = cluster.stored(scope);
+    let sessions: Vec<InstanceId> = stored.sessions.values().map(|session| session.instance).collect();
+    if sessions.len() != alive.len() || BTreeSet::from_iter(sessions.clone()) != alive {
+        return Some(format!("the store has sessions of {sessions:?}, and the nodes are {alive:?}"));
+    }
+    let live = stored.rows.iter().filter(|(_, row)| !row.record.is_ended());
+    let live: BTreeSet<&ChildId> = live.map(|(key, _)| key.id()).collect();
+    let listed: BTreeSet<&ChildId> = children.iter().map(|child| &child.id).collect();
+    if let Some(id) = live.symmetric_difference(&listed).next() {
+        return Some(format!("only {} {id}", if live.contains(id) { "the store has" } else { "the nodes have" }));
+    }
+    for (key, row) in &stored.rows {
+        let run = cluster.journal().of(key.id()).find(|run| run.is_alive() && run.scope == scope);
+        if run.is_some_and(|run| run.spec != row.record.value.spec) {
+            return Some(format!("{} runs with another spec than the store has", key.id()));
+        }
+        let is_unready = |child: &ChildInfo| child.state == ChildState::Unplaced(haulout::Unplaced::NotReady);
+        if children.iter().any(|child| child.id == *key.id() && is_unready(child)) {
+            return Some(format!("{} has no node with a lease", key.id()));
+        }
+    }
+    let status = |node: &NodeIdx| Some((*node, cluster.node(*node)?.store_status(scope)?));
+    let is_working = |status: &StoreStatus| matches!(status, StoreStatus::Durable | StoreStatus::Partial { .. });
+    let (node, status) = core.iter().filter_map(status).find(|(_, status)| !is_working(status))?;
+    Some(format!("{} says: {status}", cluster.name(node)))
+}
+
+pub(in crate::invariants) fn store_agrees(evidence: &Evidence<'_>) -> Checked {
+    let (view, cluster) = (evidence.view, evidence.view.cluster);
+    let Some(children) = evidence.converged.filter(|_| cluster.has_store()) else { return Ok(Cases::default()) };
+    difference(cluster, view.scope, evidence.core, children)
+        .map_or(Ok(Cases::judged(1)), |detail| Err(Violation::liveness("store-agrees", cluster.now(), detail)))
+}
+
+/// Only a node that knows the token of a slot deletes it. So one whose node has died, or has not received the token, stays.
+pub(in crate::invariants) fn empty_slots_go(evidence: &Evidence<'_>) -> Checked {
+    let (view, mut cases) = (evidence.view, Cases::default());
+    let (cluster, log) = (view.cluster, view.cluster.store_log());
+    if evidence.converged.is_none() || !cluster.has_store() {
+        return Ok(cases);
+    }
+    let stored = cluster.stored(view.scope);
+    for issue in log.issues.iter().filter(|issue| issue.scope == view.scope) {
+        let Some(life) = life_of(view, issue.instance) else { continue };
+        let is_disturbed =
+            log.faults_of(life.node, issue.sent, NEVER).next().is_some() || log.may_be_lost(issue.at, NEVER);
+        let is_paused =
+            view.history.faults_between(issue.sent, NEVER).any(|it| it.kind == FaultKind::Paused(life.node));
+        let is_left = stored.slots.iter().any(|(key, (slot, state))| {
+            *key.id() == issue.id
+                && slot.token == issue.token
+                && state.is_none()
+                && !view.journal.of(&issue.id).any(Run::is_alive)
+        });
+        if cases.judges(is_disturbed || is_paused || life.end.is_some_and(|end| end != LifeEnd::Left)) && is_left {
+            let detail = format!("its slot from {} has neither a run nor a state", At(issue.at));
+            return Err(Violation::liveness("empty-slots-go", cluster.now(), detail).of(&issue.id).on(life.node));
+        }
+    }
+    Ok(cases)
+}
+
+pub(in crate::invariants) fn one_cluster(evidence: &Evidence<'_>) -> Checked {
+    let (view, mut cases) = (evidence.view, Cases::default());
+    let log = view.cluster.store_log();
+    for founding in log.foundings.iter().filter(|it| it.scope == view.scope && !it.had_members) {
+        let Some(life) = life_of(view, founding.instance) else { continue };
+        let is_alive = |session: &&SessionLog| {
+            let first = session.renewals.partition_point(|at| *at <= life.from).checked_sub(1);
+            let renewals = first.map_or(&[][..], |first| &session.renewals[first..]);
+            let times: Vec<Time> =
+                renewals.iter().copied().filter(|at| *at < founding.at).chain([founding.at]).collect();
+            let is_renewed = first.is_some() && times.windows(2).all(|pair| pair[1].since(pair[0]) <= RENEWED_WITHIN);
+            let lives = life_of(view, session.instance).is_some_and(|life| life.to.is_none_or(|to| to > founding.at));
+            session.scope == view.scope && session.ended > founding.at && is_renewed && lives
+        };
+        if cases.judges(log.may_be_lost(Time::ZERO, founding.at))
+            && let Some(other) = log.sessions.values().find(is_alive).and_then(|it| life_of(view, it.instance))
+        {
+            let detail = format!("it began a cluster while {} renewed its session", view.cluster.name(other.node));
+            return Err(Violation::safety("one-cluster", founding.at, detail).on(life.node));
+        }
+    }
+    Ok(cases)
+}
+
+pub(in crate::invariants) fn store_rests(evidence: &Evidence<'_>) -> Checked {
+    let (cluster, rest, mut cases) = (evidence.view.cluster, evidence.bounds.rest, Cases::default());
+    for &node in evidence.core.iter().filter(|_| evidence.converged.is_some()) {
+        let Some((instance, lease)) = cluster.instance(node).and_then(|it| Some((it, cluster.lease_of(it)?))) else {
+            continue;
+        };
+        let requests = cluster.store_log().requests.get(&(evidence.view.scope, instance));
+        let sent = requests.into_iter().flatten().filter(|at| cluster.now().since(**at) < rest).count();
+        let rate = 1.0 + f64::from(cluster.drift_ppm(node)) / 1e6;
+        let renewals = rest.mul_f64(rate).div_duration_f64((lease / 10).min(Duration::from_secs(1)));
+        if cases.judges(false) && sent > renewals as usize + 1 {
+            let detail = format!("it sent {sent} requests in {rest:?}, with a lease of {lease:?}");
+            return Err(Violation::liveness("store-rests", cluster.now(), detail).on(node));
+        }
+    }
+    Ok(cases)
+}
+
+pub(in crate::invariants) fn leases_hold(evidence: &Evidence<'_>) -> Checked {
+    let (view, mut cases) = (evidence.view, Cases::default());
+    let log = view.cluster.store_log();
+    for holder in holders(view).values().flatten() {
+        let (run, stopped) = (holder.run, log.lease_stops.get(&holder.period.run));
+        let (at, lease) = (stopped.copied().or(run.ended), view.cluster.lease_of(run.instance).unwrap_or_default());
+        let (from, at) = (at.unwrap_or(view.cluster.now()) - lease * 2, at.unwrap_or(view.cluster.now()));
+        let is_of_process =
+            |kind| [FaultKind::Paused, FaultKind::Slow, FaultKind::ClockJump].iter().any(|it| kind == it(run.node));
+        let outage_max = if lease >= crate::STORE.lease { OUTAGE_MAX } else { Duration::ZERO };
+        let is_outage = match log.faults_of(run.node, from, at).collect::<Vec<_>>()[..] {
+            [] => true,
+            [fault] => fault.is_outage && fault.to.since(fault.from) <= outage_max,
+            _ => false,
+        };
+        let is_excused = !is_outage
+            || log.may_be_lost(from, at)
+            || view.history.faults_between(from, at).any(|it| is_of_process(it.kind));
+        if cases.judges(is_excused) && stopped.is_some() {
+            let detail = format!("it was stopped for its lease of {lease:?}, which should have held");
+            return Err(Violation::liveness("leases-hold", at, detail).of(&run.id).on(run.node));
+        }
+    }
+    Ok(cases)
+}
+
+pub(in crate::invariants) fn locks_move(evidence: &Evidence<'_>) -> Checked {
+    let (view, mut cases) = (evidence.view, Cases::default());
+    let all = holders(view);
+    let pairs = all.values().flat_map(|holders| holders.windows(2)).map(|pair| (pair[0].run, pair[1].run));
+    for (old, new) in pairs.filter(|(old, new)| old.node != new.node && old.epoch.birth == new.epoch.birth) {
+        let lease = view.cluster.lease_of(old.instance).unwrap_or_default();
+        let within = match old.ending {
+            Some(Ending::Exited(Outcome::Stopped)) => MOVED_WITHIN,
+            Some(Ending::Killed) => lease + FAILED_OVER_WITHIN,
+            _ => continue,
+        };
+        let ended = old.ended.unwrap_or(NEVER);
+        if cases.judges(old.spec != new.spec || is_disturbed(evidence, old, new)) && new.began.since(ended) > within {
+            let detail = format!("its last run ended at {}, more than {within:?} before", At(ended));
+            return Err(Violation::liveness("locks-move", new.began, detail).of(&new.id).on(new.node));
+        }
+    }
+    Ok(cases)
+}
+
+/// Whether anything but the end of one run may have delayed the next.
+fn is_disturbed(evidence: &Evidence<'_>, old: &Run, new: &Run) -> bool {
+    let (view, log) = (evidence.view, evidence.view.cluster.store_log());
+    let ended = old.ended.unwrap_or(NEVER);
+    let (from, to) = (ended - evidence.bounds.reach, new.began);
+    let is_other_end = |life: &crate::history::Life| {
+        let is_expected = life.instance == old.instance && life.end != Some(LifeEnd::PowerLost);
+        life.to.is_some_and(|end| from <= end && end <= to) && !is_expected
+    };
+    let is_other_run = |run: &Run| run.began > old.began && run.began < new.began;
+    evidence.bounds.are_starts_held
+        || settled_at(view, new) > ended
+        || has_outsider(view, from, to)
+        || log.may_be_lost(from, to)
+        || log.faults.iter().any(|fault| fault.from <= to && from <= fault.to)
+        || view.history.faults_between(from, to).next().is_some()
+        || view.history.lives.iter().any(is_other_end)
+        || view.journal.of(&old.id).any(is_other_run)
+}
+
+/// Returns when the node of a run settled.
+fn settled_at(view: &View<'_>, run: &Run) -> Time {
+    let settled = view.events(run.node).filter(|(_, at, event)| *at <= run.began && matches!(event, Event::Settled));
+    settled.last().map_or(NEVER, |(_, at, _)| at)
+}

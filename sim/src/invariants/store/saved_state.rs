@@ -1,0 +1,82 @@
+//! Saved state. Ordered by token and then by time, the loads and saves of a child must be those of one register: a load returns the last
+//! acknowledged save, or a later one that is in doubt. So no save with an older token takes effect after a newer load.
+
+use std::collections::BTreeMap;
+
+use haulout::ChildId;
+use haulout::proto::Time;
+
+use crate::checker::scope_view::View;
+use crate::checker::store_log::{Access, AccessKind, AccessResult, NEVER};
+use crate::checker::verdict::Violation;
+use crate::invariants::{Cases, Checked, Evidence};
+
+/// A load or save that may have had an effect.
+struct Placed<'a> {
+    /// The index of the issue of its token, and its own index.
+    place: (usize, usize),
+    access: &'a Access,
+    /// Whether a restore may have undone it, or revived its token.
+    is_excused: bool,
+}
+
+fn violation(view: &View<'_>, access: &Access, detail: String) -> Violation {
+    let run = &view.cluster.journal().runs()[access.run];
+    Violation::safety("saves-are-kept", access.answered.unwrap_or(access.asked), detail).of(&run.id).on(run.node)
+}
+
+pub(in crate::invariants) fn saves_are_kept(evidence: &Evidence<'_>) -> Checked {
+    let (view, log) = (evidence.view, evidence.view.cluster.store_log());
+    let mut by_child: BTreeMap<&ChildId, Vec<Placed<'_>>> = BTreeMap::new();
+    for (index, access) in log.accesses.iter().enumerate().filter(|(_, it)| it.result != AccessResult::Failed) {
+        let run = &view.cluster.journal().runs()[access.run];
+        let is_ours = run.scope == view.scope && view.cluster.lease_of(run.instance).is_some();
+        let Some(token) = access.token.filter(|_| is_ours) else { continue };
+        let Some(issue) = log.issue_of(&run.id, run.instance, token, access.answered.unwrap_or(access.asked)) else {
+            return Err(violation(view, access, format!("the store never gave the token {token} to this node")));
+        };
+        let finished = access.answered.filter(|_| access.result != AccessResult::InDoubt).unwrap_or(NEVER);
+        let is_excused = log.may_be_lost(log.issues[issue].at, finished);
+        by_child.entry(&run.id).or_default().push(Placed { place: (issue, index), access, is_excused });
+    }
+    let mut cases = Cases::default();
+    for accesses in by_child.values_mut() {
+        accesses.sort_by_key(|placed| placed.place);
+        check_register(view, accesses, &mut cases)?;
+    }
+    Ok(cases)
+}
+
+fn check_register(view: &View<'_>, accesses: &[Placed<'_>], cases: &mut Cases) -> Result<(), Violation> {
+    // The states that the next load may return; `None` if a restore has made that unknown.
+    let mut possible = Some(vec![None]);
+    let mut last_asked = Time::ZERO;
+    for &Placed { place: (_, index), access, is_excused } in accesses {
+        let written = (access.kind == AccessKind::Save).then_some(index);
+        if !is_excused && access.result != AccessResult::InDoubt {
+            if access.answered.is_some_and(|answered| answered < last_asked) {
+                return Err(violation(
+                    view,
+                    access,
+                    "a run with an older token has loaded or saved after this one".into(),
+                ));
+            }
+            last_asked = last_asked.max(access.asked);
+        }
+        match access.result {
+            AccessResult::Loaded(state) => {
+                if cases.judges(is_excused || possible.is_none())
+                    && let Some(possible) = possible.filter(|possible| !possible.contains(&state))
+                {
+                    let detail = format!("load {index} returned the state of save {state:?}, not one of {possible:?}");
+                    return Err(violation(view, access, detail));
+                }
+                possible = Some(vec![state]);
+            }
+            AccessResult::Saved => possible = Some(vec![written]),
+            AccessResult::InDoubt | AccessResult::Failed => possible.iter_mut().for_each(|it| it.push(written)),
+        }
+        possible = possible.filter(|_| !is_excused);
+    }
+    Ok(())
+}

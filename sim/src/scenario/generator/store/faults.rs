@@ -1,0 +1,158 @@
+//! The faults of a scenario with a store: those of the database, of the paths to it, of the network and of processes.
+
+use std::time::Duration;
+
+use super::{Setting, pick};
+use crate::base::random::{Random, Range};
+use crate::cluster::Resume;
+use crate::network::{Class, Link};
+use crate::scenario::generator::{lasting, round};
+use crate::scenario::{Act, How, LinkName, STORE_HOST, Timed};
+
+pub(super) fn events(setting: &Setting<'_>) -> Vec<Timed> {
+    [of_database(setting), of_paths(setting), of_network(setting), of_processes(setting), deploys(setting)].concat()
+}
+
+impl Setting<'_> {
+    /// Returns a duration, which is often close to the lease.
+    fn lasting(&self, random: &mut Random) -> Option<Duration> {
+        let near_lease = round(random.duration(Range::new(self.lease / 2, self.lease * 3 / 2)));
+        Some(if random.chance(0.4) { near_lease } else { lasting(random) })
+    }
+
+    fn node(&self, random: &mut Random) -> String {
+        pick(random, &self.names)
+    }
+
+    /// Returns the links between the store and one node or all, in one direction or both.
+    fn store_links(&self, random: &mut Random) -> Vec<LinkName> {
+        let names = if random.chance(0.3) { self.names.clone() } else { vec![self.node(random)] };
+        let direction = random.below(3);
+        let link = |name: &String| match direction {
+            0 => LinkName::one_way(name, STORE_HOST),
+            1 => LinkName::one_way(STORE_HOST, name),
+            _ => LinkName::both(name, STORE_HOST),
+        };
+        names.iter().map(link).collect()
+    }
+
+    /// Returns the events of a fault that is one event each time.
+    fn single(&self, fault: &str, make: impl Fn(&mut Random) -> Act) -> Vec<Timed> {
+        self.each(fault, |random, at| [Timed::new(at, make(random))])
+    }
+}
+
+fn of_database(setting: &Setting<'_>) -> Vec<Timed> {
+    let node = || STORE_HOST.to_owned();
+    let down = |random: &mut Random| {
+        let lasting = if random.chance(0.3) { Some(Duration::from_secs(4)) } else { setting.lasting(random) };
+        Act::Down { node: node(), how: pick(random, &[How::Crash, How::Power]), lasting }
+    };
+    let restore = |random: &mut Random, at| {
+        let set_back = random.chance(0.5).then(|| Act::SetWallClock { node: node(), by_ms: -3_600_000 });
+        let restore = Act::Twin { node: node(), lasting: Some(lasting(random)) };
+        set_back.into_iter().chain([restore]).map(move |act| Timed::new(at, act))
+    };
+    [
+        setting.single("store-down", down),
+        setting.single("store-pause", |it| Act::Pause { node: node(), resume: None, lasting: setting.lasting(it) }),
+        setting.single("store-locks", |it| Act::Lack { node: node(), lasting: setting.lasting(it) }),
+        setting.each("store-restore", restore),
+    ]
+    .concat()
+}
+
+/// Returns a link with some of the faults that a path to the store can have.
+fn bad_link(setting: &Setting<'_>, random: &mut Random) -> Link {
+    let mut chance = || pick(random, &[0.0, 0.0, 0.05, 0.3]);
+    let [tail, loss, duplicate, replay, reset] = [(); 5].map(|()| chance());
+    // The longest delays are just within the timeout of a renewal.
+    let slowest = pick(random, &[Duration::from_millis(5), setting.lease / 20, setting.lease / 8]);
+    Link {
+        delay: Range::new(Duration::from_micros(100), slowest),
+        tail_delay: Range::new(Duration::ZERO, pick(random, &[setting.lease / 7, setting.lease * 2])),
+        replay_after: Range::millis(0, pick(random, &[500, 5_000, 20_000])),
+        tail,
+        loss,
+        duplicate,
+        replay,
+        reset,
+        ..Link::default()
+    }
+}
+
+fn of_paths(setting: &Setting<'_>) -> Vec<Timed> {
+    let cut = |random: &mut Random| {
+        let flap = random.chance(0.2).then(|| round(random.duration(Range::millis(50, 2_000))));
+        Act::Cut { links: setting.store_links(random), class: Class::All, flap, lasting: setting.lasting(random) }
+    };
+    let degrade = |random: &mut Random| Act::Degrade {
+        links: setting.store_links(random),
+        link: bad_link(setting, random),
+        lasting: Some(round(random.duration(Range::millis(2_000, 30_000)))),
+    };
+    [
+        setting.single("store-cut", cut),
+        setting.single("store-clog", |it| Act::Clog { links: setting.store_links(it), lasting: setting.lasting(it) }),
+        setting.single("store-degrade", degrade),
+    ]
+    .concat()
+}
+
+fn of_network(setting: &Setting<'_>) -> Vec<Timed> {
+    // The store is on one side, or reaches both.
+    let split = |random: &mut Random| {
+        let (mut one, other): (Vec<_>, Vec<_>) = setting.names.iter().cloned().partition(|_| random.chance(0.5));
+        one.extend(random.chance(0.4).then(|| STORE_HOST.to_owned()));
+        let lasting = setting.lasting(random).map(|lasting| lasting * 2);
+        Act::Split { sides: vec![one, other], class: Class::All, flap: None, lasting }
+    };
+    let link = |random: &mut Random| {
+        let (from, to) = (setting.node(random), setting.node(random));
+        Vec::from_iter((from != to).then(|| LinkName::both(&from, &to)))
+    };
+    let cut =
+        |it: &mut Random| Act::Cut { links: link(it), class: Class::All, flap: None, lasting: setting.lasting(it) };
+    [
+        setting.single("split", split),
+        setting.single("cut", cut),
+        setting.single("clog", |it| Act::Clog { links: link(it), lasting: setting.lasting(it) }),
+    ]
+    .concat()
+}
+
+fn of_processes(setting: &Setting<'_>) -> Vec<Timed> {
+    let down = |how| move |it: &mut Random| Act::Down { node: setting.node(it), how, lasting: setting.lasting(it) };
+    let pause = |random: &mut Random| Act::Pause {
+        node: setting.node(random),
+        resume: Some(pick(random, &[Resume::PacketsFirst, Resume::TimersFirst])),
+        lasting: setting.lasting(random),
+    };
+    let slow =
+        |it: &mut Random| Act::Slow { node: setting.node(it), by: Range::millis(1, 200), lasting: setting.lasting(it) };
+    let restart_all = |random: &mut Random| Act::RestartAll {
+        how: pick(random, &[How::Crash, How::Power, How::Leave]),
+        lasting: round(random.duration(Range::millis(1, 3_000))),
+    };
+    [
+        setting.single("crash", down(How::Crash)),
+        setting.single("power", down(How::Power)),
+        setting.single("leave", down(How::Leave)),
+        setting.single("pause", pause),
+        setting.single("slow", slow),
+        setting.single("restart-all", restart_all),
+    ]
+    .concat()
+}
+
+fn deploys(setting: &Setting<'_>) -> Vec<Timed> {
+    let rolling = |random: &mut Random| Act::Rolling {
+        how: pick(random, &[How::Leave, How::Leave, How::Crash]),
+        every: round(random.duration(Range::millis(500, 3_000))),
+        lasting: round(random.duration(Range::millis(100, 1_000))),
+    };
+    let list = |it: &mut Random, at| [Act::List { version: it.below(3) }, rolling(it)].map(|act| Timed::new(at, act));
+    let mut random = setting.draw.stream("store: add-store");
+    let adds_store = setting.has("add-store").then(|| Timed::new(setting.added_at(), rolling(&mut random)));
+    [setting.single("rolling", rolling), setting.each("lists", list), Vec::from_iter(adds_store)].concat()
+}

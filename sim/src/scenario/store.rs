@@ -1,0 +1,103 @@
+//! The store of a scenario. It is listed among the nodes as a host with a reserved name, so that the faults of hosts and links apply to it.
+
+use std::time::Duration;
+
+use haulout::proto::store::{LEASE_RANGE, StoreSetup};
+
+use super::{Act, NodePlan, Scenario, ScenarioError, span};
+use crate::cluster::STORE;
+use crate::network::Class;
+
+/// The name of the store in a scenario. Nodes that start after the `at` of the host with this name use the store.
+pub const STORE_HOST: &str = "@store";
+
+/// The label that sets the lease: on the store for all nodes, and on a node for that one.
+pub(super) const LEASE_LABEL: &str = "@lease";
+/// The label of a node that has no store (`none`), or another one than the rest (`other`).
+const STORE_LABEL: &str = "@store";
+
+impl NodePlan {
+    /// Whether a label configures the simulation, and is not passed to the node.
+    pub(crate) fn is_store_label(label: &str) -> bool {
+        [LEASE_LABEL, STORE_LABEL].contains(&label)
+    }
+
+    /// Returns the store of this node, given that of the others.
+    pub(crate) fn store(&self, usual: StoreSetup) -> Result<Option<StoreSetup>, ScenarioError> {
+        let lease = self.labels.get(LEASE_LABEL).map_or(Ok(usual.lease), |lease| span::parse(lease));
+        let lease = lease.map_err(ScenarioError)?;
+        if !LEASE_RANGE.contains(&lease) {
+            return Err(ScenarioError(format!("the lease of {} must be from a second to an hour", self.name)));
+        }
+        match self.labels.get(STORE_LABEL).map(String::as_str) {
+            None => Ok(Some(StoreSetup { lease, ..usual })),
+            Some("other") => Ok(Some(StoreSetup { id: usual.id + 1, lease })),
+            Some("none") => Ok(None),
+            Some(wrong) => Err(ScenarioError(format!("{STORE_LABEL} of {} is none or other, not {wrong}", self.name))),
+        }
+    }
+}
+
+impl Scenario {
+    /// Gives the cluster a store with this lease. Events can name it as [`STORE_HOST`].
+    ///
+    /// ```
+    /// use std::time::Duration;
+    /// use haulout_sim::Scenario;
+    /// use haulout_sim::scenario::{Act, Expect, How};
+    ///
+    /// let secs = Duration::from_secs;
+    /// Scenario::new(1)
+    ///     .with_store(secs(10))
+    ///     .at(secs(5), Act::start_many("account", 10, "account", "node-0"))
+    ///     .at(secs(6), Act::RestartAll { how: How::Power, lasting: secs(1) })
+    ///     .lasting(secs(10))
+    ///     .expecting(Expect { count: Some(10), ..Expect::default() })
+    ///     .run()
+    ///     .assert_passed();
+    /// ```
+    #[must_use]
+    pub fn with_store(mut self, lease: Duration) -> Self {
+        self.cluster.nodes.retain(|node| node.name != STORE_HOST);
+        let labels = [(LEASE_LABEL.into(), span::format(lease))].into();
+        self.cluster.nodes.push(NodePlan { labels, ..NodePlan::named(STORE_HOST) });
+        self
+    }
+
+    pub(crate) fn store_host(&self) -> Option<&NodePlan> {
+        self.cluster.nodes.iter().find(|node| node.name == STORE_HOST)
+    }
+
+    /// Returns the store of the nodes that make no exception.
+    pub(crate) fn store(&self) -> Option<StoreSetup> {
+        self.store_host()?.store(STORE).ok()?
+    }
+
+    /// Returns the longest lease of any node; zero without a store.
+    pub(crate) fn lease_max(&self) -> Duration {
+        let of = |node: &NodePlan| Some(node.store(self.store()?).ok()??.lease);
+        self.cluster.nodes.iter().filter_map(of).max().unwrap_or_default()
+    }
+
+    pub(super) fn check_store(&self) -> Result<(), ScenarioError> {
+        if self.store_host().is_none() {
+            return Ok(());
+        }
+        self.cluster.nodes.iter().try_for_each(|node| node.store(STORE).map(drop))?;
+        for timed in self.events.iter().filter(|timed| timed.act.nodes().contains(&STORE_HOST)) {
+            match timed.act {
+                Act::Cut { class: Class::All, .. }
+                | Act::Split { class: Class::All, .. }
+                | Act::Clog { .. }
+                | Act::Degrade { .. }
+                | Act::Down { .. }
+                | Act::Pause { .. }
+                | Act::Lack { .. }
+                | Act::Twin { .. }
+                | Act::SetWallClock { .. } => {}
+                _ => return Err(ScenarioError("this event does not apply to the store".into()).at(timed)),
+            }
+        }
+        Ok(())
+    }
+}

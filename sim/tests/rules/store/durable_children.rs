@@ -1,0 +1,87 @@
+//! D1 to D5: what was acknowledged survives a stop of all nodes.
+
+use haulout::Restart;
+use haulout::proto::Rule;
+use haulout_sim::Treatment;
+
+use super::support::{cluster, cold_start, holds, treat_writes};
+use crate::support::{A, B, SOON, accepted, is_gone, needs, run_child, runs, secs, spec};
+
+/// Goal: a terminated child stays terminated. Method: the write of its start reaches the store after that of its terminate.
+#[test]
+fn a_late_write_does_not_resurrect_a_child() {
+    needs(Rule::StoreRemembersRemovals, |rules| {
+        let mut cluster = cluster(rules, &["a", "b"]);
+        treat_writes(&mut cluster, A, Treatment::Hold);
+        let _ = cluster.start(A, spec("x", ""));
+        cluster.run_for(SOON / 10);
+        let terminate = cluster.terminate(B, "x");
+        accepted(&mut cluster, terminate);
+        cold_start(&mut cluster);
+        is_gone(&mut cluster, "x")
+    });
+}
+
+/// Goal: a terminate ends a child that its node has not heard of. Method: start and terminate on two sides of a partition.
+#[test]
+fn a_command_sees_what_was_acknowledged_elsewhere() {
+    needs(Rule::CommandsReadFirst, |rules| {
+        let mut cluster = cluster(rules, &["a", "b"]);
+        cluster.cut(A, B);
+        cluster.run_for(secs(10));
+        run_child(&mut cluster, A, spec("x", ""));
+        let terminate = cluster.terminate(B, "x");
+        cluster.wait(terminate);
+        cold_start(&mut cluster);
+        is_gone(&mut cluster, "x")
+    });
+}
+
+/// Goal: an acknowledged start survives. Method: all writes are lost, and the node is killed after its reply.
+#[test]
+fn a_start_is_acknowledged_only_after_its_commit() {
+    needs(Rule::RepliesAwaitCommit, |rules| {
+        let mut cluster = cluster(rules, &["a"]);
+        treat_writes(&mut cluster, A, Treatment::Drop);
+        let start = cluster.start(A, spec("x", ""));
+        cluster.wait(start);
+        cold_start(&mut cluster);
+        holds(&cluster, "commands-are-durable")
+    });
+}
+
+/// Goal: a temporary child runs at most once. Method: all nodes stop while it runs.
+#[test]
+fn a_temporary_child_does_not_run_again_after_a_cold_start() {
+    needs(Rule::TemporaryRunsAreRecorded, |rules| {
+        let mut cluster = cluster(rules, &["a"]);
+        run_child(&mut cluster, A, spec("x", "").restart(Restart::Temporary));
+        cold_start(&mut cluster);
+        (runs(&cluster, "x").len() == 1).then_some(()).ok_or("it ran twice".into())
+    });
+}
+
+/// Goal: a node knows the durable children as soon as it answers. Method: list them when it has settled after a cold start.
+#[test]
+fn a_cold_start_begins_with_the_stored_children() {
+    needs(Rule::ColdStartLoads, |rules| {
+        let mut cluster = cluster(rules, &["a"]);
+        run_child(&mut cluster, A, spec("x", ""));
+        cold_start(&mut cluster);
+        holds(&cluster, "commands-are-durable")
+    });
+}
+
+/// Goal: a living node repairs a store that was restored. Method: restore a backup from before a start, and stop all nodes later.
+#[test]
+fn a_restored_store_is_repaired() {
+    needs(Rule::StoreIsCompared, |rules| {
+        let mut cluster = cluster(rules, &["a"]);
+        let backup = cluster.back_up_store();
+        run_child(&mut cluster, A, spec("x", ""));
+        cluster.restore_store(backup);
+        cluster.run_for(secs(5));
+        cold_start(&mut cluster);
+        crate::support::runs_once(&mut cluster, "x", "")
+    });
+}

@@ -1,0 +1,63 @@
+//! How long an exclusive child is down, and what keeps it up.
+
+use haulout_sim::{Passage, STORE};
+
+use super::support::{cluster, exclusive, set_all_paths};
+use crate::support::{A, SOON, assert_invariants, assert_stays_idle, millis, runner, runs, secs, start};
+
+/// Goal: a planned move waits for no lease. Method: the node of the child leaves.
+#[test]
+fn a_planned_move_takes_milliseconds() {
+    for seed in 1..=5 {
+        let mut cluster = cluster(seed, 3);
+        start(&mut cluster, A, exclusive("x"));
+        cluster.converge_to(SOON, &["x"]);
+        let _ = cluster.leave(runner(&cluster, "x"));
+        cluster.run_for(SOON);
+        let [old, new] = &runs(&cluster, "x")[..] else { panic!("two runs") };
+        assert!(new.began.since(old.ended.expect("it has ended")) < millis(20), "{old:?} {new:?}");
+        assert_invariants(&cluster);
+    }
+}
+
+/// Goal: failover takes at most the lease and 2 s. Method: the node of the child is killed, at different times between its renewals.
+#[test]
+fn failover_takes_the_lease() {
+    for seed in 1..=5 {
+        let mut cluster = cluster(seed, 3);
+        start(&mut cluster, A, exclusive("x"));
+        cluster.run_for(SOON + millis(200 * seed));
+        cluster.crash(runner(&cluster, "x"));
+        cluster.expect(STORE.lease + secs(2), "a second run", |cluster| runs(cluster, "x").len() == 2);
+        assert_invariants(&cluster);
+    }
+}
+
+/// Goal: an outage of 4 s stops nothing. Method: the store refuses or falls silent, at different times between renewals.
+#[test]
+fn a_short_outage_stops_nothing() {
+    let mut cluster = cluster(1, 2);
+    start(&mut cluster, A, exclusive("x"));
+    for (phase, passage) in (0..10).flat_map(|phase| [(phase, Passage::Cut), (phase, Passage::Refused)]) {
+        cluster.run_for(secs(5) + millis(100 * phase));
+        set_all_paths(&mut cluster, passage);
+        cluster.run_for(secs(4));
+        set_all_paths(&mut cluster, Passage::Open);
+    }
+    assert_stays_idle(&mut cluster, secs(10));
+    assert_eq!(runs(&cluster, "x").len(), 1);
+}
+
+/// Goal: a child stops during a long outage, and starts again after it. Method: the store is silent for three leases.
+#[test]
+fn a_long_outage_stops_a_child_until_it_ends() {
+    let mut cluster = cluster(1, 2);
+    start(&mut cluster, A, exclusive("x"));
+    cluster.converge_to(SOON, &["x"]);
+    set_all_paths(&mut cluster, Passage::Cut);
+    cluster.run_for(STORE.lease * 3);
+    assert_eq!(cluster.journal().alive().count(), 0);
+    set_all_paths(&mut cluster, Passage::Open);
+    cluster.expect(secs(4), "it runs again", |cluster| cluster.journal().alive().count() == 1);
+    assert_invariants(&cluster);
+}

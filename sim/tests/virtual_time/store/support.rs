@@ -1,0 +1,32 @@
+//! Clusters with a store.
+
+use haulout::ChildSpec;
+use haulout_sim::{Cluster, Options, Passage, STORE, StorePath};
+
+use crate::support::{RECOVERY, name, spec};
+
+/// Returns an idle cluster of `nodes` nodes that have a store and no seeds.
+#[track_caller]
+pub(super) fn cluster(seed: u64, nodes: usize) -> Cluster {
+    let mut cluster = Cluster::new(Options { seed_nodes: 0, ..Options::seeded(seed) });
+    cluster.use_store(Some(STORE));
+    (0..nodes).for_each(|number| _ = cluster.add_node(&name(number)));
+    cluster.converge(RECOVERY);
+    cluster
+}
+
+#[track_caller]
+pub(super) fn exclusive(id: &str) -> ChildSpec {
+    spec(id).exclusive().expect("a spec")
+}
+
+/// Sets what happens to the messages between all nodes and the store.
+pub(super) fn set_all_paths(cluster: &mut Cluster, passage: Passage) {
+    cluster.nodes().for_each(|node| cluster.set_store_path(node, StorePath::with(passage, passage)));
+}
+
+/// Cuts the power of all nodes, and starts them again.
+pub(super) fn restart_all(cluster: &mut Cluster) {
+    cluster.nodes().for_each(|node| cluster.lose_power(node));
+    cluster.nodes().for_each(|node| cluster.restart(node));
+}
