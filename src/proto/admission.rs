@@ -221,7 +221,13 @@ impl Admission {
     pub(crate) fn note_store_seeds(&mut self, scope: ScopeId, addrs: Vec<SocketAddr>) -> bool {
         self.is_unknown &= addrs.is_empty();
         let known = self.store_seeds.entry(scope).or_default();
-        std::mem::replace(known, addrs) != *known
+        let has_changed = std::mem::replace(known, addrs) != *known;
+        if has_changed && self.has_settled {
+            // Every node that ever joins is listed for a moment, so its visit must not be kept.
+            let found: Vec<SocketAddr> = self.found().collect();
+            self.visits.retain(|addr, visit| visit.conn.is_some() || found.contains(addr));
+        }
+        has_changed
     }
 
     /// Whether an address leads to this node itself or to an active member.

@@ -85,7 +85,9 @@ impl Durability<'_> {
                 }
                 None => {}
                 Some(Difference { row: Some(row), .. }) if Some(row.record.dot) == sent.held => {
-                    if self.held(key) == sent.held {
+                    // A back end may read the row after its write, and then finds a version that another node has stored since.
+                    let is_taken = sent.runs_here && row.runner.is_some_and(|runner| runner != self.table.me());
+                    if is_taken && self.held(key) == sent.held {
                         self.runner().end_temporary(cx, key);
                     } else {
                         self.store.journal.retry(sent);
