@@ -111,7 +111,7 @@ impl fmt::Display for Unplaced {
                 f.write_str("no live member that knows its kind has the labels of its node selector")
             }
             Unplaced::NotReady => {
-                f.write_str("every member that could run it is still settling or has a name conflict")
+                f.write_str("every member that could run it is still settling, has a name conflict or lacks a lease")
             }
         }
     }
