@@ -45,8 +45,11 @@ impl<'a> Awareness<'a> {
     /// to different versions.
     pub(super) fn may_have_missed(&self, earlier: &Run, at: Time, later: &Run) -> bool {
         let entries = self.calls.get(&later.id).map_or(&[][..], Vec::as_slice);
-        let is_cut_off =
-            || self.were_separated(earlier, later) || self.nobody_remembered_between(earlier.began, later.began);
+        let is_cut_off = || {
+            self.were_separated(earlier, later)
+                || self.nobody_remembered_between(earlier.began, later.began)
+                || self.facts.may_know_from_store(earlier, later)
+        };
         is_cut_off() && !self.has_heard(earlier, at, later)
             || self.knowledge.may_be_two_versions(entries, earlier, later)
             || self.may_be_delayed_twin(entries, earlier, later)

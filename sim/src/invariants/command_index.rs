@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use haulout::proto::{Command, InstanceId, Reply, Time};
-use haulout::{ChildId, Spec};
+use haulout::{ChildId, DurabilityError, Spec, StartError, UpdateError};
 
 use super::facts::END;
 use crate::checker::history::{Call, History};
@@ -70,7 +70,14 @@ impl<'a> Entry<'a> {
         let (What::Start(spec) | What::Update(spec)) = self.what else { return None };
         let refused =
             matches!(self.reply(), Some(Reply::Started(Ok(false) | Err(_)) | Reply::Updated(Ok(false) | Err(_))));
-        (!refused).then_some(spec)
+        let is_in_effect = matches!(
+            self.reply(),
+            Some(
+                Reply::Started(Err(StartError::Store(DurabilityError::NotDurable(_))))
+                    | Reply::Updated(Err(UpdateError::Store(DurabilityError::NotDurable(_))))
+            )
+        );
+        (!refused || is_in_effect).then_some(spec)
     }
 
     /// Whether it was acknowledged to have created a version.

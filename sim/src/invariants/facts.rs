@@ -9,7 +9,7 @@ use haulout::{ChildId, Event, SilentMember};
 
 use crate::NodeIdx;
 use crate::checker::history::{CONFLICT_PAUSE, FaultKind, History, Life, LifeEnd};
-use crate::checker::journal::Journal;
+use crate::checker::journal::{Journal, Run};
 use crate::checker::knowledge::Meetings;
 use crate::checker::scope_view::View;
 use crate::checker::time_bounds::Bounds;
@@ -76,6 +76,24 @@ impl<'a> Facts<'a> {
     /// Whether an instance behaved like 0.1.0.
     pub(super) fn is_first_release(&self, instance: InstanceId) -> bool {
         self.cluster.is_some_and(|cluster| cluster.is_first_release(instance))
+    }
+
+    /// Whether a run was stopped because its lease was ending. `leases-hold` checks the cause.
+    pub(super) fn has_lost_lease(&self, run: &Run) -> bool {
+        self.cluster.is_some_and(|cluster| {
+            let mut stopped = cluster.store_log().lease_stops.keys().map(|entry| &cluster.journal().runs()[*entry]);
+            stopped.any(|it| (it.instance, it.scope, &it.id, it.began) == (run.instance, run.scope, &run.id, run.began))
+        })
+    }
+
+    /// Whether the node of `later` may know its version only from the store, which does not count runs.
+    pub(super) fn may_know_from_store(&self, earlier: &Run, later: &Run) -> bool {
+        let Some(cluster) = self.cluster.filter(|cluster| cluster.has_store()) else { return false };
+        let (from, to) = (earlier.began, later.began);
+        let was_apart = earlier.instance != later.instance
+            && !self.counts_throughout(later.instance, earlier.instance, from, from)
+            && self.disturbed(from - self.bounds.reach, to);
+        was_apart || cluster.store_log().foundings.iter().any(|it| !it.had_members && (from..=to).contains(&it.at))
     }
 
     /// Returns how long a change may take to reach a member while no fault affects the two. Its datagram may be lost. The member then

@@ -4,14 +4,14 @@
 use std::collections::BTreeMap;
 
 use haulout::proto::{InstanceId, Time};
-use haulout::{ChildId, Restart};
+use haulout::{ChildId, Outcome, Restart, StartReason};
 
 use crate::base::trace::At;
 use crate::checker::journal::{Ending, Overlap, Run};
 use crate::checker::scope_view::View;
 use crate::checker::time_bounds::Bounds;
 use crate::checker::verdict::Violation;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, SAVES};
 use crate::invariants::facts::Facts;
 use crate::invariants::{Cases, Checked, Evidence};
 
@@ -64,8 +64,12 @@ pub(in crate::invariants) fn overlaps_end(evidence: &Evidence<'_>) -> Checked {
 
 fn overlaps_are_excused(facts: &Facts<'_>) -> Checked {
     let chains = chains(facts.journal.runs());
-    if let Some(overlap) = facts.journal.overlaps().iter().find(|overlap| excuse_of(facts, &chains, overlap).is_none())
-    {
+    // The start permission of an exclusive run may be as old as its wait for the lock. `one-authorised-run` checks two such runs.
+    let is_wrong = |overlap: &&Overlap| {
+        let is_exclusive = |run: usize| facts.journal.runs()[run].spec.is_exclusive();
+        !(is_exclusive(overlap.runs.0) && is_exclusive(overlap.runs.1)) && excuse_of(facts, &chains, overlap).is_none()
+    };
+    if let Some(overlap) = facts.journal.overlaps().iter().find(is_wrong) {
         let detail = format!("{}; no recorded cause excuses it", describe(overlap, facts));
         return Err(Violation::safety("no-overlap", overlap.from, detail).on(overlap.later).of(&overlap.id));
     }
@@ -94,7 +98,10 @@ pub(in crate::invariants) fn chains(runs: &[Run]) -> Vec<Option<usize>> {
 }
 
 fn is_restart_in_place(before: &Run, run: &Run) -> bool {
-    let failed = matches!(before.ending, Some(Ending::Exited(_))) && before.signalled.is_none();
+    // A run whose saved state another run has loaded is stopped, and then restarts like one that failed.
+    let may_be_superseded = before.spec.args.starts_with(SAVES.as_bytes())
+        && run.reason == StartReason::Restarted { after: Outcome::Stopped };
+    let failed = matches!(before.ending, Some(Ending::Exited(_))) && (before.signalled.is_none() || may_be_superseded);
     failed && before.spec == run.spec && before.ended.is_some_and(|ended| ended <= run.began)
 }
 

@@ -116,10 +116,11 @@ fn restarts_are_rare_or_late(facts: &Facts<'_>, drift_ppm: impl Fn(NodeIdx) -> i
                 );
                 return Err(Violation::safety("restart-intensity", run.began, detail).on(run.node).of(&run.id));
             }
+            let may_be_held = facts.bounds.are_starts_held || run.spec.is_exclusive();
             if is_fresh {
                 intensity = Intensity::default();
-            } else if gap < backoff.0 || !(facts.bounds.are_starts_held || facts.touched(run.node, ended, run.began)) {
-                // A restart that waits for the start budget, or for a slow node, looks like a backoff.
+            } else if gap < backoff.0 || !(may_be_held || facts.touched(run.node, ended, run.began)) {
+                // A restart that waits for the start budget, for its lock or for a slow node looks like a backoff.
                 intensity.note(ended, gap, backoff.0);
             }
         }
@@ -157,7 +158,9 @@ fn stops_are_timely(facts: &Facts<'_>, abort_delay_max: Duration) -> Checked {
         cases.judged += 1;
         let violation =
             |detail: String| Err(Violation::safety("stop-budget", signalled, detail).on(run.node).of(&run.id));
-        if let Some(shutdown) = run.shutdown.filter(|shutdown| *shutdown != run.spec.shutdown) {
+        if let Some(shutdown) =
+            run.shutdown.filter(|shutdown| *shutdown != run.spec.shutdown && !facts.has_lost_lease(run))
+        {
             return violation(format!("{} was stopped by {shutdown:?} and not by {:?}", run.id, run.spec.shutdown));
         }
         let timeout = match run.spec.shutdown {
@@ -212,7 +215,7 @@ fn staying_runs_are_not_moved(facts: &Facts<'_>) -> Checked {
         let has_other = runs.any(|other| other.instance != run.instance && other.began <= stopped);
         let since = run.began - facts.bounds.permission;
         let touched = || facts.history.lives.iter().any(|life| facts.touched(life.node, since, stopped));
-        let has_reason = asked || leaves || has_other;
+        let has_reason = asked || leaves || has_other || facts.has_lost_lease(run);
         if cases.judges(!has_reason && touched()) && !has_reason {
             let detail = format!("{} was stopped although no user had asked for that", run.id);
             return Err(Violation::safety("temporary-stays", stopped, detail).on(run.node).of(&run.id));

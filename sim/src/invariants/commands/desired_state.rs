@@ -387,7 +387,8 @@ fn newcomers_know(facts: &Facts<'_>) -> Checked {
             let before = entries.iter().enumerate().filter(|(other, entry)| came_first(*other, entry));
             let others = before.filter(|(_, entry)| entry.may_have_written());
             let [first] = others.map(|(_, entry)| entry).collect::<Vec<_>>()[..] else { continue };
-            let stays = first.made() && first.done() <= life.from && spec.restart == Restart::Permanent;
+            let is_permanent = first.may_have_made().is_some_and(|made| made.restart == Restart::Permanent);
+            let stays = first.made() && first.done() <= life.from && is_permanent && spec.restart == Restart::Permanent;
             let (from, to) = (first.call.called, second.done());
             let others = || {
                 let lives = facts.history.lives.iter().filter(|other| other.instance != second.instance);

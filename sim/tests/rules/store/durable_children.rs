@@ -4,7 +4,7 @@ use haulout::Restart;
 use haulout::proto::Rule;
 use haulout_sim::Treatment;
 
-use super::support::{cluster, cold_start, holds, treat_writes};
+use super::support::{cluster, cold_start, holds, of_a, treat_writes};
 use crate::support::{A, B, SOON, accepted, is_gone, needs, run_child, runs, secs, spec};
 
 /// Goal: a terminated child stays terminated. Method: the write of its start reaches the store after that of its terminate.
@@ -54,10 +54,10 @@ fn a_start_is_acknowledged_only_after_its_commit() {
 #[test]
 fn a_temporary_child_does_not_run_again_after_a_cold_start() {
     needs(Rule::TemporaryRunsAreRecorded, |rules| {
-        let mut cluster = cluster(rules, &["a"]);
-        run_child(&mut cluster, A, spec("x", "").restart(Restart::Temporary));
+        let mut cluster = cluster(rules, &["a", "b"]);
+        run_child(&mut cluster, B, spec(&of_a(), "").restart(Restart::Temporary));
         cold_start(&mut cluster);
-        (runs(&cluster, "x").len() == 1).then_some(()).ok_or("it ran twice".into())
+        (runs(&cluster, &of_a()).len() == 1).then_some(()).ok_or("it ran twice".into())
     });
 }
 

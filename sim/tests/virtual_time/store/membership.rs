@@ -1,6 +1,7 @@
 //! Nodes find each other through the store, and cost it little.
 
 use haulout::StoreStatus;
+use haulout::proto::Time;
 use haulout_sim::{Cluster, Options, STORE};
 
 use super::support::{cluster, exclusive, restart_all};
@@ -11,7 +12,8 @@ use crate::support::{A, B, RECOVERY, assert_invariants, secs, spec, start, start
 fn nodes_without_seeds_form_one_cluster() {
     for seed in 1..=10 {
         let cluster = cluster(seed, 3);
-        assert_eq!((cluster.members(A).len(), cluster.total_stats().settled_alone), (3, 1), "seed {seed}");
+        assert!(cluster.members(A).len() == 3 && cluster.now() < Time::ZERO + secs(5), "seed {seed}");
+        assert_invariants(&cluster);
     }
 }
 
