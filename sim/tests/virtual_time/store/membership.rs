@@ -2,10 +2,10 @@
 
 use haulout::StoreStatus;
 use haulout::proto::Time;
-use haulout_sim::{Cluster, Options, STORE};
+use haulout_sim::{Cluster, Options, Passage, STORE, StorePath};
 
 use super::support::{cluster, exclusive, restart_all};
-use crate::support::{A, B, RECOVERY, assert_invariants, secs, spec, start, start_many};
+use crate::support::{A, B, RECOVERY, assert_invariants, millis, secs, spec, start, start_many};
 
 /// Goal: nodes without seeds form one cluster at once. Method: three start together.
 #[test]
@@ -50,4 +50,29 @@ fn a_deploy_adds_the_store() {
     restart_all(&mut cluster);
     cluster.converge_to(RECOVERY, &["old"]);
     assert_invariants(&cluster);
+}
+
+/// Goal: no two nodes share a session for good. Method: a store whose clock is behind is restored, and gives the id of one node's
+/// session to another. The first is paused meanwhile, and its request numbers are higher or lower than those of the second.
+#[test]
+fn a_node_leaves_a_session_whose_id_was_issued_again() {
+    for (age, pause) in [(secs(300), secs(0)), (secs(0), secs(3))] {
+        let mut cluster = cluster(1, 1);
+        cluster.step_store_clock(-3_600_000);
+        let backup = cluster.back_up_store();
+        cluster.add_node("b");
+        cluster.run_for(age + millis(100));
+        cluster.pause(B);
+        cluster.restore_store(backup);
+        cluster.set_store_path(A, StorePath::with(Passage::Cut, Passage::Cut));
+        cluster.add_node("c");
+        cluster.run_for(pause + millis(10));
+        cluster.resume(B);
+        cluster.set_store_path(A, StorePath::default());
+        cluster.run_for(secs(30));
+        let sessions = cluster.stored(cluster.scope()).sessions;
+        let mut names: Vec<&str> = sessions.values().map(|session| &*session.name).collect();
+        names.sort_unstable();
+        assert_eq!(names, ["a", "b", "c"]);
+    }
 }

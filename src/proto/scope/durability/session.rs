@@ -128,11 +128,13 @@ impl Durability<'_> {
     }
 
     /// Checks that an answer belongs to the request in flight, and is within the limits.
-    fn checked(&self, answer: Answer) -> Result<Answer, StoreError> {
+    fn checked(&self, cx: &Context, answer: Answer) -> Result<Answer, StoreError> {
         let is_valid = match (&answer, self.store.lease.id()) {
             (Answer::Done, None) => matches!(self.close_step(), Some(CloseStep::Delete(_))),
             (Answer::Opened { id, sessions }, None) => *id < TOKEN_MAX && are_valid(sessions),
             (Answer::SessionGone, Some(_)) => true,
+            // A restored store may have given the id to another node, whose numbers are higher.
+            (Answer::Ignored, Some(_)) if cx.now >= self.store.lease.until() => return Ok(Answer::SessionGone),
             // The request was repeated on its way, and the first answer is lost.
             (Answer::Ignored, Some(_)) => return Err(StoreError::Timeout),
             (Answer::Renewed(Renewed { sessions, released, grants, .. }), Some(_)) => {
@@ -147,14 +149,14 @@ impl Durability<'_> {
     }
 
     pub(super) fn handle_session(&mut self, cx: &mut Context, result: Result<Answer, StoreError>) {
-        let result = result.and_then(|answer| self.checked(answer));
+        let result = result.and_then(|answer| self.checked(cx, answer));
         self.state.comparisons.is_suspicious |= result.is_err();
         match self.store.lease.channel.finish(cx, result) {
             Some((sent, Answer::Opened { id, sessions })) => {
                 self.store.lease.open(id);
                 self.extend_lease(cx, sent, sessions);
             }
-            Some((_, Answer::Renewed(renewed))) if self.store.lease.has_lost_commits(renewed.previous) => {
+            Some((_, Answer::Renewed(renewed))) if self.store.lease.has_lost_commits(cx, &renewed) => {
                 line!(
                     SCOPE,
                     [scope = self.table.scope_name()],

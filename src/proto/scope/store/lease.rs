@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::Channel;
 use crate::proto::context::Context;
-use crate::proto::store::Session;
+use crate::proto::store::{Renewed, Session};
 use crate::proto::{Rule, Time};
 
 /// The longest interval between two renewals. It bounds how late the last renewal of a dead node is noticed.
@@ -177,9 +177,10 @@ impl Lease {
         self.own = Some(Own { id, sent: 0, acknowledged: 0 });
     }
 
-    /// Whether the store has forgotten an acknowledged renewal, given the number that it had before the last one.
-    pub(crate) fn has_lost_commits(&self, previous: u64) -> bool {
-        self.own.is_some_and(|own| previous < own.acknowledged)
+    /// Whether the store has forgotten an acknowledged renewal, or has forgotten the session and given its id to another node.
+    pub(crate) fn has_lost_commits(&self, cx: &Context, renewed: &Renewed) -> bool {
+        let is_taken = |id| renewed.sessions.iter().any(|it| it.id == id && it.instance != cx.me().instance);
+        self.own.is_some_and(|own| renewed.previous < own.acknowledged || is_taken(own.id))
     }
 
     /// Ends the lease now. If the session still exists, it expires like that of any other node.
