@@ -263,6 +263,11 @@ impl Claim {
         text.strip_prefix(LOCK_HELD_BY)
     }
 
+    /// Whether its member waits for the child's lock, and so has no run.
+    pub(crate) fn is_waiting_for_lock(&self) -> bool {
+        self.state == ClaimState::Starting && self.last_error.as_ref().is_some_and(|it| it.starts_with(LOCK_HELD_BY))
+    }
+
     /// Whether the child's code may be running on that member.
     pub fn is_live(&self) -> bool {
         self.state != ClaimState::Declined

@@ -42,6 +42,10 @@ impl Runner<'_> {
         let state =
             if run.store_wait().is_some() && state == ClaimState::Backoff { ClaimState::Starting } else { state };
         let holder = run.store_wait().and_then(|wait| wait.holder.as_deref()).map(Claim::lock_held_by);
+        // Other members would take the end of such a claim for the end of a run.
+        if run.store_wait().is_some() && holder.is_none() && self.table.claim(key, self.table.me()).is_none() {
+            return;
+        }
         let claim = Claim {
             state,
             version: run.version,
