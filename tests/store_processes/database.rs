@@ -1,0 +1,158 @@
+//! A PostgreSQL primary with a synchronous standby that belong to one test, so that it can crash them.
+
+use std::fs::File;
+use std::net::SocketAddr;
+use std::os::unix::fs::MetadataExt;
+use std::path::PathBuf;
+
+use haulout::BoxError;
+use rustix::process::Signal;
+use tokio::net::TcpStream;
+use tokio::process::{Child, Command};
+use tokio_postgres::{Client, NoTls};
+
+use crate::folder::Folder;
+use crate::ports::free_addr;
+use crate::process::signal;
+use crate::waiting::{soon, until};
+
+/// Only processes crash here, never the machine, so nothing needs to reach the disk.
+const SETTINGS: [&str; 4] =
+    ["listen_addresses=127.0.0.1", "unix_socket_directories=", "fsync=off", "shared_buffers=16MB"];
+
+pub(crate) fn url(servers: &[SocketAddr]) -> String {
+    let hosts: Vec<_> = servers.iter().map(SocketAddr::to_string).collect();
+    format!("postgres://bank@{}/postgres", hosts.join(","))
+}
+
+async fn connect(server: SocketAddr) -> Result<Client, BoxError> {
+    let socket = TcpStream::connect(server).await?;
+    socket.set_nodelay(true)?;
+    let mut login = tokio_postgres::Config::new();
+    let (client, connection) = login.user("bank").dbname("postgres").connect_raw(socket, NoTls).await?;
+    tokio::spawn(connection);
+    Ok(client)
+}
+
+/// Connects to the first server that accepts writes.
+pub(crate) async fn primary_of(servers: &[SocketAddr]) -> Result<Client, BoxError> {
+    for server in servers {
+        if let Ok(client) = connect(*server).await
+            && client.query_one("SELECT NOT pg_is_in_recovery()", &[]).await?.get(0)
+        {
+            return Ok(client);
+        }
+    }
+    Err("no server accepts writes".into())
+}
+
+fn variable(name: &str) -> PathBuf {
+    std::env::var_os(name).unwrap_or_else(|| panic!("{name} is not set: run this test under .ci/postgres")).into()
+}
+
+/// Returns a program of PostgreSQL, which refuses to run as root. It runs as the owner of the directory of `.ci/postgres`.
+fn program(name: &str) -> Command {
+    let folder = variable("HAULOUT_TEST_POSTGRES_DIR");
+    let owner = folder.metadata().expect("the directory is there");
+    let mut command = Command::new(variable("HAULOUT_TEST_POSTGRES_BIN").join(name));
+    command.uid(owner.uid()).gid(owner.gid()).current_dir(folder);
+    command
+}
+
+async fn run(command: &mut Command) {
+    let output = soon("a program of PostgreSQL ends", command.output()).await.expect("it starts");
+    assert!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr));
+}
+
+struct Server {
+    addr: SocketAddr,
+    data: PathBuf,
+    log: PathBuf,
+    process: Option<Child>,
+}
+
+impl Server {
+    fn new(role: &str, folder: &Folder) -> Server {
+        let addr = free_addr();
+        let data = variable("HAULOUT_TEST_POSTGRES_DIR").join(format!("{role}-{}-{}", std::process::id(), addr.port()));
+        Server { addr, data, log: folder.file(&format!("{role}.log")), process: None }
+    }
+
+    async fn start(&mut self, settings: &[&str]) {
+        let log = File::options().create(true).append(true).open(&self.log).expect("a log");
+        let mut command = program("postgres");
+        command.arg("-D").arg(&self.data).args(["-p", &self.addr.port().to_string()]).stderr(log);
+        command.args(SETTINGS.iter().chain(settings).flat_map(|setting| ["-c", setting]));
+        self.process = Some(command.spawn().expect("it starts"));
+        until("the server accepts connections", async || {
+            connect(self.addr).await.map(drop).map_err(|it| it.to_string())
+        })
+        .await;
+    }
+
+    /// An immediate shutdown, after which the server needs crash recovery.
+    async fn crash(&mut self) {
+        let mut process = self.process.take().expect("it runs");
+        signal(&process, Signal::QUIT);
+        soon("the server ends", process.wait()).await.expect("it can be waited for");
+    }
+}
+
+impl Drop for Server {
+    fn drop(&mut self) {
+        // `.ci/postgres` removes the data.
+        self.process.iter().for_each(|process| signal(process, Signal::QUIT));
+    }
+}
+
+pub(crate) struct Database {
+    primary: Server,
+    standby: Server,
+}
+
+impl Database {
+    pub(crate) async fn start(folder: &Folder) -> Database {
+        let mut database =
+            Database { primary: Server::new("primary", folder), standby: Server::new("standby", folder) };
+        let options = ["--no-sync", "-U", "bank", "-A", "trust", "-E", "UTF8", "--locale", "C", "-D"];
+        run(program("initdb").args(options).arg(&database.primary.data)).await;
+        database.start_primary().await;
+        let source = url(&[database.primary.addr]);
+        let options = ["--no-sync", "--checkpoint=fast", "--write-recovery-conf", "-d", &source, "-D"];
+        run(program("pg_basebackup").args(options).arg(&database.standby.data)).await;
+        database.standby.start(&["wal_retrieve_retry_interval=100ms"]).await;
+        database.await_standby().await;
+        database
+    }
+
+    /// The addresses of the primary and of the standby.
+    pub(crate) fn servers(&self) -> Vec<SocketAddr> {
+        vec![self.primary.addr, self.standby.addr]
+    }
+
+    pub(crate) async fn client(&self) -> Client {
+        primary_of(&self.servers()).await.expect("a server accepts writes")
+    }
+
+    pub(crate) async fn start_primary(&mut self) {
+        self.primary.start(&["synchronous_standby_names=*", "wal_keep_size=256MB"]).await;
+    }
+
+    pub(crate) async fn crash_primary(&mut self) {
+        self.primary.crash().await;
+    }
+
+    pub(crate) async fn await_standby(&self) {
+        let client = self.client().await;
+        until("the standby is synchronous", async || {
+            let rows = client.query("SELECT FROM pg_stat_replication WHERE sync_state = 'sync'", &[]).await;
+            if rows.expect("the primary answers").is_empty() { Err("it is not".into()) } else { Ok(()) }
+        })
+        .await;
+    }
+
+    pub(crate) async fn promote_standby(&self) {
+        let client = connect(self.standby.addr).await.expect("the standby runs");
+        assert!(client.query_one("SELECT pg_promote()", &[]).await.expect("it answers").get::<_, bool>(0));
+    }
+}

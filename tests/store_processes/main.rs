@@ -1,0 +1,27 @@
+//! A bank with a store goes through crashes, pauses, partitions, failures of its database and a full stop, on real processes.
+//!
+//! ```sh
+//! .ci/postgres cargo test --features postgres,sqlite --test store_processes -- --ignored --nocapture
+//! ```
+//!
+//! A test that fails keeps the logs of its processes, and prints where they are.
+
+// The relays look up the owner of a connection in /proc.
+#![cfg(target_os = "linux")]
+
+mod account;
+mod bank;
+mod billing;
+mod commands;
+mod database;
+mod deposits;
+mod folder;
+mod network;
+mod overrun;
+#[path = "../sockets/ports.rs"]
+mod ports;
+mod process;
+mod scenarios;
+mod service;
+#[path = "../accounts/waiting.rs"]
+mod waiting;
