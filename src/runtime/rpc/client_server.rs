@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -32,7 +33,8 @@ pub(super) struct ClientServer {
     scope: ScopeId,
     drains: watch::Receiver<bool>,
     tasks: JoinSet<CallNo>,
-    in_progress: BTreeMap<CallNo, AbortHandle>,
+    /// The task of each request, and whether it has been answered. The client may give up just as its task answers.
+    in_progress: BTreeMap<CallNo, (AbortHandle, Arc<AtomicBool>)>,
 }
 
 /// Why a request has no reply.
@@ -80,7 +82,9 @@ impl ClientServer {
             match question {
                 Question::Ask { call, request, .. } => self.begin(call, request),
                 Question::GiveUp { call, .. } => {
-                    if let Some(task) = self.in_progress.remove(&call) {
+                    if let Some((task, is_answered)) = self.in_progress.remove(&call)
+                        && !is_answered.swap(true, Ordering::AcqRel)
+                    {
                         task.abort();
                         respond(&dispatcher, conn, call, Err(Failure::Ended(Ended::Dropped)));
                     }
@@ -100,14 +104,19 @@ impl ClientServer {
             );
             return respond(&dispatcher, conn, call, Err(refused(why)));
         }
+        let is_answered = Arc::new(AtomicBool::new(false));
+        let answered = is_answered.clone();
         let task = self.tasks.spawn(async move {
             while dispatcher.with(|calls, _| calls.is_choked(conn)) {
                 tokio::time::sleep(BACKPRESSURE_POLL).await;
             }
-            respond(&dispatcher, conn, call, run(&dispatcher, scope, request, drains).await);
+            let result = run(&dispatcher, scope, request, drains).await;
+            if !answered.swap(true, Ordering::AcqRel) {
+                respond(&dispatcher, conn, call, result);
+            }
             call
         });
-        self.in_progress.insert(call, task).iter().for_each(AbortHandle::abort);
+        self.in_progress.insert(call, (task, is_answered)).iter().for_each(|(task, _)| task.abort());
     }
 }
 
