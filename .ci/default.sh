@@ -1,6 +1,9 @@
 # shellcheck shell=bash
 # The steps of `.ci/run` that every commit must pass. Nothing here may depend on the date, on the commit hash or on new random seeds.
 
+# One set for all steps, so that they share a build.
+OPTIONAL_FEATURES=metrics,doctor,postgres,sqlite
+
 step_format() {
   cargo fmt --all --check
   cargo fmt --check --manifest-path benches/peers/Cargo.toml
@@ -18,7 +21,9 @@ step_clippy() {
   cargo clippy --workspace --all-targets -- -D warnings
   # `--all-targets` leaves out tests with `test = false`.
   cargo clippy --workspace --exclude haulout --test '*' -- -D warnings
-  cargo clippy -p haulout --features metrics,doctor --all-targets -- -D warnings
+  cargo clippy -p haulout --features "$OPTIONAL_FEATURES" --all-targets -- -D warnings
+  cargo clippy -p haulout --features postgres --lib -- -D warnings
+  cargo clippy -p haulout --features sqlite --lib -- -D warnings
   cargo clippy -p haulout --no-default-features --lib -- -D warnings
   cargo clippy -p haulout --all-targets -- -D warnings --cfg haulout_not_linux
   tests/released/run.sh lint
@@ -45,8 +50,14 @@ step_slow_tests() {
   timeout 1200 cargo test --workspace --tests -- --ignored
   timeout 1200 cargo test --workspace --test deployment -- --skip story::
   timeout 1200 cargo test --workspace --bench flood
-  timeout 1200 cargo test -p haulout --features metrics,doctor --test metrics --test doctor
+  timeout 1200 cargo test -p haulout --features "$OPTIONAL_FEATURES" --test metrics --test doctor
   broken_example
+}
+
+step_store() {
+  local -a test=(cargo test -p haulout --features "$OPTIONAL_FEATURES")
+  "${test[@]}" --lib --no-run
+  .ci/postgres timeout 600 "${test[@]}" --lib runtime::store -- --include-ignored
 }
 
 step_released() {
@@ -107,7 +118,7 @@ minimum_rust() {
   local ours newest
   ours=$(rust_version)
   [[ $ours ]] || fail "Cargo.toml states no rust-version"
-  newest=$(cargo metadata --locked --format-version 1 | grep -o '"rust_version":"[^"]*"' | cut -d '"' -f 4 |
+  newest=$(cargo metadata --locked --all-features --format-version 1 | grep -o '"rust_version":"[^"]*"' | cut -d '"' -f 4 |
     sed -E 's/^([0-9]+\.[0-9]+)\.0$/\1/' | sort -V | tail -n 1)
   echo "stated: $ours, newest required by a dependency: $newest"
   [[ $(printf '%s\n' "$ours" "$newest" | sort -V | tail -n 1) == "$ours" ]] || fail "a dependency needs Rust $newest"

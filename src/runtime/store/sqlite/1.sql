@@ -1,4 +1,4 @@
--- The tables have a prefix, so that the file can hold other tables too.
+-- The tables have a prefix, so that the file can hold other tables too. Names are blobs, because a dump cuts text at NUL.
 CREATE TABLE haulout_store (
   id INTEGER NOT NULL,
   version INTEGER NOT NULL,
@@ -8,8 +8,8 @@ INSERT INTO haulout_store VALUES (random() | 1, 0, 0);
 
 CREATE TABLE haulout_scopes (
   id INTEGER PRIMARY KEY AUTOINCREMENT,
-  cluster TEXT NOT NULL,
-  name TEXT NOT NULL,
+  cluster BLOB NOT NULL,
+  name BLOB NOT NULL,
   top INTEGER NOT NULL DEFAULT 0,
   checksum INTEGER NOT NULL DEFAULT 0,
   UNIQUE (cluster, name)
@@ -43,7 +43,7 @@ CREATE TABLE haulout_sessions (
   number INTEGER NOT NULL,
   lease_ms INTEGER NOT NULL,
   instance INTEGER NOT NULL,
-  name TEXT NOT NULL,
+  name BLOB NOT NULL,
   addr TEXT NOT NULL,
   is_settled INTEGER NOT NULL,
   PRIMARY KEY (scope, id)

@@ -27,7 +27,8 @@ pub(super) struct ScopeTables<'a> {
 
 impl<'a> ScopeTables<'a> {
     pub(super) fn find(connection: &'a Connection, name: &ScopeName, creates: bool) -> Result<Self> {
-        let (tables, name) = (ScopeTables { connection, scope: NO_SCOPE }, [&*name.cluster, &*name.scope]);
+        let (tables, name) =
+            (ScopeTables { connection, scope: NO_SCOPE }, [name.cluster.as_bytes(), name.scope.as_bytes()]);
         let find = "SELECT id FROM haulout_scopes WHERE cluster = ? AND name = ?";
         let mut scope = tables.one(find, name, |row| get(row, 0))?;
         if scope.is_none() && creates {
@@ -197,7 +198,8 @@ impl Tables for ScopeTables<'_> {
             return self.execute("DELETE FROM haulout_sessions WHERE scope = ? AND id = ?", [scope, id]);
         };
         let (lease, instance) = (columns::lease_column(*lease), columns::instance_column(*instance));
-        let values = params![scope, id, ordered(*number), lease, instance, &**name, addr.to_string(), is_settled];
+        let values =
+            params![scope, id, ordered(*number), lease, instance, name.as_bytes(), addr.to_string(), is_settled];
         self.execute("INSERT OR REPLACE INTO haulout_sessions VALUES (?, ?, ?, ?, ?, ?, ?, ?)", values)
     }
 
