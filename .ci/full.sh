@@ -102,7 +102,7 @@ step_mutants() {
   simulate mutants --first --only-rare --seeds 1
 }
 
-# Both batches run even if the first one fails. The scenarios of failing seeds are kept in target/failed-seeds.
+# All batches run even if one fails. The scenarios of failing seeds are kept in target/failed-seeds.
 step_seeds() {
   local commit unused first=1000000 status=0
   build_simulator
@@ -117,9 +117,11 @@ step_seeds() {
   mkdir -p target/failed-seeds
   batch swarm "$first" 600 || status=$?
   batch gentle "$first" 400 || status=$?
-  unused=$(comm -12 <(unused_invariants swarm) <(unused_invariants gentle))
+  batch store "$first" 600 || status=$?
+  unused=$(comm -12 <(unused_invariants swarm) <(unused_invariants gentle) | comm -12 - <(unused_invariants store))
   [[ -z $unused ]] || fail "these invariants checked no case: $unused"
   simulate run --seed "$first" --check-determinism
+  simulate run --seed "$first" --profile store --check-determinism
   return "$status"
 }
 
