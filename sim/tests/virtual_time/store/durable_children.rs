@@ -3,11 +3,11 @@
 use haulout::proto::store::Operation;
 use haulout::proto::{ChildSet, Command, Reply};
 use haulout::{ChildSpec, DurabilityError, StartError};
-use haulout_sim::store_log::AccessResult;
+use haulout_sim::store_log::{Access, AccessKind, AccessResult};
 use haulout_sim::{Passage, SAVES, Treatment};
 
 use super::support::{cluster, restart_all, set_all_paths};
-use crate::support::{A, B, C, RECOVERY, alive, assert_invariants, secs, spec, start, terminate};
+use crate::support::{A, B, C, RECOVERY, SOON, alive, assert_invariants, secs, spec, start, terminate};
 
 /// Goal: every kind of acknowledged command survives. Method: all nodes lose power right after the last reply.
 #[test]
@@ -58,4 +58,23 @@ fn saved_state_survives_a_full_stop() {
     let loads_another = |run, result| matches!(result, AccessResult::Loaded(Some(save)) if accesses[save].run != run);
     assert!(accesses.iter().any(|access| loads_another(access.run, access.result)));
     assert_invariants(&cluster);
+}
+
+/// Goal: no slot without a state stays behind. Method: a child is terminated while the request that deletes its state is on its way.
+#[test]
+fn a_late_delete_leaves_no_slot() {
+    let mut cluster = cluster(1, 1);
+    start(&mut cluster, A, ChildSpec::raw("x", "kind", SAVES).expect("a spec"));
+    cluster.expect(secs(10), "a save", |it| it.store_log().accesses.iter().any(|it| it.result == AccessResult::Saved));
+    cluster.on_store_message(|message| match message.operation {
+        Operation::Save(saves) if saves[0].state.is_none() && message.answer.is_none() => Treatment::Hold,
+        _ => Treatment::Pass,
+    });
+    let is_deleting = |access: &Access| access.kind == AccessKind::Delete && access.answered.is_none();
+    cluster.expect(secs(600), "a delete", |cluster| cluster.store_log().accesses.iter().any(is_deleting));
+    terminate(&mut cluster, A, "x");
+    cluster.run_for(SOON / 2);
+    cluster.release_store_messages();
+    cluster.run_for(SOON);
+    assert_eq!(cluster.stored(cluster.scope()).slots.len(), 0);
 }

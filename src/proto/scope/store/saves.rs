@@ -36,6 +36,8 @@ struct Pending {
     run: RunId,
     key: ChildKey,
     action: Action,
+    /// The token of the run, if it had one when it asked.
+    token: Option<u64>,
     number: u64,
     deadline: Time,
     /// Whether an attempt has gone unanswered.
@@ -133,7 +135,7 @@ impl Saves {
         }
         user.number += 1;
         let (key, number, deadline) = (key.clone(), user.number, cx.now + self.timeout);
-        let pending = Pending { run, key, action, number, deadline, is_in_doubt: false };
+        let pending = Pending { run, key, action, token: user.token, number, deadline, is_in_doubt: false };
         self.queue_of(&pending).push_back(pending);
     }
 
@@ -303,7 +305,13 @@ impl Saves {
     }
 
     fn saved(&mut self, cx: &mut Context, pending: Pending, saved: Saved, findings: &mut Findings) {
-        let Some(user) = self.users.get_mut(&pending.run) else { return };
+        let Some(user) = self.users.get_mut(&pending.run) else {
+            // The request that was to delete the slot may have overtaken the one that has deleted its state.
+            if let (Saved::Done, None, Some(token)) = (saved, pending.state(), pending.token) {
+                self.unused.entry(pending.key).or_insert(token);
+            }
+            return;
+        };
         match saved {
             Saved::Done => {
                 user.has_state = pending.state().is_some();
