@@ -1,9 +1,12 @@
 //! How long an exclusive child is down, and what keeps it up.
 
+use haulout::StartReason;
 use haulout_sim::{Passage, STORE};
 
 use super::support::{cluster, exclusive, set_all_paths};
-use crate::support::{A, SOON, assert_invariants, assert_stays_idle, millis, runner, runs, secs, start};
+use crate::support::{
+    A, SOON, alive, assert_invariants, assert_stays_idle, bystander, millis, runner, runs, secs, start, terminate,
+};
 
 /// Goal: a planned move waits for no lease. Method: the node of the child leaves.
 #[test]
@@ -60,4 +63,22 @@ fn a_long_outage_stops_a_child_until_it_ends() {
     set_all_paths(&mut cluster, Passage::Open);
     cluster.expect(secs(4), "it runs again", |cluster| cluster.journal().alive().count() == 1);
     assert_invariants(&cluster);
+}
+
+/// Goal: the start reason names a run that ended while its successor waited for the lock. Method: a child is started on one side of a
+/// partition, and its owner on the other side reads it from the store before the partition heals.
+#[test]
+fn a_run_that_has_waited_learns_of_its_predecessor() {
+    let mut cluster = cluster(1, 2);
+    start(&mut cluster, A, exclusive("x"));
+    cluster.converge_to(SOON, &["x"]);
+    let (owner, other) = (runner(&cluster, "x"), bystander(&cluster, "x"));
+    terminate(&mut cluster, A, "x");
+    cluster.cut(owner, other);
+    cluster.run_for(secs(20));
+    start(&mut cluster, other, exclusive("x"));
+    cluster.run_for(secs(5));
+    cluster.heal();
+    cluster.expect(secs(60), "it moves", |cluster| runs(cluster, "x").len() == 3);
+    assert_eq!(alive(&cluster, "x").reason, StartReason::Moved { from: cluster.name(other).into() });
 }

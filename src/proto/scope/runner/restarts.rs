@@ -56,8 +56,8 @@ impl Runner<'_> {
             Attempt::Retry => cx.budget.may_retry(!self.state.ask_queue.is_empty()),
         };
         if has_slot || self.waiters.demand().is_admitted(key) {
-            if let Some(reason) = run.store_wait().map(|wait| wait.reason.clone()) {
-                return self.launch(cx, key, reason);
+            if run.store_wait().is_some() {
+                return self.reason_after_wait(key).into_iter().for_each(|reason| self.launch(cx, key, reason));
             }
             run.restarts += 1;
             cx.stats.restarts += 1;

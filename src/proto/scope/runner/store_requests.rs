@@ -32,13 +32,21 @@ impl Runner<'_> {
             store.journal.forget_runner(key);
             run.history.iter_mut().for_each(|history| history.store_wait = None);
         } else if run.store_wait().is_none() {
-            run.history().store_wait = Some(Box::new(StoreWait { reason: reason.clone(), holder: None }));
+            run.history().store_wait =
+                Some(Box::new(StoreWait { reason: reason.clone(), previous: None, holder: None }));
             self.table.set_phase(key, Phase::Backoff, &mut cx.budget);
             if self.table.claim(key, self.table.me()).is_some() {
                 self.write_claim(cx, key, ClaimState::Backoff);
             }
         }
         !may_start
+    }
+
+    /// Returns the start reason of a run that has waited for the store. Another node may have run the child meanwhile.
+    pub(super) fn reason_after_wait(&self, key: &ChildKey) -> Option<StartReason> {
+        let wait = self.table.run(key)?.store_wait()?;
+        let is_outdated = wait.previous.is_some() || wait.reason == StartReason::FirstKnown;
+        Some(if is_outdated { self.start_reason(key) } else { wait.reason.clone() })
     }
 
     /// Continues a start after the store has answered.

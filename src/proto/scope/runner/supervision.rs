@@ -49,7 +49,7 @@ impl Runner<'_> {
     }
 
     /// Returns the start reason: what this node knows about the previous run of a child.
-    fn start_reason(&self, key: &ChildKey) -> StartReason {
+    pub(super) fn start_reason(&self, key: &ChildKey) -> StartReason {
         let Some(PreviousRun { node, end }) = self.table.previous_run(key) else {
             let has_run = self.table.record(key).is_some_and(has_run);
             return if has_run { StartReason::Unknown } else { StartReason::FirstKnown };

@@ -249,12 +249,12 @@ impl Table {
         Some(run)
     }
 
-    /// Returns the last run that is known to have ended, while the child is not active here.
+    /// Returns the last run that is known to have ended, while the child has no run here.
     pub(crate) fn previous_run(&self, key: &ChildKey) -> Option<PreviousRun> {
         match self.local(key) {
             Local::Idle(previous) => *previous,
             Local::Waiting(round) => round.previous,
-            Local::Active(_) => None,
+            Local::Active(run) => run.store_wait()?.previous,
         }
     }
 
@@ -268,7 +268,10 @@ impl Table {
         match &mut child.local {
             Local::Idle(previous) => *previous = Some(ended),
             Local::Waiting(round) => round.previous = Some(ended),
-            Local::Active(_) => {}
+            Local::Active(run) => {
+                let wait = run.history.as_mut().and_then(|history| history.store_wait.as_mut());
+                wait.into_iter().for_each(|wait| wait.previous = Some(ended));
+            }
         }
     }
 

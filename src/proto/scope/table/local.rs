@@ -110,6 +110,8 @@ pub(crate) struct Run {
 #[derive(Debug)]
 pub(crate) struct StoreWait {
     pub(crate) reason: StartReason,
+    /// A run that has ended on another node during the wait.
+    pub(crate) previous: Option<PreviousRun>,
     /// The node that holds the child's lock.
     pub(crate) holder: Option<Arc<str>>,
 }
