@@ -86,6 +86,13 @@ impl<'a> Facts<'a> {
         })
     }
 
+    /// Whether a fault affected the store in this interval. Members that lose their lease end their temporary children.
+    pub(super) fn has_store_failed(&self, from: Time, to: Time) -> bool {
+        self.cluster.map(Cluster::store_log).is_some_and(|log| {
+            log.may_be_lost(from, to) || log.faults.iter().any(|fault| fault.from <= to && from <= fault.to)
+        })
+    }
+
     /// Whether the node of `later` may know its version only from the store, which does not count runs.
     pub(super) fn may_know_from_store(&self, earlier: &Run, later: &Run) -> bool {
         let Some(cluster) = self.cluster.filter(|cluster| cluster.has_store()) else { return false };

@@ -121,7 +121,9 @@ impl<'a> Disturbances<'a> {
     pub(in crate::invariants) fn was_between(&self, from: Time, to: Time) -> bool {
         let since = from - self.facts.bounds.reach;
         let next = self.changes.partition_point(|at| *at < since);
-        self.changes.get(next).is_some_and(|at| *at <= to) || self.facts.harmed(since, to)
+        self.changes.get(next).is_some_and(|at| *at <= to)
+            || self.facts.harmed(since, to)
+            || self.facts.has_store_failed(since, to)
     }
 }
 

@@ -71,7 +71,9 @@ fn is_taken_over(facts: &Facts<'_>, stale: &Run, other: &Run, pause: &Fault, at:
     // As far as this node knows, a member that settled while it was cut off may not own anything yet.
     let before = pause.from - Duration::from_nanos(1);
     let has_met = || !facts.are_apart([stale.node, other.node], pause.from - HEARD_WITHIN, before);
-    stale.began < pause.from
+    // An exclusive run has lost its authority before another one begins.
+    !stale.spec.is_exclusive()
+        && stale.began < pause.from
         && other.ended.is_none_or(|ended| ended > at)
         && is_known
         && stale.spec == other.spec

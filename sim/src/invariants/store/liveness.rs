@@ -26,6 +26,8 @@ const OUTAGE_MAX: Duration = Duration::from_secs(4);
 /// The longest downtime of an exclusive child in a planned move, and beyond the lease after a crash.
 const MOVED_WITHIN: Duration = Duration::from_millis(900);
 const FAILED_OVER_WITHIN: Duration = Duration::from_secs(2);
+/// Those limits apply if nothing else has happened for this long, which exceeds the usual leases.
+const CALM_FOR: Duration = Duration::from_secs(13);
 
 /// Returns how the store differs from the nodes in `core`, which agree on `children`.
 pub(crate) fn difference(
@@ -197,7 +199,7 @@ pub(in crate::invariants) fn locks_move(evidence: &Evidence<'_>) -> Checked {
 fn is_disturbed(evidence: &Evidence<'_>, old: &Run, new: &Run) -> bool {
     let (view, log) = (evidence.view, evidence.view.cluster.store_log());
     let ended = old.ended.unwrap_or(NEVER);
-    let (from, to) = (ended - evidence.bounds.reach, new.began);
+    let (from, to) = (ended - CALM_FOR, new.began);
     let is_other_end = |life: &crate::history::Life| {
         let is_expected = life.instance == old.instance && life.end != Some(LifeEnd::PowerLost);
         life.to.is_some_and(|end| from <= end && end <= to) && !is_expected
@@ -208,7 +210,7 @@ fn is_disturbed(evidence: &Evidence<'_>, old: &Run, new: &Run) -> bool {
         || has_outsider(view, from, to)
         || log.may_be_lost(from, to)
         || log.faults.iter().any(|fault| fault.from <= to && from <= fault.to)
-        || view.history.faults_between(from, to).next().is_some()
+        || view.history.faults_between(ended - evidence.bounds.reach, to).next().is_some()
         || view.history.lives.iter().any(is_other_end)
         || view.journal.of(&old.id).any(is_other_run)
 }

@@ -1,6 +1,7 @@
 //! Generates a random scenario for a cluster with a store. Few ids get many commands, and leases are mostly short, so that commands race
 //! and leases run out within a minute.
 
+mod contention;
 mod faults;
 mod workload;
 
@@ -106,9 +107,11 @@ impl Draw {
         };
         let mut events = faults::events(&setting);
         events.extend(workload::events(&setting, self.children.unwrap_or(ids)));
+        events.extend(contention::events(&setting));
         events.retain(|timed| timed.at <= self.duration);
         events.sort_by_key(|timed| timed.at);
-        let delay = Range::new(Duration::from_micros(300), Duration::from_millis(pick(&mut random, &[2, 2, 10, 30])));
+        let usual = Link::default().delay;
+        let delay = pick(&mut random, &[usual, usual, usual, Range::millis(0, 10), Range::millis(1, 30)]);
         let (joins, leaves) = (random.chance(0.3), random.chance(0.3));
         let mut scenario = Scenario {
             duration: self.duration,

@@ -96,7 +96,12 @@ fn a_session_expires_after_its_own_lease() {
 #[test]
 fn a_session_that_was_renewed_meanwhile_does_not_expire() {
     needs(Rule::ExpiryIsConditional, |rules| {
-        let mut cluster = cluster(rules, &["a", "b"]);
+        // With this lease, a does not expire the session of b in turn.
+        let mut cluster = empty(rules);
+        cluster.add_node("a");
+        cluster.use_store_on("b", Some(StoreSetup { lease: secs(60), ..STORE }));
+        cluster.add_node("b");
+        cluster.converge(RECOVERY);
         split_with(&mut cluster, exclusive(""));
         let is_healthy = Switch::on();
         let switch = is_healthy.clone();

@@ -63,7 +63,7 @@ fn of_database(setting: &Setting<'_>) -> Vec<Timed> {
 }
 
 /// Returns a link with some of the faults that a path to the store can have.
-fn bad_link(setting: &Setting<'_>, random: &mut Random) -> Link {
+pub(super) fn bad_link(setting: &Setting<'_>, random: &mut Random) -> Link {
     let mut chance = || pick(random, &[0.0, 0.0, 0.05, 0.3]);
     let [tail, loss, duplicate, replay, reset] = [(); 5].map(|()| chance());
     // The longest delays are just within the timeout of a renewal.

@@ -21,11 +21,17 @@ pub(super) fn kinds() -> BTreeMap<String, KindPlan> {
     let kinds = [
         ("steady", true, vec![RunPlan::default()]),
         ("job", true, vec![ending(4_000, OutcomePlan::Success)]),
+        ("long-job", true, vec![ending(9_000, OutcomePlan::Success)]),
         ("flaky", false, vec![RunPlan::default(), ending(3_000, OutcomePlan::Panic)]),
         ("slow", true, vec![RunPlan { start_delay: Range::millis(0, 200), ..stopping(0, 1_000) }]),
         ("stubborn", true, vec![stubborn]),
     ];
     kinds.into_iter().map(|(name, for_ever, runs)| (name.into(), KindPlan { for_ever, runs })).collect()
+}
+
+/// Returns the entry of a node selector that makes a child exclusive.
+pub(super) fn exclusive_option() -> (String, String) {
+    ("haulout:options".into(), "exclusive".into())
 }
 
 /// Generates commands.
@@ -42,7 +48,7 @@ impl Users<'_> {
     fn spec(&self, random: &mut Random) -> SpecPlan {
         let kind = pick(random, &["steady", "steady", "steady", "job", "job", "flaky", "slow", "stubborn"]);
         let is_temporary = random.chance(0.3) && self.setting.has("temporary");
-        let exclusive = random.chance(0.6).then(|| ("haulout:options".into(), "exclusive".into()));
+        let exclusive = random.chance(0.6).then(exclusive_option);
         let timeout = Shutdown::Timeout(Duration::from_secs(1));
         SpecPlan {
             kind: kind.into(),
