@@ -1,11 +1,12 @@
 //! How long an exclusive child is down, and what keeps it up.
 
-use haulout::StartReason;
-use haulout_sim::{Passage, STORE};
+use haulout::{ChildSpec, Restart, StartReason};
+use haulout_sim::{Cluster, NodeIdx, Passage, STORE};
 
 use super::support::{cluster, exclusive, set_all_paths};
 use crate::support::{
-    A, SOON, alive, assert_invariants, assert_stays_idle, bystander, millis, runner, runs, secs, start, terminate,
+    A, RECOVERY, SOON, alive, assert_invariants, assert_stays_idle, bystander, millis, runner, runs, secs, start,
+    terminate,
 };
 
 /// Goal: a planned move waits for no lease. Method: the node of the child leaves.
@@ -65,10 +66,8 @@ fn a_long_outage_stops_a_child_until_it_ends() {
     assert_invariants(&cluster);
 }
 
-/// Goal: the start reason names a run that ended while its successor waited for the lock. Method: a child is started on one side of a
-/// partition, and its owner on the other side reads it from the store before the partition heals.
-#[test]
-fn a_run_that_has_waited_learns_of_its_predecessor() {
+/// Returns a partitioned cluster in which x runs on the returned node, while its owner waits for the lock.
+fn started_apart_from_its_owner(spec: ChildSpec) -> (Cluster, NodeIdx) {
     let mut cluster = cluster(1, 2);
     start(&mut cluster, A, exclusive("x"));
     cluster.converge_to(SOON, &["x"]);
@@ -76,9 +75,26 @@ fn a_run_that_has_waited_learns_of_its_predecessor() {
     terminate(&mut cluster, A, "x");
     cluster.cut(owner, other);
     cluster.run_for(secs(20));
-    start(&mut cluster, other, exclusive("x"));
+    start(&mut cluster, other, spec);
     cluster.run_for(secs(5));
+    (cluster, other)
+}
+
+/// Goal: the start reason names a run that ended while its successor waited for the lock. Method: a child is started on one side of a
+/// partition, and its owner on the other side reads it from the store before the partition heals.
+#[test]
+fn a_run_that_has_waited_learns_of_its_predecessor() {
+    let (mut cluster, other) = started_apart_from_its_owner(exclusive("x"));
     cluster.heal();
     cluster.expect(secs(60), "it moves", |cluster| runs(cluster, "x").len() == 3);
     assert_eq!(alive(&cluster, "x").reason, StartReason::Moved { from: cluster.name(other).into() });
+}
+
+/// Goal: an owner stops asking for the lock of a temporary child that runs elsewhere. Method: as above, with a temporary child.
+#[test]
+fn an_owner_does_not_wait_for_a_temporary_child() {
+    let (mut cluster, other) = started_apart_from_its_owner(exclusive("x").restart(Restart::Temporary));
+    cluster.heal();
+    cluster.converge_to(RECOVERY, &["x"]);
+    assert_eq!(runner(&cluster, "x"), other);
 }

@@ -159,6 +159,8 @@ impl Runner<'_> {
             let ago = Duration::from_millis(cx.wall_ms().saturating_sub(since_ms));
             run.history().duplicate_since = Some((cx.now - ago).max(run.started));
         }
+        // A temporary child is not challenged, so its lock stays with the node that runs it.
+        let waits_in_vain = run.spec.restart == Restart::Temporary && run.store_wait().is_some();
         let (phase, restart, mine) = (run.phase(), run.spec.restart, (run.epoch, self.table.me()));
         let running = || self.table.foreign_claims(key).filter(|(_, claim)| claim.state == ClaimState::Running);
         let is_later = |(instance, claim): &(InstanceId, &Claim)| (claim.epoch, *instance) > mine;
@@ -168,7 +170,7 @@ impl Runner<'_> {
             // temporary child yields to a run that exists, or both would stay.
             cx.stats.yields += 1;
             self.stop_run(cx, key, StopReason::Superseded { by: Some(self.roster.display_name(later)) });
-        } else if running().next().is_some() && self.would_fail_again(key) {
+        } else if running().next().is_some() && (self.would_fail_again(key) || waits_in_vain) {
             self.end_run(cx, key);
         } else if is_owner && restart != Restart::Temporary && !cx.rules.lacks(Rule::Challenge) {
             self.challenge(cx, key);
