@@ -2,7 +2,8 @@
 
 use haulout::StoreStatus;
 use haulout::proto::Time;
-use haulout_sim::{Cluster, Options, Passage, STORE, StorePath};
+use haulout::proto::store::Operation;
+use haulout_sim::{Cluster, NodeOptions, Options, Passage, STORE, StorePath, Treatment};
 
 use super::support::{cluster, exclusive, restart_all};
 use crate::support::{A, B, RECOVERY, assert_invariants, millis, secs, spec, start, start_many};
@@ -75,4 +76,27 @@ fn a_node_leaves_a_session_whose_id_was_issued_again() {
         names.sort_unstable();
         assert_eq!(names, ["a", "b", "c"]);
     }
+}
+
+/// Goal: no lock is left with a node that does not know of it. Method: as above, and the first node's next request asks for a lock.
+#[test]
+fn a_lock_in_a_session_whose_id_was_issued_again_is_freed() {
+    let mut cluster = cluster(1, 1);
+    cluster.step_store_clock(-3_600_000);
+    let backup = cluster.back_up_store();
+    let labels = [("on".to_owned(), "b".to_owned())].into();
+    cluster.add_node_with("b", NodeOptions { labels, ..cluster.node_options() });
+    cluster.converge(RECOVERY);
+    cluster.on_store_message(|message| match message.operation {
+        Operation::Renew(it) if !it.acquire.is_empty() && message.answer.is_none() => Treatment::Hold,
+        _ => Treatment::Pass,
+    });
+    start(&mut cluster, B, exclusive("x").node_selector([("on", "b")]).expect("a spec"));
+    cluster.run_for(millis(20));
+    cluster.restore_store(backup);
+    cluster.add_node("c");
+    cluster.run_for(millis(5));
+    cluster.on_store_message(|_| Treatment::Pass);
+    cluster.release_store_messages();
+    cluster.converge_to(RECOVERY, &["x"]);
 }

@@ -82,6 +82,7 @@ impl Durability<'_> {
         let operation = match (self.close_step(), self.store.lease.id()) {
             (Some(CloseStep::Delete(id)), _) => Some(Operation::Close(id)),
             (_, Some(_)) => self.renewal(cx).map(Operation::Renew),
+            (_, None) if self.store.lease.shared.is_some() => self.store.lease.shared.map(Operation::Close),
             (_, None) => {
                 let (me, lease, is_settled) = (cx.me(), self.store.lease.length(), self.sync.is_settled());
                 let session = Session {
@@ -130,7 +131,9 @@ impl Durability<'_> {
     /// Checks that an answer belongs to the request in flight, and is within the limits.
     fn checked(&self, cx: &Context, answer: Answer) -> Result<Answer, StoreError> {
         let is_valid = match (&answer, self.store.lease.id()) {
-            (Answer::Done, None) => matches!(self.close_step(), Some(CloseStep::Delete(_))),
+            (Answer::Done, None) => {
+                matches!(self.close_step(), Some(CloseStep::Delete(_))) || self.store.lease.shared.is_some()
+            }
             (Answer::Opened { id, sessions }, None) => *id < TOKEN_MAX && are_valid(sessions),
             (Answer::SessionGone, Some(_)) => true,
             // A restored store may have given the id to another node, whose numbers are higher.
@@ -165,10 +168,12 @@ impl Durability<'_> {
                         "the database has lost committed transactions, so saves may be lost; use synchronous replication"
                     )
                 );
+                self.store.lease.shared = self.store.lease.id().filter(|_| self.store.lease.is_taken(cx, &renewed));
                 self.abandon_session(cx);
             }
             Some((sent, Answer::Renewed(renewed))) => return self.handle_renewed(cx, sent, renewed),
             Some((_, Answer::SessionGone)) => self.abandon_session(cx),
+            Some(_) if self.store.lease.shared.take().is_some() => {}
             Some(_) => self.state.closing.iter_mut().for_each(|closing| closing.step = CloseStep::Done),
             None => {}
         }

@@ -48,6 +48,8 @@ struct Peer {
 #[derive(Debug)]
 pub(crate) struct Lease {
     pub(crate) channel: Channel,
+    /// The session of another node, which this one has renewed as its own. It is deleted, because it may have this node's locks.
+    pub(crate) shared: Option<u64>,
     length: Duration,
     own: Option<Own>,
     /// L3: until when this node's runs are authorised.
@@ -66,6 +68,7 @@ impl Lease {
     pub(super) fn new(length: Duration) -> Self {
         Lease {
             channel: Channel::default(),
+            shared: None,
             // The store keeps whole milliseconds, and the holder must not assume more than the others wait.
             length: Duration::from_millis(length.as_millis() as u64),
             own: None,
@@ -179,8 +182,12 @@ impl Lease {
 
     /// Whether the store has forgotten an acknowledged renewal, or has forgotten the session and given its id to another node.
     pub(crate) fn has_lost_commits(&self, cx: &Context, renewed: &Renewed) -> bool {
-        let is_taken = |id| renewed.sessions.iter().any(|it| it.id == id && it.instance != cx.me().instance);
-        self.own.is_some_and(|own| renewed.previous < own.acknowledged || is_taken(own.id))
+        self.own.is_some_and(|own| renewed.previous < own.acknowledged) || self.is_taken(cx, renewed)
+    }
+
+    /// Whether the id of this node's session belongs to another node.
+    pub(crate) fn is_taken(&self, cx: &Context, renewed: &Renewed) -> bool {
+        renewed.sessions.iter().any(|it| Some(it.id) == self.id() && it.instance != cx.me().instance)
     }
 
     /// Ends the lease now. If the session still exists, it expires like that of any other node.
