@@ -177,6 +177,14 @@ const RARE: &[(Rule, &str)] = &[
     (Rule::RelistAfterSync, include_str!("../../regressions/terminate-during-a-stalled-pull.toml")),
     (Rule::RefusalExpires, include_str!("../../regressions/stale-refusal.toml")),
     (Rule::CalledChildrenStart, include_str!("../../regressions/init-calls-a-sibling.toml")),
+    (Rule::LeaseCountsFromSending, include_str!("../../regressions/store-answers-late-before-a-pause.toml")),
+    (Rule::LeaseHasMargin, include_str!("../../regressions/store-clocks-drift-apart.toml")),
+    (Rule::ExpiryCountsFromArrival, include_str!("../../regressions/store-request-late-before-a-pause.toml")),
+    (Rule::RenewalsAreOrdered, include_str!("../../regressions/store-renewal-is-replayed.toml")),
+    (Rule::ReleaseAwaitsCommit, include_str!("../../regressions/store-job-ends-while-writes-fail.toml")),
+    (Rule::LoadRespectsLock, include_str!("../../regressions/store-ordinary-version-loads.toml")),
+    (Rule::OwnersNeedLease, include_str!("../../regressions/store-owner-without-a-lease.toml")),
+    (Rule::OneStorePerScope, include_str!("../../regressions/store-of-another-cluster.toml")),
 ];
 
 /// Rules whose absence is detected within a few seeds.
@@ -198,6 +206,10 @@ const QUICK: &[Rule] = &[
     Rule::CrashIsRefused,
     Rule::CrashHasTwoWitnesses,
     Rule::ScopesAreNamed,
+    Rule::RepliesAwaitCommit,
+    Rule::CommandsReadFirst,
+    Rule::LockIsExclusive,
+    Rule::SavesAreFenced,
 ];
 
 /// Whether a rule has an effect only in a scope with a store. Such rules are tried with the store profile.

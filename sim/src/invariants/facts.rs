@@ -86,6 +86,10 @@ impl<'a> Facts<'a> {
         })
     }
 
+    pub(super) fn has_store(&self) -> bool {
+        self.cluster.is_some_and(Cluster::has_store)
+    }
+
     /// Whether a fault affected the store in this interval. Members that lose their lease end their temporary children.
     pub(super) fn has_store_failed(&self, from: Time, to: Time) -> bool {
         self.cluster.map(Cluster::store_log).is_some_and(|log| {

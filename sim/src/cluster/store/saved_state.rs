@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use haulout::proto::store::Operation;
 use haulout::proto::{ChildEvent, RunId};
 use haulout::{LoadError, SaveError, StopReason};
 
@@ -34,6 +35,8 @@ struct Saver {
     state: Option<usize>,
     /// The index of its load or save in progress.
     pending: Option<usize>,
+    /// The index of its last save that was repeated on its way.
+    repeated: Option<usize>,
 }
 
 impl Savers {
@@ -121,6 +124,13 @@ impl Cluster {
         Some((index, saver))
     }
 
+    /// Notes that a request is repeated on its way. Its node can't know that, so an error says nothing about the saves in it.
+    pub(super) fn note_repeated(&mut self, operation: &Operation) {
+        let Operation::Save(saves) = operation else { return };
+        let is_in_it = |saver: &&mut Saver| saves.iter().any(|save| Some(save.token) == saver.token);
+        self.stores.savers.runs.values_mut().filter(is_in_it).for_each(|saver| saver.repeated = saver.pending);
+    }
+
     fn access_later(&mut self, place: (NodeIdx, u32, RunId)) {
         let Savers { random, interval, .. } = &mut self.stores.savers;
         if let Some(after) = interval.map(|interval| random.duration(interval)) {
@@ -152,8 +162,10 @@ impl Cluster {
     }
 
     pub(super) fn saved(&mut self, at: NodeIdx, boot: u32, run: RunId, result: &Result<(), SaveError>) {
+        let saver = self.entry_of(at, run).and_then(|entry| self.stores.savers.runs.get(&entry));
         let outcome = match result {
             Ok(()) => AccessResult::Saved,
+            Err(_) if saver.is_some_and(|saver| saver.repeated == saver.pending) => AccessResult::InDoubt,
             Err(SaveError::Superseded { may_be_saved: true } | SaveError::Store { may_be_saved: true, .. }) => {
                 AccessResult::InDoubt
             }

@@ -151,6 +151,9 @@ impl Cluster {
             Treatment::Duplicate(copies) => vec![Duration::ZERO; copies + 1],
             Treatment::Again(after) => vec![Duration::ZERO, after],
         };
+        if delays.len() > 1 && message.result.is_none() {
+            self.note_repeated(&message.request.operation);
+        }
         delays.into_iter().for_each(|delay| self.travel_store_path(message.clone(), delay));
     }
 
@@ -172,6 +175,9 @@ impl Cluster {
         let copies = [(link.duplicate, link.delay), (link.replay, link.replay_after)]
             .map(|(chance, after)| random.chance(chance).then(|| random.duration(after)));
         for after in copies.into_iter().flatten() {
+            if message.result.is_none() {
+                self.note_repeated(&message.request.operation);
+            }
             self.schedule_store(delay + after, StoreEvent::Arrival(message.clone()));
         }
         self.schedule_store(delay, StoreEvent::Arrival(message));

@@ -213,7 +213,8 @@ fn acknowledged_starts_stand(facts: &Facts<'_>, end: &AtEnd<'_>) -> Checked {
         for start in entries.iter().filter(is_last) {
             let is_excused = losses.iter().any(|report| reports_loss(report, id, start))
                 || !knowledge.survives(start, core)
-                || knowledge.may_have_lost(start, &entries, done);
+                || knowledge.may_have_lost(start, &entries, done)
+                || may_have_ended_unstarted(facts, start, &entries);
             if cases.judges(is_excused) && !listed.contains(id) {
                 let detail = format!("{id} is gone, although its start was acknowledged and it was never terminated");
                 return Err(Violation::safety("no-start-lost", start.done(), detail).on(start.call.node).of(id));
@@ -221,6 +222,17 @@ fn acknowledged_starts_stand(facts: &Facts<'_>, end: &AtEnd<'_>) -> Checked {
         }
     }
     Ok(cases)
+}
+
+/// Whether a version may be Temporary, and a fault may have kept it from starting on the node that the store has recorded for it.
+fn may_have_ended_unstarted(facts: &Facts<'_>, start: &Entry<'_>, all: &[Entry<'_>]) -> bool {
+    let is_temporary = |entry: &&Entry<'_>| entry.may_have_made().is_some_and(|it| it.restart == Restart::Temporary);
+    let is_disturbed = |from: Time| {
+        let has_ended = facts.history.lives.iter().any(|life| life.to.is_some_and(|to| to >= from));
+        has_ended || facts.disturbed(from, facts.now) || facts.has_store_failed(from, facts.now)
+    };
+    let mut temporary = all.iter().filter(|entry| !entry.precedes(start)).filter(is_temporary);
+    facts.has_store() && temporary.any(|entry| is_disturbed(entry.call.called))
 }
 
 /// Whether a completed run may belong to the version that a start created, or to a later one.
