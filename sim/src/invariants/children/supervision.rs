@@ -50,12 +50,13 @@ struct Intensity {
 
 impl Intensity {
     /// Returns the minimum time from a failed run to the next one.
-    fn gap_min(&mut self, failed: &Run, ended: Time, backoff: (Duration, Duration)) -> Duration {
+    fn gap_min(&mut self, failed: &Run, ended: Time, backoff: (Duration, Duration), drift_ppm: i32) -> Duration {
         let Spec { max_restarts, max_restart_window: window, .. } = *failed.spec;
-        while self.at_once.front().is_some_and(|restart| ended.since(*restart) > window) {
+        let is_outside = |since: Time| by_clock(ended.since(since), drift_ppm) > window;
+        while self.at_once.front().is_some_and(|restart| is_outside(*restart)) {
             self.at_once.pop_front();
         }
-        if failed.started.is_some() && ended.since(failed.began) > window {
+        if failed.started.is_some() && is_outside(failed.began) {
             self.pauses = 0;
         }
         let may_restart = failed.started.is_some() && self.pauses == 0 && self.at_once.len() < max_restarts as usize;
@@ -87,7 +88,7 @@ fn restarts_are_rare_or_late(facts: &Facts<'_>, drift_ppm: impl Fn(NodeIdx) -> i
         {
             intensity = counted;
             let gap = by_clock(run.began.since(ended), drift_ppm(run.node));
-            let gap_min = intensity.gap_min(before, ended, backoff);
+            let gap_min = intensity.gap_min(before, ended, backoff, drift_ppm(run.node));
             let counted_since = intensity.at_once.front().map_or(before.began, |first| before.began.min(*first));
             // A node that lost a child in backoff to another node, even briefly, and got it back has reset its count.
             let may_have_moved =
