@@ -16,8 +16,8 @@ use crate::account::{self, Books, Deposit};
 const CALLERS: usize = 8;
 /// With `CALLERS`, up to 160 deposits a second for each node. Unoptimised nodes on two cores keep up with that.
 const PAUSE: Duration = Duration::from_millis(50);
-/// Short, so that callers do not sit out a fault.
-const CALL_TIMEOUT: Duration = Duration::from_millis(500);
+/// Shorter than the lease, so that callers do not sit out a fault.
+const CALL_TIMEOUT: Duration = Duration::from_secs(2);
 /// Ends a caller after ten minutes at the earliest if nobody stops it.
 const CALLS_MAX: usize = 12_000;
 
