@@ -98,3 +98,15 @@ fn an_owner_does_not_wait_for_a_temporary_child() {
     cluster.converge_to(RECOVERY, &["x"]);
     assert_eq!(runner(&cluster, "x"), other);
 }
+
+/// Goal: a node that leaves deletes the empty slots of its children. Method: its last child is temporary, so its lock is released late.
+#[test]
+fn a_leave_releases_its_locks() {
+    let mut cluster = cluster(1, 2);
+    start(&mut cluster, A, exclusive("x").restart(Restart::Temporary));
+    cluster.converge_to(SOON, &["x"]);
+    let leave = cluster.leave(runner(&cluster, "x"));
+    cluster.wait(leave);
+    cluster.converge_to(RECOVERY, &[]);
+    assert_eq!(cluster.stored(cluster.scope()).slots.len(), 0);
+}

@@ -254,7 +254,9 @@ impl Durability<'_> {
         let (store, state) = (&*self.store, &mut *self.state);
         let is_flushed = store.journal.len() == 0 && store.saves.is_idle() && state.commands.is_idle();
         let closing = state.closing.get_or_insert(Closing { until: cx.now + CLOSE_TIMEOUT, step: CloseStep::Flush });
-        if closing.step == CloseStep::Flush && is_flushed && !store.lease.channel.is_busy() {
+        // A release also deletes an empty slot. It may wait for a locked row, so it gets only a part of the time.
+        let is_released = store.locks.is_empty() || closing.until.since(cx.now) < CLOSE_TIMEOUT / 2;
+        if closing.step == CloseStep::Flush && is_flushed && is_released && !store.lease.channel.is_busy() {
             closing.step = store.lease.id().map_or(CloseStep::Done, CloseStep::Delete);
             self.store.lease.abandon(cx.now);
             self.publish_lease(cx);

@@ -102,6 +102,11 @@ impl Locks {
         }
     }
 
+    /// Whether every lock that was asked for has been released.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.locks.is_empty()
+    }
+
     /// Returns the children that hold or want their lock.
     pub(crate) fn children(&self) -> Vec<ChildKey> {
         self.locks.iter().filter(|(_, lock)| lock.step != Step::Unwanted).map(|(key, _)| key.clone()).collect()
