@@ -1,7 +1,7 @@
 //! How long an exclusive child is down, and what keeps it up.
 
-use haulout::{ChildSpec, Restart, StartReason};
-use haulout_sim::{Cluster, NodeIdx, Passage, STORE};
+use haulout::{ChildSpec, Config, Event, Restart, StartReason};
+use haulout_sim::{Cluster, NodeIdx, NodeOptions, Options, Passage, STORE};
 
 use super::support::{cluster, exclusive, set_all_paths};
 use crate::support::{
@@ -109,4 +109,22 @@ fn a_leave_releases_its_locks() {
     cluster.wait(leave);
     cluster.converge_to(RECOVERY, &[]);
     assert_eq!(cluster.stored(cluster.scope()).slots.len(), 0);
+}
+
+/// Goal: the report of a start without permission names its run, although that has to wait for its lock. Method: a member is paused.
+#[test]
+fn an_unconfirmed_start_names_its_epoch() {
+    let config = Config { confirm_timeout: Some(millis(500)), ..Config::default() };
+    let mut cluster = Cluster::new(Options { config, ..Options::seeded(1) });
+    cluster.use_store(Some(STORE));
+    let labels = [("on".to_owned(), "a".to_owned())].into();
+    cluster.add_node_with("a", NodeOptions { labels, ..cluster.node_options() });
+    let other = cluster.add_node("b");
+    cluster.converge(RECOVERY);
+    cluster.pause(other);
+    let _ = cluster.start(A, exclusive("x").node_selector([("on", "a")]).expect("a spec"));
+    cluster.run_for(secs(2));
+    let run = alive(&cluster, "x");
+    let names_run = |event: &Event| matches!(event, Event::StartedUnconfirmed { epoch, .. } if *epoch == run.epoch);
+    assert!(cluster.events(A).iter().any(|(.., event)| names_run(event)));
 }

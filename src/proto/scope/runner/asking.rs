@@ -15,7 +15,7 @@ use crate::proto::crdt::{ChildKey, OwnedKey};
 use crate::proto::scope::delivery::RELAY_FROM_ATTEMPT;
 use crate::proto::scope::table::{Round, Slot};
 use crate::proto::wire::{Answer, Ask, INLINE_SPEC_BYTES_MAX, ScopeMessage, Verdict};
-use crate::proto::{Identity, InstanceId, Rule, Site, Time};
+use crate::proto::{Epoch, Identity, InstanceId, Rule, Site, Time};
 use crate::status::{Event, SilentMember};
 
 /// With more missing answers than this, the claimers are not looked up after each answer. There is nearly always none.
@@ -275,7 +275,9 @@ impl Runner<'_> {
             let name = self.roster.name_of(member.instance).unwrap_or_else(|| member.addr.to_string().into());
             SilentMember { name, addr: member.addr, instance: member.instance }
         });
-        let event = Event::StartedUnconfirmed { id: key.id().clone(), epoch: run.epoch, silent: silent.collect() };
+        // A run that waits for the store has not taken its epoch yet.
+        let epoch = Epoch { run: run.epoch.run.saturating_add(u32::from(run.store_wait().is_some())), ..run.epoch };
+        let event = Event::StartedUnconfirmed { id: key.id().clone(), epoch, silent: silent.collect() };
         cx.stats.starts_without_answer += 1;
         cx.event(self.table.scope(), event);
     }
