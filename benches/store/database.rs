@@ -1,0 +1,91 @@
+//! The benchmark's schema, the stores in it, and the bare statements that results are compared with. No connection uses TLS.
+
+use std::time::Duration;
+
+use haulout::{BoxError, Store};
+use tokio::net::TcpStream;
+use tokio::time::Instant;
+use tokio_postgres::config::Host;
+use tokio_postgres::{Client, Config, NoTls};
+
+/// The size of each saved state, and of the value that a bare `UPDATE` writes.
+pub(crate) const STATE_BYTES: usize = 1_000;
+
+pub(crate) struct Database {
+    login: Config,
+    pub(crate) server: (String, u16),
+    /// It is also the `application_name` of the stores' connections.
+    schema: String,
+    client: Client,
+}
+
+impl Database {
+    pub(crate) async fn connect(url: &str) -> Result<Database, BoxError> {
+        let login: Config = url.parse()?;
+        let [Host::Tcp(host)] = login.get_hosts() else { return Err("the URL must name one TCP host".into()) };
+        let server = (host.clone(), login.get_ports().first().copied().unwrap_or(5432));
+        let socket = TcpStream::connect(&server).await?;
+        socket.set_nodelay(true)?;
+        let (client, connection) = login.connect_raw(socket, NoTls).await?;
+        tokio::spawn(connection);
+        Ok(Database { login, server, schema: format!("haulout_bench_{}", std::process::id()), client })
+    }
+
+    pub(crate) async fn create_schema(&self) -> Result<(), BoxError> {
+        let schema = &self.schema;
+        self.client.batch_execute(&Store::schema_sql(schema)?).await?;
+        let tables = format!(
+            "CREATE TABLE {schema}.updated (id integer PRIMARY KEY, state bytea) WITH (fillfactor = 70);
+             INSERT INTO {schema}.updated VALUES (1, '');
+             CREATE TABLE {schema}.inserted (id bigserial PRIMARY KEY, spec bytea)"
+        );
+        Ok(self.client.batch_execute(&tables).await?)
+    }
+
+    pub(crate) async fn drop_schema(&self) -> Result<(), BoxError> {
+        Ok(self.client.batch_execute(&format!("DROP SCHEMA {} CASCADE", self.schema)).await?)
+    }
+
+    /// Returns the settings of a store that reaches the server at this address.
+    pub(crate) fn settings(&self, (host, port): &(String, u16)) -> String {
+        let password = self.login.get_password().map(String::from_utf8_lossy);
+        let given =
+            [("user", self.login.get_user()), ("password", password.as_deref()), ("dbname", self.login.get_dbname())];
+        let quoted = |value: &str| value.replace('\\', "\\\\").replace('\'', "\\'");
+        let login: String =
+            given.iter().filter_map(|(key, value)| Some(format!(" {key}='{}'", quoted((*value)?)))).collect();
+        format!("host={host} port={port} sslmode=disable schema={0} application_name={0}{login}", self.schema)
+    }
+
+    /// Opens a store with connections of its own, as each process has.
+    pub(crate) async fn store(&self) -> Result<Store, BoxError> {
+        Ok(Store::connect(self.settings(&self.server)).await?)
+    }
+
+    /// Counts the connections of the stores.
+    pub(crate) async fn connections(&self) -> Result<i64, BoxError> {
+        let sql = "SELECT count(*) FROM pg_stat_activity WHERE application_name = $1";
+        Ok(self.client.query_one(sql, &[&self.schema]).await?.get(0))
+    }
+
+    /// Returns the time of each of `count` prepared statements that update one row.
+    pub(crate) async fn updates(&self, count: usize) -> Result<Vec<Duration>, BoxError> {
+        self.time(&format!("UPDATE {}.updated SET state = $1 WHERE id = 1", self.schema), STATE_BYTES, count).await
+    }
+
+    /// The same for statements that insert one row of the size of a spec.
+    pub(crate) async fn inserts(&self, count: usize) -> Result<Vec<Duration>, BoxError> {
+        self.time(&format!("INSERT INTO {}.inserted (spec) VALUES ($1)", self.schema), 100, count).await
+    }
+
+    async fn time(&self, sql: &str, bytes: usize, count: usize) -> Result<Vec<Duration>, BoxError> {
+        let (statement, mut times) = (self.client.prepare(sql).await?, Vec::new());
+        for number in 0..count {
+            // PostgreSQL logs only the bytes of a row that have changed, so all of them do.
+            let (value, began) = (vec![number as u8; bytes], Instant::now());
+            self.client.execute(&statement, &[&value]).await?;
+            times.push(began.elapsed());
+        }
+        Ok(times)
+    }
+}

@@ -1,0 +1,84 @@
+//! Benchmarks a PostgreSQL store: `.ci/postgres cargo bench --features postgres --bench store`.
+//!
+//! Each result is measured beside a bare statement on the same server, or beside the same work without a store. The two take turns, so that
+//! other load on the machine affects them equally.
+
+mod database;
+mod idle;
+mod moves;
+mod nodes;
+mod saves;
+mod starts;
+mod table;
+
+use clap::{Parser, ValueEnum};
+use haulout::BoxError;
+
+use crate::database::Database;
+use crate::table::Row;
+
+/// Measures saves, durable starts and exclusive children on PostgreSQL.
+#[derive(Debug, Parser)]
+struct Options {
+    /// A database in which the benchmark may create and drop a schema. Default: HAULOUT_TEST_POSTGRES.
+    #[arg(long)]
+    url: Option<String>,
+    /// The parts to run, separated by commas. Default: all.
+    #[arg(long, value_delimiter = ',')]
+    only: Vec<Part>,
+    /// How often each measurement is repeated. The median is reported.
+    #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u16).range(1..))]
+    passes: u16,
+    /// The number of children of `apply` and `idle`.
+    #[arg(long, default_value_t = 100_000)]
+    children: usize,
+    /// Runs the node that `failover` kills, in this scope and with this seed.
+    #[arg(long, hide = true, num_args = 2)]
+    victim: Vec<String>,
+    /// Cargo passes it.
+    #[arg(long, hide = true)]
+    bench: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum Part {
+    Save,
+    Saves,
+    Start,
+    Apply,
+    Move,
+    Failover,
+    Idle,
+}
+
+async fn measure(part: Part, database: &Database, options: &Options) -> Result<Vec<Row>, BoxError> {
+    let passes = options.passes.into();
+    match part {
+        Part::Save => saves::one(database, passes).await,
+        Part::Saves => saves::many(database, passes).await,
+        Part::Start => starts::one(database, passes).await,
+        Part::Apply => starts::apply(database, passes, options.children).await,
+        Part::Move => moves::planned(database, passes).await,
+        Part::Failover => moves::failover(database, passes).await,
+        Part::Idle => idle::statements(database, options.children).await,
+    }
+}
+
+#[tokio::main]
+async fn main() -> Result<(), BoxError> {
+    let options = Options::parse();
+    if let [scope, seed] = &options.victim[..] {
+        return moves::victim(scope, seed).await;
+    }
+    let from_environment = || std::env::var_os("HAULOUT_TEST_POSTGRES")?.into_string().ok();
+    let url = options.url.clone().or_else(from_environment).ok_or("pass --url, or run this under .ci/postgres")?;
+    let database = Database::connect(&url).await?;
+    table::print_heading();
+    for part in Part::value_variants().iter().filter(|part| options.only.is_empty() || options.only.contains(part)) {
+        database.create_schema().await?;
+        let rows = measure(*part, &database, &options).await;
+        database.drop_schema().await?;
+        rows?.iter().for_each(Row::print);
+    }
+    Ok(())
+}
