@@ -155,7 +155,7 @@ CREATE FUNCTION dumped_schema.give_tokens(_scope integer, _last bigint, _ids byt
     LANGUAGE plpgsql
     AS $$
 DECLARE
-  _count integer := cardinality(array_positions(_verdicts, 0));
+  _count integer := cardinality(array_positions(_verdicts, 0::bigint));
 BEGIN
   IF _count = 0 THEN
     RETURN _verdicts;

@@ -41,7 +41,7 @@ CREATE FUNCTION {schema}.give_tokens(
   _scope integer, _last bigint, _ids bytea[], _verdicts bigint[], _session bigint, _loader bigint, _runs bigint[]
 ) RETURNS bigint[] LANGUAGE plpgsql AS $$
 DECLARE
-  _count integer := cardinality(array_positions(_verdicts, 0));
+  _count integer := cardinality(array_positions(_verdicts, 0::bigint));
 BEGIN
   IF _count = 0 THEN
     RETURN _verdicts;
