@@ -56,9 +56,9 @@ step_slow_tests() {
 
 step_store() {
   local -a test=(cargo test -p haulout --features "$OPTIONAL_FEATURES")
-  "${test[@]}" --lib --test store_api --test store_processes --example billing --no-run
+  "${test[@]}" --lib --test store_api --no-run
   .ci/postgres timeout 600 "${test[@]}" --lib runtime::store -- --include-ignored
-  .ci/postgres timeout 1200 "${test[@]}" --test store_api --test store_processes -- --include-ignored
+  .ci/postgres timeout 600 "${test[@]}" --test store_api -- --include-ignored
 }
 
 step_released() {

@@ -77,6 +77,12 @@ step_faults() {
   timeout 900 cargo test --workspace --test faults -- --run --if-possible
 }
 
+step_store_faults() {
+  local -a test=(cargo test -p haulout --features "$OPTIONAL_FEATURES" --test store_processes)
+  "${test[@]}" --no-run
+  .ci/postgres timeout 1200 "${test[@]}" -- --include-ignored
+}
+
 step_instructions() {
   if need valgrind valgrind; then
     benches/instructions.sh
