@@ -66,7 +66,10 @@ impl Member {
         let (sender, runs) = mpsc::unbounded_channel();
         let scope = node.scope(SCOPE).kind_fn("puppet", move |ctx, _| {
             let _ = sender.send(ctx.clone());
-            async move { Ok(ctx.stopping().await) }
+            async move {
+                ctx.stopping().await;
+                Ok(())
+            }
         });
         Member { supervisor: set_up(scope).join().await.unwrap(), runs }
     }
