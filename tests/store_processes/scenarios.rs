@@ -42,13 +42,27 @@ async fn pause(bank: &Bank) {
     bank.recovers("the pause").await;
 }
 
-/// Both sides reach the store and have callers. Both run every account and want to run the job.
+/// Both sides reach the store and have callers. Both want to run the job, and their runs of each account keep superseding each other. So
+/// at any moment some accounts are waiting to restart.
 async fn partition(bank: &Bank) {
-    let (victim, since) = (bank.job_node().await, now());
+    let (victim, mut superseded) = (bank.job_node().await, Vec::new());
+    for process in bank.processes.values() {
+        superseded.push(process.report().await.expect("it answers").superseded);
+    }
+    let since = now();
     bank.network.cut(Cut::FromNodes(bank.processes[&victim].host));
-    bank.form_a_cluster(&others(bank, &victim)).await;
-    bank.form_a_cluster(std::slice::from_ref(&victim)).await;
-    bank.say(&format!("partition of {victim}: both sides run all accounts after {:.2?}", now() - since));
+    until("both sides compete for the accounts", async || {
+        for ((name, process), before) in bank.processes.iter().zip(&superseded) {
+            let side = if *name == victim { vec![victim.clone()] } else { others(bank, &victim) };
+            let report = process.report().await?;
+            if report.members != side || report.superseded < before + 10 {
+                return Err(format!("{name}: {report:?}"));
+            }
+        }
+        Ok(())
+    })
+    .await;
+    bank.say(&format!("partition of {victim}: both sides compete for the accounts after {:.2?}", now() - since));
     let split = now();
     bank.billed(split + LEASE, |_| true).await;
     bank.serves().await;

@@ -51,6 +51,8 @@ pub(crate) struct Report {
     pub(crate) store_problem: Option<String>,
     /// How many accounts run on this node.
     pub(crate) accounts: usize,
+    /// How many of its runs were refused because a newer one had loaded.
+    pub(crate) superseded: u64,
 }
 
 /// Sends a query to the control port of a process.
@@ -81,7 +83,8 @@ async fn report(supervisor: &Supervisor) -> Result<Report, BoxError> {
     let children = supervisor.which_children(Which::Local).await?;
     let accounts = children.iter().filter(|it| it.kind.as_str() == Account::KIND && it.state == ChildState::Running);
     let store_problem = (status != StoreStatus::Durable).then(|| status.to_string());
-    Ok(Report { members, store_problem, accounts: accounts.count() })
+    let superseded = supervisor.node().stats().await?.runs_superseded;
+    Ok(Report { members, store_problem, accounts: accounts.count(), superseded })
 }
 
 async fn customers(supervisor: &Supervisor) -> Result<Vec<(String, Customer)>, BoxError> {
