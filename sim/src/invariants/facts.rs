@@ -90,6 +90,11 @@ impl<'a> Facts<'a> {
         self.cluster.is_some_and(Cluster::has_store)
     }
 
+    /// Whether a restore of the store may have undone a commit of this interval.
+    pub(super) fn may_have_lost_commits(&self, from: Time, to: Time) -> bool {
+        self.cluster.is_some_and(|cluster| cluster.store_log().may_be_lost(from, to))
+    }
+
     /// Whether a fault affected the store in this interval. Members that lose their lease end their temporary children.
     pub(super) fn has_store_failed(&self, from: Time, to: Time) -> bool {
         self.cluster.map(Cluster::store_log).is_some_and(|log| {

@@ -215,7 +215,11 @@ fn staying_runs_are_not_moved(facts: &Facts<'_>) -> Checked {
         let mut runs = facts.journal.of(&run.id);
         let has_other = runs.any(|other| other.instance != run.instance && other.began <= stopped);
         let since = run.began - facts.bounds.permission;
-        let touched = || facts.history.lives.iter().any(|life| facts.touched(life.node, since, stopped));
+        // A store that has lost the run's token refuses its saves, which stops it.
+        let touched = || {
+            facts.history.lives.iter().any(|life| facts.touched(life.node, since, stopped))
+                || facts.may_have_lost_commits(run.began, stopped)
+        };
         let has_reason = asked || leaves || has_other || facts.has_lost_lease(run);
         if cases.judges(!has_reason && touched()) && !has_reason {
             let detail = format!("{} was stopped although no user had asked for that", run.id);
