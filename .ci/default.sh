@@ -57,6 +57,7 @@ step_slow_tests() {
 step_store() {
   local -a test=(cargo test -p haulout --features "$OPTIONAL_FEATURES")
   "${test[@]}" --lib --test store_api --no-run
+  cargo build -p haulout --features "$OPTIONAL_FEATURES" --example billing
   .ci/postgres timeout 600 "${test[@]}" --lib runtime::store -- --include-ignored
   .ci/postgres timeout 600 "${test[@]}" --test store_api -- --include-ignored
 }

@@ -1,5 +1,6 @@
 //! The store as a service uses it: nodes in one process, over real sockets and an SQLite file.
 
+mod billing_example;
 mod durable;
 mod exclusive;
 mod saved_state;

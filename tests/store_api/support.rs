@@ -1,6 +1,6 @@
 //! A temporary store, nodes that use it, and a child whose context a test can use.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
@@ -22,8 +22,12 @@ impl Database {
         let name = format!("haulout-store-{}-{}", std::process::id(), COUNT.fetch_add(1, Ordering::Relaxed));
         let folder = std::env::temp_dir().join(name);
         std::fs::create_dir_all(&folder).unwrap();
-        let store = Store::connect(format!("sqlite:{}", folder.join("store.db").display())).await.unwrap();
+        let store = Store::connect(url_in(&folder)).await.unwrap();
         Database { folder, store }
+    }
+
+    pub(crate) fn url(&self) -> String {
+        url_in(&self.folder)
     }
 
     /// Makes every write wait until the returned connection is dropped.
@@ -38,6 +42,10 @@ impl Database {
     pub(crate) async fn member(&self) -> Member {
         Member::start(config(), |scope| scope.store(self.store.clone())).await.ready().await
     }
+}
+
+fn url_in(folder: &Path) -> String {
+    format!("sqlite:{}", folder.join("store.db").display())
 }
 
 impl Drop for Database {
