@@ -72,8 +72,10 @@ types_of() {
 }
 
 cluster() {
-  cargo test "${as_released[@]}" "${here[@]}" --package mixed-cluster
-  build_services "$PWD" today
+  # The manifest can't name `sqlite`, because the releases have no such feature.
+  local features=--features=unreleased,haulout/sqlite
+  cargo test "${as_released[@]}" "${here[@]}" --package mixed-cluster "$features"
+  build_services "$PWD" today "$features"
   for_each_release cluster_with
 }
 
@@ -83,6 +85,7 @@ cluster_with() {
   build_services "$tree" "$version" --no-default-features --features "$(feature "$version")"
   echo "$version beside today's tree:"
   "$today/mixed-cluster" "$released/service" "$today/service" "$today/next"
+  "$today/mixed-cluster" --store "$released/service" "$today/stored"
   # 0.1.0 has neither calls nor state transfer.
   if [[ $version != 0.1.0 ]]; then "$today/mixed-cluster" --calls "$released/counters" "$today/counters"; fi
 }
@@ -92,7 +95,7 @@ build_services() {
   local tree=$1 name=$2 programs
   shift 2
   case $name in
-    today) programs=(service counters next mixed-cluster) ;;
+    today) programs=(service counters next stored mixed-cluster) ;;
     0.1.0) programs=(service) ;;
     *) programs=(service counters) ;;
   esac

@@ -122,7 +122,7 @@ impl Cluster {
     fn config(&self, name: &str) -> Result<String, String> {
         let place = self.names.iter().position(|known| *known == name).expect("it is one of them");
         // A later node that finds no member must not form its own cluster, which would hide the fault.
-        let settle_timeout = if self.started == 1 { "0s" } else { "never" };
+        let settle_timeout = if self.nodes.is_empty() { "0s" } else { "never" };
         let seeds = &self.addrs[..self.seeds];
         let seeds: Vec<String> = seeds.iter().map(SocketAddr::to_string).collect();
         let mut config = format!(
@@ -241,6 +241,25 @@ impl Cluster {
         let shares: Vec<_> = self.nodes.iter().map(|node| format!("{node} {}", self.share(&node.name))).collect();
         println!("[{:5.2} s] ok      {what}: {}", self.began.elapsed().as_secs_f64(), shares.join(", "));
         Ok(())
+    }
+
+    /// Waits until a condition holds.
+    pub(crate) fn wait_for(
+        &mut self,
+        what: &str,
+        mut holds: impl FnMut(&mut Cluster) -> Result<bool, String>,
+    ) -> Result<(), String> {
+        let deadline = Instant::now() + CONVERGE_TIMEOUT;
+        loop {
+            self.read_journal(what)?;
+            if holds(self)? {
+                return Ok(());
+            }
+            if Instant::now() > deadline {
+                return Err(self.explained(&format!("{what}: not within {CONVERGE_TIMEOUT:?}"), &[]));
+            }
+            thread::sleep(LOOK_INTERVAL);
+        }
     }
 
     /// Reads new journal entries.

@@ -5,6 +5,7 @@
 //! code is 0 if all steps passed.
 //!
 //! `mixed-cluster --calls RELEASED TODAYS` takes two builds of `counters`, and upgrades and rolls back a cluster under load.
+//! `mixed-cluster --store RELEASED STORED` takes a released `service` and `stored`, and adds a store to a running cluster.
 
 mod addresses;
 mod calls;
@@ -13,6 +14,7 @@ mod deployment;
 mod journal;
 mod ledger;
 mod process;
+mod store;
 mod story;
 
 use std::path::{Path, PathBuf};
@@ -28,12 +30,14 @@ fn main() -> ExitCode {
     let dir = env::temp_dir().join(format!("mixed-cluster-{}", std::process::id()));
     let played = match &arguments[..] {
         [flag, released, todays] if flag.as_os_str() == "--calls" => play_calls(released, todays, &dir),
+        [flag, released, stored] if flag.as_os_str() == "--store" => play_store(released, stored, &dir),
         [released, todays, next] => {
             play(&Builds { released: released.clone(), todays: todays.clone(), next: next.clone() }, &dir)
         }
         _ => {
             eprintln!("usage: mixed-cluster RELEASED TODAYS NEXT      two builds of `service` and one of `next`");
             eprintln!("       mixed-cluster --calls RELEASED TODAYS   two builds of `counters`");
+            eprintln!("       mixed-cluster --store RELEASED STORED   a released build of `service`, and `stored`");
             return ExitCode::from(2);
         }
     };
@@ -75,6 +79,15 @@ fn play_calls(released: &Path, todays: &Path, dir: &Path) -> Result<(), String> 
     let builds = Builds { released: released.into(), todays: todays.into(), next: todays.into() };
     let (dir, names) = (made(dir.join("calls"))?, &calls::NAMES);
     calls::play(&mut Cluster::new(builds, dir, Protection::Keyring, Instant::now(), names, names.len())?)?;
+    println!("all steps passed");
+    Ok(())
+}
+
+fn play_store(released: &Path, stored: &Path, dir: &Path) -> Result<(), String> {
+    println!("a rolling deployment that adds a store");
+    let builds = Builds { released: released.into(), todays: stored.into(), next: stored.into() };
+    let (dir, names) = (made(dir.join("store"))?, &store::NAMES);
+    store::play(&mut Cluster::new(builds, dir, Protection::Keyring, Instant::now(), names, names.len())?)?;
     println!("all steps passed");
     Ok(())
 }

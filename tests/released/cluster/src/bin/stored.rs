@@ -1,0 +1,59 @@
+//! The service with an SQLite store beside its journal, built only against the current tree. Children named `exclusive-*` are exclusive.
+
+#[path = "../serving.rs"]
+mod serving;
+
+use std::sync::OnceLock;
+use std::time::Duration;
+
+use haulout::{BoxError, Child, ChildContext, ChildSpec, ScopeBuilder, Started, Store, Supervisor};
+use serde::{Deserialize, Serialize};
+use serving::Version;
+
+static STORE: OnceLock<Store> = OnceLock::new();
+
+#[derive(Serialize, Deserialize)]
+struct Work {
+    text: String,
+    ballast: Vec<u8>,
+}
+
+impl Child for Work {
+    const KIND: &'static str = "work";
+
+    async fn run(self, ctx: ChildContext) -> Result<(), BoxError> {
+        serving::work(ctx, self.text).await
+    }
+}
+
+impl Version for Work {
+    const NAME: &'static str = "2";
+
+    fn child(id: &str, text: String, ballast: Vec<u8>) -> Result<ChildSpec, BoxError> {
+        let spec = ChildSpec::new(id, &Work { text, ballast })?;
+        Ok(if id.starts_with("exclusive") { spec.exclusive()? } else { spec })
+    }
+
+    fn register(scope: ScopeBuilder) -> ScopeBuilder {
+        scope.kind::<Work>().store(STORE.get().expect("it is opened first").clone())
+    }
+
+    async fn start(supervisor: &Supervisor, spec: ChildSpec, _: Option<Duration>) -> Result<bool, BoxError> {
+        Ok(supervisor.start_child(spec).replicated(1).await? == Started::New)
+    }
+
+    async fn serve(supervisor: &Supervisor, words: &[&str]) -> Result<String, BoxError> {
+        match words {
+            ["store"] => Ok(format!("{:?}", supervisor.store_status().await?)),
+            _ => Err("no such request".into()),
+        }
+    }
+}
+
+#[tokio::main]
+async fn main() -> Result<(), BoxError> {
+    let journal = std::env::args().nth(2).unwrap_or_default();
+    let store = Store::connect(format!("sqlite:{journal}.db")).await?;
+    STORE.get_or_init(|| store.lease(Duration::from_secs(3)));
+    serving::run::<Work>().await
+}
