@@ -202,6 +202,8 @@ pub(crate) struct Context {
     pub(crate) admission: Admission,
     /// The join status that was last reported.
     pub(crate) standing: Standing,
+    /// The last [`Event::JoinRefused`], for scopes that are joined before it is repeated.
+    pub(crate) last_refusal: Option<Event>,
     /// Since when the cluster has not admitted this node.
     shut_out_since: Option<Time>,
     pub(crate) codec: Codec,
@@ -268,6 +270,7 @@ impl Context {
             membership: Membership::new(me, config, birth.rules, swim_seed, now),
             admission: Admission::new(now, config).advertising(birth.addr, birth.rules),
             standing: Standing::Looking,
+            last_refusal: None,
             shut_out_since: None,
             codec,
             links: Links::new(limits.streams_max, limits.stream_backlog_bytes_max),

@@ -118,5 +118,7 @@ pub(crate) fn report_refusal(cx: &mut Context, by: SocketAddr, reason: &str) {
     if !matches!(cx.standing, Standing::Refused { .. }) {
         line!(MEMBERSHIP, [by, reason], warn!(seed = %by, %reason, "a node refused this one; see the reason"));
     }
-    cx.notify_scopes(&Event::JoinRefused { seed: by, reason: reason.into() });
+    let event = Event::JoinRefused { seed: by, reason: reason.into() };
+    cx.notify_scopes(&event);
+    cx.last_refusal = Some(event);
 }

@@ -60,6 +60,9 @@ pub(super) fn join(
     check_store(&setup, store)?;
     scopes.insert(id, Scope::new(cx, setup, store));
     cx.add_scope(id);
+    if let Some(refusal) = cx.last_refusal.clone().filter(|_| cx.size() == 1) {
+        cx.event(id, refusal);
+    }
     if cx.standing != Standing::Looking {
         cx.event(id, Event::Standing(cx.standing.clone()));
     }

@@ -5,6 +5,7 @@ use crate::proto::crdt::ChildKey;
 use crate::proto::testing::Nodes;
 use crate::proto::transport::packet::seal_plaintext;
 use crate::proto::wire::{Ask, Delta, Message, ScopeMessage, encode};
+use crate::proto::{Command, ScopeSetup};
 use crate::spec::ChildId;
 use crate::status::Event;
 
@@ -27,6 +28,13 @@ fn a_node_of_another_cluster_learns_why_it_is_refused() {
     nodes.run_for(Duration::from_secs(5));
     assert!(nodes.nodes.iter().all(|node| node.active().is_empty()));
     let is_why = |event: &Event| matches!(event, Event::JoinRefused { reason, .. } if reason.contains("another"));
+    assert!(nodes.events.iter().any(|(node, event)| *node == 1 && is_why(event)));
+
+    // The refusal is not reported again for a minute, so a scope that is joined now is told at once.
+    nodes.events.clear();
+    let (name, version) = ("later".into(), String::new());
+    let (kinds, labels, children) = Default::default();
+    nodes.call(1, Command::JoinScope(ScopeSetup { name, kinds, weight: 1, labels, version, children, members_min: 1 }));
     assert!(nodes.events.iter().any(|(node, event)| *node == 1 && is_why(event)));
 }
 
