@@ -373,6 +373,11 @@ impl SingleNode {
             Output::Left => self.has_left = true,
             Output::Frame { conn, bytes } => self.peers.handle_frame(conn, &bytes),
             Output::ReadArguments { run, .. } => self.node.handle_child(self.now, run, ChildEvent::Readable),
+            Output::RevokeChild { .. }
+            | Output::Lease { .. }
+            | Output::Store(_)
+            | Output::Loaded { .. }
+            | Output::Saved { .. } => panic!("a node without a store uses one"),
             Output::ResolveSeeds
             | Output::Reply { .. }
             | Output::Event { .. }
