@@ -1,8 +1,7 @@
 # shellcheck shell=bash
 # The steps of `.ci/run` that every commit must pass. Nothing here may depend on the date, on the commit hash or on new random seeds.
 
-# One set for all steps, so that they share a build.
-OPTIONAL_FEATURES=metrics,doctor,postgres,sqlite
+# Commands use `--workspace` even for one test, because that enables all features and so shares one build.
 
 step_format() {
   cargo fmt --all --check
@@ -18,17 +17,11 @@ step_dependencies() {
 }
 
 step_clippy() {
-  cargo clippy --workspace --all-targets -- -D warnings
   # `--all-targets` leaves out tests with `test = false`.
-  cargo clippy --workspace --exclude haulout --test '*' -- -D warnings
-  cargo clippy -p haulout --features "$OPTIONAL_FEATURES" --all-targets -- -D warnings
-  cargo clippy -p haulout --features postgres --lib -- -D warnings
-  cargo clippy -p haulout --features sqlite --lib -- -D warnings
+  cargo clippy --workspace --all-targets --test virtual_time --test faults --test deployment -- -D warnings
   cargo clippy -p haulout --no-default-features --lib -- -D warnings
-  cargo clippy -p haulout --all-targets -- -D warnings --cfg haulout_not_linux
+  cargo clippy -p haulout --lib -- -D warnings --cfg haulout_not_linux
   tests/released/run.sh lint
-  # The other workspaces, with this one's profile so that they share its dependencies.
-  local -x CARGO_PROFILE_DEV_DEBUG=line-tables-only
   cargo clippy --locked --manifest-path benches/peers/Cargo.toml -- -D warnings
   need c++ g++ || fail "libFuzzer needs a C++ compiler (as root: apt-get install g++)"
   cargo clippy --locked --manifest-path fuzz/Cargo.toml --all-targets -- -D warnings
@@ -47,30 +40,25 @@ step_test() {
 }
 
 step_slow_tests() {
-  timeout 1200 cargo test --workspace --tests -- --ignored
+  timeout 1200 cargo test --workspace --test accounts --test logging --test sockets -- --ignored
   timeout 1200 cargo test --workspace --test deployment -- --skip story::
-  timeout 1200 cargo test --workspace --bench flood
-  timeout 1200 cargo test -p haulout --features "$OPTIONAL_FEATURES" --test metrics --test doctor
   broken_example
 }
 
 step_store() {
-  local -a test=(cargo test -p haulout --features "$OPTIONAL_FEATURES")
-  "${test[@]}" --lib --test store_api --no-run
-  cargo build -p haulout --features "$OPTIONAL_FEATURES" --example billing
-  .ci/postgres timeout 600 "${test[@]}" --lib runtime::store -- --include-ignored
-  .ci/postgres timeout 600 "${test[@]}" --test store_api -- --include-ignored
+  cargo test --workspace --lib --test store_api --no-run
+  cargo build --workspace --example billing
+  .ci/postgres timeout 600 cargo test --workspace --lib runtime::store -- --ignored
+  .ci/postgres timeout 600 cargo test --workspace --test store_api -- --ignored
 }
 
 step_released() {
   tests/released/run.sh program
 }
 
-# The digests in `virtual_time` are checked against an unoptimised build too.
 step_simulator() {
   build_simulator
   timeout 1200 cargo test --profile simulation -p haulout-sim --test virtual_time
-  timeout 1200 cargo test --workspace --test virtual_time in_debug_and_release
   [[ -f sim/regression-seeds.txt ]] || fail "sim/regression-seeds.txt is missing"
   export -f simulate fail
   sed -n '/^#/!s/./--seed &/p' sim/regression-seeds.txt | xargs -P "$(nproc)" -I OPTIONS bash -euo pipefail -c "simulate run OPTIONS"

@@ -1,6 +1,23 @@
 # shellcheck shell=bash
 # The steps that only `.ci/run full` runs. They are slow, need tools other than Rust, or may give different results over time.
 
+step_slowest_tests() {
+  timeout 1200 cargo test --workspace --test deploys --test rules -- --ignored
+  timeout 1200 cargo test --workspace --lib -- --ignored --skip runtime::store
+  timeout 1200 cargo test --workspace --bench flood
+  # The digests of an unoptimised build must be those of an optimised one.
+  timeout 1200 cargo test --workspace --test virtual_time in_debug_and_release
+}
+
+# The default steps check all features together.
+step_features() {
+  local feature
+  for feature in doctor metrics postgres sqlite; do
+    cargo clippy -p haulout --features "$feature" --lib -- -D warnings
+  done
+  cargo clippy -p haulout --all-targets -- -D warnings --cfg haulout_not_linux
+}
+
 step_optimised() {
   timeout 1200 cargo run --release --example service_monitor
 }
@@ -50,7 +67,7 @@ step_package() {
 
 # Checks only that the benchmark runs. It is built unoptimised, so its timings are meaningless.
 step_peers() {
-  CARGO_PROFILE_DEV_DEBUG=line-tables-only cargo run --locked --manifest-path benches/peers/Cargo.toml -- --quick
+  cargo run --locked --manifest-path benches/peers/Cargo.toml -- --quick
 }
 
 step_released_api() {
@@ -78,9 +95,8 @@ step_faults() {
 }
 
 step_store_faults() {
-  local -a test=(cargo test -p haulout --features "$OPTIONAL_FEATURES" --test store_processes)
-  "${test[@]}" --no-run
-  .ci/postgres timeout 1200 "${test[@]}" -- --include-ignored
+  cargo test --workspace --test store_processes --no-run
+  .ci/postgres timeout 1200 cargo test --workspace --test store_processes -- --ignored
 }
 
 step_instructions() {

@@ -1,7 +1,7 @@
 //! A bank with a store goes through crashes, pauses, partitions, failures of its database and a full stop, on real processes.
 //!
 //! ```sh
-//! .ci/postgres cargo test --features postgres,sqlite --test store_processes -- --ignored --nocapture
+//! .ci/postgres cargo test --workspace --test store_processes -- --ignored --nocapture
 //! ```
 //!
 //! A test that fails keeps the logs of its processes, and prints where they are.
