@@ -140,6 +140,7 @@ step_seeds() {
   batch swarm "$first" 600 || status=$?
   batch gentle "$first" 400 || status=$?
   batch store "$first" 600 || status=$?
+  target/simulation/haulout-sim on-demand --from "$first" --seeds 200 || status=$?
   unused=$(comm -12 <(unused_invariants swarm) <(unused_invariants gentle) | comm -12 - <(unused_invariants store))
   [[ -z $unused ]] || fail "these invariants checked no case: $unused"
   simulate run --seed "$first" --check-determinism

@@ -5,6 +5,7 @@
 mod calls;
 mod client;
 mod store;
+mod streams;
 
 use std::io;
 use std::net::SocketAddr;
@@ -18,11 +19,14 @@ use crate::config::ConfigError;
 use crate::config::key::{HOW_TO_MAKE, KEYS_MAX, KeyError};
 use crate::config::redact::hide;
 use crate::spec::{ChildId, GROUP_CHILDREN_MAX, Kind, Spec};
+#[cfg(feature = "runtime")]
+pub(crate) use calls::UNAUTHORISED;
 pub use calls::{CallError, InDoubt, Undelivered};
 #[cfg(feature = "runtime")]
 pub(crate) use client::NOT_DURABLE;
 pub use client::{ClientError, ConnectError, WatchError};
 pub use store::{DurabilityError, LoadError, SaveError, StoreError};
+pub use streams::{SendItemError, StreamError};
 
 /// The error returned when a node cannot be started. No socket or thread is left behind.
 #[derive(Debug, Error)]
@@ -537,6 +541,9 @@ pub enum JoinScopeError {
     /// The store cannot be used with these settings.
     #[error(transparent)]
     Store(#[from] StoreError),
+    /// `on_demand_max` names a kind that this node has not registered.
+    #[error("on_demand_max names the kind {0:?}, which this node has not registered: register it, or correct the name")]
+    UnknownKind(Arc<str>),
 }
 
 /// The error returned when `Node::leave` does not complete cleanly.

@@ -90,6 +90,7 @@
 //! | `Superseded` | It is already running on another node. Leave all writes to that run. |
 //! | `StartTimeout` | It is restarted after a delay. |
 //! | `LeaseEnding` | The exclusive child starts again when a node is granted its lock. |
+//! | `Idle` | The child is removed. An on-demand call starts it again. |
 //!
 //! A child can pass state to its next run with `ChildContext::hand_over`. The next run reads it with `ChildContext::inherited`.
 //!
@@ -126,6 +127,8 @@
 //! - [`operations`]: metrics and log messages, and how to respond to them.
 //! - `docs/configuration.md`: every field of [`Config`], keys and key rotation, profiles, limits, `haulout-doctor`.
 //! - `docs/calls.md`: how to call a child from any node, and what to do when a call fails.
+//! - `docs/streams.md`: how a child answers with a stream of items.
+//! - `docs/on-demand.md`, `docs/chat-tutorial.md`: children that are started by their first request and removed when idle.
 //! - `docs/clients.md`: how to call and manage children from outside the cluster.
 //! - `docs/store.md`, `docs/store-databases.md`: durable and exclusive children and saved state, in PostgreSQL or SQLite.
 //! - `docs/placement.md`: where children run, how to spread a few heavy ones evenly, and how to keep them from moving.
@@ -167,6 +170,14 @@ mod clients_page {}
 #[doc = include_str!("../docs/store.md")]
 mod store_page {}
 
+#[cfg(all(doctest, feature = "runtime"))]
+#[doc = include_str!("../docs/on-demand.md")]
+mod on_demand_page {}
+
+#[cfg(all(doctest, feature = "runtime"))]
+#[doc = include_str!("../docs/streams.md")]
+mod streams_page {}
+
 mod config;
 mod error;
 mod logging;
@@ -185,8 +196,8 @@ pub use config::key::{Key, KeyError};
 pub use config::{Config, ConfigError, Limits, Profile, Security};
 pub use error::{
     ApplyError, CallError, ClientError, ConnectError, DurabilityError, InDoubt, JoinScopeError, LeaveError, LoadError,
-    SaveError, SetKeyringError, SpecError, StartError, StartNodeError, StateError, StoreError, TerminateError,
-    Unavailable, Undelivered, UpdateError, WaitError, WatchError, WhereisError,
+    SaveError, SendItemError, SetKeyringError, SpecError, StartError, StartNodeError, StateError, StoreError,
+    StreamError, TerminateError, Unavailable, Undelivered, UpdateError, WaitError, WatchError, WhereisError,
 };
 pub use proto::{Epoch, Figure, FigureKind, InstanceId, ScopeStats, Stats};
 #[cfg(feature = "doctor")]
@@ -195,7 +206,8 @@ pub use runtime::doctor;
 pub use runtime::{
     Apply, BoxError, CallChild, CallEach, Child, ChildContext, ChildRef, ChildWatch, Client, DeleteStateError, Inbox,
     Node, NodeBuilder, Received, Replies, ReplyTo, Request, SavedState, SavedStates, ScopeBuilder, SendToChild,
-    StartChild, StartOrUpdate, Started, StartedOrUpdated, Store, Supervisor, TerminateChild, UpdateChild,
+    StartChild, StartOrUpdate, Started, StartedOrUpdated, Store, StreamSender, Subscribe, Subscription, Supervisor,
+    TerminateChild, UpdateChild,
 };
 pub use spec::{
     ARGS_BYTES_MAX, Applied, ChildId, ChildSpec, GROUP_CHILDREN_MAX, Kind, NAME_BYTES_MAX, NODE_SELECTOR_MAX,

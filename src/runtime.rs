@@ -20,5 +20,8 @@ pub use api::scope_builder::ScopeBuilder;
 pub use api::supervisor::{StartChild, Started, Supervisor, TerminateChild, UpdateChild};
 pub use child::context::{BoxError, Child, ChildContext};
 pub use client::Client;
-pub use rpc::{CallChild, CallEach, ChildRef, ChildWatch, Inbox, Received, Replies, ReplyTo, Request, SendToChild};
+pub use rpc::{
+    CallChild, CallEach, ChildRef, ChildWatch, Inbox, Received, Replies, ReplyTo, Request, SendToChild, StreamSender,
+    Subscribe, Subscription,
+};
 pub use store::{DeleteStateError, SavedState, SavedStates, Store};

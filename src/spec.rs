@@ -7,6 +7,7 @@ mod exclusive;
 mod group;
 mod keep_state;
 mod node_wait;
+mod on_demand;
 mod options;
 mod set;
 mod sort;
@@ -30,6 +31,7 @@ pub use group::GROUP_CHILDREN_MAX;
 pub(crate) use group::group_conflict;
 pub(crate) use keep_state::KEEP_STATE;
 pub use node_wait::NODE_WAIT_MAX;
+pub(crate) use on_demand::ON_DEMAND;
 pub use set::{Applied, ChildSet, Revision};
 pub(crate) use sort::sort_by_id;
 

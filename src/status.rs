@@ -174,6 +174,11 @@ pub enum NotRunning {
     NoLease,
     /// The store keeps the queried node from settling. Contains the message of its [`StoreStatus`].
     StoreBlocks(Arc<str>),
+    /// The child is new and on demand. Its node has reached `on_demand_max`, and too few of its children are idle.
+    WaitingForRoom {
+        /// The name of the node.
+        node: Arc<str>,
+    },
 }
 
 impl fmt::Display for NotRunning {
@@ -183,6 +188,9 @@ impl fmt::Display for NotRunning {
             NotRunning::Unplaced(reason) => return reason.fmt(f),
             NotRunning::WaitingForLock { node, holder } => {
                 return write!(f, "it is waiting on {node} for its lock, which is held by {holder}");
+            }
+            NotRunning::WaitingForRoom { node } => {
+                return write!(f, "it is waiting for room on {node}, which has reached on_demand_max for its kind");
             }
             NotRunning::NoLease => return f.write_str("no member that could run it has a lease: check the store"),
             NotRunning::StoreBlocks(why) => return write!(f, "the queried node has not settled: {why}"),

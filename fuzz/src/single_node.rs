@@ -148,7 +148,7 @@ impl SingleNode {
         };
         let kinds = vec![Kind::new("kind").expect("a kind")];
         let (name, version, children) = ("scope".into(), String::new(), vec![spec(0, 0)]);
-        let setup = ScopeSetup { name, kinds, weight: 100, labels: Vec::new(), version, children, members_min: 1 };
+        let setup = ScopeSetup { name, kinds, weight: 100, labels: Vec::new(), version, children, on_demand_max: Vec::new(), members_min: 1 };
         harness.call(Command::JoinScope(setup));
         // The seeds resolve to no address, so the node does not wait for any.
         harness.take(Step::Seeds(0));
@@ -378,7 +378,9 @@ impl SingleNode {
             | Output::Store(_)
             | Output::Loaded { .. }
             | Output::Saved { .. } => panic!("a node without a store uses one"),
-            Output::ResolveSeeds
+            Output::CloseIfIdle { .. }
+            | Output::Evict { .. }
+            | Output::ResolveSeeds
             | Output::Reply { .. }
             | Output::Event { .. }
             | Output::Members { .. }

@@ -40,7 +40,7 @@ pub use traffic::Traffic;
 use workload::commands::LOOK;
 pub use workload::commands::Request;
 pub(crate) use workload::init_calls::InitCall;
-pub use workload::rpc::Ask;
+pub use workload::rpc::{Ask, StreamPlan, Subscription};
 pub use workload::watches::Watch;
 
 use crate::NodeIdx;
@@ -115,6 +115,8 @@ pub struct Cluster {
     seen: Option<Reply>,
     asks: Vec<Ask>,
     asks_heard: usize,
+    on_demand: workload::rpc::OnDemand,
+    subscriptions: BTreeMap<usize, Subscription>,
     watches: Vec<Watch>,
     init_calls: Vec<InitCall>,
     children_reply: bool,
@@ -245,6 +247,8 @@ impl Cluster {
             seen: None,
             asks: Vec::new(),
             asks_heard: 0,
+            on_demand: workload::rpc::OnDemand::default(),
+            subscriptions: BTreeMap::new(),
             watches: Vec::new(),
             init_calls: Vec::new(),
             children_reply: false,
@@ -652,7 +656,7 @@ impl Cluster {
     fn stop_run(&mut self, at: NodeIdx, boot: u32, run: RunId, shutdown: Shutdown, reason: &StopReason) {
         let now = self.now;
         self.trace.show(now, at, "stop", &(run, shutdown));
-        self.stops_replies(at, run);
+        self.stops_replies(at, run, reason);
         self.note_stop(at, boot, run, reason);
         let (process, journal) = (self.slots[at.0].process.as_mut(), &mut self.journal);
         let how = (shutdown, reason);

@@ -5,4 +5,5 @@ pub mod bench;
 pub mod deploys;
 pub mod detection;
 pub mod groups;
+pub mod on_demand;
 pub mod sweep;

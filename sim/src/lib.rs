@@ -68,7 +68,7 @@ pub use checker::{
 };
 #[cfg(feature = "cli")]
 pub use experiments::bench;
-pub use experiments::{deploys, detection, groups, sweep};
+pub use experiments::{deploys, detection, groups, on_demand, sweep};
 pub use results::{explain, metrics as tally, recording};
 
 pub use base::parallel::for_each_seed;
@@ -78,7 +78,8 @@ pub use checker::verdict::{Class, Verdict, Violation};
 pub use children::{Plan, Start};
 pub use cluster::{
     Ask, Backup, Cluster, Datagram, FIRST_RELEASE, Firewall, NameService, NodeOptions, NodeState, Options, Packet,
-    Passage, Request, Resume, SAVES, STORE, StoreMessage, StorePath, Traffic, Treatment, Watch,
+    Passage, Request, Resume, SAVES, STORE, StoreMessage, StorePath, StreamPlan, Subscription, Traffic, Treatment,
+    Watch,
 };
 pub use invariants::{CaseCounts, Cases, Evidence, Invariant};
 pub use network::{Class as PacketClass, Link};

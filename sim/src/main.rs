@@ -40,6 +40,10 @@ enum Command {
     Detection(command::detection::Detection),
     /// Measures how many children of a group move when a child starts, or when a node joins or leaves.
     Groups(command::groups::Groups),
+    /// Runs many seeds with on-demand children and streams.
+    OnDemand(command::on_demand::OnDemand),
+    /// Measures how many children calls can start per second.
+    FirstCalls(command::on_demand::FirstCalls),
     /// Measures how often children move while a service is deployed.
     Deploys(command::deploys::Deploys),
     /// Lists scenarios, faults, invariants or rules.
@@ -69,6 +73,8 @@ fn main() -> ExitCode {
         Command::Sweep(sweep) => sweep.execute(),
         Command::Detection(detection) => detection.execute(),
         Command::Groups(groups) => groups.execute(),
+        Command::OnDemand(runs) => runs.execute(),
+        Command::FirstCalls(calls) => calls.execute(),
         Command::Deploys(deploys) => deploys.execute(),
         Command::List(list) => list.execute(),
     };

@@ -8,7 +8,10 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use super::{SpecError, Unavailable};
-use crate::status::NotRunning;
+use crate::status::{NotRunning, Unplaced};
+
+/// The text of [`InDoubt::Unsent`] for the reply of an exclusive run that is no longer authorised.
+pub(crate) const UNAUTHORISED: &str = "the exclusive run no longer holds its lock";
 
 /// The error returned when a call to a child produces no reply. The variant tells whether the child may have processed the request.
 ///
@@ -34,6 +37,43 @@ pub enum CallError {
     /// outcome.
     #[error("the request may have been processed: {0}")]
     InDoubt(#[from] InDoubt),
+}
+
+impl CallError {
+    /// Whether the request can be sent again without the risk that it is processed twice. This is `false` for every
+    /// [`InDoubt`](Self::InDoubt), although an idempotent request may be repeated then too.
+    ///
+    /// # Example
+    /// ```
+    /// use haulout::CallError;
+    ///
+    /// fn should_retry(error: &CallError) -> bool {
+    ///     error.is_safe_to_retry() && error.is_temporary()
+    /// }
+    /// assert!(should_retry(&haulout::Undelivered::InboxFull.into()));
+    /// assert!(!should_retry(&haulout::Undelivered::UnknownRequest.into())); // it would fail again
+    /// assert!(!should_retry(&haulout::InDoubt::Lost.into())); // it might be processed twice
+    /// ```
+    #[doc(alias = "is_retryable")]
+    pub fn is_safe_to_retry(&self) -> bool {
+        matches!(self, CallError::Undelivered(_))
+    }
+
+    /// Whether a retry through the same handle can help, because the cause may pass by itself: a timeout, a crash, a full inbox or an
+    /// outage. It is `false` if something has to be changed first, such as the request, the configuration or the deployed code.
+    ///
+    /// This does not say that a retry is [safe](Self::is_safe_to_retry).
+    #[doc(alias = "is_transient")]
+    pub fn is_temporary(&self) -> bool {
+        match self {
+            CallError::Undelivered(why) => why.is_temporary(),
+            CallError::InDoubt(InDoubt::Unreadable(_)) => false,
+            CallError::InDoubt(InDoubt::Unsent(why)) => &**why == UNAUTHORISED,
+            CallError::InDoubt(
+                InDoubt::TimeUp | InDoubt::Dropped | InDoubt::Crashed | InDoubt::Lost | InDoubt::Superseded,
+            ) => true,
+        }
+    }
 }
 
 /// The reason why a child did not process a request.
@@ -99,10 +139,37 @@ pub enum Undelivered {
     /// No node accepted this client before the call timed out. The message lists each seed and its error.
     #[error("no node accepts this client: {0}")]
     NoNode(Arc<str>),
-    /// The child id is invalid. Unlike the other variants, this one cannot be serialized.
+    /// There is no such child, and the call could not start it on demand.
+    #[error("the child could not be started: {reason}")]
+    NotStarted {
+        /// The cause, such as a failing store.
+        reason: Arc<str>,
+        /// Whether the cause can pass without a change of the spec.
+        is_temporary: bool,
+    },
+    /// The call needs a stream or an on-demand child, and another node is of haulout 0.1.0 or 0.1.1. Upgrade that node.
+    #[error("{0}: upgrade haulout on that node")]
+    Unsupported(Arc<str>),
+    /// The child id or spec is invalid. Unlike the other variants, this one cannot be serialized.
     #[error(transparent)]
     #[serde(skip)]
     Spec(#[from] SpecError),
+}
+
+impl Undelivered {
+    fn is_temporary(&self) -> bool {
+        use Undelivered::*;
+        match self {
+            NotRunning(self::NotRunning::Unplaced(why)) => matches!(why, Unplaced::Draining | Unplaced::NotReady),
+            NotRunning(_) | NotReached | NoInbox | InboxFull | NotTaken | NoNode(_) => true,
+            NotStarted { is_temporary, .. } => *is_temporary,
+            Unavailable(why) => matches!(why, self::Unavailable::Busy | self::Unavailable::Store),
+            NotFound | UnknownRequest | Unreadable(_) | Refused(_) | Unwritable(_) | TooLarge { .. } | Name { .. } => {
+                false
+            }
+            NodeTooOld { .. } | Unsupported(_) | Spec(_) => false,
+        }
+    }
 }
 
 /// The reason why it is unknown whether a child processed a request.

@@ -147,6 +147,8 @@ pub(crate) enum ScopeTimer {
     Inquiry(ChildKey, u64),
     /// Take the next turn of each apply.
     Apply,
+    /// A kind was at its limit of on-demand children.
+    Limit(crate::spec::Kind),
     /// Something is due in the store.
     Store,
 }
@@ -229,6 +231,8 @@ pub(crate) struct Context {
     pub(crate) subcommands: Subcommands,
     /// The relaying member, while relayed messages are handled.
     pub(crate) via: Option<Identity>,
+    /// When the last pause ended in which this node may have been declared down.
+    pub(crate) resumed: Option<Time>,
     pub(crate) draining: bool,
     /// A leaving node drains the children up to this stage.
     pub(crate) leave_stage: i8,
@@ -292,6 +296,7 @@ impl Context {
             runs: 0,
             subcommands: Default::default(),
             via: None,
+            resumed: None,
             draining: false,
             leave_stage: i8::MAX,
             state_timeout: STATE_TIMEOUT,

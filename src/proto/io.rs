@@ -110,6 +110,10 @@ pub enum ChildEvent {
     Load,
     /// The run saves this state, or deletes its state. [`Output::Saved`] follows unless the run ends first.
     Save(Option<Bytes>),
+    /// The run has an idle timeout.
+    MayIdle,
+    /// The run has been idle for this long, which is its idle timeout.
+    Idle(Duration),
     /// The run has ended, during or after `init`. None of its code is running any more.
     Exited(Outcome),
 }
@@ -191,6 +195,17 @@ pub enum Command {
         /// A run to exclude, because it no longer accepts calls.
         not: Option<Epoch>,
     },
+    /// Like `Seek`, but start the child if there is none.
+    SeekOrStart {
+        /// The scope.
+        scope: ScopeId,
+        /// The child.
+        id: ChildId,
+        /// As for `Seek`.
+        not: Option<Epoch>,
+        /// The spec of a new child.
+        spec: Arc<Spec>,
+    },
     /// Reply when the status of a child differs from `known`.
     Watch {
         /// The scope.
@@ -212,6 +227,16 @@ pub enum Command {
     },
 }
 
+impl Command {
+    /// Returns the command for a [`CallOutput::Seek`](super::rpc::CallOutput::Seek).
+    pub fn seek(scope: ScopeId, id: ChildId, not: Option<Epoch>, start: Option<Arc<Spec>>) -> Self {
+        match start {
+            Some(spec) => Command::SeekOrStart { scope, id, not, spec },
+            None => Command::Seek { scope, id, not },
+        }
+    }
+}
+
 /// How a node takes part in a scope.
 #[derive(Clone, Debug)]
 pub struct ScopeSetup {
@@ -229,6 +254,8 @@ pub struct ScopeSetup {
     pub children: Vec<ChildSpec>,
     /// How many members, including this one, must be present before the first child of the scope is placed.
     pub members_min: usize,
+    /// The most on-demand children of these kinds on this node.
+    pub on_demand_max: Vec<(Kind, usize)>,
 }
 
 /// The reply to a [`Command`].
@@ -252,7 +279,7 @@ pub enum Reply {
     Ready,
     /// To `WaitUntilRunning`.
     Running(Result<Location, WaitError>),
-    /// To `Seek`.
+    /// To `Seek` and `SeekOrStart`.
     Found(Result<InstanceId, Undelivered>),
     /// To `Watch`.
     Status(Box<ChildStatus>),
@@ -329,6 +356,24 @@ pub enum Output {
         shutdown: Shutdown,
         /// Why the run is stopped.
         reason: StopReason,
+    },
+    /// Call [`Calls::close_if_idle`](super::rpc::Calls::close_if_idle).
+    CloseIfIdle {
+        /// The scope.
+        scope: ScopeId,
+        /// The child.
+        id: ChildId,
+        /// The epoch of its run.
+        epoch: Epoch,
+        /// The run's idle timeout.
+        timeout: Duration,
+    },
+    /// Call [`Calls::evict`](super::rpc::Calls::evict) with the current [`Node::excess`](super::Node::excess).
+    Evict {
+        /// The scope.
+        scope: ScopeId,
+        /// The kind that is at its limit.
+        kind: Kind,
     },
     /// Abort an exclusive run, because its lease has ended. It is never authorised again.
     RevokeChild {

@@ -30,7 +30,7 @@ use super::{
 };
 use crate::config::{Config, ConfigError};
 use crate::error::{StoreError, Unavailable, Undelivered};
-use crate::spec::{ChildId, ChildSpec};
+use crate::spec::{ChildId, ChildSpec, Kind};
 use crate::status::{Location, MemberInfo, NotRunning, Standing, StoreStatus, Which};
 
 mod coordination;
@@ -246,6 +246,7 @@ impl Node {
             | Command::Whereis { scope, .. }
             | Command::AwaitReady { scope }
             | Command::Seek { scope, .. }
+            | Command::SeekOrStart { scope, .. }
             | Command::Watch { scope, .. }
             | Command::WaitUntilRunning { scope, .. } => match self.scopes.get_mut(&scope) {
                 Some(scope) => scope.api().command(cx, request, command),
@@ -402,6 +403,18 @@ impl Node {
     pub fn outrun(&mut self, now: Time, scope: ScopeId, id: &ChildId, epoch: Epoch) {
         self.before_input(now);
         self.in_scope(scope, |scope, cx| scope.runner().outrun(cx, &ChildKey::new(id.clone()), epoch));
+        self.after_input();
+    }
+
+    /// Returns how many on-demand children of a kind have to be stopped to make room.
+    pub fn excess(&self, scope: ScopeId, kind: &Kind) -> usize {
+        self.scopes.get(&scope).map_or(0, |scope| scope.runner_state().excess(kind))
+    }
+
+    /// Stops a run whose inbox was closed because it is idle.
+    pub fn stop_idle(&mut self, now: Time, scope: ScopeId, id: &ChildId, epoch: Epoch) {
+        self.before_input(now);
+        self.in_scope(scope, |scope, cx| scope.runner().stop_idle(cx, &ChildKey::new(id.clone()), epoch));
         self.after_input();
     }
 

@@ -3,7 +3,8 @@
 //! Each node has one [`Calls`]. As a caller it keeps a *lane*, an ordered queue of requests, for each child (`lanes.rs`). As a host it
 //! keeps an inbox for each child that accepts requests (`inboxes.rs`). The two sides talk over dedicated connections and bypass the
 //! protocol loop, which only looks up where a child runs. Local children are called in the same way, without a connection. A client has
-//! lanes too. They all lead to one node, which relays the requests (`relays.rs`).
+//! lanes too. They all lead to one node, which relays the requests (`relays.rs`). A request can be answered by a stream, which
+//! the host sends (`replies.rs`) and the caller buffers (`subscriptions.rs`).
 //!
 //! This module does not decide where a child runs, or interpret requests.
 
@@ -11,13 +12,17 @@ mod connections;
 mod draining;
 mod encryption;
 mod framing;
+mod idle;
 mod inboxes;
 mod keepalive;
 mod lanes;
 mod messages;
 mod relays;
+mod replies;
+mod subscriptions;
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -25,6 +30,7 @@ use bytes::Bytes;
 use super::crdt::Capabilities;
 use super::{ConnId, Epoch, InstanceId, Rules, Time};
 use crate::error::{CallError, Unavailable, Undelivered};
+use crate::spec::Spec;
 use connections::{Connection, Connections, LocalMessage};
 pub use draining::LINGER;
 pub use encryption::{Ciphers, Decryptor, Encryptor};
@@ -32,8 +38,13 @@ pub use framing::{Incoming, MESSAGE_BYTES_MAX, Malformed};
 use inboxes::Inboxes;
 pub use inboxes::{ReplyAddress, Taken};
 use lanes::Lanes;
-pub use messages::{Answer, CallNo, Ended, MarkState, Question, Request, RequestName, Returned, RunMark, Target};
+pub use messages::{
+    Answer, CallNo, Ended, MarkState, Question, Request, RequestName, RequestOptions, Returned, RunMark, Target,
+};
 use relays::Relays;
+use replies::Replies;
+pub use replies::{ItemResult, WINDOW_BYTES};
+use subscriptions::Subscriptions;
 
 /// The largest request and the largest reply, in bytes.
 pub const BODY_BYTES_MAX: usize = 16 << 20;
@@ -55,6 +66,8 @@ pub enum CallOutput<C, W> {
         not: Option<Epoch>,
         /// How long to wait before the lookup.
         pause: Duration,
+        /// The spec with which to start the child if there is none.
+        start: Option<Arc<Spec>>,
     },
     /// Open a connection to a node, and report the result with [`Calls::opened`] or [`Calls::unreachable`].
     Dial(InstanceId),
@@ -107,6 +120,8 @@ enum Effect<W> {
 pub struct Calls<C, W> {
     lanes: Lanes<C>,
     inboxes: Inboxes<W>,
+    replies: Replies<W>,
+    subscriptions: Subscriptions<W>,
     relays: Relays,
     conns: Connections<W>,
     outputs: Outputs<C, W>,
@@ -121,12 +136,21 @@ impl<C, W> Calls<C, W> {
         Calls {
             lanes: Lanes::new(me, rules),
             inboxes: Inboxes::new(rules),
+            replies: Replies::new(),
+            subscriptions: Subscriptions::new(),
             relays: Relays::new(rules),
             conns: Connections::new(CHOKED_BYTES),
             outputs: VecDeque::new(),
             is_draining: false,
             rules,
         }
+    }
+
+    /// Makes this the state of a client, whose node starts on-demand children for it.
+    #[must_use]
+    pub fn of_client(mut self) -> Self {
+        self.conns.is_client = true;
+        self
     }
 
     /// Sets a smaller backlog at which connections choke, so that simulations can reach it.
@@ -167,8 +191,9 @@ impl<C, W> Calls<C, W> {
         self.settle(now, &unsure);
     }
 
-    /// Ends a call now, without waiting for an answer.
+    /// Ends a call now, without waiting for an answer, or drops the stream that it has opened.
     pub fn give_up(&mut self, now: Time, call: CallNo) {
+        self.unsubscribe(call);
         self.lanes.give_up(call, &mut self.conns, &mut self.outputs);
         self.settle(now, &unsure);
     }
@@ -241,16 +266,22 @@ impl<C, W> Calls<C, W> {
     pub fn closed(&mut self, now: Time, conn: ConnId) {
         if let Some(connection) = self.conns.open.remove(&conn) {
             self.outputs.extend(connection.waker.map(CallOutput::Wake));
-            self.inboxes.caller_gone(conn, &mut self.conns);
-            self.forget_client(conn);
+            self.forget_connection(now, conn);
             self.lanes.closed(now, conn, &mut self.conns, &mut self.outputs);
             self.settle(now, &unsure);
         }
     }
 
+    fn forget_connection(&mut self, now: Time, conn: ConnId) {
+        self.inboxes.caller_gone(conn, &mut self.conns);
+        self.end_replies_on(now, conn);
+        self.end_subscriptions_on(conn);
+        self.forget_client(conn);
+    }
+
     /// Handles a message from a caller.
     pub fn handle_question(&mut self, now: Time, conn: ConnId, question: Question, check_mark: CheckMark<'_>) {
-        self.take_question(now, conn, question, check_mark);
+        self.take_question(now, conn, question.into_received(), check_mark);
         self.settle(now, check_mark);
     }
 
@@ -268,9 +299,11 @@ impl<C, W> Calls<C, W> {
             Question::Ask { call, .. } if is_draining => {
                 return self.conns.answer(conn, Answer::Returned { call, why: Returned::AfterReturned });
             }
-            Question::Anew => return self.close_abandoned(conn),
+            Question::Anew => return self.close_abandoned(now, conn),
             Question::Ping => return self.conns.answer(conn, Answer::Pong),
             _ if self.relays.has(conn) => return self.relay(now, conn, question, check_mark),
+            Question::GiveUp { call, .. } => return self.abandon_reply(now, conn, call),
+            Question::Credit { call, bytes } => return self.add_credit(conn, call, bytes),
             _ => {}
         }
         match self.inboxes.handle(now, conn, question, check_mark, &mut self.conns) {
@@ -281,23 +314,41 @@ impl<C, W> Calls<C, W> {
     }
 
     /// Closes the other connections from the same peer, which has abandoned them. Their waiting requests are not delivered.
-    fn close_abandoned(&mut self, conn: ConnId) {
+    fn close_abandoned(&mut self, now: Time, conn: ConnId) {
         let Some(peer) = self.conns.open.get(&conn).map(|connection| connection.peer) else { return };
         let of_peer = |(other, connection): (&ConnId, &Connection<W>)| {
             (*other != conn && other.is_accepted() && connection.peer == peer).then_some(*other)
         };
         for other in self.conns.open.iter().filter_map(of_peer).collect::<Vec<_>>() {
             self.conns.open.remove(&other);
-            self.inboxes.caller_gone(other, &mut self.conns);
-            self.forget_client(other);
+            self.forget_connection(now, other);
             self.outputs.push_back(CallOutput::Close(other));
         }
     }
 
     /// Handles a message from a host.
     pub fn handle_answer(&mut self, now: Time, conn: ConnId, answer: Answer) {
-        self.lanes.handle(now, conn, answer, &mut self.conns, &mut self.outputs);
+        self.take_answer(now, conn, answer);
         self.settle(now, &unsure);
+    }
+
+    fn take_answer(&mut self, now: Time, conn: ConnId, answer: Answer) {
+        match answer {
+            Answer::Item { call, body } => self.receive_item(conn, call, body),
+            Answer::StreamEnded { call, error } => self.end_subscription(conn, call, error),
+            Answer::Opened { call, run } => {
+                let Some(to) = self.lanes.subscribed_to(conn, call).cloned() else { return };
+                self.subscriptions.add(call, conn, to.clone(), self.relays.origin(call));
+                self.lanes.hold(&to);
+                self.lanes.handle(now, conn, answer, &mut self.conns, &mut self.outputs);
+                // The call has failed if a later run had replied before.
+                if !self.lanes.has_seen(&to, &run) {
+                    self.unsubscribe(call);
+                }
+                self.lanes.release(&to);
+            }
+            _ => self.lanes.handle(now, conn, answer, &mut self.conns, &mut self.outputs),
+        }
     }
 
     /// Whether a connection has such a large backlog that nothing should be added to it.
@@ -324,6 +375,7 @@ impl<C, W> Calls<C, W> {
             self.lanes.drained(now, conn, &mut self.conns, &mut self.outputs);
             self.settle(now, &unsure);
         }
+        self.resume_streams(now, conn);
         Some(frame)
     }
 
@@ -348,6 +400,9 @@ impl<C, W> Calls<C, W> {
     /// Returns the next request for a run. If there is none, `waker` is woken when there is.
     pub fn take(&mut self, now: Time, to: &Target, run: RunMark, waker: impl FnOnce() -> W) -> Option<Taken> {
         let taken = self.inboxes.take(now, to, run, waker, &mut self.conns);
+        if let Some(Taken { back, request }) = &taken {
+            self.begin_reply(now, to, *back, request.options.is_subscription);
+        }
         self.settle(now, &unsure);
         taken
     }
@@ -367,20 +422,8 @@ impl<C, W> Calls<C, W> {
     /// Reports that a run has dropped a request unread. If the run takes another one, the request ends with `how`. Otherwise see
     /// [`close_inbox`](Self::close_inbox).
     pub fn leave_unread(&mut self, now: Time, to: &Target, back: ReplyAddress, how: Ended) {
+        self.end_reply(now, back.conn, back.call);
         self.inboxes.leave_unread(to, back, how, &mut self.conns);
-        self.settle(now, &unsure);
-    }
-
-    /// Sends a run's reply, or ends a request without one.
-    pub fn reply(&mut self, now: Time, to: ReplyAddress, reply: Result<Bytes, Ended>) {
-        let ReplyAddress { conn, call, run } = to;
-        self.conns.answer(
-            conn,
-            match reply {
-                Ok(body) => Answer::Replied { call, run, body },
-                Err(how) => Answer::Ended { call, how },
-            },
-        );
         self.settle(now, &unsure);
     }
 
@@ -389,18 +432,22 @@ impl<C, W> Calls<C, W> {
         (self.lanes.len(), self.inboxes.len())
     }
 
+    /// Returns the numbers of replies and streams that runs have open, and of streams that this node receives.
+    pub fn open_replies(&self) -> (usize, usize) {
+        (self.replies.len(), self.subscriptions.len())
+    }
+
     /// Delivers the messages between the two sides of this node, and emits the pending wake-ups and closes.
     fn settle(&mut self, now: Time, check_mark: CheckMark<'_>) {
         loop {
-            if let Some(message) = self.conns.local.pop_front() {
+            // A client learns of its stream before the next message adds an item.
+            if let Some((no, result)) = self.lanes.relayed.pop_front() {
+                self.end_relay(no, result);
+            } else if let Some(message) = self.conns.local.pop_front() {
                 match message {
                     LocalMessage::Question(question) => self.take_question(now, ConnId::LOCAL, question, check_mark),
-                    LocalMessage::Answer(answer) => {
-                        self.lanes.handle(now, ConnId::LOCAL, answer, &mut self.conns, &mut self.outputs);
-                    }
+                    LocalMessage::Answer(conn, answer) => self.take_answer(now, conn, answer),
                 }
-            } else if let Some((no, result)) = self.lanes.relayed.pop_front() {
-                self.end_relay(no, result);
             } else if let Some(no) = self.lanes.taken.pop_front() {
                 self.relay_taken(no);
             } else {

@@ -223,7 +223,7 @@ impl Scope {
             delivery: DeliveryState::default(),
             declarations,
             downgrade: Downgrade::default(),
-            runner: RunnerState::default(),
+            runner: RunnerState::new(setup.on_demand_max),
             api: ApiState::default(),
             store: store.map(|store| Box::new(StoreState::new(store))),
             durability: store.map(|store| Box::new(DurabilityState::new(store))),

@@ -230,6 +230,14 @@ metrics_table! {
     states_saved,
     /// Runs that were stopped because a newer run had loaded their saved state.
     runs_superseded,
+    /// Children that calls on this node or from its clients have started on demand.
+    starts_on_demand,
+    /// New on-demand children that were removed after they had waited 5 s for room on this node (`on_demand_max`).
+    starts_without_room,
+    /// Runs that were stopped as idle, after their idle timeout or to make room.
+    stops_idle,
+    /// On-demand children that were removed because they kept failing.
+    removed_failing,
     /// Requests to the store. One request may carry many commands, loads or saves.
     store_requests,
     /// Requests to the store that failed or timed out. They are repeated.

@@ -355,6 +355,15 @@ pub enum ScopeMessage {
     },
     /// Acknowledges `StateChunk`.
     StateReceipt(ChildKey, Epoch, Receipt),
+    /// Like `Del`, for a child that was removed because nobody used it. Sent only to members with the capability `OnDemand`.
+    DelIdle {
+        /// The child.
+        key: ChildKey,
+        /// The removed version.
+        dot: Dot,
+        /// The highest logical clock that the sender knows.
+        birth: u64,
+    },
 }
 
 /// What a member knows about a watched child.

@@ -74,6 +74,12 @@ impl Client {
         self.access().child(id)
     }
 
+    /// Returns a handle whose calls start the child if there is none. See [`Supervisor::on_demand`](crate::Supervisor::on_demand). Each call
+    /// carries the spec to this client's node, so keep the arguments small.
+    pub fn on_demand(&self, spec: ChildSpec) -> ChildRef {
+        self.access().on_demand(spec)
+    }
+
     /// Sends the same request to many children, like [`Supervisor::call_each`](crate::Supervisor::call_each).
     ///
     /// # Errors

@@ -107,7 +107,7 @@ pub enum StopReason {
     /// that the other run may have written since.
     Superseded {
         /// The name of the other node. `None` if the other members declared this node down, so that any of them may have taken over the
-        /// child, or if an unknown run has loaded the child's saved state.
+        /// child, if an unknown run has loaded the child's saved state, or if one may have ended the child as idle.
         by: Option<Arc<str>>,
     },
     /// The child's `init` took longer than `start_timeout`. The start is retried later.
@@ -115,6 +115,9 @@ pub enum StopReason {
     /// The child is [exclusive](crate::ChildSpec::exclusive), and this node has not renewed its lease in time. The child starts again when
     /// a node is granted its lock.
     LeaseEnding,
+    /// Nobody uses the child: its idle timeout has passed, or its node needs room for another on-demand child. It is removed when this run
+    /// has ended, so save its state now. A state that it hands over is dropped.
+    Idle,
 }
 
 impl fmt::Display for StopReason {
@@ -128,6 +131,7 @@ impl fmt::Display for StopReason {
             StopReason::Superseded { by: Some(by) } => write!(f, "it is also running on {by}"),
             StopReason::Superseded { by: None } => f.write_str("another run may have replaced it"),
             StopReason::LeaseEnding => f.write_str("the lease of this node is ending"),
+            StopReason::Idle => f.write_str("it is idle"),
             StopReason::StartTimeout => f.write_str("its init timed out"),
         }
     }

@@ -12,7 +12,10 @@ mod calls {
     pub(crate) mod connection_faults;
     pub(crate) mod connections;
     pub(crate) mod delivery;
+    pub(crate) mod on_demand;
     pub(crate) mod paused_time;
+    pub(crate) mod retries;
+    pub(crate) mod streams;
     pub(crate) mod values;
     pub(crate) mod watches;
 }

@@ -3,5 +3,6 @@
 mod billing_example;
 mod durable;
 mod exclusive;
+mod on_demand;
 mod saved_state;
 mod support;

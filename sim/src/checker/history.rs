@@ -200,6 +200,7 @@ pub(crate) fn scope_of(command: &Command) -> Option<ScopeId> {
         | Command::Whereis { scope, .. }
         | Command::AwaitReady { scope }
         | Command::Seek { scope, .. }
+        | Command::SeekOrStart { scope, .. }
         | Command::Watch { scope, .. }
         | Command::WaitUntilRunning { scope, .. } => Some(*scope),
         Command::JoinScope(setup) | Command::JoinScopeWithStore(setup, _) => Some(ScopeId::of(&setup.name)),

@@ -55,6 +55,7 @@ impl Cluster {
                 labels: options.labels.clone().into_iter().collect(),
                 version: self.version.clone(),
                 children: options.children.clone(),
+                on_demand_max: self.on_demand_max(&kinds),
                 members_min: 1,
             };
             let join = self.join_command(node, setup);

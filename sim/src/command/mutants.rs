@@ -5,10 +5,11 @@ use std::fmt;
 use std::time::Duration;
 
 use clap::Args;
-use haulout::proto::Rule;
+use haulout::proto::{Rule, Rules};
 use haulout_sim::scenario::span;
+use haulout_sim::trace::TraceText;
 use haulout_sim::wall::Stopwatch;
-use haulout_sim::{Scenario, Verdict, crew};
+use haulout_sim::{Scenario, Verdict, crew, on_demand};
 
 use super::Wrong;
 use super::args::Given;
@@ -53,6 +54,11 @@ const HARMLESS: &[(Rule, &str)] = &[
         Rule::PauseHoldsRequests,
         "after a pause, a run that is about to yield answers callers that have not declared its node down",
     ),
+    (
+        Rule::UnmergedAsksCount,
+        "needs a lost record, and a first call on that member before it is sent again, which is rare",
+    ),
+    (Rule::StaleRunsRemoveNothing, "after a pause, a child that is in use restarts once, as it may after any fault"),
     (Rule::BacklogHoldsRequests, "replies pile up in memory"),
     (Rule::LeaveDrainsCalls, "calls in flight end as in doubt, which is true"),
     (Rule::DownEndsCalls, "few runs have a member that replies within a second of being declared down"),
@@ -210,11 +216,19 @@ const QUICK: &[Rule] = &[
     Rule::CommandsReadFirst,
     Rule::LockIsExclusive,
     Rule::SavesAreFenced,
+    Rule::EndedChildIsStartedAgain,
+    Rule::OnDemandIsLimited,
+    Rule::LostStreamsFail,
 ];
 
 /// Whether a rule has an effect only in a scope with a store. Such rules are tried with the store profile.
 fn is_of_store(rule: Rule) -> bool {
     (Rule::StoreRemembersRemovals as usize..=Rule::OneStorePerScope as usize).contains(&(rule as usize))
+}
+
+/// Whether a rule concerns only on-demand children and streams.
+fn is_of_on_demand(rule: Rule) -> bool {
+    (Rule::EndedChildIsStartedAgain as usize..=Rule::LostStreamsFail as usize).contains(&(rule as usize))
 }
 
 /// How many seeds violated each invariant.
@@ -233,15 +247,18 @@ impl Mutants {
         std::panic::set_hook(Box::new(|_| {}));
         println!("{:<34}  {:>5}  {:>5}  {:>5}  {:>7}  violated", "disabled", "found", "tried", "first", "wall");
         let (mut missed, mut failing) = (Vec::new(), 0);
-        let (of_store, others): (Vec<_>, Vec<_>) = self.mutants().into_iter().partition(|it| is_of_store(it[0]));
-        for (name, given, mutants) in
-            [("nothing", self.given.clone(), others), ("nothing, with a store", self.given.with_store(), of_store)]
-        {
+        let (on_demand, others): (Vec<_>, Vec<_>) = self.mutants().into_iter().partition(|it| is_of_on_demand(it[0]));
+        let (of_store, others): (Vec<_>, Vec<_>) = others.into_iter().partition(|it| is_of_store(it[0]));
+        for (name, given, mutants) in [
+            ("nothing", Some(self.given.clone()), others),
+            ("nothing, with a store", Some(self.given.with_store()), of_store),
+            ("nothing, on demand", None, on_demand),
+        ] {
             if !mutants.is_empty() {
-                let clean = self.findings(&given, &[], &Findings::default())?;
+                let clean = self.findings(given.as_ref(), &[], &Findings::default())?;
                 println!("{name:<34}  {clean}");
                 failing += clean.seeds.len();
-                missed.extend(self.undetected(&given, mutants, &clean)?);
+                missed.extend(self.undetected(given.as_ref(), mutants, &clean)?);
             }
         }
         if missed.is_empty() && failing == 0 {
@@ -253,7 +270,12 @@ impl Mutants {
     }
 
     /// Tries these mutants, and returns the names of those that should have been detected.
-    fn undetected(&self, given: &Given, mutants: Vec<Vec<Rule>>, clean: &Findings) -> Result<Vec<String>, Wrong> {
+    fn undetected(
+        &self,
+        given: Option<&Given>,
+        mutants: Vec<Vec<Rule>>,
+        clean: &Findings,
+    ) -> Result<Vec<String>, Wrong> {
         let mut missed = Vec::new();
         for mutant in mutants {
             let findings = self.findings(given, &mutant, clean)?;
@@ -302,10 +324,11 @@ impl Mutants {
         !why.is_empty()
     }
 
-    /// Runs the seeds without these rules. Invariants that also fail with all rules enabled are ignored.
-    fn findings(&self, given: &Given, without: &[Rule], clean: &Findings) -> Result<Findings, Wrong> {
+    /// Runs the seeds without these rules. Invariants that also fail with all rules enabled are ignored. Without `given`, the runs are
+    /// those of `on-demand`.
+    fn findings(&self, given: Option<&Given>, without: &[Rule], clean: &Findings) -> Result<Findings, Wrong> {
+        let Some(mut given) = given.cloned() else { return Ok(self.findings_on_demand(without, clean)) };
         let began = Stopwatch::start();
-        let mut given = given.clone();
         given.without = without.to_vec();
         let mut findings = Findings::default();
         let scenario = |seed| given.scenario(Some(seed)).map_err(|error| error.to_string());
@@ -320,6 +343,17 @@ impl Mutants {
         }
         findings.took = began.elapsed();
         Ok(findings)
+    }
+
+    fn findings_on_demand(&self, without: &[Rule], clean: &Findings) -> Findings {
+        let (began, mut findings) = (Stopwatch::start(), Findings::default());
+        let rules = without.iter().fold(Rules::default(), |rules, rule| rules.and(*rule));
+        let work = |seed| on_demand::run(seed, rules, TraceText::Off).violations.into_iter().next();
+        crew::each(crew::cores(), self.from..self.from + self.seeds, work, |seed, violation| {
+            findings.add(seed, &violation.map_or(Verdict::Passed, Verdict::Failed), clean);
+            without.is_empty() || !self.first || findings.seeds.is_empty()
+        });
+        Findings { took: began.elapsed(), ..findings }
     }
 }
 

@@ -145,6 +145,7 @@ pub(crate) fn child_called(command: &Command) -> Option<&ChildId> {
         Command::Terminate { id, .. }
         | Command::Whereis { id, .. }
         | Command::Seek { id, .. }
+        | Command::SeekOrStart { id, .. }
         | Command::Watch { id, .. }
         | Command::WaitUntilRunning { id, .. } => Some(id),
         Command::JoinScope(_)
@@ -191,6 +192,7 @@ pub(crate) fn command(command: &Command) -> String {
         Command::Whereis { id, .. } => format!("locate {id}"),
         Command::AwaitReady { .. } => "wait until it is ready".into(),
         Command::WaitUntilRunning { id, .. } => format!("wait until {id} runs"),
+        Command::SeekOrStart { id, .. } => format!("find or start {id}"),
         Command::Seek { id, .. } => format!("find the node that takes requests for {id}"),
         Command::Watch { id, .. } => format!("watch {id}"),
         Command::SetKeyring { keys } => format!("use a new keyring with {} keys", keys.len()),

@@ -13,6 +13,7 @@ mod support;
 /// The life cycle of a child.
 mod children {
     pub(crate) mod listings;
+    pub(crate) mod on_demand;
     pub(crate) mod restarts;
     pub(crate) mod scopes;
     pub(crate) mod start_and_update;

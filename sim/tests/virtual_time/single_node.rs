@@ -67,6 +67,7 @@ impl SingleNode {
             labels: Vec::new(),
             version: String::new(),
             children: vec![spec(CHILD)],
+            on_demand_max: Vec::new(),
             members_min: 1,
         };
         single.node.command(single.now, RequestId(1), Command::JoinScope(setup));

@@ -5,7 +5,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::records::{LABELS_MAX, MemberRecord, RECORD_BYTES_MAX, record_bytes};
-use crate::spec::{EXCLUSIVE, KEEP_STATE, Spec};
+use crate::spec::{EXCLUSIVE, KEEP_STATE, ON_DEMAND, Spec};
 
 /// The prefix of reserved labels. Users can neither see them nor select by them.
 const RESERVED: &str = "haulout:";
@@ -41,11 +41,15 @@ pub enum Capability {
     CallChecks,
     /// Starts children that a call waits for from a reserve of start slots.
     StartReserve,
+    /// Runs on-demand children, and starts them for clients.
+    OnDemand,
+    /// Answers requests with streams, and relays those to clients.
+    Streams,
 }
 
 impl Capability {
     /// The newest capability.
-    const LAST: Capability = Capability::StartReserve;
+    const LAST: Capability = Capability::Streams;
     /// The capabilities of 0.1.1 with their label values, which must never change.
     const LABELLED: [(Capability, &str); 2] =
         [(Capability::NamedArguments, "named-arguments"), (Capability::FollowedLists, "followed-lists")];
@@ -81,7 +85,12 @@ impl Capabilities {
     /// Whether the member can run a child with the options of this spec. Always `false` for an option that this version does not know.
     pub(crate) fn knows_options_of(self, spec: &Spec) -> bool {
         // An exclusive child also needs a lease, which only members that know the option have.
-        let knows = |option| option == EXCLUSIVE || option == KEEP_STATE && self.has(Capability::StateTransfer);
+        let knows = |option| match option {
+            EXCLUSIVE => true,
+            KEEP_STATE => self.has(Capability::StateTransfer),
+            ON_DEMAND => self.has(Capability::OnDemand),
+            _ => false,
+        };
         !spec.has_options() || self.knows_options() && spec.shared_options().all(knows)
     }
 

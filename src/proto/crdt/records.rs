@@ -249,6 +249,9 @@ pub enum ClaimState {
 const LOCK_HELD_BY: &str = "waiting for its lock, which is held by ";
 
 impl Claim {
+    /// The text of a start that waits for room on its node.
+    pub(crate) const WAITING_FOR_ROOM: &str = "waiting for room";
+
     /// Returns the text that names the holder of a child's lock.
     pub(crate) fn lock_held_by(holder: &str) -> String {
         let mut text = format!("{LOCK_HELD_BY}{holder}");
@@ -263,9 +266,10 @@ impl Claim {
         text.strip_prefix(LOCK_HELD_BY)
     }
 
-    /// Whether its member waits for the child's lock, and so has no run.
-    pub(crate) fn is_waiting_for_lock(&self) -> bool {
-        self.state == ClaimState::Starting && self.last_error.as_ref().is_some_and(|it| it.starts_with(LOCK_HELD_BY))
+    /// Whether its member waits for the child's lock or for room, and so has no run.
+    pub(crate) fn is_waiting_to_start(&self) -> bool {
+        let is_wait = |text: &str| text.starts_with(LOCK_HELD_BY) || text == Self::WAITING_FOR_ROOM;
+        self.state == ClaimState::Starting && self.last_error.as_ref().is_some_and(|text| is_wait(text))
     }
 
     /// Whether the child's code may be running on that member.

@@ -38,6 +38,7 @@ impl Pauses {
     pub(super) fn handle_pause(&mut self, cx: &mut Context, scopes: &mut Scopes, duration: Duration) {
         // No member is declared down sooner. A starved process has many short pauses, and asking after each would make them longer.
         let may_be_down = duration >= cx.config.profile.suspicion_min();
+        cx.resumed = if may_be_down { Some(cx.now) } else { cx.resumed };
         for scope in scopes.values_mut() {
             if !cx.rules.lacks(Rule::PauseRestartsWait) {
                 scope.syncer().restart_settling(cx.now);

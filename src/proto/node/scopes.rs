@@ -46,6 +46,9 @@ pub(super) fn join(
     if let Some(twice) = setup.kinds.iter().find(|kind| !kinds.insert(*kind)) {
         return Err(JoinScopeError::DuplicateKind(twice.as_str().into()));
     }
+    if let Some((unknown, _)) = setup.on_demand_max.iter().find(|(kind, _)| !kinds.contains(kind)) {
+        return Err(JoinScopeError::UnknownKind(unknown.as_str().into()));
+    }
     let record_bytes = record_bytes(&setup.version, &setup.kinds, &setup.labels);
     if record_bytes > RECORD_BYTES_MAX || setup.labels.len() > LABELS_MAX {
         return Err(JoinScopeError::RecordTooLarge { bytes: record_bytes, labels: setup.labels.len() });

@@ -156,6 +156,7 @@ impl Nodes {
             labels,
             version: String::new(),
             children,
+            on_demand_max: Vec::new(),
             members_min: 1,
         };
         node.command(now, RequestId(0), Command::JoinScope(setup));
@@ -320,6 +321,8 @@ impl Nodes {
             Output::Members { .. } | Output::Standing(_) | Output::Left => {}
             Output::Calls { .. } | Output::CallFrame { .. } | Output::NoCalls { .. } => {}
             Output::MemberDown { .. }
+            | Output::CloseIfIdle { .. }
+            | Output::Evict { .. }
             | Output::DrainCalls
             | Output::CheckCalls { .. }
             | Output::CallsServed { .. }

@@ -34,7 +34,19 @@ fn a_node_of_another_cluster_learns_why_it_is_refused() {
     nodes.events.clear();
     let (name, version) = ("later".into(), String::new());
     let (kinds, labels, children) = Default::default();
-    nodes.call(1, Command::JoinScope(ScopeSetup { name, kinds, weight: 1, labels, version, children, members_min: 1 }));
+    nodes.call(
+        1,
+        Command::JoinScope(ScopeSetup {
+            name,
+            kinds,
+            weight: 1,
+            labels,
+            version,
+            children,
+            members_min: 1,
+            on_demand_max: Vec::new(),
+        }),
+    );
     assert!(nodes.events.iter().any(|(node, event)| *node == 1 && is_why(event)));
 }
 

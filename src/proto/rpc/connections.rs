@@ -4,12 +4,14 @@ use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
 
-use super::framing::Outgoing;
+use super::framing::{Outgoing, Sequence};
 use super::keepalive::Keepalive;
-use super::messages::{Answer, Question};
+use super::messages::{Answer, CallNo, Question};
+use crate::error::{CallError, Undelivered};
 use crate::proto::crdt::{Capabilities, Capability};
 use crate::proto::wire::values::{EXTENDED, to_plain};
 use crate::proto::{ConnId, InstanceId};
+use crate::status::NotRunning;
 
 /// A choked connection is closed once this many bytes other than replies were queued on it, because its peer keeps sending without reading.
 /// Replies do not count, since no requests from a choked connection are delivered.
@@ -18,7 +20,8 @@ pub(super) const EXCESS_BYTES_MAX: usize = 256 << 20;
 /// A message between the caller and host sides of the same node.
 pub(super) enum LocalMessage {
     Question(Question),
-    Answer(Answer),
+    /// From the local host, or on behalf of a peer that would not understand the question.
+    Answer(ConnId, Answer),
 }
 
 /// The open connections and their backlogs.
@@ -29,6 +32,8 @@ pub(super) struct Connections<W> {
     pub(super) broken: Vec<ConnId>,
     /// The backlog at which a connection is choked. It stays choked until the backlog has halved.
     pub(super) choked_bytes: usize,
+    /// Whether this is a client, whose node starts children for it.
+    pub(super) is_client: bool,
 }
 
 pub(super) struct Connection<W> {
@@ -73,6 +78,7 @@ impl<W> Connections<W> {
             woken: Vec::new(),
             broken: Vec::new(),
             choked_bytes,
+            is_client: false,
         }
     }
 
@@ -81,27 +87,46 @@ impl<W> Connections<W> {
             return self.local.push_back(LocalMessage::Question(question));
         }
         match &mut question {
-            Question::Ask { request, .. } => self.adapt(conn, &mut request.body),
+            Question::Ask { call, request, .. }
+                if request.options.is_subscription && !self.can(conn, Capability::Streams) =>
+            {
+                let node = if self.is_client { "this client's node" } else { "the child's node" };
+                let error = Undelivered::Unsupported(format!("{node} is too old for streams").into()).into();
+                return self.local.push_back(LocalMessage::Answer(conn, Answer::Failed { call: *call, error }));
+            }
+            Question::Ask { request, .. } => {
+                request.options.start.take_if(|_| !self.is_client || !self.can(conn, Capability::OnDemand));
+                self.adapt(conn, &mut request.body);
+            }
             Question::Track { .. } if !self.can(conn, Capability::CallChecks) => return,
             _ => {}
         }
-        self.send(conn, false, |connection| connection.outgoing.push(&question, question.target()));
+        let question = question.into_wire();
+        self.send(conn, false, |connection| {
+            connection.outgoing.push(&question, question.target().map(Sequence::Child))
+        });
     }
 
     pub(super) fn answer(&mut self, conn: ConnId, mut answer: Answer) {
         if conn == ConnId::LOCAL {
-            return self.local.push_back(LocalMessage::Answer(answer));
+            return self.local.push_back(LocalMessage::Answer(conn, answer));
         }
         match &mut answer {
             Answer::Replied { body, .. } => self.adapt(conn, body),
+            Answer::Failed { error, .. } if !self.can(conn, Capability::OnDemand) => to_released(error),
             Answer::Taken { .. } if !self.can(conn, Capability::CallChecks) => return,
             _ => {}
         }
-        self.send(conn, matches!(answer, Answer::Replied { .. }), |connection| {
+        self.send(conn, matches!(answer, Answer::Replied { .. } | Answer::Item { .. }), |connection| {
             connection.unanswered = connection.unanswered.saturating_sub(usize::from(answer.call().is_some()));
             connection.is_draining |= matches!(answer, Answer::Bye);
-            connection.outgoing.push(&answer, None);
+            connection.outgoing.push(&answer, answer.stream().map(Sequence::Stream));
         });
+    }
+
+    /// Passes an item on to a client. It counts as excess, because the child's node does not know of this connection's backlog.
+    pub(super) fn relay_item(&mut self, conn: ConnId, call: CallNo, body: Bytes) {
+        self.send(conn, false, |it| it.outgoing.push(&Answer::Item { call, body }, Some(Sequence::Stream(call))));
     }
 
     /// Converts a request or reply to the encoding that the other end reads.
@@ -112,7 +137,7 @@ impl<W> Connections<W> {
     }
 
     /// Whether the peer of an open connection has a capability.
-    fn can(&self, conn: ConnId, capability: Capability) -> bool {
+    pub(super) fn can(&self, conn: ConnId, capability: Capability) -> bool {
         conn == ConnId::LOCAL || self.open.get(&conn).is_some_and(|connection| connection.capabilities.has(capability))
     }
 
@@ -138,8 +163,27 @@ impl<W> Connections<W> {
         self.open.get(&conn).is_some_and(|connection| connection.is_choked)
     }
 
+    /// Whether streams should wait for the backlog of a connection to shrink.
+    pub(super) fn is_congested(&self, conn: ConnId) -> bool {
+        self.open.get(&conn).is_some_and(|connection| connection.outgoing.waiting_bytes() >= self.choked_bytes / 16)
+    }
+
     /// Whether the backlog of a connection has reached twice the size at which it choked.
     pub(super) fn is_flooded(&self, conn: ConnId) -> bool {
         self.open.get(&conn).is_some_and(|connection| connection.outgoing.waiting_bytes() >= 2 * self.choked_bytes)
+    }
+}
+
+/// Replaces an error that a client of 0.1.1 could not decode, and so would wait for in vain.
+fn to_released(error: &mut CallError) {
+    use NotRunning::{NoLease, StoreBlocks, WaitingForLock, WaitingForRoom};
+
+    if let CallError::Undelivered(
+        Undelivered::NotRunning(WaitingForLock { .. } | NoLease | StoreBlocks(_) | WaitingForRoom { .. })
+        | Undelivered::NotStarted { .. }
+        | Undelivered::Unsupported(_),
+    ) = error
+    {
+        *error = Undelivered::NotReached.into();
     }
 }

@@ -1,7 +1,7 @@
 //! Splits messages into frames for sending, and reassembles them at the other end.
 //!
 //! A frame holds many small messages and at most one chunk of a large message, so a large message does not block small ones. The exception
-//! is later messages for the same child, which wait so that they don't overtake it. A large message never overtakes a small one.
+//! is later messages for the same child or stream, which wait so that they don't overtake it. A large message never overtakes a small one.
 //!
 //! A chunk consists of its payload length, the number of its message (0 for a complete message) and its payload. The payload of a large
 //! message's first chunk begins with the total length.
@@ -13,10 +13,10 @@ use postcard::ser_flavors::Flavor;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::messages::Target;
+use super::messages::{CallNo, Target};
 
-/// The largest message: a request or a reply with its metadata.
-pub const MESSAGE_BYTES_MAX: usize = super::BODY_BYTES_MAX + 2_048;
+/// The largest message: a request or a reply with its metadata, which may include a spec.
+pub const MESSAGE_BYTES_MAX: usize = super::BODY_BYTES_MAX + crate::ARGS_BYTES_MAX + 8_192;
 /// Larger messages are split into chunks of this size, which takes about a millisecond on a slow network.
 const CHUNK_BYTES: usize = 32 * 1024;
 /// Small messages are added to a frame until it reaches this size.
@@ -31,6 +31,24 @@ const LENGTH_BYTES: usize = 4;
 /// The error for an invalid frame, which ends the connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Malformed;
+
+/// A sequence of messages that keep their order.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Sequence<T> {
+    /// The messages to a child.
+    Child(T),
+    /// The messages of a stream.
+    Stream(CallNo),
+}
+
+impl Sequence<&Target> {
+    fn cloned(&self) -> Sequence<Target> {
+        match self {
+            Sequence::Child(to) => Sequence::Child((*to).clone()),
+            Sequence::Stream(call) => Sequence::Stream(*call),
+        }
+    }
+}
 
 /// The send queue of a connection.
 #[derive(Debug, Default)]
@@ -51,15 +69,16 @@ struct Large {
     sent: usize,
     /// It begins when `small_sent` has reached this, so that it follows the small messages that were queued before it.
     after: u64,
-    /// The child, if later messages to it must not overtake this one.
-    to: Option<Target>,
+    /// Set if later messages must not overtake this one.
+    to: Option<Sequence<Target>>,
     behind: Vec<Vec<u8>>,
 }
 
 impl Outgoing {
-    /// Queues a message. Messages to the same child keep their order.
-    pub(super) fn push<M: Serialize>(&mut self, message: &M, to: Option<&Target>) {
-        let before = to.and_then(|to| self.large.iter_mut().rev().find(|large| large.to.as_ref() == Some(to)));
+    /// Queues a message. Messages of the same sequence keep their order.
+    pub(super) fn push<M: Serialize>(&mut self, message: &M, to: Option<Sequence<&Target>>) {
+        let sequence = to.as_ref().filter(|_| !self.large.is_empty()).map(Sequence::cloned);
+        let before = self.large.iter_mut().rev().find(|large| sequence.is_some() && large.to == sequence);
         if let Some(large) = before {
             // Serializing into memory fails only for sequences of unknown length, which no message has.
             let Ok(bytes) = postcard::to_stdvec(message) else { return };
@@ -73,7 +92,7 @@ impl Outgoing {
         });
         if !is_small && let Ok(bytes) = postcard::to_stdvec(message) {
             self.waiting_bytes += bytes.len();
-            self.add(bytes, to.cloned());
+            self.add(bytes, to.as_ref().map(Sequence::cloned));
         }
     }
 
@@ -99,7 +118,7 @@ impl Outgoing {
     }
 
     /// Queues a message whose size is already counted in `waiting_bytes`.
-    fn add(&mut self, bytes: Vec<u8>, to: Option<Target>) {
+    fn add(&mut self, bytes: Vec<u8>, to: Option<Sequence<Target>>) {
         if bytes.len() > CHUNK_BYTES {
             self.numbered = self.numbered % (u32::MAX - 1) + 1;
             let after = self.small_sent + self.small.len() as u64;
@@ -269,11 +288,11 @@ mod tests {
     fn small_messages_pass_large_ones_but_not_to_the_same_child() {
         let (a, b) = (target("a"), target("b"));
         let (mut out, mut incoming, mut came) = (Outgoing::default(), Incoming::default(), Vec::new());
-        out.push(&message(1, 1_000_000), Some(&a));
-        out.push(&message(2, 10), Some(&a));
-        out.push(&message(3, 100_000), Some(&a));
-        out.push(&message(4, 10), Some(&a));
-        out.push(&message(5, 10), Some(&b));
+        out.push(&message(1, 1_000_000), Some(Sequence::Child(&a)));
+        out.push(&message(2, 10), Some(Sequence::Child(&a)));
+        out.push(&message(3, 100_000), Some(Sequence::Child(&a)));
+        out.push(&message(4, 10), Some(Sequence::Child(&a)));
+        out.push(&message(5, 10), Some(Sequence::Child(&b)));
         out.push(&message(6, 200_000), None);
         while let Some(frame) = out.next_frame() {
             assert!(frame.len() <= FRAME_BYTES + 2 * CHUNK_BYTES);
@@ -294,8 +313,8 @@ mod tests {
             let (mut out, mut incoming, mut came) = (Outgoing::default(), Incoming::default(), Vec::new());
             for mark in 0..7_u8 {
                 let body = |size: usize| bytes::Bytes::from(vec![0; SIZES[size % 3]]);
-                out.push(&(Some(mark), body(sizes / 3_usize.pow(mark.into()))), Some(&a));
-                out.push(&(None::<u8>, body(sizes + usize::from(mark))), Some(&b));
+                out.push(&(Some(mark), body(sizes / 3_usize.pow(mark.into()))), Some(Sequence::Child(&a)));
+                out.push(&(None::<u8>, body(sizes + usize::from(mark))), Some(Sequence::Child(&b)));
             }
             while let Some(frame) = out.next_frame() {
                 incoming.read(&frame, |(mark, _): (Option<u8>, bytes::Bytes)| came.extend(mark)).unwrap();

@@ -8,6 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
+use super::idle::{Candidates, Usage};
 use super::messages::{Answer, CallNo, Ended, MarkState, Question, Request, Returned, RunMark, Target};
 use super::{CheckMark, Connections, Effect, REQUESTS_MAX, WAITING_BYTES_MAX};
 use crate::proto::crdt::BucketMap;
@@ -41,6 +42,7 @@ pub(super) struct Inboxes<W> {
     returning: BTreeMap<ConnId, BTreeSet<Target>>,
     /// Children whose runs are waiting although their inboxes contain requests.
     held: BTreeSet<Target>,
+    pub(super) candidates: Candidates,
     rules: Rules,
 }
 
@@ -55,6 +57,7 @@ struct Inbox<W> {
     waker: Option<W>,
     /// Requests that the run has dropped unread. They fail if the run continues, and go to the next run if it returns `Ok`.
     unread: Vec<(ReplyAddress, Ended)>,
+    usage: Usage,
 }
 
 #[derive(Debug)]
@@ -107,7 +110,13 @@ impl<W> Inbox<W> {
 
 impl<W> Inboxes<W> {
     pub(super) fn new(rules: Rules) -> Self {
-        Inboxes { open: BucketMap::default(), returning: BTreeMap::new(), held: BTreeSet::new(), rules }
+        Inboxes {
+            open: BucketMap::default(),
+            returning: BTreeMap::new(),
+            held: BTreeSet::new(),
+            candidates: Candidates::default(),
+            rules,
+        }
     }
 
     /// Opens the inbox of a run.
@@ -122,6 +131,7 @@ impl<W> Inboxes<W> {
             blocked: VecDeque::new(),
             waker: None,
             unread: Vec::new(),
+            usage: Usage::default(),
         };
         if let Some(earlier) = self.open.insert(to.clone(), inbox) {
             self.return_all(&to, earlier, conns);
@@ -144,7 +154,8 @@ impl<W> Inboxes<W> {
         }
     }
 
-    fn return_all(&mut self, to: &Target, inbox: Inbox<W>, conns: &mut Connections<W>) {
+    fn return_all(&mut self, to: &Target, mut inbox: Inbox<W>, conns: &mut Connections<W>) {
+        self.candidates.remove(to, &mut inbox.usage);
         let why = Returned::Closed(inbox.run.epoch);
         for (ReplyAddress { conn, call, .. }, _) in inbox.unread {
             self.return_request(conn, call, to, why, conns);
@@ -200,6 +211,7 @@ impl<W> Inboxes<W> {
                 }
             }
             Question::Anew | Question::GiveUp { .. } | Question::Ping => {}
+            Question::AskWith { .. } | Question::Credit { .. } => {}
             Question::Again { to } => {
                 if let Some(returning) = self.returning.get_mut(&conn) {
                     returning.remove(&to);
@@ -293,9 +305,12 @@ impl<W> Inboxes<W> {
             if is_tracked {
                 conns.answer(conn, Answer::Taken { call });
             }
+            inbox.usage.note_taken();
             return Some(Taken { back: ReplyAddress { conn, call, run }, request });
         }
-        inbox.waker = Some(waker());
+        if inbox.waker.replace(waker()).is_none() {
+            inbox.usage.note_waiting(now);
+        }
         if inbox.blocked.iter().any(|conn| !conns.is_choked(*conn)) {
             self.make_room(to, conns);
         } else if !inbox.waiting.is_empty() {
@@ -339,6 +354,24 @@ impl<W> Inboxes<W> {
     pub(super) fn caller_gone(&mut self, conn: ConnId, conns: &mut Connections<W>) {
         self.returning.remove(&conn);
         self.release(conns);
+    }
+
+    /// Records that no caller waits any more for a request that a run has taken.
+    pub(super) fn note_answered(&mut self, now: Time, to: &Target, run: RunMark) {
+        if let Some(inbox) = self.open.get_mut(to).filter(|inbox| inbox.run == run) {
+            inbox.usage.note_answered(now);
+        }
+    }
+
+    pub(super) fn usage(&mut self, to: &Target) -> Option<(&mut Usage, &mut Candidates)> {
+        Some((&mut self.open.get_mut(to)?.usage, &mut self.candidates))
+    }
+
+    /// Returns when the run of a child will have been idle for `timeout`, if it is waiting for a request and nobody waits for it.
+    pub(super) fn idle_at(&self, to: &Target, timeout: Duration) -> Option<(Time, RunMark)> {
+        let inbox =
+            self.open.get(to).filter(|it| it.waker.is_some() && it.waiting.is_empty() && it.unread.is_empty())?;
+        Some((inbox.usage.idle_at(timeout, self.rules)?, inbox.run))
     }
 
     /// Returns the number of open inboxes.

@@ -5,7 +5,6 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound::{Excluded, Unbounded};
-use std::time::Duration;
 
 use bytes::Bytes;
 use smallvec::SmallVec;
@@ -13,13 +12,11 @@ use smallvec::SmallVec;
 use super::messages::{Answer, CallNo, MarkState, Question, Request, Returned, RunMark, Target};
 use super::{CallOutput, CheckMark, Connections, Outputs};
 use crate::error::{CallError, InDoubt, Unavailable, Undelivered};
-use crate::proto::crdt::BucketMap;
+use crate::proto::crdt::{BucketMap, Capability};
 use crate::proto::{ConnId, Dot, Epoch, InstanceId, Rule, Rules, Time};
 
-/// The first delay before looking up a child again that was not where it was expected. It doubles each time.
-const PAUSE_MIN: Duration = Duration::from_millis(1);
-/// The longest such delay.
-const PAUSE_MAX: Duration = Duration::from_millis(64);
+mod lookups;
+
 /// The most ended versions that are remembered per child.
 const VERSIONS_MAX: usize = 4;
 /// After this many consecutive tries, about 2 s, the lane forgets a run that this node does not otherwise know.
@@ -30,8 +27,8 @@ const UNKNOWN_MARK_TRIES: u32 = 32;
 enum Route {
     /// Not looked up yet.
     Unknown,
-    /// A lookup is in progress.
-    LookingUp,
+    /// A lookup is in progress, which may start the child.
+    LookingUp { may_start: bool },
     /// To this node.
     To(InstanceId),
     /// The host has returned requests on this connection. Nothing is sent until it confirms that it has seen all that were in flight.
@@ -114,16 +111,6 @@ impl Lane {
         }
         self.seen_after = made;
         true
-    }
-
-    /// Requests a lookup of the child, excluding the run `not`.
-    fn seek<C, W>(&mut self, to: &Target, not: Option<Epoch>, out: &mut Outputs<C, W>) {
-        self.route = Route::LookingUp;
-        let pause = match self.tries.checked_sub(1) {
-            Some(doubled) => (PAUSE_MIN * (1 << doubled.min(16))).min(PAUSE_MAX),
-            None => Duration::ZERO,
-        };
-        out.push_back(CallOutput::Seek { to: to.clone(), not, pause });
     }
 }
 
@@ -309,8 +296,8 @@ impl<C> Lanes<C> {
         let can_go = |lane: &&mut Lane| !lane.waiting.is_empty() && lane.behind.is_empty();
         let Some(lane) = self.lanes.get_mut(to).filter(can_go) else { return };
         match lane.route {
-            Route::LookingUp | Route::Halted(..) => {}
-            Route::Unknown => lane.seek(to, None, out),
+            Route::LookingUp { .. } | Route::Halted(..) => {}
+            Route::Unknown => self.seek(to, None, out),
             Route::To(host) => self.send_waiting(now, to, host, conns, out),
         }
     }
@@ -356,44 +343,6 @@ impl<C> Lanes<C> {
 
     pub(super) fn dialling(&mut self, host: InstanceId) {
         self.hosts.entry(host).or_default();
-    }
-
-    /// Handles the result of a lookup.
-    pub(super) fn found<W>(
-        &mut self,
-        now: Time,
-        to: &Target,
-        found: Result<InstanceId, Undelivered>,
-        conns: &mut Connections<W>,
-        out: &mut Outputs<C, W>,
-    ) {
-        let Some(lane) = self.lanes.get_mut(to).filter(|lane| lane.route == Route::LookingUp) else { return };
-        match found {
-            Ok(host) => {
-                lane.route = Route::To(host);
-                self.advance(now, to, conns, out);
-            }
-            Err(why) => {
-                lane.route = Route::Unknown;
-                lane.tries = 0;
-                for no in std::mem::take(&mut lane.waiting) {
-                    self.end(no, Err(why.clone().into()), out);
-                }
-            }
-        }
-    }
-
-    pub(super) fn lookup_timed_out<W>(
-        &mut self,
-        now: Time,
-        to: &Target,
-        conns: &mut Connections<W>,
-        out: &mut Outputs<C, W>,
-    ) {
-        if let Some(lane) = self.lanes.get_mut(to).filter(|lane| lane.route == Route::LookingUp) {
-            lane.route = Route::Unknown;
-            self.advance(now, to, conns, out);
-        }
     }
 
     /// Handles a newly opened connection to a node.
@@ -533,7 +482,7 @@ impl<C> Lanes<C> {
         let leads_there = |route| match route {
             Route::To(to) => Some(to) == host,
             Route::Halted(halted, _) => halted == conn,
-            Route::Unknown | Route::LookingUp => false,
+            Route::Unknown | Route::LookingUp { .. } => false,
         };
         self.reroute(now, leads_there, conns, out);
         for to in behind {
@@ -581,8 +530,15 @@ impl<C> Lanes<C> {
             }
             Answer::Returned { call, why } => self.handle_returned(conn, call, why, conns, out),
             Answer::Ended { call, how } => self.failed(conn, call, how.into(), out),
+            Answer::Failed { call, error: CallError::Undelivered(Undelivered::NotFound) }
+                if self.start_of(call).is_some() && !conns.can(conn, Capability::OnDemand) =>
+            {
+                let why = "there is no such child, and this client's node is too old to start it on demand";
+                self.failed(conn, call, Undelivered::Unsupported(why.into()).into(), out);
+            }
             Answer::Failed { call, error } => self.failed(conn, call, error, out),
-            Answer::Pong => {}
+            Answer::Opened { call, run } => self.replied(conn, call, &run, Bytes::new(), out),
+            Answer::Pong | Answer::Item { .. } | Answer::StreamEnded { .. } => {}
             Answer::Bye => self.part(now, conn, conns, out),
             Answer::Go { to } => {
                 let Some(lane) = self.lanes.get_mut(&to) else { return };
@@ -590,7 +546,7 @@ impl<C> Lanes<C> {
                 if halted == conn {
                     match next {
                         Next::Same(host) => lane.route = Route::To(host),
-                        Next::Seek(not) => lane.seek(&to, not, out),
+                        Next::Seek(not) => self.seek(&to, not, out),
                     }
                     self.advance(now, &to, conns, out);
                 }
@@ -623,6 +579,12 @@ impl<C> Lanes<C> {
         *behind.get_mut(&conn)? -= 1;
         behind.retain(|_, untaken| *untaken > 0);
         behind.is_empty().then_some(to)
+    }
+
+    /// Returns the child of a subscription that was sent on this connection and has not ended.
+    pub(super) fn subscribed_to(&self, conn: ConnId, call: CallNo) -> Option<&Target> {
+        let call = self.calls.get(&call).filter(|call| call.sent == Some(conn))?;
+        call.request.options.is_subscription.then_some(&call.to)
     }
 
     /// Returns the lane of a pending call that was sent on this connection.

@@ -2,13 +2,15 @@
 //!
 //! Add new variants at the end of their enum. A receiver ignores variants that it does not know.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::error::{CallError, InDoubt, Undelivered};
+use crate::error::{CallError, InDoubt, StreamError, Undelivered};
 use crate::proto::crdt::{ChildKey, Key};
 use crate::proto::{Dot, Epoch, InstanceId, ScopeId};
-use crate::spec::{ChildId, NAME_BYTES_MAX};
+use crate::spec::{ChildId, NAME_BYTES_MAX, Spec};
 
 /// The address of a child: its scope and id. Targets are ordered by the hash of the id first.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -105,6 +107,18 @@ pub struct Request {
     pub body: Bytes,
     /// Whether the caller waits for a reply, or only until a run has taken the request.
     pub wants_reply: bool,
+    /// They travel in [`Question::AskWith`].
+    #[serde(skip)]
+    pub options: RequestOptions,
+}
+
+/// What a request can ask for since 0.1.2.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RequestOptions {
+    /// Whether the caller waits for a stream.
+    pub is_subscription: bool,
+    /// The spec with which to start the child if there is none. Only clients send it.
+    pub start: Option<Arc<Spec>>,
 }
 
 /// The number of a call. Each node numbers its calls in increasing order.
@@ -140,7 +154,7 @@ pub enum Question {
     },
     /// The caller has abandoned all its other connections. Requests that are still in transit on them must not be executed.
     Anew,
-    /// The call has ended, whether or not a run has its request. This matters only to a relaying node.
+    /// The call has ended, whether or not a run has its request. Or the caller has dropped its stream.
     GiveUp {
         /// The number of the call.
         call: CallNo,
@@ -156,18 +170,62 @@ pub enum Question {
         /// The child.
         to: Target,
     },
+    /// The wire form of an `Ask` whose request has options. Only to peers with the capabilities for those.
+    AskWith {
+        /// The number of the call.
+        call: CallNo,
+        /// The child.
+        to: Target,
+        /// The remaining timeout, in milliseconds.
+        left_ms: u32,
+        /// The latest run that has replied to the caller's node.
+        seen: Option<RunMark>,
+        /// The request.
+        request: Request,
+        /// Its options.
+        options: RequestOptions,
+    },
+    /// The subscriber has taken items, so the host may send more.
+    Credit {
+        /// The number of the call that opened the stream.
+        call: CallNo,
+        /// The cost of those items.
+        bytes: u32,
+    },
 }
 
 impl Question {
+    /// Returns the form in which the message is sent.
+    pub(super) fn into_wire(self) -> Self {
+        match self {
+            Question::Ask { call, to, left_ms, seen, mut request } if request.options != RequestOptions::default() => {
+                let options = std::mem::take(&mut request.options);
+                Question::AskWith { call, to, left_ms, seen, request, options }
+            }
+            other => other,
+        }
+    }
+
+    /// Reverses [`into_wire`](Self::into_wire).
+    pub(super) fn into_received(self) -> Self {
+        match self {
+            Question::AskWith { call, to, left_ms, seen, request, options } => {
+                Question::Ask { call, to, left_ms, seen, request: Request { options, ..request } }
+            }
+            other => other,
+        }
+    }
+
     /// Returns the child that the message is about, if any.
     pub fn target(&self) -> Option<&Target> {
         match self {
             Question::Ask { to, .. }
+            | Question::AskWith { to, .. }
             | Question::Withdraw { to, .. }
             | Question::Again { to }
             | Question::GiveUp { to, .. }
             | Question::Track { to, .. } => Some(to),
-            Question::Anew | Question::Ping => None,
+            Question::Anew | Question::Ping | Question::Credit { .. } => None,
         }
     }
 }
@@ -219,6 +277,27 @@ pub enum Answer {
         /// The number of the call.
         call: CallNo,
     },
+    /// A run has answered a subscription with a stream. This ends the call.
+    Opened {
+        /// The number of the call.
+        call: CallNo,
+        /// The run.
+        run: RunMark,
+    },
+    /// The next item of a stream.
+    Item {
+        /// The number of the call that opened the stream.
+        call: CallNo,
+        /// The encoded item.
+        body: Bytes,
+    },
+    /// A stream has ended.
+    StreamEnded {
+        /// The number of the call that opened the stream.
+        call: CallNo,
+        /// `None` if the child has finished it.
+        error: Option<StreamError>,
+    },
 }
 
 impl Answer {
@@ -231,10 +310,20 @@ impl Answer {
     pub(super) fn call(&self) -> Option<CallNo> {
         match self {
             Answer::Replied { call, .. }
+            | Answer::Opened { call, .. }
             | Answer::Returned { call, .. }
             | Answer::Ended { call, .. }
             | Answer::Failed { call, .. } => Some(*call),
             Answer::Go { .. } | Answer::Bye | Answer::Pong | Answer::Taken { .. } => None,
+            Answer::Item { .. } | Answer::StreamEnded { .. } => None,
+        }
+    }
+
+    /// Returns the stream that this message continues, if any.
+    pub(super) fn stream(&self) -> Option<CallNo> {
+        match self {
+            Answer::Item { call, .. } | Answer::StreamEnded { call, .. } => Some(*call),
+            _ => None,
         }
     }
 }

@@ -10,8 +10,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::inboxes::RETURNING_MAX;
-use super::lanes::Relayed;
-use super::messages::{Answer, CallNo, MarkState, Question, Returned, RunMark, Target};
+use super::lanes::{Lanes, Relayed};
+use super::messages::{Answer, CallNo, Ended, MarkState, Question, Returned, RunMark, Target};
+use super::subscriptions::RELAYED_MAX;
 use super::{CallOutput, Calls, CheckMark, Connections, REQUESTS_MAX, WAITING_BYTES_MAX};
 use crate::error::{CallError, Undelivered};
 use crate::proto::{ConnId, Rule, Rules, Time};
@@ -86,6 +87,35 @@ impl Client {
         Some(Returned::Full)
     }
 
+    /// Gives the client's mark to the lane. The lane is shared with other callers, so it takes only marks that this node can confirm.
+    /// Returns a mark that is waived, or why the request must be returned.
+    fn pass_mark<C>(
+        &mut self,
+        now: Time,
+        to: &Target,
+        seen: Option<RunMark>,
+        lanes: &mut Lanes<C>,
+        check_mark: CheckMark<'_>,
+    ) -> Result<Option<RunMark>, Returned> {
+        let state = seen.filter(|seen| !lanes.has_seen(to, seen)).map(|seen| check_mark(to, &seen));
+        let is_new = now.since(self.connected) < UNKNOWN_MARK_WAIT;
+        self.has_foreign_marks |= state == Some(MarkState::Unknown);
+        match state {
+            None | Some(MarkState::Over) => Ok(None),
+            Some(MarkState::Live(seen)) => {
+                lanes.note_seen(to, seen);
+                Ok(None)
+            }
+            Some(MarkState::Unknown) if !is_new => Ok(seen),
+            // A busy protocol loop must not delay calls. The client itself refuses the reply of an older run.
+            Some(MarkState::Unsure) if !is_new && !self.has_foreign_marks => Ok(None),
+            Some(MarkState::Unknown | MarkState::Unsure) => {
+                self.returning.insert(to.clone());
+                Err(Returned::Behind)
+            }
+        }
+    }
+
     /// Invites the client to send requests for a child again, now or when there is room.
     fn invite<W>(&mut self, conn: ConnId, to: Target, conns: &mut Connections<W>) {
         if self.load_of(&to) > CHILD_LOAD_MAX / 2 || self.recalled.contains_key(&to) {
@@ -148,6 +178,11 @@ impl Relays {
         self.clients.insert(conn, Client { connected: now, ..Client::default() });
     }
 
+    /// Returns the client for which a call is relayed, and its number for the call.
+    pub(super) fn origin(&self, no: CallNo) -> Option<(ConnId, CallNo)> {
+        self.under_way.get(&no).map(|relay| (relay.conn, relay.call))
+    }
+
     /// Whether a connection is from a client.
     pub(super) fn has(&self, conn: ConnId) -> bool {
         self.clients.contains_key(&conn)
@@ -157,34 +192,27 @@ impl Relays {
 impl<C, W> Calls<C, W> {
     /// Handles a message from a client.
     pub(super) fn relay(&mut self, now: Time, conn: ConnId, question: Question, check_mark: CheckMark<'_>) {
-        let Calls { lanes, relays, conns, outputs, .. } = self;
+        let Calls { lanes, relays, subscriptions, conns, outputs, .. } = self;
         let Some(client) = relays.clients.get_mut(&conn) else { return };
         if client.returning.len() + client.crowded_out.len() > RETURNING_MAX {
             return conns.broken.push(conn);
         }
         match question {
             Question::Ask { call, .. } if client.numbers.contains_key(&call) => conns.broken.push(conn),
+            Question::Ask { call, .. } if subscriptions.of_client(conn, call).is_some() => conns.broken.push(conn),
+            Question::Ask { call, request, .. }
+                if request.options.is_subscription && subscriptions.relayed_len(conn) >= RELAYED_MAX =>
+            {
+                let how = Ended::Refused(format!("a client may have {RELAYED_MAX} open streams: drop some"));
+                conns.answer(conn, Answer::Ended { call, how });
+            }
             Question::Ask { call, to, left_ms, seen, request } => {
                 if let Some(why) = client.refusal(&to, conns.is_choked(conn), relays.rules) {
                     return conns.answer(conn, Answer::Returned { call, why });
                 }
-                // The lane is shared with other callers, so it takes only marks that this node can confirm.
-                let state = seen.filter(|seen| !lanes.has_seen(&to, seen)).map(|seen| check_mark(&to, &seen));
-                let is_new = now.since(client.connected) < UNKNOWN_MARK_WAIT;
-                client.has_foreign_marks |= state == Some(MarkState::Unknown);
-                let waived = match state {
-                    None | Some(MarkState::Over) => None,
-                    Some(MarkState::Live(seen)) => {
-                        lanes.note_seen(&to, seen);
-                        None
-                    }
-                    Some(MarkState::Unknown) if !is_new => seen,
-                    // A busy protocol loop must not delay calls. The client itself refuses the reply of an older run.
-                    Some(MarkState::Unsure) if !is_new && !client.has_foreign_marks => None,
-                    Some(MarkState::Unknown | MarkState::Unsure) => {
-                        client.returning.insert(to);
-                        return conns.answer(conn, Answer::Returned { call, why: Returned::Behind });
-                    }
+                let waived = match client.pass_mark(now, &to, seen, lanes, check_mark) {
+                    Ok(waived) => waived,
+                    Err(why) => return conns.answer(conn, Answer::Returned { call, why }),
                 };
                 let load = request.body.len().max(LOAD_MIN);
                 let relay = Relay { conn, call, to, load, waived, is_recalled: false };
@@ -198,6 +226,10 @@ impl<C, W> Calls<C, W> {
             }
             Question::GiveUp { call, .. } => {
                 client.numbers.get(&call).into_iter().for_each(|no| lanes.give_up(*no, conns, outputs));
+                subscriptions.of_client(conn, call).into_iter().for_each(|no| self.unsubscribe(no));
+            }
+            Question::Credit { call, bytes } => {
+                subscriptions.of_client(conn, call).into_iter().for_each(|no| self.give_credit(no, bytes));
             }
             Question::Track { call, .. } => {
                 client.numbers.get(&call).into_iter().for_each(|no| lanes.track(*no, conns))
@@ -206,7 +238,7 @@ impl<C, W> Calls<C, W> {
                 client.returning.remove(&to);
                 client.invite(conn, to, conns);
             }
-            Question::Anew | Question::Ping => {}
+            Question::Anew | Question::Ping | Question::AskWith { .. } => {}
         }
     }
 
@@ -221,7 +253,11 @@ impl<C, W> Calls<C, W> {
             Ok((run, body)) => {
                 // A new cluster numbers runs from 1 again, and the client would refuse a lower number than it has seen.
                 let higher = relay.waived.filter(|seen| seen.is_same_version(&run) && seen.epoch.run > run.epoch.run);
-                self.conns.answer(conn, Answer::Replied { call, run: higher.unwrap_or(run), body });
+                let (run, is_stream) = (higher.unwrap_or(run), self.subscriptions.contains(no));
+                self.conns.answer(
+                    conn,
+                    if is_stream { Answer::Opened { call, run } } else { Answer::Replied { call, run, body } },
+                );
             }
             Err(CallError::Undelivered(Undelivered::Unavailable(_))) => {
                 client.returning.insert(relay.to.clone());

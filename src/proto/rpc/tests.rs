@@ -10,6 +10,7 @@ use crate::spec::ChildId;
 
 mod backlog;
 mod closing;
+mod streams;
 
 const CONN: ConnId = ConnId(1);
 
@@ -30,7 +31,12 @@ fn run(version: u64, run: u32) -> RunMark {
 }
 
 fn request(text: &str) -> Request {
-    Request { name: RequestName::new("say").unwrap(), body: text.to_owned().into(), wants_reply: true }
+    Request {
+        name: RequestName::new("say").unwrap(),
+        body: text.to_owned().into(),
+        wants_reply: true,
+        options: Default::default(),
+    }
 }
 
 type Part = Calls<u32, &'static str>;

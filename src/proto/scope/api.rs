@@ -20,10 +20,12 @@ use crate::spec::{ChildId, ChildSpec};
 mod apply;
 mod call_routing;
 mod listing;
+mod on_demand;
 mod search;
 mod watch;
 
 pub(crate) use listing::Listing;
+use on_demand::Unmerged;
 use search::{Purpose, Search};
 use watch::Inquiry;
 
@@ -36,6 +38,7 @@ pub(crate) struct ApiState {
     for_store: Vec<(RequestId, Command)>,
     searches: BTreeMap<u64, Search>,
     inquiries: BTreeMap<ChildKey, Inquiry>,
+    pub(super) unmerged: Unmerged,
     /// Until when applies wait for their earlier starts to be delivered.
     applies_paused_until: Time,
 }
@@ -147,6 +150,13 @@ impl Api<'_> {
             Command::AwaitReady { .. } => cx.reply(request, Reply::Ready),
             Command::WaitUntilRunning { id, .. } => self.wait_until_running(cx, request, ChildKey::new(id)),
             Command::Seek { id, not, .. } => self.look_up(cx, request, ChildKey::new(id), not),
+            Command::SeekOrStart { ref id, not, ref spec, .. } => {
+                let key = ChildKey::new(id.clone());
+                match self.table.has_store() && self.needs_start(&key, spec) {
+                    true => self.state.for_store.push((request, command)),
+                    false => self.start_on_demand(cx, request, (key, not), spec),
+                }
+            }
             Command::Watch { id, known, .. } => self.watch(cx, request, &ChildKey::new(id), known),
             Command::JoinScope(_)
             | Command::JoinScopeWithStore(..)

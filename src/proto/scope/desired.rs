@@ -174,7 +174,9 @@ impl Writer<'_> {
             cx.stats.replaced_over += u64::from(new.dot.writer != self.table.me());
             return;
         }
-        if old.dot.writer == self.table.me() && !new.value.spec.is_same(&old.value.spec) && !old.is_ended() {
+        // A call accepts any spec.
+        let is_promised = || !old.is_ended() && !old.value.spec.is_on_demand();
+        if old.dot.writer == self.table.me() && !new.value.spec.is_same(&old.value.spec) && is_promised() {
             let lost = Box::new(old.value.spec.shown());
             cx.stats.starts_lost += 1;
             cx.event(self.table.scope(), Event::StartLost { id: key.id().clone(), lost });

@@ -45,6 +45,10 @@ impl Scope {
                 }
                 self.delivery().note_removal(cx, sender, key, dot);
             }
+            ScopeMessage::DelIdle { key, dot, birth } => {
+                self.delivery().note_maybe_idle(cx, &key, dot);
+                self.route(cx, from, ScopeMessage::Del { key, dot, birth, direct: false });
+            }
             ScopeMessage::Ack(key, dot) => {
                 if self.delivery().acknowledge_batch(sender, dot) {
                     self.api().schedule_apply(cx);
@@ -88,7 +92,8 @@ impl Scope {
             ScopeMessage::Inquiry(token, key) => self.api().answer_inquiry(cx, from, token, key),
             ScopeMessage::Report(token, key, report) => self.api().handle_report(cx, (sender, token), &key, report),
             ScopeMessage::Wanted(key, level) => {
-                self.waiters.demand_mut().add_wanted(cx.now, &mut self.table, &key, level)
+                self.waiters.demand_mut().add_wanted(cx.now, &mut self.table, &key, level);
+                self.runner().tell_caller(cx, from, &key);
             }
         }
     }
@@ -109,6 +114,7 @@ impl Scope {
 
     fn handle_ask(&mut self, cx: &mut Context, from: InstanceId, ask: &Ask) {
         self.writer().merge_ask(cx, ask);
+        self.api.unmerged.note(&self.table, &ask.key, ask.version);
         self.delivery().handle_ack(cx, from, &ask.key, ask.version);
         self.reconcile_dirty(cx);
         self.runner().handle_ask(cx, from, ask);

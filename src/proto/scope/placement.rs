@@ -66,12 +66,16 @@ impl Owners<'_> {
 
     /// Explains why a child has no owner.
     pub(super) fn unplaced_reason(self, key: &ChildKey, record: &Record<Desired>) -> Unplaced {
-        let spec = &record.value.spec;
         let claims = self.table.claims(key).map(|(_, claim)| claim);
         let mut declined = claims.filter(|claim| claim.state == ClaimState::Declined && claim.version == record.dot);
         if let Some(error) = declined.find_map(|claim| claim.last_error.as_ref()) {
             return Unplaced::Declined(error.as_str().into());
         }
+        self.why_none_is_eligible(&record.value.spec)
+    }
+
+    /// Explains why no member may own a child with this spec.
+    pub(super) fn why_none_is_eligible(self, spec: &Spec) -> Unplaced {
         let knowing = self.roster.iter().map(|(_, member)| member).filter(|member| member.knows_kind(spec));
         let mut selected = knowing.clone().filter(|member| member.is_selected(spec)).peekable();
         if knowing.count() == 0 {

@@ -16,6 +16,7 @@ use super::waiters::Waiters;
 use crate::proto::base::start_budget::Attempt;
 use crate::proto::crdt::ChildKey;
 use crate::proto::{RunId, RunTable, Time};
+use crate::spec::Kind;
 
 mod answering;
 mod argument_check;
@@ -23,12 +24,15 @@ mod ask_queue;
 mod asking;
 mod claims;
 mod declines;
+mod idle;
 mod leaving;
+mod limits;
 mod prepare;
 mod progress;
 mod reconcile;
 mod restarts;
 mod start_slots;
+mod start_wait;
 mod store_requests;
 mod supervision;
 #[cfg(test)]
@@ -38,6 +42,8 @@ use argument_check::ArgumentChecks;
 use ask_queue::AskQueue;
 use claims::DelayedClaims;
 use declines::Declines;
+use idle::IdleReports;
+use limits::Limits;
 use prepare::Preparations;
 use progress::Progress;
 use start_slots::SlotQueues;
@@ -57,11 +63,22 @@ pub(crate) struct RunnerState {
     preparations: Preparations,
     delayed_claims: DelayedClaims,
     declines: Declines,
+    idle_reports: IdleReports,
+    limits: Limits,
     /// The position in the table at which the audit continues.
     audited: usize,
 }
 
 impl RunnerState {
+    pub(super) fn new(on_demand_max: Vec<(Kind, usize)>) -> Self {
+        RunnerState { limits: Limits::new(on_demand_max), ..RunnerState::default() }
+    }
+
+    /// Returns how many on-demand children of a kind have to be stopped to make room.
+    pub(crate) fn excess(&self, kind: &Kind) -> usize {
+        self.limits.excess(kind)
+    }
+
     /// Returns the child of a run, if the run belongs to this scope.
     pub(crate) fn child_of(&self, run: RunId) -> Option<&ChildKey> {
         self.runs.get(run)

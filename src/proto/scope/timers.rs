@@ -51,6 +51,7 @@ impl Scope {
             ScopeTimer::Search(token) => self.api().retry_search(cx, token),
             ScopeTimer::Inquiry(key, token) => self.api().retry_inquiry(cx, &key, token),
             ScopeTimer::Apply => self.api().continue_applies(cx),
+            ScopeTimer::Limit(kind) => self.runner().check_limit(cx, &kind),
             ScopeTimer::Store => self.durability().into_iter().for_each(|mut it| it.handle_timer(cx)),
         }
     }
@@ -62,6 +63,7 @@ impl Scope {
         let (downgrade, mut writer) = self.downgrade();
         downgrade.rewrite_some(cx, &mut writer);
         self.waiters.demand_mut().expire(cx.now);
+        self.api.unmerged.prune(&self.table);
         self.transfers().drop_outdated_states(cx);
         self.runner().continue_trials();
         self.reconcile_dirty(cx);

@@ -334,6 +334,28 @@ pub enum Rule {
     LiveClusterIsAwaited,
     /// A node whose store is not that of the other members runs nothing.
     OneStorePerScope,
+    /// A call whose on-demand child has ended before it took the request starts the child again.
+    EndedChildIsStartedAgain,
+    /// A member that was asked for a version that it has not merged permits no start against its own on-demand version, and writes none.
+    UnmergedAsksCount,
+    /// A run is not idle while a caller waits for a reply or a stream.
+    OpenRepliesPreventIdle,
+    /// An on-demand run is not idle before its first request, for a second.
+    FirstRequestIsAwaited,
+    /// A run is stopped as idle only after the store has answered.
+    IdleStopsAwaitStore,
+    /// A run that may have been replaced does not remove its child as idle.
+    StaleRunsRemoveNothing,
+    /// A run whose child may have been removed as idle is not told that it was terminated.
+    IdleIsNoTerminate,
+    /// A new on-demand child waits for room on its node.
+    OnDemandIsLimited,
+    /// A stream sends only while it has credit.
+    StreamsNeedCredit,
+    /// The streams of a run end with it, even if its tasks still hold them.
+    StreamsEndWithRun,
+    /// A stream whose connection ends fails.
+    LostStreamsFail,
 }
 }
 

@@ -71,6 +71,7 @@ impl ScopeMessage {
             ScopeMessage::Put(..)
             | ScopeMessage::PutDirect(..)
             | ScopeMessage::Del { .. }
+            | ScopeMessage::DelIdle { .. }
             | ScopeMessage::Ack(..)
             | ScopeMessage::PutOwned(..)
             | ScopeMessage::DelOwned(..)

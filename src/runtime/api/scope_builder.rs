@@ -51,6 +51,7 @@ impl ScopeBuilder {
             version: String::new(),
             children: Vec::new(),
             members_min: 1,
+            on_demand_max: Vec::new(),
         };
         ScopeBuilder { node, setup, runners: BTreeMap::new(), store: None, error: None }
     }
@@ -201,6 +202,33 @@ impl ScopeBuilder {
     #[doc(alias = "database", alias = "persistence", alias = "durable")]
     pub fn store(mut self, store: Store) -> Self {
         self.store = Some(store);
+        self
+    }
+
+    /// Limits the [on-demand](Supervisor::on_demand) children of a kind on this node. Default: no limit. 0 counts as 1.
+    ///
+    /// To make room for another one, the least recently used idle child is stopped as if its [idle timeout](crate::Inbox::idle_timeout) had
+    /// passed. If none is idle, the new child waits, and its calls time out with
+    /// [`NotRunning::WaitingForRoom`](crate::NotRunning::WaitingForRoom). A child that moves here or is taken over does not wait, so the node
+    /// can exceed the limit until enough children are idle.
+    ///
+    /// # Errors
+    /// [`join`](Self::join) returns [`JoinScopeError::UnknownKind`] if the kind is not registered.
+    ///
+    /// # Example
+    /// ```no_run
+    /// # async fn room(_: haulout::ChildContext, _: bytes::Bytes) -> Result<(), haulout::BoxError> { Ok(()) }
+    /// # async fn example(node: haulout::Node) -> Result<(), haulout::BoxError> {
+    /// let supervisor = node.scope("chat").kind_fn("room", room).on_demand_max("room", 10_000).join().await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    #[doc(alias = "lru", alias = "capacity", alias = "evict")]
+    pub fn on_demand_max(mut self, kind: impl AsRef<str>, children: usize) -> Self {
+        match Kind::new(kind.as_ref()) {
+            Ok(kind) => self.setup.on_demand_max.push((kind, children)),
+            Err(error) => self.fail(error.into()),
+        }
         self
     }
 

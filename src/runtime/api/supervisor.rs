@@ -369,6 +369,37 @@ impl Supervisor {
         self.access().child(id)
     }
 
+    /// Returns a handle whose calls start the child if there is none. Nothing happens until the first call.
+    ///
+    /// An existing child with this id is used whatever its spec is, so two versions of a service do not replace each other's children.
+    /// Racing first calls on several nodes start one run. From then on the child is supervised like any other, until it [is
+    /// idle](crate::Inbox::idle_timeout), [has to make room](crate::ScopeBuilder::on_demand_max), keeps failing, completes or is
+    /// terminated. A call that meets its end starts it again.
+    ///
+    /// A first call costs a start, which asks every member, and a read from the store if the scope has one. Later calls cost the same as
+    /// through [`child`](Self::child). Nodes of haulout 0.1.0 and 0.1.1 run no on-demand children. The option is stored in the node selector
+    /// under `haulout:options`, which counts as one of its 8 labels.
+    ///
+    /// # Errors
+    /// Returned by the calls, which leave no child behind: [`NotRunning`](crate::Undelivered::NotRunning) if no member could run it,
+    /// [`NotStarted`](crate::Undelivered::NotStarted) if the store is down or the scope is full, and
+    /// [`Unsupported`](crate::Undelivered::Unsupported) if the nodes are too old.
+    ///
+    /// # Example
+    /// ```no_run
+    /// # #[derive(serde::Serialize, serde::Deserialize)] struct Post { text: String }
+    /// # impl haulout::Request for Post { const NAME: &'static str = "post"; type Reply = (); }
+    /// # async fn example(supervisor: haulout::Supervisor) -> Result<(), haulout::BoxError> {
+    /// let room = supervisor.on_demand(haulout::ChildSpec::raw("room/7", "room", "")?);
+    /// room.call(Post { text: "hello".into() }).await?; // starts the room if there is none
+    /// # Ok(())
+    /// # }
+    /// ```
+    #[doc(alias = "virtual_actor", alias = "grain", alias = "get_or_start", alias = "entity")]
+    pub fn on_demand(&self, spec: ChildSpec) -> ChildRef {
+        self.access().on_demand(spec)
+    }
+
     /// Sends the same request to many children: all that this node lists when the future is awaited, or only those [of a
     /// kind](CallEach::of_kind) or [with an id prefix](CallEach::with_prefix). Costs one listing, plus one call per child.
     ///

@@ -20,13 +20,13 @@ use super::state_use::{Reading, StateUse};
 use super::stop_signal::{PendingWakes, StopLevel, StopNotice, StopSignal, Unread};
 use super::store_use::StoreUse;
 use super::tasks::shortened;
-use crate::error::{SpecError, StateError};
+use crate::error::{SpecError, StateError, StreamError};
 use crate::proto::rpc::{Ended, ReplyAddress, RunMark, Target};
 use crate::proto::{ChildEvent, Epoch, RunId, ScopeId, StartChild, Time};
 use crate::runtime::clock::Clock;
 use crate::runtime::observe::log_writer::NodeSpan;
 use crate::runtime::rpc::{Access, ChildRef, Dispatcher, Inbox, InboxReader};
-use crate::spec::ChildId;
+use crate::spec::{ChildId, ChildSpec, Kind};
 use crate::status::reasons::{StartReason, StateStatus, StopReason};
 
 /// The error type of children. Listings and events show its message, truncated to 256 bytes.
@@ -502,6 +502,12 @@ impl ChildContext {
         Access::of_node(&self.inner.start_info.services.dispatcher, self.scope_id()).child(id)
     }
 
+    /// Returns a handle whose calls start another child of this scope if there is none. See
+    /// [`Supervisor::on_demand`](crate::Supervisor::on_demand).
+    pub fn on_demand(&self, spec: ChildSpec) -> ChildRef {
+        Access::of_node(self.dispatcher(), self.scope_id()).on_demand(spec)
+    }
+
     /// Runs the child's `init` and records its calls as dependencies.
     pub(crate) fn in_init<F: Future>(&self, init: F) -> impl Future<Output = F::Output> + use<F> {
         self.inner.start_info.services.dispatcher.in_init(self.inner.run, init)
@@ -521,7 +527,39 @@ impl ChildContext {
 
     /// Whether the reader of this generation still owns the inbox.
     pub(crate) fn has_inbox(&self, generation: u32) -> bool {
-        self.inner.signal.generation() == Some(generation)
+        self.inner.signal.reader().is_some_and(|(_, current)| current == generation)
+    }
+
+    /// Returns the mark under which the inbox is open.
+    pub(crate) fn inbox_run(&self) -> Option<RunMark> {
+        self.inner.signal.reader().map(|(run, _)| run)
+    }
+
+    /// Opens the inbox of an on-demand run that is starting.
+    pub(crate) fn open_on_demand(&self, run: RunMark, kind: &Kind) {
+        let to = self.target();
+        // Under the dispatcher's lock, so that the inbox cannot be closed in between.
+        self.dispatcher().with(|calls, now| {
+            if self.inner.signal.open_inbox_early(&to, run) {
+                calls.open_on_demand(now, &to, run, kind);
+            }
+        });
+    }
+
+    /// Answers a request with a stream. Returns `false` if this run may not reply any more.
+    pub(crate) fn open_stream(&self, back: ReplyAddress) -> bool {
+        // Under the dispatcher's lock, so that the end of the run finds the stream.
+        self.dispatcher().with(|calls, now| {
+            let may_open = self.is_authorised() && self.inner.signal.note_stream();
+            if may_open {
+                calls.open_stream(now, back);
+            }
+            may_open
+        })
+    }
+
+    fn target(&self) -> Target {
+        Target::new(self.scope_id(), self.id().clone())
     }
 
     /// Stops accepting requests. Queued requests go to the next run.
@@ -538,11 +576,16 @@ impl ChildContext {
             self.dispatcher().with(|calls, now| calls.close_inbox(now, &to, run, has_failed));
         }
         unread.into_iter().for_each(|(back, how)| self.leave_unread(back, how));
+        if self.inner.signal.take_has_streams() {
+            let unasked = if has_failed { StreamError::Crashed } else { StreamError::Dropped };
+            let error = self.stop_reason().map_or(unasked, StreamError::from);
+            self.dispatcher().with(|calls, now| calls.end_streams(now, &self.target(), self.epoch(), &error));
+        }
     }
 
     /// Records that the run dropped a request unread.
     pub(crate) fn leave_unread(&self, back: ReplyAddress, how: Ended) {
-        let to = Target::new(self.scope_id(), self.id().clone());
+        let to = self.target();
         // Decided under the dispatcher's lock, so that the inbox cannot be closed in between.
         self.dispatcher().with(|calls, now| match self.inner.signal.leave_unread(back, how) {
             Unread::ToInbox(how) => calls.leave_unread(now, &to, back, how),

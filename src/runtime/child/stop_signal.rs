@@ -48,6 +48,7 @@ struct Extras {
     notice: Option<StopNotice>,
     state: StateUse,
     inbox: InboxState,
+    has_streams: bool,
 }
 
 /// The state of a run's inbox.
@@ -181,6 +182,28 @@ impl StopSignal {
         Some(reader)
     }
 
+    /// Opens the inbox before the run reads it. Returns whether it is open.
+    pub(crate) fn open_inbox_early(&self, to: &Target, run: RunMark) -> bool {
+        let mut inner = self.inner();
+        let inbox = &mut inner.extras.get_or_insert_default().inbox;
+        if matches!(inbox, InboxState::Unopened) {
+            *inbox = InboxState::Open(InboxReader { to: to.clone(), run, generation: 0 });
+        }
+        matches!(inbox, InboxState::Open(_))
+    }
+
+    /// Notes that the run has a stream. Returns `false` if the run has ended.
+    pub(crate) fn note_stream(&self) -> bool {
+        let mut inner = self.inner();
+        let extras = inner.extras.get_or_insert_default();
+        extras.has_streams = true;
+        !matches!(extras.inbox, InboxState::Ended { .. })
+    }
+
+    pub(crate) fn take_has_streams(&self) -> bool {
+        self.inner().extras.as_mut().is_some_and(|extras| std::mem::take(&mut extras.has_streams))
+    }
+
     /// Closes the inbox, and returns its reader.
     pub(crate) fn close_inbox(&self) -> Option<InboxReader> {
         let mut inner = self.inner();
@@ -219,10 +242,10 @@ impl StopSignal {
         }
     }
 
-    /// Returns the generation of the current reader of the inbox.
-    pub(crate) fn generation(&self) -> Option<u32> {
+    /// Returns the run and the generation of the current reader of the inbox.
+    pub(crate) fn reader(&self) -> Option<(RunMark, u32)> {
         match self.inner().extras.as_ref()?.inbox {
-            InboxState::Open(InboxReader { generation, .. }) => Some(generation),
+            InboxState::Open(InboxReader { run, generation, .. }) => Some((run, generation)),
             InboxState::Unopened | InboxState::Closed(_) | InboxState::Ended { .. } => None,
         }
     }

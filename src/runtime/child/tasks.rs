@@ -21,12 +21,13 @@ use super::kinds::{Failure, Runner, panic_text};
 use super::stop_signal::{StopLevel, StopNotice};
 use super::store_use::{Completed, SharedLease, StoreUse};
 use crate::logging::{line, target};
+use crate::proto::rpc::RunMark;
 use crate::proto::{ChildEvent, RunId, RunTable, StartChild, Time};
 use crate::runtime::clock::Clock;
 use crate::runtime::driver::wake_batches::WakeBatches;
 use crate::runtime::observe::log_writer::NodeSpan;
 use crate::runtime::rpc::Dispatcher;
-use crate::spec::{Shutdown, Spec};
+use crate::spec::{Kind, Shutdown, Spec};
 use crate::status::Outcome;
 use crate::status::reasons::{StartReason, StopReason};
 
@@ -66,6 +67,7 @@ pub(crate) struct Tasks {
 struct Run {
     ctx: ChildContext,
     phase: Phase,
+    is_on_demand: bool,
     deadline: Option<Time>,
 }
 
@@ -131,6 +133,14 @@ impl Tasks {
         self.begin(now, start, runner, Arc::new(start_info));
     }
 
+    /// Opens the inbox of an on-demand run that has just been started or permitted.
+    pub(crate) fn open_on_demand(&mut self, run: RunId, mark: RunMark, kind: &Kind) {
+        if let Some(run) = self.runs.get_mut(run).filter(|run| run.ctx.epoch() == mark.epoch) {
+            run.is_on_demand = true;
+            run.ctx.open_on_demand(mark, kind);
+        }
+    }
+
     /// Lets a prepared run continue.
     pub(crate) fn permit(&self, start: StartChild) {
         if let Some(run) = self.runs.get(start.run) {
@@ -150,7 +160,7 @@ impl Tasks {
         });
         let deadline = now + self.services.start_timeout;
         self.deadlines.insert((deadline, start.run));
-        self.runs.insert(start.run, Run { ctx, phase: Phase::Starting, deadline: Some(deadline) });
+        self.runs.insert(start.run, Run { ctx, phase: Phase::Starting, is_on_demand: false, deadline: Some(deadline) });
     }
 
     /// Returns the data that a run shares with the others of its scope that have the same start reason, as nearly all do.
@@ -206,7 +216,7 @@ impl Tasks {
 
     /// Stops a run according to a shutdown policy. A later call overrides the policy. Does nothing if the run has ended.
     pub(crate) fn stop(&mut self, now: Time, run: RunId, shutdown: Shutdown, reason: StopReason) {
-        let Some(Run { ctx, phase, deadline }) = self.runs.get_mut(run) else { return };
+        let Some(Run { ctx, phase, deadline, .. }) = self.runs.get_mut(run) else { return };
         let starting = *phase == Phase::Starting;
         *phase = Phase::Stopping;
         let new_deadline = match shutdown {
@@ -231,7 +241,7 @@ impl Tasks {
 
     /// Aborts an exclusive run whose lease has ended. Does nothing if it has ended.
     pub(crate) fn revoke(&mut self, now: Time, run: RunId) {
-        let Some(Run { ctx, phase, deadline }) = self.runs.get_mut(run) else { return };
+        let Some(Run { ctx, phase, deadline, .. }) = self.runs.get_mut(run) else { return };
         ctx.revoke().wake();
         *phase = Phase::Revoked;
         let old_deadline = deadline.replace(now + OVERRUN_MAX);
@@ -247,7 +257,7 @@ impl Tasks {
 
     /// Reports a revoked run that still executes, and aborts the process if the run has asked for that.
     fn check_overrun(&mut self, now: Time, run: RunId) {
-        let Some(Run { ctx, phase, deadline }) = self.runs.get_mut(run) else { return };
+        let Some(Run { ctx, phase, deadline, .. }) = self.runs.get_mut(run) else { return };
         let Some(store) = ctx.store_use().filter(|store| store.is_executing()) else { return };
         if *phase == Phase::Fatal {
             std::process::abort();
@@ -269,6 +279,8 @@ impl Tasks {
             ChildEvent::Readable
             | ChildEvent::Leaves(_)
             | ChildEvent::UsesState
+            | ChildEvent::MayIdle
+            | ChildEvent::Idle(_)
             | ChildEvent::Load
             | ChildEvent::Save(_)
             | ChildEvent::StateUnreadable(_)
@@ -289,6 +301,8 @@ impl Tasks {
             }
             ChildEvent::Declined(_) | ChildEvent::Exited(_) => {
                 let ended = self.runs.remove(run);
+                // The run may have ended just before its inbox was opened for it.
+                ended.iter().filter(|ended| ended.is_on_demand).for_each(|ended| ended.ctx.end_inbox(false));
                 self.replace_deadline(run, ended.and_then(|ended| ended.deadline), None);
             }
         }

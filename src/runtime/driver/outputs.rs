@@ -6,12 +6,13 @@ use super::leaving::OWN_LEAVE;
 use super::{Driver, Scopes};
 use crate::error::LeaveError;
 use crate::logging::line;
+use crate::proto::rpc::Target;
 use crate::proto::{ConnId, Output, Reply, RequestId, RunId, ScopeId, StartChild, Time};
 use crate::runtime::api::scope_builder::ScopeParts;
 use crate::runtime::child::kinds::Runner;
 use crate::runtime::child::store_use::Completed;
 use crate::runtime::rpc::Upgrade;
-use crate::spec::Spec;
+use crate::spec::{Kind, Spec};
 
 /// The reason for declining a child that only other members can run.
 const UNREGISTERED: &str = "its kind is not registered on this node";
@@ -84,9 +85,16 @@ impl Driver {
             Output::CheckCalls { caller, token } => self.dispatcher.check(caller, token),
             Output::CallsServed { conn } => self.dispatcher.with(|calls, _| calls.peer_is_running(conn)),
             Output::ResolveSeeds => self.seeds.resolve(&self.inputs.inbox_sender),
-            Output::StartChild(start) => self.start_child(now, start),
+            Output::StartChild(start) => self.with_inbox(start, |driver, start| driver.start_child(now, start)),
             Output::PrepareChild(start) => self.prepare_child(now, start),
-            Output::PermitChild(start) => self.tasks.permit(start),
+            Output::PermitChild(start) => self.with_inbox(start, |driver, start| driver.tasks.permit(start)),
+            Output::CloseIfIdle { scope, id, epoch, timeout } => {
+                let to = Target::new(scope, id);
+                if self.dispatcher.with(|calls, now| calls.close_if_idle(now, &to, epoch, timeout)) {
+                    self.node.write().stop_idle(now, scope, to.id(), epoch);
+                }
+            }
+            Output::Evict { scope, kind } => self.evict(now, scope, &kind),
             Output::ReadArguments { scope, run, spec } => self.read_arguments(scope, run, spec),
             Output::StopChild { run, shutdown, reason } => self.tasks.stop(now, run, shutdown, reason),
             Output::RevokeChild { run } => self.tasks.revoke(now, run),
@@ -114,6 +122,21 @@ impl Driver {
             && !conn.is_accepted()
         {
             self.dispatcher.unreachable(upgrade.peer());
+        }
+    }
+
+    /// Begins a run, and opens its inbox if it is on demand.
+    fn with_inbox(&mut self, start: StartChild, begin: impl FnOnce(&mut Self, StartChild)) {
+        let mark = start.spec.is_on_demand().then(|| self.node.read().own_run(start.scope, &start.id)).flatten();
+        let inbox = mark.map(|mark| (start.run, mark, start.spec.kind.clone()));
+        begin(self, start);
+        inbox.into_iter().for_each(|(run, mark, kind)| self.tasks.open_on_demand(run, mark, &kind));
+    }
+
+    fn evict(&mut self, now: Time, scope: ScopeId, kind: &Kind) {
+        let count = self.node.read().excess(scope, kind);
+        for (to, epoch) in self.dispatcher.with(|calls, now| calls.evict(now, scope, kind, count)) {
+            self.node.write().stop_idle(now, scope, to.id(), epoch);
         }
     }
 

@@ -7,19 +7,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use tokio::sync::oneshot;
-use tokio::task::coop::consume_budget;
 
 use super::detached;
 use super::dispatcher::Dispatcher;
 use super::gateway::Gateway;
+use super::in_flight::PreparedCall;
 use super::request::{self, Request};
-use crate::error::{CallError, InDoubt, SpecError, Unavailable, Undelivered};
+use crate::error::{CallError, InDoubt, SpecError, Undelivered};
 use crate::proto::ScopeId;
-use crate::proto::rpc::{self, CallNo, RequestName, Target};
+use crate::proto::rpc::{self, RequestName, RequestOptions, Target};
 use crate::proto::wire::values::to_plain;
 use crate::runtime::api::supervisor::BoxCall;
-use crate::spec::ChildId;
+use crate::spec::{ChildId, ChildSpec, Spec};
 
 /// The default timeout of a call.
 pub(in crate::runtime) const CALL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -27,12 +26,8 @@ pub(in crate::runtime) const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 /// The default timeout of a detached send. It is longer, because no caller is waiting and none would retry.
 const DETACHED_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// This long before a call times out (at most a tenth of the timeout), the request is withdrawn from the child's node, so that the error
-/// can say whether the child has taken it.
-const WITHDRAWN_BEFORE: Duration = Duration::from_millis(100);
-
-/// A handle to a child by its id, wherever it runs. Returned by [`Supervisor::child`](crate::Supervisor::child) and
-/// [`Client::child`](crate::Client::child). Cheap to clone.
+/// A handle to a child by its id, wherever it runs. Returned by [`Supervisor::child`](crate::Supervisor::child),
+/// [`Supervisor::on_demand`](crate::Supervisor::on_demand) and the same methods of a client and of a child's context. Cheap to clone.
 ///
 /// The handle stays valid when the child moves, restarts or crashes, and can be created before the child is started. It does not keep its
 /// node from leaving. Calls through one handle and its clones reach the child in the order in which they were first polled, as long as the
@@ -61,12 +56,18 @@ impl Access {
         I: TryInto<ChildId>,
         SpecError: From<I::Error>,
     {
-        let hold = |id| {
-            let to = Target::new(self.scope, id);
-            self.dispatcher.with(|calls, _| calls.hold(&to));
-            Arc::new(ChildHandle { access: self, to })
-        };
-        ChildRef { handle: id.try_into().map(hold).map_err(SpecError::from) }
+        ChildRef { handle: id.try_into().map(|id| self.hold(id, None)).map_err(SpecError::from) }
+    }
+
+    pub(in crate::runtime) fn on_demand(self, spec: ChildSpec) -> ChildRef {
+        let id = spec.id().clone();
+        ChildRef { handle: spec.into_on_demand().map(|spec| self.hold(id, Some(Arc::new(spec)))) }
+    }
+
+    fn hold(self, id: ChildId, start: Option<Arc<Spec>>) -> Arc<ChildHandle> {
+        let to = Target::new(self.scope, id);
+        self.dispatcher.with(|calls, _| calls.hold(&to));
+        Arc::new(ChildHandle { access: self, to, start })
     }
 }
 
@@ -74,6 +75,8 @@ impl Access {
 pub(super) struct ChildHandle {
     pub(super) access: Access,
     pub(super) to: Target,
+    /// The spec with which calls start the child.
+    start: Option<Arc<Spec>>,
 }
 
 impl Drop for ChildHandle {
@@ -83,7 +86,7 @@ impl Drop for ChildHandle {
 }
 
 impl ChildRef {
-    /// Returns the id of the child, or `None` if the given id was invalid. In that case every call returns the error.
+    /// Returns the id of the child, or `None` if the given id or spec was invalid. In that case every call returns the error.
     pub fn id(&self) -> Option<&ChildId> {
         self.handle.as_ref().ok().map(|handle| handle.to.id())
     }
@@ -91,8 +94,8 @@ impl ChildRef {
     /// Sends the child a request and waits for its reply.
     ///
     /// The call starts when it is awaited. It waits while the child starts, moves, fails over or is about to be restarted, for 5 s in total
-    /// unless [`within`](CallChild::within) sets another timeout. Delivery is at most once: if the child may have received the request and
-    /// there is no reply, the error says so.
+    /// unless [`within`](CallChild::within) sets another timeout. Delivery is at most once, unless the request is
+    /// [idempotent](Request::IDEMPOTENT): if the child may have received the request and there is no reply, the error says so.
     ///
     /// # Errors
     /// [`CallError::Undelivered`] if the request had no effect, and [`CallError::InDoubt`] if that is unknown.
@@ -114,7 +117,7 @@ impl ChildRef {
     }
 
     pub(super) fn call_written<R: Request>(&self, body: Result<Bytes, String>) -> CallChild<R> {
-        CallChild { call: self.ask(R::NAME, body, true), reply: PhantomData }
+        CallChild { call: self.prepare::<R>(body, true), reply: PhantomData }
     }
 
     /// Sends the child a request and waits until the child has taken it, but not for a reply.
@@ -125,7 +128,7 @@ impl ChildRef {
     /// # Errors
     /// As for [`call`](Self::call).
     pub fn send<R: Request>(&self, request: R) -> SendToChild {
-        SendToChild { call: self.ask(R::NAME, request::write(&request), false), within: None }
+        SendToChild { call: self.prepare::<R>(request::write(&request), false), within: None }
     }
 
     /// Calls the child with raw bytes, which it reads with [`Received::into_raw`](crate::Received::into_raw). A typed reply is returned as
@@ -137,13 +140,21 @@ impl ChildRef {
         PreparedCall { within, ..self.ask(name, Ok(body.into()), true) }.run().await.map(to_plain)
     }
 
+    pub(super) fn prepare<R: Request>(&self, body: Result<Bytes, String>, wants_reply: bool) -> PreparedCall {
+        PreparedCall { is_idempotent: R::IDEMPOTENT, ..self.ask(R::NAME, body, wants_reply) }
+    }
+
     fn ask(&self, name: &str, body: Result<Bytes, String>, wants_reply: bool) -> PreparedCall {
         // Here and not when it is awaited, which may be in another task.
         if let Ok(handle) = &self.handle {
             handle.access.dispatcher.note_dependency(handle.to.scope(), handle.to.id());
         }
-        let request = ask(name, body, wants_reply);
-        PreparedCall { handle: self.handle.clone(), request, within: CALL_TIMEOUT }
+        let request = body.map_err(|why| Undelivered::Unwritable(why.into())).and_then(|body| {
+            let name = RequestName::new(name).ok_or(Undelivered::Name { bytes: name.len() })?;
+            let start = self.handle.as_ref().ok().and_then(|handle| handle.start.clone());
+            Ok(rpc::Request { name, body, wants_reply, options: RequestOptions { is_subscription: false, start } })
+        });
+        PreparedCall { handle: self.handle.clone(), request, within: CALL_TIMEOUT, is_idempotent: false }
     }
 }
 
@@ -153,93 +164,9 @@ impl fmt::Debug for ChildRef {
     }
 }
 
-/// Builds a request in its wire form.
-fn ask(name: &str, body: Result<Bytes, String>, wants_reply: bool) -> Result<rpc::Request, Undelivered> {
-    let body = body.map_err(|why| Undelivered::Unwritable(why.into()))?;
-    let name = RequestName::new(name).ok_or(Undelivered::Name { bytes: name.len() })?;
-    Ok(rpc::Request { name, body, wants_reply })
-}
-
-pub(super) struct PreparedCall {
-    pub(super) handle: Result<Arc<ChildHandle>, SpecError>,
-    pub(super) request: Result<rpc::Request, Undelivered>,
-    within: Duration,
-}
-
-impl PreparedCall {
-    async fn run(self) -> Result<Bytes, CallError> {
-        match self.start() {
-            Ok(mut call) => call.finish().await,
-            Err(error) => {
-                consume_budget().await;
-                Err(error)
-            }
-        }
-    }
-
-    /// Queues the request.
-    pub(super) fn start(self) -> Result<InFlight, CallError> {
-        let (handle, request, within) = (self.handle?, self.request?, self.within);
-        let dispatcher = &handle.access.dispatcher;
-        if request.body.len() > dispatcher.body_bytes_max {
-            return Err(Undelivered::TooLarge { bytes: request.body.len(), max: dispatcher.body_bytes_max }.into());
-        }
-        let (caller, reply) = oneshot::channel();
-        let call = dispatcher
-            .with(|calls, now| calls.call((now, now + within), &handle.to, request, caller, &dispatcher.check_mark()));
-        Ok(InFlight { handle, call, reply, within, has_ended: false })
-    }
-}
-
-/// A call whose request is queued. Dropping it cancels the call.
-pub(super) struct InFlight {
-    handle: Arc<ChildHandle>,
-    call: CallNo,
-    reply: oneshot::Receiver<Result<Bytes, CallError>>,
-    within: Duration,
-    has_ended: bool,
-}
-
-impl InFlight {
-    pub(super) async fn finish(&mut self) -> Result<Bytes, CallError> {
-        let (dispatcher, call) = (&self.handle.access.dispatcher, self.call);
-        dispatcher.timers.keep_early_timer();
-        let last = WITHDRAWN_BEFORE.min(self.within / 10);
-        let mut ended = dispatcher.timers.timeout(self.within - last, &mut self.reply).await;
-        if ended.is_err() {
-            dispatcher.with(|calls, now| calls.withdraw(now, call));
-            ended = dispatcher.timers.timeout(last, &mut self.reply).await;
-        }
-        self.has_ended = true;
-        let ended = match ended {
-            Ok(ended) => ended,
-            Err(_) => {
-                dispatcher.with(|calls, now| calls.give_up(now, call));
-                (&mut self.reply).await
-            }
-        };
-        ended.map_err(|_| Unavailable::NodeGone)?.map_err(|error| self.handle.explain(error))
-    }
-
-    /// Returns the result if the call has already ended.
-    pub(super) fn try_finish(&mut self) -> Option<Result<Bytes, CallError>> {
-        let ended = self.reply.try_recv().ok()?;
-        self.has_ended = true;
-        Some(ended)
-    }
-}
-
-impl Drop for InFlight {
-    fn drop(&mut self) {
-        if !self.has_ended {
-            self.handle.access.dispatcher.with(|calls, now| calls.give_up(now, self.call));
-        }
-    }
-}
-
 impl ChildHandle {
     /// Adds the reason why the child was not reached, if it is known.
-    fn explain(&self, error: CallError) -> CallError {
+    pub(super) fn explain(&self, error: CallError) -> CallError {
         match self.access.gateway.as_ref().and_then(|gateway| gateway.outage()) {
             Some(why) if error == Undelivered::NotReached.into() => Undelivered::NoNode(why).into(),
             _ => self.access.dispatcher.explain(&self.to, error),

@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use tracing::warn;
 
-use super::child_ref::{ChildHandle, PreparedCall};
+use super::child_ref::ChildHandle;
+use super::in_flight::PreparedCall;
 use crate::error::{CallError, Undelivered};
 use crate::logging::target;
 use crate::proto::Time;

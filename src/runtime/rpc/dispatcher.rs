@@ -20,6 +20,7 @@ use crate::proto::{Command, Epoch, InstanceId, Node, Reply, RequestId, Rules, St
 use crate::runtime::api::node::{LoopRequest, answer_or_cancel, unexpected};
 use crate::runtime::clock::Clock;
 use crate::runtime::driver::shared_state::StateView;
+use crate::spec::Spec;
 use crate::status::ChildStatus;
 
 /// Where the result of a call goes.
@@ -94,6 +95,7 @@ impl Dispatcher {
         let (me, gateway) = ((InstanceId::new(1), Rules::default()), Some(Self::GATEWAY));
         Arc::new(Dispatcher {
             gateway,
+            calls: Mutex::new(Calls::new(me.0, me.1).of_client()),
             ..Dispatcher::new(me, Clock::start(), user, StateView::disconnected(), to_loop, BODY_BYTES_MAX)
         })
     }
@@ -150,7 +152,7 @@ impl Dispatcher {
             CallOutput::Wake(waker) => waker.wake(),
             // Fails only if the caller is gone.
             CallOutput::Ended { caller, result } => drop(caller.send(result)),
-            CallOutput::Seek { to, not, pause } => self.seek(to, not, pause),
+            CallOutput::Seek { to, not, pause, start } => self.seek(to, not, pause, start),
             CallOutput::Dial(host) => {
                 if !self.send_to_loop(LoopRequest::Dial(host)) {
                     self.with(|calls, now| calls.unreachable(now, host));
@@ -172,9 +174,9 @@ impl Dispatcher {
     }
 
     /// Looks up the node of a child: immediately if it is known, otherwise in a task.
-    fn seek(self: &Arc<Self>, to: Target, not: Option<Epoch>, pause: Duration) {
+    fn seek(self: &Arc<Self>, to: Target, not: Option<Epoch>, pause: Duration, start: Option<Arc<Spec>>) {
         if pause.is_zero()
-            && let Some(found) = self.lookup(&to, not)
+            && let Some(found) = self.lookup(&to, not, start.is_some())
         {
             return self.found(&to, found);
         }
@@ -183,9 +185,9 @@ impl Dispatcher {
             if !pause.is_zero() {
                 dispatcher.timers.sleep(pause).await;
             }
-            let found = match dispatcher.lookup(&to, not) {
+            let found = match dispatcher.lookup(&to, not, start.is_some()) {
                 Some(found) => found,
-                None => match dispatcher.ask_where(&to, not).await {
+                None => match dispatcher.ask_where(&to, not, start).await {
                     Some(found) => found,
                     None => return dispatcher.with(|calls, now| calls.lookup_timed_out(now, &to)),
                 },
@@ -194,8 +196,10 @@ impl Dispatcher {
         });
     }
 
-    fn lookup(&self, to: &Target, not: Option<Epoch>) -> Option<Result<InstanceId, Undelivered>> {
-        self.gateway.map(Ok).or_else(|| self.view.peek(|node| node.host_of(to.scope(), to.id(), not)).flatten())
+    /// With `may_start`, a child that can't run is left to the protocol loop, which may replace it.
+    fn lookup(&self, to: &Target, not: Option<Epoch>, may_start: bool) -> Option<Result<InstanceId, Undelivered>> {
+        let found = self.gateway.map(Ok).or_else(|| self.view.peek(|node| node.host_of(to.scope(), to.id(), not))?);
+        found.filter(|found| found.is_ok() || !may_start)
     }
 
     fn found(self: &Arc<Self>, to: &Target, found: Result<InstanceId, Undelivered>) {
@@ -203,8 +207,13 @@ impl Dispatcher {
     }
 
     /// Asks the protocol loop for the node of a child. Returns `None` on timeout.
-    async fn ask_where(&self, to: &Target, not: Option<Epoch>) -> Option<Result<InstanceId, Undelivered>> {
-        let command = Command::Seek { scope: to.scope(), id: to.id().clone(), not };
+    async fn ask_where(
+        &self,
+        to: &Target,
+        not: Option<Epoch>,
+        start: Option<Arc<Spec>>,
+    ) -> Option<Result<InstanceId, Undelivered>> {
+        let command = Command::seek(to.scope(), to.id().clone(), not, start);
         match self.command(command, Some(SEEK_MAX)).await {
             Ok(Reply::Found(found)) => Some(found),
             Ok(_) => None,

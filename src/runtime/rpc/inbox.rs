@@ -2,7 +2,6 @@
 
 use std::fmt;
 use std::future::{Future, poll_fn};
-use std::marker::PhantomData;
 use std::pin::pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -12,12 +11,13 @@ use bytes::Bytes;
 use tokio::task::coop::consume_budget;
 
 use super::dispatcher::Dispatcher;
+use super::idle_timer::IdleTimer;
+use super::reply_to::{Answering, ReplyTo};
 use super::request::{self, Request};
-use crate::proto::rpc::{Ended, ReplyAddress, RunMark, Taken, Target};
+use crate::proto::rpc::{Ended, RunMark, Taken, Target};
 use crate::proto::wire::values::to_plain;
 use crate::proto::{Command, Time};
 use crate::runtime::child::context::ChildContext;
-use crate::runtime::child::store_use::StoreUse;
 
 /// How long a child may take one request after the other before it yields. tokio's budget counts operations, and 128 slow requests would
 /// hold their replies back for seconds.
@@ -25,7 +25,7 @@ const TIME_SLICE: Duration = Duration::from_millis(2);
 
 /// The requests to a child, in order of arrival. Returned by [`ChildContext::inbox`].
 ///
-/// The inbox is open from the first [`next`](Self::next) until the child is told to stop or ends. It holds up to 1,024 requests and 16 MiB;
+/// The inbox is open from the first [`next`](Self::next), or from the start of an on-demand run, until the child is told to stop or ends. It holds up to 1,024 requests and 16 MiB;
 /// callers wait while it is full. Requests that the child has not taken go to its next run.
 pub struct Inbox {
     ctx: ChildContext,
@@ -33,6 +33,7 @@ pub struct Inbox {
     reader: Option<InboxReader>,
     /// Since when every call to `next` has found a request waiting.
     busy_since: Option<Time>,
+    idle: Option<IdleTimer>,
 }
 
 /// What a run does next.
@@ -53,7 +54,37 @@ pub(crate) struct InboxReader {
 
 impl Inbox {
     pub(in crate::runtime) fn new(ctx: ChildContext, dispatcher: Arc<Dispatcher>) -> Self {
-        Inbox { ctx, dispatcher, reader: None, busy_since: None }
+        Inbox { ctx, dispatcher, reader: None, busy_since: None, idle: None }
+    }
+
+    /// Ends the child when it has been idle for this long: it has had no request, and no caller waits for a reply or a stream. Default: never.
+    ///
+    /// [`next`](Self::next) then returns `None`, and the stop reason is [`Idle`](crate::StopReason::Idle). The child can save its state
+    /// within its shutdown timeout. When the run has ended, the child is removed from all nodes, whatever its restart policy is and however
+    /// it was started. A request that comes too late goes to a new run if its handle is [on demand](crate::Supervisor::on_demand), and
+    /// otherwise fails with [`NotFound`](crate::Undelivered::NotFound).
+    ///
+    /// The timeout fires only while the child waits in `next`. It is postponed while the scope's store is down, and for a few seconds after a
+    /// pause of the process. An on-demand run waits at least a second for its first request.
+    ///
+    /// # Example
+    /// ```
+    /// # use std::time::Duration;
+    /// # use haulout::{BoxError, ChildContext};
+    /// async fn run(ctx: ChildContext) -> Result<(), BoxError> {
+    ///     let mut requests: u64 = ctx.load().await?.unwrap_or_default();
+    ///     let mut inbox = ctx.inbox().idle_timeout(Duration::from_secs(120));
+    ///     while inbox.next().await.is_some() {
+    ///         requests += 1;
+    ///     }
+    ///     Ok(ctx.save(&requests).await?)
+    /// }
+    /// ```
+    #[doc(alias = "passivate", alias = "deactivate", alias = "receive_timeout")]
+    #[must_use]
+    pub fn idle_timeout(mut self, timeout: Duration) -> Self {
+        self.idle = Some(IdleTimer::new(&self.ctx, timeout));
+        self
     }
 
     /// Waits for the next request. Returns `None` when the child is told to stop, or has opened a newer inbox. Cancel safe: no request is
@@ -65,11 +96,14 @@ impl Inbox {
         if self.reader.is_none() && !self.ctx.is_stopping() {
             self.reader = self.open().await;
         }
-        let Inbox { ctx, dispatcher, reader, busy_since } = self;
+        let Inbox { ctx, dispatcher, reader, busy_since, idle } = self;
         let mut stopping = pin!(ctx.stopping());
         while let Some(reader) = reader {
             let step = poll_fn(|cx| match reader.poll_take(ctx, dispatcher, busy_since, cx) {
-                Poll::Pending => stopping.as_mut().poll(cx).map(|()| Step::End),
+                Poll::Pending => {
+                    idle.iter_mut().for_each(|idle| idle.poll(ctx, &reader.to, cx));
+                    stopping.as_mut().poll(cx).map(|()| Step::End)
+                }
                 step => step,
             });
             match step.await {
@@ -87,6 +121,9 @@ impl Inbox {
     /// Opens the inbox. Returns `None` if the node is gone.
     async fn open(&self) -> Option<InboxReader> {
         let to = Target::new(self.ctx.scope_id(), self.ctx.id().clone());
+        if let Some(run) = self.ctx.inbox_run() {
+            return self.ctx.open_inbox(to, run);
+        }
         let (scope, id) = (to.scope(), to.id().clone());
         let Some(run) = self.dispatcher.read(move |node| node.own_run(scope, &id)).await? else {
             // The node has decided to stop this run. The reply comes after the stop signal, so the child then finds its stop reason.
@@ -151,7 +188,7 @@ impl Received {
     pub fn read<R: Request>(&mut self) -> Option<(R, ReplyTo<R>)> {
         let taken = self.taken.take_if(|taken| taken.request.name.as_bytes() == R::NAME.as_bytes())?;
         match request::read(&taken.request.body) {
-            Ok(request) => Some((request, ReplyTo { back: self.answer(&taken), reply: PhantomData })),
+            Ok(request) => Some((request, self.answer(&taken))),
             Err(why) => {
                 self.unreadable = Some(why);
                 self.taken = Some(taken);
@@ -169,33 +206,26 @@ impl Received {
     /// Returns the request as raw bytes, or `None` if it was already read. A typed request is MessagePack with field names.
     pub fn into_raw(mut self) -> Option<(Bytes, ReplyTo<()>)> {
         let taken = self.taken.take()?;
-        let back = self.answer(&taken);
-        Some((to_plain(taken.request.body), ReplyTo { back, reply: PhantomData }))
+        let reply = self.answer(&taken);
+        Some((to_plain(taken.request.body), reply))
     }
 
     /// Refuses the request. The caller receives the reason, and learns that the request had no effect.
     pub fn refuse(mut self, why: impl fmt::Display) {
         if let Some(taken) = self.taken.take() {
-            end(self.ctx.dispatcher(), taken.back, Err(Ended::Refused(why.to_string())));
+            let how = Ended::Refused(why.to_string());
+            self.ctx.dispatcher().with(|calls, now| calls.reply(now, taken.back, Err(how)));
         }
     }
 
     /// Marks a request as taken. A send is acknowledged now, because it expects no reply.
-    fn answer(&self, taken: &Taken) -> Answering {
+    fn answer<R>(&self, taken: &Taken) -> ReplyTo<R> {
+        let mut answering = Answering { ctx: self.ctx.clone(), back: Some(taken.back) };
         if !taken.request.wants_reply {
-            end(self.ctx.dispatcher(), taken.back, Ok(Bytes::new()));
+            answering.end(Ok(Bytes::new()));
         }
-        let exclusive = self.ctx.store_use().filter(|store| store.is_exclusive()).cloned();
-        Answering {
-            dispatcher: self.ctx.dispatcher().clone(),
-            exclusive,
-            back: taken.request.wants_reply.then_some(taken.back),
-        }
+        ReplyTo::new(answering)
     }
-}
-
-fn end(dispatcher: &Arc<Dispatcher>, back: ReplyAddress, how: Result<Bytes, Ended>) {
-    dispatcher.with(|calls, now| calls.reply(now, back, how));
 }
 
 impl Drop for Received {
@@ -210,79 +240,5 @@ impl Drop for Received {
 impl fmt::Debug for Received {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Received").field("name", &self.name()).finish_non_exhaustive()
-    }
-}
-
-/// The handle for replying to a request. If it is dropped, the caller learns that there will be no reply.
-#[must_use = "the caller is waiting for a reply"]
-pub struct ReplyTo<R> {
-    back: Answering,
-    reply: PhantomData<fn(R)>,
-}
-
-struct Answering {
-    dispatcher: Arc<Dispatcher>,
-    /// Present if the run is exclusive, and so may reply only while it is authorised.
-    exclusive: Option<Arc<StoreUse>>,
-    /// `None` if nobody waits for a reply.
-    back: Option<ReplyAddress>,
-}
-
-impl Answering {
-    fn send(&mut self, body: Result<Bytes, String>) {
-        let Some(back) = self.back.take() else { return };
-        let max = self.dispatcher.body_bytes_max;
-        let how = match body {
-            _ if self.exclusive.as_ref().is_some_and(|run| !run.is_authorised()) => {
-                Err(Ended::Unsent("the exclusive run no longer holds its lock".into()))
-            }
-            Ok(body) if body.len() > max => {
-                Err(Ended::Unsent(format!("it has {} bytes, and the limit is {max}", body.len())))
-            }
-            Ok(body) => Ok(body),
-            Err(why) => Err(Ended::Unsent(why)),
-        };
-        end(&self.dispatcher, back, how);
-    }
-}
-
-impl Drop for Answering {
-    fn drop(&mut self) {
-        if let Some(back) = self.back.take() {
-            let how = if std::thread::panicking() { Ended::Crashed } else { Ended::Dropped };
-            end(&self.dispatcher, back, Err(how));
-        }
-    }
-}
-
-impl<R: Request> ReplyTo<R> {
-    /// Sends the reply, without waiting for the caller to receive it.
-    pub fn send(mut self, reply: R::Reply) {
-        self.back.send(request::write(&reply));
-    }
-}
-
-impl<R> ReplyTo<R> {
-    /// Refuses the request after reading it. The caller receives the reason and assumes that the request had no effect, so make sure that
-    /// it had none.
-    ///
-    /// The caller of [`send`](crate::ChildRef::send) waits for no reply, and does not see the refusal.
-    pub fn refuse(mut self, why: impl fmt::Display) {
-        if let Some(back) = self.back.back.take() {
-            end(&self.back.dispatcher, back, Err(Ended::Refused(why.to_string())));
-        }
-    }
-}
-
-impl ReplyTo<()> {
-    /// Replies to [`ChildRef::call_raw`](crate::ChildRef::call_raw) with raw bytes.
-    pub fn send_raw(mut self, reply: impl Into<Bytes>) {
-        self.back.send(Ok(reply.into()));
-    }
-}
-
-impl<R> fmt::Debug for ReplyTo<R> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("ReplyTo").finish_non_exhaustive()
     }
 }

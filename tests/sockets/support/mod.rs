@@ -13,6 +13,7 @@ pub(crate) mod journal;
 mod ports;
 pub(crate) mod process;
 pub(crate) mod relay;
+pub(crate) mod rooms;
 
 pub(crate) use cluster::{Cluster, Member};
 pub(crate) use journal::{Act, Journal, Worker};

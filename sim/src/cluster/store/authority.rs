@@ -67,7 +67,7 @@ impl Cluster {
     }
 
     /// Returns the index in the journal of a run that has not ended.
-    pub(super) fn entry_of(&self, at: NodeIdx, run: RunId) -> Option<usize> {
+    pub(in crate::cluster) fn entry_of(&self, at: NodeIdx, run: RunId) -> Option<usize> {
         self.slots[at.0].process.as_ref()?.entry_of(run)
     }
 }

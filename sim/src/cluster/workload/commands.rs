@@ -188,6 +188,7 @@ impl Cluster {
                 labels: Vec::new(),
                 version: self.version.clone(),
                 children,
+                on_demand_max: Vec::new(),
                 members_min: 1,
             }),
         )

@@ -1,19 +1,27 @@
 //! Calls to children and their replies. Each node runs the real [`rpc`](haulout::proto::rpc) state machine over simulated connections.
 
+mod on_demand;
+mod subscriptions;
+
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use haulout::proto::rpc::{
     Answer, CallNo, CallOutput, Calls, CheckMark, Ciphers, Ended, Incoming, LINGER, MarkState, Question, ReplyAddress,
-    Request, RequestName, RunMark, Taken, Target,
+    Request, RequestName, RequestOptions, RunMark, Taken, Target,
 };
 use haulout::proto::{
     ChildEvent, Command, ConnId, Epoch, InstanceId, Node, Output, Reply, RequestId, RunId, ScopeId, StreamEvent, Time,
 };
-use haulout::{CallError, ChildId, Unavailable, Undelivered};
+use haulout::{CallError, ChildId, Outcome, Spec, StopReason, StreamError, Unavailable, Undelivered};
+
+pub(crate) use on_demand::OnDemand;
+pub use subscriptions::{StreamPlan, Subscription};
 
 use crate::NodeIdx;
 use crate::base::random::{Random, Range};
+use crate::checker::journal::{Ending, Run};
 use crate::cluster::{Cluster, Input, Scheduled};
 use crate::streams::End;
 
@@ -62,6 +70,10 @@ pub(in crate::cluster) enum Waits {
     Sender(ConnId),
     /// The run of this child.
     Run(Target),
+    /// The sender of the stream of this call.
+    Stream(usize),
+    /// Its subscriber.
+    Subscriber(usize),
 }
 
 /// A scheduled step in the calls of a process.
@@ -70,7 +82,7 @@ pub(in crate::cluster) enum Due {
     Ask(usize),
     Withdraw(usize),
     GiveUp(usize),
-    Seek(Target, Option<Epoch>),
+    Seek(Target, Option<Epoch>, Option<Arc<Spec>>),
     SeekAgain(RequestId),
     Work(Target),
     Reply(Target, usize),
@@ -79,6 +91,10 @@ pub(in crate::cluster) enum Due {
     Linger(ConnId, bool),
     Abort(ConnId),
     Watch(usize),
+    Idle(RunId, Target, Duration),
+    SendItems(usize),
+    TakeItem(usize),
+    Unsubscribe(usize),
 }
 
 /// The state of one process for all calls.
@@ -133,9 +149,9 @@ fn knows(node: &Node) -> impl Fn(&Target, &RunMark) -> MarkState + '_ {
     |to, run| node.check_mark(to.scope(), to.id(), run)
 }
 
-fn request(number: usize) -> Request {
-    let body = body(number, if number.is_multiple_of(7) { LARGE_BYTES } else { 0 });
-    Request { name: RequestName::new("ask").expect("a name"), body: body.into(), wants_reply: true }
+fn request(number: usize, options: RequestOptions) -> Request {
+    let body = body(number, if number.is_multiple_of(7) && options.start.is_none() { LARGE_BYTES } else { 0 });
+    Request { name: RequestName::new("ask").expect("a name"), body: body.into(), wants_reply: true, options }
 }
 
 fn body(number: usize, filling: usize) -> Vec<u8> {
@@ -159,12 +175,16 @@ impl Cluster {
 
     /// Calls a child through a node, with timeout `within`. The first call from an instance also starts a watch on the child.
     pub fn ask(&mut self, node: NodeIdx, scope: ScopeId, id: &ChildId, within: Duration) {
-        let Some(process) = &self.slots[node.0].process else { return };
-        let (instance, boot, number) = (process.instance, process.boot, self.asks.len());
-        let (to, until) = ((scope, id.clone()), self.now + within);
+        let (Some(instance), to) = (self.instance(node), (scope, id.clone())) else { return };
         if !self.watches.iter().any(|watch| watch.instance == instance && watch.of == to) {
             self.watch_child(node, scope, id);
         }
+        self.begin_ask(node, to, within);
+    }
+
+    fn begin_ask(&mut self, node: NodeIdx, to: (ScopeId, ChildId), within: Duration) {
+        let Some(process) = &self.slots[node.0].process else { return };
+        let (instance, boot, number, until) = (process.instance, process.boot, self.asks.len(), self.now + within);
         self.asks.push(Ask { node, instance, to, asked: self.now, until, heard: 0, taken: Vec::new(), ended: None });
         self.queue.push(until - within / 10, Scheduled::Call(node, boot, Due::Withdraw(number)));
         self.queue.push(until, Scheduled::Call(node, boot, Due::GiveUp(number)));
@@ -199,11 +219,18 @@ impl Cluster {
         let now = self.now;
         let due = |due| Scheduled::Call(at, boot, due);
         match output {
-            CallOutput::Seek { to, not, pause } => self.queue.push(now + pause, due(Due::Seek(to, not))),
+            CallOutput::Seek { to, not, pause, start } => self.queue.push(now + pause, due(Due::Seek(to, not, start))),
+            CallOutput::Wake(Waits::Stream(number)) => self.queue.push(now, due(Due::SendItems(number))),
+            CallOutput::Wake(Waits::Subscriber(number)) => self.queue.push(now, due(Due::TakeItem(number))),
             CallOutput::Wake(Waits::Run(to)) => self.queue.push(now, due(Due::Work(to))),
             CallOutput::Wake(Waits::Sender(conn)) => self.send_calls(at, conn),
             CallOutput::Ended { caller, result } => {
-                let result = result.map(|body| number_in(&body));
+                // A stream opens without a body.
+                let opened_by = self.asks[caller].taken.first().filter(|_| self.subscriptions.contains_key(&caller));
+                let result = result.map(|body| opened_by.map_or_else(|| number_in(&body), |(_, entry)| *entry));
+                if result.is_ok() {
+                    self.begin_reading(at, boot, caller);
+                }
                 self.trace.show(now, at, "asked", &(caller, &result));
                 if result.as_ref().is_ok_and(|entry| self.has_declared_down(at, self.journal.runs()[*entry].instance)) {
                     self.replies_of_the_down.push(caller);
@@ -314,7 +341,7 @@ impl Cluster {
                     self.drain_if_for_calls(End { node: at, boot, conn });
                 }
             }
-            _ => {}
+            other => self.close_idle(at, other),
         }
     }
 
@@ -376,21 +403,7 @@ impl Cluster {
     /// Takes a scheduled step in the calls of a process.
     pub(in crate::cluster) fn call_step(&mut self, at: NodeIdx, boot: u32, due: Due) {
         match due {
-            Due::Ask(number) => {
-                let (to, until) = (self.asks[number].to.clone(), self.asks[number].until);
-                let left = until.since(self.now);
-                self.asks_heard += 1;
-                self.asks[number].heard = self.asks_heard;
-                self.trace.show(self.now, at, "ask", &(number, &to));
-                self.with_calls(at, |rpc_state, local, check_mark| {
-                    let to = Target::new(to.0, to.1);
-                    if rpc_state.held.insert(to.clone()) {
-                        rpc_state.calls.hold(&to);
-                    }
-                    let call = rpc_state.calls.call((local, local + left), &to, request(number), number, check_mark);
-                    rpc_state.numbers.insert(number, call);
-                });
-            }
+            Due::Ask(number) => self.make_call(at, number),
             Due::Withdraw(number) => self.with_calls(at, |rpc_state, local, _| {
                 if let Some(&call) = rpc_state.numbers.get(&number) {
                     rpc_state.calls.withdraw(local, call);
@@ -401,7 +414,11 @@ impl Cluster {
                     rpc_state.calls.give_up(local, call);
                 }
             }),
-            Due::Seek(to, not) => self.seek_child(at, boot, to, not),
+            Due::Seek(to, not, start) => self.seek_child(at, boot, (to, not), start),
+            Due::Idle(run, to, timeout) => self.check_idle(at, boot, (run, to, timeout)),
+            Due::SendItems(number) => self.send_items(at, number),
+            Due::TakeItem(number) => self.take_item(at, boot, number),
+            Due::Unsubscribe(number) => self.unsubscribe(at, number),
             Due::SeekAgain(request) => {
                 let process = self.slots[at.0].process.as_mut();
                 let sought =
@@ -439,9 +456,25 @@ impl Cluster {
         }
     }
 
-    fn seek_child(&mut self, at: NodeIdx, boot: u32, to: Target, not: Option<Epoch>) {
+    fn make_call(&mut self, at: NodeIdx, number: usize) {
+        let (to, until) = (self.asks[number].to.clone(), self.asks[number].until);
+        let (left, options) = (until.since(self.now), self.on_demand.options.remove(&number).unwrap_or_default());
+        self.asks_heard += 1;
+        self.asks[number].heard = self.asks_heard;
+        self.trace.show(self.now, at, "ask", &(number, &to));
+        self.with_calls(at, |rpc_state, local, check_mark| {
+            let to = Target::new(to.0, to.1);
+            if rpc_state.held.insert(to.clone()) {
+                rpc_state.calls.hold(&to);
+            }
+            let call = rpc_state.calls.call((local, local + left), &to, request(number, options), number, check_mark);
+            rpc_state.numbers.insert(number, call);
+        });
+    }
+
+    fn seek_child(&mut self, at: NodeIdx, boot: u32, (to, not): (Target, Option<Epoch>), start: Option<Arc<Spec>>) {
         let Some(process) = self.slots[at.0].process.as_mut() else { return };
-        if let Some(found) = process.node.host_of(to.scope(), to.id(), not) {
+        if let Some(found) = process.node.host_of(to.scope(), to.id(), not).filter(|it| it.is_ok() || start.is_none()) {
             return self
                 .with_calls(at, |rpc_state, local, check_mark| rpc_state.calls.found(local, &to, found, check_mark));
         }
@@ -449,7 +482,7 @@ impl Cluster {
         let Some(rpc_state) = &mut process.rpc_state else { return };
         let request = RequestId(SEEKS + rpc_state.sought);
         rpc_state.sought += 1;
-        let command = Command::Seek { scope: to.scope(), id: to.id().clone(), not };
+        let command = Command::seek(to.scope(), to.id().clone(), not, start);
         rpc_state.seeks.insert(request, to);
         process.node.command(local, request, command);
         self.queue.push(self.now + SEEK_MAX, Scheduled::Call(at, boot, Due::SeekAgain(request)));
@@ -477,6 +510,7 @@ impl Cluster {
     fn work(&mut self, at: NodeIdx, boot: u32, to: Target) {
         let Some(process) = &self.slots[at.0].process else { return };
         let (mut taken, allowed_until, reply_bytes) = (None, process.node.requests_allowed_until(), self.reply_bytes);
+        let mut stream = None;
         self.with_calls(at, |rpc_state, local, _| {
             let Some(reader) = rpc_state.runs.get_mut(&to).filter(|reader| reader.busy.is_none() && !reader.stops)
             else {
@@ -490,7 +524,8 @@ impl Cluster {
                 rpc_state.calls.take(local, &to, reader.mark, || Waits::Run(to.clone()))
             {
                 let usual = if number_in(&request.body) % 5 == 4 { LARGE_BYTES } else { 0 };
-                reader.busy = Some((back, reply_bytes.unwrap_or(usual)));
+                stream = request.options.is_subscription.then_some(back);
+                reader.busy = stream.is_none().then_some((back, reply_bytes.unwrap_or(usual)));
                 let range = if rpc_state.random.chance(0.03) { LONG_WORK } else { WORK };
                 taken = Some((number_in(&request.body), reader.entry, rpc_state.random.duration(range)));
             }
@@ -498,6 +533,7 @@ impl Cluster {
         if let Some((number, entry, lasting)) = taken {
             self.trace.show(self.now, at, "took", &(number, entry));
             self.asks[number].taken.push((self.now, entry));
+            stream.into_iter().for_each(|back| self.open_stream(at, number, back));
             self.queue.push(self.now + lasting, Scheduled::Call(at, boot, Due::Reply(to, entry)));
         }
     }
@@ -508,20 +544,27 @@ impl Cluster {
             return;
         };
         let Some(entry) = process.entry_of(run) else { return };
-        let run = &self.journal.runs()[entry];
-        let Some(mark) = process.node.own_run(run.scope, &run.id) else { return };
-        let to = Target::new(run.scope, run.id.clone());
+        let Run { scope, id, spec, .. } = &self.journal.runs()[entry];
+        let Some(mark) = process.node.own_run(*scope, id) else { return };
+        let (to, on_demand) = (Target::new(*scope, id.clone()), spec.is_on_demand().then(|| spec.kind.clone()));
         self.with_calls(at, |rpc_state, local, _| {
             rpc_state.runs.insert(to.clone(), Reader { entry, mark, busy: None, stops: false });
-            rpc_state.calls.open_inbox(local, to.clone(), mark);
+            match &on_demand {
+                Some(kind) => rpc_state.calls.open_on_demand(local, &to, mark, kind),
+                None => rpc_state.calls.open_inbox(local, to.clone(), mark),
+            }
         });
+        self.begin_idle_timer(at, boot, run, &to);
         self.work(at, boot, to);
     }
 
     /// Closes the inbox of a run that was signalled to stop.
-    pub(in crate::cluster) fn stops_replies(&mut self, at: NodeIdx, run: RunId) {
+    pub(in crate::cluster) fn stops_replies(&mut self, at: NodeIdx, run: RunId, reason: &StopReason) {
         let entry = self.slots[at.0].process.as_ref().and_then(|process| process.entry_of(run));
-        entry.into_iter().for_each(|entry| self.close_inbox(at, entry, false));
+        if let Some(entry) = entry {
+            self.on_demand.stops.entry(entry).or_insert_with(|| reason.clone());
+            self.close_inbox(at, entry, false);
+        }
     }
 
     /// Drops the request in progress when its run ends.
@@ -536,14 +579,19 @@ impl Cluster {
     fn close_inbox(&mut self, at: NodeIdx, entry: usize, has_ended: bool) {
         let run = &self.journal.runs()[entry];
         let to = Target::new(run.scope, run.id.clone());
+        // An on-demand run finishes its request before it stops, so that any failed call is the fault of the library.
+        let finishes = run.spec.is_on_demand() && run.ending == Some(Ending::Exited(Outcome::Stopped));
+        let error = self.stop_reason(entry).cloned().map_or(StreamError::Crashed, StreamError::from);
         self.with_calls(at, |rpc_state, local, _| {
             let Some(reader) = rpc_state.runs.get_mut(&to).filter(|reader| reader.entry == entry) else { return };
             reader.stops = true;
             rpc_state.calls.close_inbox(local, &to, reader.mark, false);
             if has_ended {
                 let busy = reader.busy.take();
+                rpc_state.calls.end_streams(local, &to, reader.mark.epoch, &error);
                 rpc_state.runs.remove(&to);
-                busy.into_iter().for_each(|(back, _)| rpc_state.calls.reply(local, back, Err(Ended::Dropped)));
+                let reply = |bytes| if finishes { Ok(body(entry, bytes).into()) } else { Err(Ended::Dropped) };
+                busy.into_iter().for_each(|(back, bytes)| rpc_state.calls.reply(local, back, reply(bytes)));
             }
         });
     }

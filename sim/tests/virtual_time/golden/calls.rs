@@ -2,9 +2,9 @@
 
 use std::fmt::Debug;
 
-use haulout::proto::rpc::{Answer, Ended, Question, Request, RequestName, Returned, RunMark, Target};
+use haulout::proto::rpc::{Answer, Ended, Question, Request, RequestName, RequestOptions, Returned, RunMark, Target};
 use haulout::proto::{Dot, Epoch};
-use haulout::{ChildId, InDoubt, NotRunning, Undelivered, Unplaced};
+use haulout::{ChildId, ChildSpec, InDoubt, NotRunning, StreamError, Undelivered, Unplaced};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -25,7 +25,10 @@ fn questions() -> Vec<(&'static str, Question)> {
         name: RequestName::new("deposit").expect("a name"),
         body: vec![1, 2, 3].into(),
         wants_reply,
+        options: RequestOptions::default(),
     };
+    let start = ChildSpec::raw("sample", "kind", "").and_then(ChildSpec::into_on_demand).expect("a spec");
+    let options = RequestOptions { is_subscription: true, start: Some(start.into()) };
     let ask = |seen, request| Question::Ask { call: 7, to: to(), left_ms: 5_000, seen, request };
     vec![
         ("Question::Ask", ask(None, request(true))),
@@ -36,6 +39,11 @@ fn questions() -> Vec<(&'static str, Question)> {
         ("Question::GiveUp", Question::GiveUp { call: 7, to: to() }),
         ("Question::Ping", Question::Ping),
         ("Question::Track", Question::Track { call: 7, to: to() }),
+        (
+            "Question::AskWith",
+            Question::AskWith { call: 7, to: to(), left_ms: 5_000, seen: None, request: request(true), options },
+        ),
+        ("Question::Credit", Question::Credit { call: 7, bytes: 300 }),
     ]
 }
 
@@ -67,6 +75,11 @@ fn answers() -> Vec<(&'static str, Answer)> {
         ("Answer::Failed", failed(Undelivered::NotRunning(NotRunning::Unplaced(Unplaced::NotReady)).into())),
         ("Answer::Failed", failed(InDoubt::Unsent("why".into()).into())),
         ("Answer::Taken", Answer::Taken { call: 7 }),
+        ("Answer::Opened", Answer::Opened { call: 7, run: run() }),
+        ("Answer::Item", Answer::Item { call: 7, body: vec![4, 5].into() }),
+        ("Answer::StreamEnded", Answer::StreamEnded { call: 7, error: None }),
+        ("Answer::StreamEnded", Answer::StreamEnded { call: 7, error: Some(StreamError::Unreadable("why".into())) }),
+        ("Answer::Failed", failed(Undelivered::Unsupported("why".into()).into())),
     ]
 }
 

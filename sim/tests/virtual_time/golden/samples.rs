@@ -240,6 +240,7 @@ fn of_scopes() -> Vec<(&'static str, ScopeMessage)> {
         ("Missing::Unsaved", chunk(Chunk::Missing(Missing::Unsaved))),
         ("ScopeMessage::StateReceipt", receipt(Receipt::Partial(200))),
         ("Receipt::Complete", receipt(Receipt::Complete)),
+        ("ScopeMessage::DelIdle", ScopeMessage::DelIdle { key: key(), dot: plain().dot, birth: 3 }),
     ]
 }
 

@@ -62,8 +62,12 @@ impl Chain {
 
     fn call(&mut self, to: usize, count: usize) {
         for caller in self.calls.len()..self.calls.len() + count {
-            let request =
-                Request { name: RequestName::new("n").unwrap(), body: caller.to_string().into(), wants_reply: true };
+            let request = Request {
+                name: RequestName::new("n").unwrap(),
+                body: caller.to_string().into(),
+                wants_reply: true,
+                options: Default::default(),
+            };
             let no = self.parts[CLIENT].call((NOW, NOW + Duration::from_secs(5)), &child(to), request, caller, &unsure);
             self.calls.push((no, None));
         }

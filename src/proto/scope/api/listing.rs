@@ -118,6 +118,9 @@ impl Listing<'_> {
             member.is_candidate() && member.knows_kind(spec) && member.is_selected(spec) && !member.has_lease_for(spec)
         };
         Some(match &reason {
+            NotRunning::Starting { node, last_error: Some(text) } if **text == *Claim::WAITING_FOR_ROOM => {
+                NotRunning::WaitingForRoom { node: node.clone() }
+            }
             NotRunning::Starting { node, last_error: Some(text) } => match Claim::lock_holder(text) {
                 Some(holder) if spec.is_exclusive() => {
                     NotRunning::WaitingForLock { node: node.clone(), holder: holder.into() }

@@ -135,6 +135,7 @@ impl Api<'_> {
 
     fn end_search(&mut self, cx: &mut Context, token: u64) {
         let Some(Search { request, key, purpose, .. }) = self.state.searches.remove(&token) else { return };
+        self.state.unmerged.forget(&key);
         match purpose {
             _ if self.table.live(&key).is_none() => cx.reply(request, purpose.not_found()),
             Purpose::Terminate { replicated } => self.terminate_child(cx, request, key, replicated),

@@ -80,7 +80,7 @@ impl Delivery<'_> {
     }
 
     /// Sends the record of a child to the members that must act on it.
-    pub(super) fn send_to_affected(&mut self, cx: &mut Context, key: &ChildKey) {
+    pub(crate) fn send_to_affected(&mut self, cx: &mut Context, key: &ChildKey) {
         self.begin_put(cx, key, self.affected(key), None);
     }
 

@@ -13,7 +13,7 @@ use super::seen_removals::SeenRemovals;
 use super::{Acks, Delivery, RELAY_FROM_ATTEMPT};
 use crate::proto::base::instance_set::InstanceSet;
 use crate::proto::context::{Context, ScopeTimer};
-use crate::proto::crdt::{ChildKey, Desired, Record};
+use crate::proto::crdt::{Capability, ChildKey, Desired, Record};
 use crate::proto::transport::outbox::MESSAGES_BYTES_MAX;
 use crate::proto::wire::{FRAME_BYTES_TARGET, ScopeMessage};
 use crate::proto::{Dot, Identity, InstanceId, Reply, RequestId, Rule, Wakeup};
@@ -39,9 +39,15 @@ pub(crate) enum Notice {
     Reply(RequestId, Box<Reply>),
     /// An event is emitted.
     Event(Box<Event>),
+    /// Nothing. Members are told that the child was idle, and not terminated.
+    Idle,
 }
 
 pub(crate) type Notices = SmallVec<[Notice; 1]>;
+
+fn is_idle(notices: &Notices) -> bool {
+    notices.iter().any(|notice| matches!(notice, Notice::Idle))
+}
 
 /// The removal of one version.
 #[derive(Debug)]
@@ -63,9 +69,13 @@ impl Removal {
         self.notices.iter().any(|notice| matches!(notice, Notice::Terminated { .. }))
     }
 
-    fn messages(&self) -> impl Iterator<Item = ScopeMessage> {
+    fn messages(&self, knows_idle: bool) -> impl Iterator<Item = ScopeMessage> {
+        let is_idle = knows_idle && is_idle(&self.notices);
         let first = Some(self.first).filter(|(dot, _)| *dot != self.dot);
-        let del = |(dot, birth)| ScopeMessage::Del { key: self.key.clone(), dot, birth, direct: false };
+        let del = move |(dot, birth)| match is_idle {
+            true => ScopeMessage::DelIdle { key: self.key.clone(), dot, birth },
+            false => ScopeMessage::Del { key: self.key.clone(), dot, birth, direct: false },
+        };
         first.into_iter().chain([(self.dot, self.birth)]).map(del)
     }
 }
@@ -111,7 +121,7 @@ impl Removals {
         let all = self.queued.into_iter().chain(self.sent.into_values().flat_map(|group| group.removals));
         all.flat_map(|removal| removal.notices).filter_map(|notice| match notice {
             Notice::Event(event) => Some(*event),
-            Notice::Terminated { .. } | Notice::Reply(..) => None,
+            Notice::Terminated { .. } | Notice::Reply(..) | Notice::Idle => None,
         })
     }
 }
@@ -119,7 +129,8 @@ impl Removals {
 impl Delivery<'_> {
     /// Announces that this node has removed a version of a child, together with the concurrent versions that had lost against it.
     ///
-    /// In a large cluster the members are informed in turns, so those in `affected` are sent the removal at once.
+    /// In a large cluster the members are informed in turns, so those in `affected` are sent the removal at once. Nobody waits for that
+    /// of an idle child.
     pub(crate) fn announce_removal(
         &mut self,
         cx: &mut Context,
@@ -128,7 +139,7 @@ impl Delivery<'_> {
         affected: &InstanceSet,
         notices: Notices,
     ) {
-        if !cx.is_small() {
+        if !cx.is_small() && !is_idle(&notices) {
             let (scope, birth) = (self.table.scope(), self.table.desired().top());
             let del = ScopeMessage::Del { key: key.clone(), dot, birth, direct: false };
             let to: Vec<_> = affected.iter().filter_map(|instance| cx.membership.identity_of(instance)).collect();
@@ -138,7 +149,7 @@ impl Delivery<'_> {
         }
         while let Some(loser) = self.state.losers.first(key).map(|loser| loser.dot) {
             self.state.losers.forget(key, loser);
-            self.queue_removal(cx, key, loser, Notices::new());
+            self.queue_removal(cx, key, loser, is_idle(&notices).then_some(Notice::Idle).into_iter().collect());
         }
         self.queue_removal(cx, key, dot, notices);
     }
@@ -170,6 +181,7 @@ impl Delivery<'_> {
                 Notice::Terminated { request, .. } => self.waiters.answer(cx, request, Reply::Terminated(Ok(()))),
                 Notice::Reply(request, reply) => self.waiters.answer(cx, request, *reply),
                 Notice::Event(event) => self.report(cx, *event),
+                Notice::Idle => {}
             }
         }
     }
@@ -206,9 +218,9 @@ impl Delivery<'_> {
         messages * (REMOVAL + id) + self.table.placeholder(&removal.key).map_or(0, |_| PLACEHOLDER + id)
     }
 
-    fn messages_of(&self, removals: &[Removal]) -> Vec<ScopeMessage> {
+    fn messages_of(&self, removals: &[Removal], knows_idle: bool) -> Vec<ScopeMessage> {
         let placeholders = removals.iter().filter_map(|removal| self.placeholder(&removal.key));
-        removals.iter().flat_map(Removal::messages).chain(placeholders).collect()
+        removals.iter().flat_map(|removal| removal.messages(knows_idle)).chain(placeholders).collect()
     }
 
     fn send_group(&mut self, cx: &mut Context, removals: Vec<Removal>, is_large: bool) {
@@ -217,7 +229,7 @@ impl Delivery<'_> {
         if cx.is_small() {
             let unsettled = cx.membership.active().values().filter(|identity| !pending.contains(identity.instance));
             let unsettled: Vec<Identity> = unsettled.copied().collect();
-            cx.ask_all(unsettled.into_iter(), self.table.scope(), &self.messages_of(&removals));
+            cx.ask_all(unsettled.into_iter(), self.table.scope(), &self.messages_of(&removals, false));
         }
         self.state.removals.in_flight += removals.len();
         let group = Group { removals, acks: Acks::new(cx.now, pending), is_large };
@@ -230,7 +242,7 @@ impl Delivery<'_> {
         let Some(group) = self.state.removals.sent.get_mut(&token) else { return };
         let is_replicated = |notice: &Notice| match notice {
             Notice::Terminated { replicated, .. } => group.acks.received() >= *replicated,
-            Notice::Reply(..) | Notice::Event(_) => true,
+            Notice::Reply(..) | Notice::Event(_) | Notice::Idle => true,
         };
         let may_excuse = group.removals.iter().flat_map(|removal| &removal.notices).all(is_replicated);
         cx.stats.answers_unconfirmed += group.acks.prune(cx, &self.state.silence, may_excuse);
@@ -239,15 +251,22 @@ impl Delivery<'_> {
         }
         let to = group.acks.next_try(cx, &mut self.state.silence);
         let Group { removals, acks, is_large } = &self.state.removals.sent[&token];
-        let mut messages = self.messages_of(removals);
-        messages.extend(removals.last().map(|last| ScopeMessage::Find(token, last.key.clone())));
         cx.stats.directs_retried += u64::from(acks.tries() > 1);
-        if acks.tries() >= RELAY_FROM_ATTEMPT && !is_large {
-            for target in &to {
-                cx.stats.directs_relayed += self.relay(cx, *target, &messages);
+        let has_idle = removals.iter().any(|removal| is_idle(&removal.notices));
+        let knows_idle = |to: &Identity| {
+            has_idle && self.roster.get(to.instance).is_some_and(|it| it.capabilities.has(Capability::OnDemand))
+        };
+        let (knowing, others): (Vec<_>, Vec<_>) = to.into_iter().partition(knows_idle);
+        for (to, knows_idle) in [(others, false), (knowing, true)].into_iter().filter(|(to, _)| !to.is_empty()) {
+            let mut messages = self.messages_of(removals, knows_idle);
+            messages.extend(removals.last().map(|last| ScopeMessage::Find(token, last.key.clone())));
+            if acks.tries() >= RELAY_FROM_ATTEMPT && !is_large {
+                for target in &to {
+                    cx.stats.directs_relayed += self.relay(cx, *target, &messages);
+                }
             }
+            cx.ask_all(to.into_iter(), self.table.scope(), &messages);
         }
-        cx.ask_all(to.into_iter(), self.table.scope(), &messages);
         let min = if *is_large { LARGE_RETRY } else { Duration::ZERO };
         let retry = acks.retry_delay(cx, min, self.state.removals.in_flight);
         cx.set_scope_timer(self.table.scope(), retry, Wakeup::Ask, ScopeTimer::Removals(token));
@@ -315,8 +334,17 @@ impl Delivery<'_> {
 
     /// Records a removal that this node has learnt from an answer or a pull. The terminate itself may arrive later.
     pub(crate) fn note_indirect_removal(&mut self, cx: &Context, key: &ChildKey, dot: Dot) {
+        self.note_maybe_idle(cx, key, dot);
         if !cx.rules.lacks(Rule::IndirectRemovalsCount) {
             self.state.removals.seen.note(cx.now, key, (None, dot), self.table.desired().next_dot().n);
+        }
+    }
+
+    /// Records that another run may have removed this version as idle, so that a run here does not take that for a terminate.
+    pub(crate) fn note_maybe_idle(&mut self, cx: &Context, key: &ChildKey, dot: Dot) {
+        let is_current = self.table.record(key).is_none_or(|record| record.dot == dot);
+        if let Some(run) = self.table.run_mut(key).filter(|run| is_current && run.may_idle) {
+            run.may_have_ended_elsewhere = !cx.rules.lacks(Rule::IdleIsNoTerminate);
         }
     }
 

@@ -144,7 +144,7 @@ impl Writer<'_> {
         self.note_run(cx, child, claim);
         if self.table.set_declined(key, false) {
             self.placement.place(self.table, self.roster, child);
-        } else if !claim.is_waiting_for_lock() {
+        } else if !claim.is_waiting_to_start() {
             self.table.set_previous_run(child, claim.version, self.roster.ended_run(cx, key.instance()));
         }
         self.table.mark(child);

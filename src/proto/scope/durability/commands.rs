@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::merge::{Merged, differences};
 use super::{Durability, DurabilityState};
-use crate::error::{DurabilityError, StoreError, TerminateError, Unavailable, UpdateError};
+use crate::error::{DurabilityError, StoreError, TerminateError, Unavailable, Undelivered, UpdateError};
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::store::{Channel, Journal, REQUEST_TIMEOUT};
@@ -97,6 +97,15 @@ impl DurabilityState {
     }
 }
 
+/// Returns the reply to a call that could not start its child.
+fn not_started(error: DurabilityError) -> Reply {
+    let (DurabilityError::NotApplied(cause) | DurabilityError::NotDurable(cause)) = error;
+    Reply::Found(Err(Undelivered::NotStarted {
+        reason: format!("the store has failed: {cause}").into(),
+        is_temporary: true,
+    }))
+}
+
 /// Whether a reply tells the user what state the child is in now, and so has to be true after a full stop.
 fn promises(reply: &Reply) -> bool {
     matches!(
@@ -115,6 +124,7 @@ impl Durability<'_> {
                 Command::Start { spec, .. } => (Some(spec.id()), |error| Reply::Started(Err(error.into()))),
                 Command::Update { spec, .. } => (Some(spec.id()), |error| Reply::Updated(Err(error.into()))),
                 Command::Terminate { id, .. } => (Some(id), |error| Reply::Terminated(Err(error.into()))),
+                Command::SeekOrStart { id, .. } => (Some(id), not_started),
                 _ => (None, |error| Reply::Applied(Err(error.into()))),
             };
             let (key, commands) = (id.cloned().map(ChildKey::new), &mut self.state.commands);
@@ -183,6 +193,13 @@ impl Durability<'_> {
     }
 
     fn decide(&mut self, cx: &mut Context, request: RequestId, key: ChildKey, command: Command) {
+        // A call promises nothing about the record, so it does not wait for the commit.
+        if let Command::SeekOrStart { not, spec, .. } = &command {
+            if self.state.commands.open.remove(&request).is_some() {
+                self.api().start_on_demand(cx, request, (key, *not), spec);
+            }
+            return;
+        }
         // No member is asked for the child: what it has and the store lacks was either never acknowledged, or has been terminated.
         let is_unknown = self.table.live(&key).is_none() && self.state.status.is_shared_by_all();
         let parent = cx.subcommands.begin();

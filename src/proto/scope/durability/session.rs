@@ -9,6 +9,7 @@ use crate::logging::line;
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::store::unexpected;
+use crate::proto::scope::table::WaitingFor;
 use crate::proto::store::{Answer, Grant, LEASE_RANGE, Operation, Renewal, Renewed, Session, TOKEN_MAX};
 use crate::proto::{Output, Rule, Time};
 
@@ -217,7 +218,7 @@ impl Durability<'_> {
                 Grant::Token(token) => self.store.lease.note_token(token),
                 Grant::HeldBy(session) => {
                     let holder = self.store.lease.peer(session).filter(|_| is_slow).map(|holder| holder.name.clone());
-                    holder.iter().for_each(|holder| self.runner().note_holder(cx, &change.key, holder));
+                    holder.into_iter().for_each(|it| self.runner().note_wait(cx, &change.key, WaitingFor::Lock(it)));
                 }
                 // The answer to a write says what has become of the child.
                 Grant::Over => self.store.journal.mark(&change.key, None),
@@ -232,6 +233,7 @@ impl Durability<'_> {
                 _ => self.store.locks.retry(retry, &change),
             }
         }
+        self.runner().store_answered(cx);
         if self.sync.is_settled() && self.state.status.compares() {
             self.state.comparisons.note_checksums(cx, (checksum, self.table.desired().checksum()));
         }

@@ -3,7 +3,7 @@
 
 use super::Runner;
 use crate::proto::context::Context;
-use crate::proto::crdt::ChildKey;
+use crate::proto::crdt::{ChildKey, Desired, Record};
 use crate::proto::scope::table::{Asker, Local, Phase};
 use crate::proto::transport::state_transfer::Receipt;
 use crate::proto::wire::{Answer, Ask, Fate, INLINE_SPEC_BYTES_MAX, ScopeMessage, Verdict};
@@ -15,7 +15,14 @@ impl Runner<'_> {
     pub(crate) fn handle_ask(&mut self, cx: &mut Context, from: InstanceId, ask: &Ask) {
         let Ask { ref key, round, attempt, version: asked, birth, .. } = *ask;
         let asker = Asker { instance: from, round, attempt, asked, birth, via: cx.via };
+        // Without the asker's record, this node can't answer that it is replaced. The asker is sent the winner by its writer.
+        let wins = |held: &Record<Desired>| (held.birth, held.dot) > (birth, asked) && ask.over != Some(held.dot);
+        let is_contested = || {
+            !self.table.has_seen(asked)
+                && self.table.live(key).is_some_and(|it| it.value.spec.is_on_demand() && wins(it))
+        };
         let verdict = match self.table.local(key) {
+            _ if is_contested() && !cx.rules.lacks(Rule::UnmergedAsksCount) => Verdict::Busy,
             Local::Idle(_) => Verdict::Free,
             Local::Waiting(_) if self.table.is_owner(key) => Verdict::Busy,
             Local::Waiting(_) => {

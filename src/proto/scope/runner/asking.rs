@@ -208,7 +208,14 @@ impl Runner<'_> {
         let Some(record) = self.table.record(key) else { return };
         let (version, birth, over, run) = (record.dot, record.birth, record.over, record.value.run);
         let spec = Some(record.value.spec.clone()).filter(|spec| spec.payload_bytes() <= INLINE_SPEC_BYTES_MAX);
+        // A member that lacks the record would start the child again for its next call. Gossip does not carry one of this size.
+        let is_unspread = spec.is_none() && !cx.is_small() && record.value.spec.is_on_demand();
+        let put = is_unspread.then(|| ScopeMessage::Put(key.clone(), record.clone()));
+        let scope = self.table.scope();
         let Some(round) = self.table.any_round_mut(key) else { return };
+        if let Some(put) = put.filter(|_| round.attempt == 0) {
+            cx.outbox.push_to_all(targets.iter().copied(), scope, put);
+        }
         round.begin_attempt(now);
         let permitted = if round.attempt >= RELAY_FROM_ATTEMPT { round.permitted(now) } else { SmallVec::new() };
         let (round, attempt) = (round.number, round.attempt);
@@ -276,7 +283,7 @@ impl Runner<'_> {
             SilentMember { name, addr: member.addr, instance: member.instance }
         });
         // A run that waits for the store has not taken its epoch yet.
-        let epoch = Epoch { run: run.epoch.run.saturating_add(u32::from(run.store_wait().is_some())), ..run.epoch };
+        let epoch = Epoch { run: run.epoch.run.saturating_add(u32::from(run.start_wait().is_some())), ..run.epoch };
         let event = Event::StartedUnconfirmed { id: key.id().clone(), epoch, silent: silent.collect() };
         cx.stats.starts_without_answer += 1;
         cx.event(self.table.scope(), event);

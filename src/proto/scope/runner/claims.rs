@@ -10,8 +10,9 @@ use std::time::Duration;
 use super::Runner;
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::{ChildKey, Claim, ClaimState, Owned, OwnedKey, Record};
+use crate::proto::scope::table::WaitingFor;
 use crate::proto::wire::ScopeMessage;
-use crate::proto::{Dot, Rule, Wakeup};
+use crate::proto::{Dot, Identity, Rule, Wakeup};
 
 /// How long a `Starting` claim is delayed: far longer than an empty `init`, and far shorter than anything that depends on claims.
 const START_DELAY: Duration = Duration::from_millis(2);
@@ -38,12 +39,15 @@ impl Runner<'_> {
     /// Writes this node's claim on an active child.
     pub(super) fn write_claim(&mut self, cx: &mut Context, key: &ChildKey, state: ClaimState) {
         let Some(run) = self.table.run(key) else { return };
-        // A start that waits for the store has not failed.
+        // A start that waits for room or for the store has not failed.
         let state =
-            if run.store_wait().is_some() && state == ClaimState::Backoff { ClaimState::Starting } else { state };
-        let holder = run.store_wait().and_then(|wait| wait.holder.as_deref()).map(Claim::lock_held_by);
+            if run.start_wait().is_some() && state == ClaimState::Backoff { ClaimState::Starting } else { state };
+        let wait = run.start_wait().and_then(|wait| wait.published.as_ref()).map(|what| match what {
+            WaitingFor::Lock(holder) => Claim::lock_held_by(holder),
+            WaitingFor::Room => Claim::WAITING_FOR_ROOM.to_owned(),
+        });
         // Other members would take the end of such a claim for the end of a run.
-        if run.store_wait().is_some() && holder.is_none() && self.table.claim(key, self.table.me()).is_none() {
+        if run.start_wait().is_some() && wait.is_none() && self.table.claim(key, self.table.me()).is_none() {
             return;
         }
         let claim = Claim {
@@ -52,15 +56,16 @@ impl Runner<'_> {
             epoch: run.epoch,
             since_ms: cx.wall_ms(),
             restarts: run.restarts,
-            last_error: holder.or_else(|| run.last_error().map(ToString::to_string)).map(Arc::new),
+            last_error: wait.or_else(|| run.last_error().map(ToString::to_string)).map(Arc::new),
         };
-        let predecessor = run.predecessor.and_then(|instance| cx.membership.identity_of(instance));
+        let caller = (state == ClaimState::Running && run.spec.is_on_demand()).then_some(run.version.writer);
+        let waiting = run.predecessor.or(caller).and_then(|instance| cx.membership.identity_of(instance));
         let (scope, is_delayed) = (self.table.scope(), self.may_delay(cx, key, state));
         let owned = OwnedKey::claim(key, self.table.me());
         let record = self.table.write_owned(&owned, Owned::Claim(claim));
-        if let Some(predecessor) = predecessor.filter(|_| !cx.is_small()) {
+        if let Some(waiting) = waiting.filter(|it| !cx.is_small() && it.instance != self.table.me()) {
             // It waits for this claim, so it should not depend on gossip.
-            cx.send_scoped(predecessor, scope, ScopeMessage::PutOwned(owned.clone(), record.clone()));
+            cx.send_scoped(waiting, scope, ScopeMessage::PutOwned(owned.clone(), record.clone()));
         }
         let delayed = &mut self.state.delayed_claims;
         if !is_delayed {
@@ -74,6 +79,16 @@ impl Runner<'_> {
             delayed.stops.push((key.clone(), record.dot));
         }
         self.waiters.mark_if_awaited(self.table, key);
+    }
+
+    /// Sends the record and the claim of an on-demand child that runs here to a member whose call still waits for them.
+    pub(crate) fn tell_caller(&self, cx: &mut Context, to: Identity, key: &ChildKey) {
+        let (scope, me) = (self.table.scope(), self.table.me());
+        let record = self.table.live(key).filter(|record| record.value.spec.is_on_demand());
+        if let Some((record, claim)) = record.zip(self.table.claim(key, me)) {
+            cx.send_scoped(to, scope, ScopeMessage::Put(key.clone(), record.clone()));
+            cx.send_scoped(to, scope, ScopeMessage::PutOwned(OwnedKey::claim(key, me), claim.clone()));
+        }
     }
 
     /// Whether the next claim may be skipped. Not while the previous one may be in flight: a member that receives that one last would

@@ -138,6 +138,8 @@ impl Runner<'_> {
             ChildEvent::UsesState | ChildEvent::Load | ChildEvent::Save(_) => return false,
             ChildEvent::Started
             | ChildEvent::Readable
+            | ChildEvent::MayIdle
+            | ChildEvent::Idle(_)
             | ChildEvent::Leaves(_)
             | ChildEvent::StateUnreadable(_)
             | ChildEvent::StateRefused

@@ -52,6 +52,9 @@ impl Runner<'_> {
     /// Decides what should happen to a child. This is the only place that does, and it changes nothing.
     fn decide(&self, cx: &Context, key: &ChildKey, child: &Child, record: Option<&Record<Desired>>) -> Action {
         let (record, run) = match (record, child.local()) {
+            (None, Local::Active(run)) if run.may_have_ended_elsewhere => {
+                return Action::Stop(StopReason::Superseded { by: None });
+            }
             (None, Local::Active(_)) => return Action::Stop(StopReason::Terminated),
             (None, Local::Idle(_) | Local::Waiting(_)) => return Action::Forget,
             _ if !self.sync.is_settled() => return Action::Wait,
@@ -160,7 +163,7 @@ impl Runner<'_> {
             run.history().duplicate_since = Some((cx.now - ago).max(run.started));
         }
         // A temporary child is not challenged, so its lock stays with the node that runs it.
-        let waits_in_vain = run.spec.restart == Restart::Temporary && run.store_wait().is_some();
+        let waits_in_vain = run.spec.restart == Restart::Temporary && run.start_wait().is_some();
         let (phase, restart, mine) = (run.phase(), run.spec.restart, (run.epoch, self.table.me()));
         let running = || self.table.foreign_claims(key).filter(|(_, claim)| claim.state == ClaimState::Running);
         let is_later = |(instance, claim): &(InstanceId, &Claim)| (claim.epoch, *instance) > mine;

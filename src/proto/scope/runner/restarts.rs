@@ -56,7 +56,7 @@ impl Runner<'_> {
             Attempt::Retry => cx.budget.may_retry(!self.state.ask_queue.is_empty()),
         };
         if has_slot || self.waiters.demand().is_admitted(key) {
-            if run.store_wait().is_some() {
+            if run.start_wait().is_some() {
                 return self.reason_after_wait(key).into_iter().for_each(|reason| self.launch(cx, key, reason));
             }
             run.restarts += 1;
@@ -99,7 +99,7 @@ impl Runner<'_> {
         }
         if self.sync.is_resyncing() {
             cx.set_scope_timer(self.table.scope(), RESYNC_RETRY, Wakeup::Backoff, ScopeTimer::Backoff(key.clone(), of));
-        } else {
+        } else if !self.remove_if_failing(cx, key) {
             self.launch_again(cx, key);
         }
     }

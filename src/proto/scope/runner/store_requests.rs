@@ -1,17 +1,14 @@
 //! What runs need from the store: the lock of an exclusive child or the record of a temporary one before they start, and their loads and
 //! saves afterwards.
-//!
-//! A run that waits for the store is in the phase `Backoff`, so it holds no start slot, and ends at once if it is stopped.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use super::Runner;
 use crate::error::{LoadError, SaveError};
 use crate::proto::context::Context;
-use crate::proto::crdt::{ChildKey, ClaimState};
+use crate::proto::crdt::ChildKey;
 use crate::proto::scope::store::Action;
-use crate::proto::scope::table::{Phase, StoreWait};
+use crate::proto::scope::table::Phase;
 use crate::proto::{Output, Rule, RunId};
 use crate::spec::{Restart, Shutdown};
 use crate::status::Outcome;
@@ -27,52 +24,17 @@ impl Runner<'_> {
         let may_start = (!spec.is_exclusive()
             || store.locks.acquire(cx.now, key, version) && store.lease.is_valid(cx.now))
             && (!needs_record || store.journal.record_runner(key, version));
-        let Some(run) = self.table.run_mut(key) else { return false };
         if may_start {
             store.journal.forget_runner(key);
-            run.history.iter_mut().for_each(|history| history.store_wait = None);
-        } else if run.store_wait().is_none() {
-            run.history().store_wait =
-                Some(Box::new(StoreWait { reason: reason.clone(), previous: None, holder: None }));
-            self.table.set_phase(key, Phase::Backoff, &mut cx.budget);
-            if self.table.claim(key, self.table.me()).is_some() {
-                self.write_claim(cx, key, ClaimState::Backoff);
-            }
+        } else {
+            self.begin_wait(cx, key, reason);
         }
         !may_start
     }
 
-    /// Returns the start reason of a run that has waited for the store. Another node may have run the child meanwhile.
-    pub(super) fn reason_after_wait(&self, key: &ChildKey) -> Option<StartReason> {
-        let wait = self.table.run(key)?.store_wait()?;
-        let is_outdated = wait.previous.is_some() || wait.reason == StartReason::FirstKnown;
-        Some(if is_outdated { self.start_reason(key) } else { wait.reason.clone() })
-    }
-
-    /// Continues a start after the store has answered.
-    pub(crate) fn resume(&mut self, cx: &mut Context, key: &ChildKey) {
-        let Some(run) = self.table.run(key).filter(|run| run.store_wait().is_some() && !run.is_held) else { return };
-        let may_be_runner = self.store.as_ref().is_some_and(|store| store.journal.may_be_runner(key));
-        let is_wanted = self.table.live(key).is_some_and(|record| record.value.spec.is_same(&run.spec));
-        if is_wanted && (self.table.is_owner(key) || may_be_runner) {
-            self.end_backoff(cx, key, run.id);
-        } else {
-            self.end_run(cx, key);
-        }
-    }
-
-    /// Publishes which node holds the lock that a child waits for.
-    pub(crate) fn note_holder(&mut self, cx: &mut Context, key: &ChildKey, holder: &Arc<str>) {
-        let wait = self.table.run_mut(key).and_then(|run| run.history.as_mut()?.store_wait.as_mut());
-        if let Some(wait) = wait.filter(|wait| wait.holder.as_ref() != Some(holder)) {
-            wait.holder = Some(holder.clone());
-            self.write_claim(cx, key, ClaimState::Backoff);
-        }
-    }
-
     /// Removes a temporary child whose only run the store has recorded for another node.
     pub(crate) fn end_temporary(&mut self, cx: &mut Context, key: &ChildKey) {
-        if self.table.run(key).is_some_and(|run| run.store_wait().is_some()) {
+        if self.table.run(key).is_some_and(|run| run.start_wait().is_some()) {
             cx.stats.temporaries_ended += 1;
             self.writer().remove(cx, key, None);
             self.end_run(cx, key);

@@ -67,7 +67,7 @@ impl Runner<'_> {
 
     /// Starts the next run of a child that is active here.
     pub(super) fn launch(&mut self, cx: &mut Context, key: &ChildKey, reason: StartReason) {
-        if self.waits_for_store(cx, key, &reason) {
+        if self.waits_for_room(cx, key, &reason) || self.waits_for_store(cx, key, &reason) {
             return;
         }
         let Some(record) = self.table.record(key) else { return };
@@ -75,7 +75,7 @@ impl Runner<'_> {
         let prepared = self.take_prepared(cx, key, version);
         let Some(run) = self.table.run_mut(key) else { return };
         (run.id, run.version, run.started) = (prepared.unwrap_or_else(|| cx.next_run()), version, cx.now);
-        run.history.iter_mut().for_each(|history| history.outlived_run = None);
+        run.history.iter_mut().for_each(|history| (history.outlived_run, history.start_wait) = (None, None));
         // After concurrent starts with the same logical clock, the winning record may know nothing of this node's runs.
         let last = if run.epoch.birth == birth { last.max(run.epoch.run) } else { last };
         let rises = !cx.rules.lacks(Rule::RestartRaisesEpoch) || run.restarts == 0;
@@ -145,6 +145,7 @@ impl Runner<'_> {
             cx.event(self.table.scope(), Event::DuplicateResolved { id: key.id().clone(), lasted });
         }
         self.end_downtime(cx, key, &mut run.downtime);
+        self.release_room(cx, key, &run);
         self.reconcile(cx, key);
         if let Some(asker) = run.asker.filter(|_| self.table.is_idle(key)) {
             self.answer(cx, key, &asker, Verdict::Free);
@@ -178,6 +179,8 @@ impl Runner<'_> {
             ChildEvent::StateUnsaved => self.transfers().hold_missing_state(key, Missing::Unsaved),
             ChildEvent::UsesState => self.transfers().note_stateful(key),
             ChildEvent::StateUnreadable(error) => self.transfers().drop_unreadable_state(cx, key, error),
+            ChildEvent::MayIdle => self.table.run_mut(key).into_iter().for_each(|run| run.may_idle = true),
+            ChildEvent::Idle(timeout) => self.handle_idle(cx, key, timeout),
             ChildEvent::Started => self.run_started(cx, key),
             ChildEvent::Declined(error) => {
                 self.state.runs.remove(run);
@@ -254,6 +257,7 @@ impl Runner<'_> {
             }
         }
         match phase {
+            Phase::Stopping if run.is_stopped_as_idle => self.end_idle(cx, key),
             Phase::Stopping if self.restarts_after_superseded(cx, key) => self.back_off(cx, key),
             Phase::Stopping if !(is_done && outcome == Outcome::Success) => self.end_run(cx, key),
             Phase::Starting if restart != Restart::Temporary => self.retry_start(cx, key, has_dropped_state),

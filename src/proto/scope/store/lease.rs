@@ -117,6 +117,11 @@ impl Lease {
         self.is_valid(now) && now.since(self.renewed) <= self.interval() + self.timeout()
     }
 
+    /// Whether the last renewal was sent at `since` or later, and has just succeeded.
+    pub(crate) fn was_renewed_after(&self, now: Time, since: Time) -> bool {
+        self.renewed >= since && self.is_fresh(now)
+    }
+
     /// Returns `true` once, when exclusive children have to stop.
     pub(crate) fn begins_to_end(&mut self, now: Time) -> bool {
         self.enter(Phase::Ending, self.phase == Phase::Valid && now >= self.stop_at())

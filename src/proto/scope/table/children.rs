@@ -254,7 +254,7 @@ impl Table {
         match self.local(key) {
             Local::Idle(previous) => *previous,
             Local::Waiting(round) => round.previous,
-            Local::Active(run) => run.store_wait()?.previous,
+            Local::Active(run) => run.start_wait()?.previous,
         }
     }
 
@@ -269,7 +269,7 @@ impl Table {
             Local::Idle(previous) => *previous = Some(ended),
             Local::Waiting(round) => round.previous = Some(ended),
             Local::Active(run) => {
-                let wait = run.history.as_mut().and_then(|history| history.store_wait.as_mut());
+                let wait = run.history.as_mut().and_then(|history| history.start_wait.as_mut());
                 wait.into_iter().for_each(|wait| wait.previous = Some(ended));
             }
         }

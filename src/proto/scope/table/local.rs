@@ -104,16 +104,38 @@ pub(crate) struct Run {
     pub(crate) discards_state: bool,
     /// Whether a node that could not be asked may have had a state for it. Cleared when a run is up.
     pub(crate) may_lack_state: bool,
+    pub(crate) room: Room,
+    /// Whether the child can end as idle: it is on demand, or has an idle timeout.
+    pub(crate) may_idle: bool,
+    pub(crate) is_stopped_as_idle: bool,
+    /// Whether the child was removed in a way that does not tell a terminate from the idle end of another run.
+    pub(crate) may_have_ended_elsewhere: bool,
 }
 
-/// A start that waits for the store.
+/// How a run counts towards the limit of on-demand children.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Room {
+    Unlimited,
+    Awaited,
+    Held,
+}
+
+/// What a start waits for.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum WaitingFor {
+    /// The child's lock, which this node holds.
+    Lock(Arc<str>),
+    Room,
+}
+
+/// A start that waits for room or for the store.
 #[derive(Debug)]
-pub(crate) struct StoreWait {
+pub(crate) struct StartWait {
     pub(crate) reason: StartReason,
     /// A run that has ended on another node during the wait.
     pub(crate) previous: Option<PreviousRun>,
-    /// The node that holds the child's lock.
-    pub(crate) holder: Option<Arc<str>>,
+    /// What this node's claim says about the wait.
+    pub(crate) published: Option<WaitingFor>,
 }
 
 /// The failures, restarts and duplicates of a child while it is on this node.
@@ -138,7 +160,7 @@ pub(crate) struct History {
     pub(crate) is_return_reported: bool,
     /// Since when a run on another node may have existed beside this one.
     pub(crate) duplicate_since: Option<Time>,
-    pub(crate) store_wait: Option<Box<StoreWait>>,
+    pub(crate) start_wait: Option<Box<StartWait>>,
     /// Whether the current run was told to stop because a newer one has loaded its state.
     pub(crate) is_superseded: bool,
     /// The round in which other members that claim the child are asked to stop it.
@@ -151,6 +173,7 @@ impl Run {
         Run {
             id: RunId(0),
             phase: Phase::Backoff,
+            may_idle: spec.is_on_demand(),
             spec,
             version,
             epoch,
@@ -164,6 +187,9 @@ impl Run {
             attempt: Attempt::First,
             discards_state: false,
             may_lack_state: false,
+            room: Room::Unlimited,
+            is_stopped_as_idle: false,
+            may_have_ended_elsewhere: false,
         }
     }
 
@@ -204,8 +230,8 @@ impl Run {
         self.history.get_or_insert_default()
     }
 
-    pub(crate) fn store_wait(&self) -> Option<&StoreWait> {
-        self.history.as_ref()?.store_wait.as_deref()
+    pub(crate) fn start_wait(&self) -> Option<&StartWait> {
+        self.history.as_ref()?.start_wait.as_deref()
     }
 
     pub(crate) fn last_error(&self) -> Option<&Arc<str>> {

@@ -25,9 +25,11 @@ pub(crate) fn play(cluster: &mut Cluster) -> Result<(), String> {
     let ledger = Ledger::create(&cluster.journal.path().with_file_name("ledger"))?;
     let mut story = Story { cluster, ledger, clients: Vec::new() };
     story.form()?;
-    for revision in [Todays, Released] {
-        NAMES.iter().try_for_each(|name| story.replace(name, revision))?;
-    }
+    story.use_new_features_through_a_released_node()?;
+    story.replace(NAMES[0], Todays)?;
+    story.use_new_features_beside_released_nodes()?;
+    NAMES[1..].iter().try_for_each(|name| story.replace(name, Todays))?;
+    NAMES.iter().try_for_each(|name| story.replace(name, Released))?;
     story.audit()
 }
 
@@ -53,6 +55,36 @@ impl Story<'_> {
         }
         NAMES.iter().try_for_each(|name| self.load(name))?;
         self.settle("nodes and clients call them")
+    }
+
+    fn use_new_features_through_a_released_node(&mut self) -> Result<(), String> {
+        for (request, expected) in
+            [("subscribe counter-0", "unsupported"), ("demand counter-0", "read"), ("demand room", "unsupported")]
+        {
+            let answer = self.clients[1].call(request)?;
+            if answer != expected {
+                return Err(format!("today's client has answered {answer:?} to {request:?}"));
+            }
+        }
+        Ok(())
+    }
+
+    /// Only the first node is of today's revision.
+    fn use_new_features_beside_released_nodes(&mut self) -> Result<(), String> {
+        for id in ids() {
+            let is_local = self.cluster.journal.running(&id).iter().any(|run| run.node == NAMES[0]);
+            self.cluster.ask_for(
+                NAMES[0],
+                &format!("subscribe {id}"),
+                if is_local { "read" } else { "unsupported" },
+            )?;
+        }
+        for id in (0..8).map(|number| format!("room-{number}")) {
+            self.cluster.ask_for(NAMES[0], &format!("demand {id}"), "read")?;
+            self.cluster.ask_for(NAMES[1], &format!("read {id}"), "0")?;
+            self.cluster.ask(NAMES[1], &format!("terminate {id}"))?;
+        }
+        self.settle("on-demand children have come and gone")
     }
 
     fn load(&mut self, name: &str) -> Result<(), String> {

@@ -13,6 +13,8 @@ mod ledger;
 mod load;
 #[path = "../../serving.rs"]
 mod serving;
+#[cfg(feature = "unreleased")]
+mod unreleased;
 
 use std::time::Duration;
 
@@ -37,6 +39,10 @@ impl Version for Counter {
     }
 
     async fn serve(supervisor: &Supervisor, words: &[&str]) -> Result<String, BoxError> {
+        #[cfg(feature = "unreleased")]
+        if let Some(answer) = unreleased::serve(|spec| supervisor.on_demand(spec), words).await {
+            return answer;
+        }
         serve(|id| supervisor.child(id), words).await
     }
 }
@@ -58,7 +64,13 @@ async fn run_client(config: &str) -> Result<(), BoxError> {
     println!("ready");
     let mut requests = BufReader::new(tokio::io::stdin()).lines();
     while let Some(request) = requests.next_line().await? {
-        serving::answer(serve(|id| client.child(id), &request.split(' ').collect::<Vec<_>>()).await);
+        let words: Vec<_> = request.split(' ').collect();
+        #[cfg(feature = "unreleased")]
+        if let Some(answer) = unreleased::serve(|spec| client.on_demand(spec), &words).await {
+            serving::answer(answer);
+            continue;
+        }
+        serving::answer(serve(|id| client.child(id), &words).await);
     }
     Ok(())
 }

@@ -1,0 +1,105 @@
+//! `on-demand`: random runs with on-demand children and streams. `first-calls`: how many first calls a cluster sustains.
+
+use clap::Args;
+use haulout::proto::{Rule, Rules};
+use haulout_sim::crew;
+use haulout_sim::on_demand::{INVARIANTS, first_calls, run};
+use haulout_sim::trace::{At, TraceText};
+
+use super::Wrong;
+
+/// The arguments of `on-demand`.
+#[derive(Args)]
+pub(crate) struct OnDemand {
+    /// The first seed.
+    #[arg(long, default_value_t = 1)]
+    from: u64,
+    /// The number of seeds.
+    #[arg(long, default_value_t = 200)]
+    seeds: u64,
+    /// Disables a protocol rule. May be repeated.
+    #[arg(long, value_name = "RULE", value_parser = haulout_sim::scenario::rule_named)]
+    without: Vec<Rule>,
+    /// Prints every event to standard error. Use it with one seed.
+    #[arg(long)]
+    trace: bool,
+}
+
+impl OnDemand {
+    pub(crate) fn execute(&self) -> Result<u8, Wrong> {
+        let without = self.without.iter().fold(Rules::default(), |rules, rule| rules.and(*rule));
+        let trace = if self.trace { TraceText::Print } else { TraceText::Off };
+        let work = |seed| {
+            let ran = run(seed, without, trace);
+            let (cluster, stats) = (&ran.cluster, ran.cluster.total_stats());
+            let counts = [
+                cluster.asks().len(),
+                cluster.subscriptions().len(),
+                stats.starts_on_demand as usize,
+                stats.stops_idle as usize,
+            ];
+            (ran.setup, ran.violations, counts)
+        };
+        let (mut failed, mut total) = (0, [0; 4]);
+        crew::each(
+            crew::cores(),
+            self.from..self.from.saturating_add(self.seeds),
+            work,
+            |seed, (setup, violations, counts)| {
+                total = std::array::from_fn(|at| total[at] + counts[at]);
+                if let Some(first) = violations.iter().min_by_key(|violation| violation.at) {
+                    failed += 1;
+                    println!(
+                        "FAILED {} t={} seed={seed}: {}\n    {setup:?}",
+                        first.invariant,
+                        At(first.at),
+                        first.detail
+                    );
+                    let statement = INVARIANTS.iter().find(|(name, _)| *name == first.invariant);
+                    statement.into_iter().for_each(|(_, statement)| println!("    expected: {statement}"));
+                }
+                true
+            },
+        );
+        let [calls, streams, starts, stops] = total;
+        println!("{calls} calls, of which {streams} subscriptions; {starts} starts and {stops} idle stops");
+        println!(
+            "{} {} of {} seeds passed",
+            if failed == 0 { "PASSED" } else { "FAILED" },
+            self.seeds - failed,
+            self.seeds
+        );
+        Ok(u8::from(failed > 0))
+    }
+}
+
+/// The arguments of `first-calls`.
+#[derive(Args)]
+pub(crate) struct FirstCalls {
+    /// The sizes of the clusters.
+    #[arg(long, value_delimiter = ',', value_parser = clap::value_parser!(u16).range(1..=300), default_value = "3,10,30,100")]
+    nodes: Vec<u16>,
+    /// The number of calls, each to a new child.
+    #[arg(long, value_parser = clap::value_parser!(u32).range(1..), default_value_t = 10_000)]
+    calls: u32,
+    /// The calls in flight in the whole cluster.
+    #[arg(long, value_parser = clap::value_parser!(u32).range(1..), default_value_t = 256)]
+    in_flight: u32,
+}
+
+impl FirstCalls {
+    pub(crate) fn execute(&self) -> Result<u8, Wrong> {
+        println!(
+            "| nodes | first calls a second | median | failed | packets per node and child | processor time per node and child |"
+        );
+        println!("|---:|---:|---:|---:|---:|---:|");
+        for &nodes in &self.nodes {
+            let it = first_calls(nodes.into(), self.calls as usize, self.in_flight as usize);
+            println!(
+                "| {nodes} | {:.0} | {:.1?} | {} | {:.1} | {:.0?} |",
+                it.per_second, it.median, it.failed, it.packets_per_node, it.cpu_per_node
+            );
+        }
+        Ok(0)
+    }
+}

@@ -1,0 +1,123 @@
+//! Decides which runs are idle, and closes their inboxes.
+//!
+//! A run is idle while it waits for a request and no caller waits for it. The check and the closing are one step, so a request is either
+//! seen by the check or returned to its caller.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use super::messages::{RunMark, Target};
+use super::{Calls, unsure};
+use crate::proto::{Epoch, Rule, Rules, ScopeId, Time};
+use crate::spec::Kind;
+
+/// How long an on-demand run waits for its first request before it can be idle. That request is usually on its way.
+const FIRST_REQUEST_WAIT: Duration = Duration::from_secs(1);
+
+/// How a run uses its inbox.
+#[derive(Debug, Default)]
+pub(super) struct Usage {
+    /// When the run last finished a request.
+    last: Time,
+    /// The number of replies and streams that a caller waits for.
+    open: usize,
+    /// Until when its first request is expected.
+    expects_until: Time,
+    /// Its entry in [`Candidates`].
+    listed: Option<Box<(Kind, Time)>>,
+}
+
+impl Usage {
+    pub(super) fn note_taken(&mut self) {
+        (self.open, self.expects_until) = (self.open + 1, Time::ZERO);
+    }
+
+    pub(super) fn note_answered(&mut self, now: Time) {
+        (self.open, self.last) = (self.open.saturating_sub(1), now);
+    }
+
+    /// Records that the run has begun to wait for a request.
+    pub(super) fn note_waiting(&mut self, now: Time) {
+        self.last = now;
+    }
+
+    /// Returns when a run that has no request will have been idle for `timeout`, unless a caller waits for it.
+    pub(super) fn idle_at(&self, timeout: Duration, rules: Rules) -> Option<Time> {
+        let is_awaited = self.open > 0 && !rules.lacks(Rule::OpenRepliesPreventIdle);
+        let expects_until = if rules.lacks(Rule::FirstRequestIsAwaited) { Time::ZERO } else { self.expects_until };
+        (!is_awaited).then(|| (self.last + timeout).max(expects_until))
+    }
+}
+
+/// The on-demand runs of each kind, by a time at or before their last use. Requests do not update it, so they cost nothing here.
+#[derive(Debug, Default)]
+pub(super) struct Candidates(BTreeMap<(ScopeId, Kind), BTreeSet<(Time, Target)>>);
+
+impl Candidates {
+    fn insert(&mut self, to: &Target, usage: &mut Usage, kind: &Kind) {
+        self.remove(to, usage);
+        usage.listed = Some(Box::new((kind.clone(), usage.last)));
+        self.0.entry((to.scope(), kind.clone())).or_default().insert((usage.last, to.clone()));
+    }
+
+    pub(super) fn remove(&mut self, to: &Target, usage: &mut Usage) {
+        if let Some((kind, at)) = usage.listed.take().map(|listed| *listed) {
+            self.0.entry((to.scope(), kind)).and_modify(|runs| _ = runs.remove(&(at, to.clone())));
+        }
+    }
+
+    fn after(&self, group: &(ScopeId, Kind), previous: Option<(Time, Target)>) -> Option<(Time, Target)> {
+        use std::ops::Bound::{Excluded, Unbounded};
+        self.0.get(group)?.range((previous.map_or(Unbounded, Excluded), Unbounded)).next().cloned()
+    }
+}
+
+impl<C, W> Calls<C, W> {
+    /// Opens the inbox of an on-demand run as it starts, so that the first request need not be sent twice.
+    pub fn open_on_demand(&mut self, now: Time, to: &Target, run: RunMark, kind: &Kind) {
+        self.open_inbox(now, to.clone(), run);
+        if let Some((usage, candidates)) = self.inboxes.usage(to) {
+            (usage.last, usage.expects_until) = (now, now + FIRST_REQUEST_WAIT);
+            candidates.insert(to, usage, kind);
+        }
+    }
+
+    /// Returns when a run will have been idle for `timeout` if no request comes. Returns `None` while it is in use.
+    pub fn idle_at(&self, to: &Target, timeout: Duration) -> Option<Time> {
+        self.inboxes.idle_at(to, timeout).map(|(at, _)| at)
+    }
+
+    /// Closes the inbox of a run if it has been idle for `timeout`. The driver must then call
+    /// [`Node::stop_idle`](crate::proto::Node::stop_idle).
+    pub fn close_if_idle(&mut self, now: Time, to: &Target, epoch: Epoch, timeout: Duration) -> bool {
+        let idle = self.inboxes.idle_at(to, timeout).filter(|(at, run)| *at <= now && run.epoch == epoch);
+        let Some((_, run)) = idle else { return false };
+        self.inboxes.close(to, run, false, &mut self.conns);
+        self.settle(now, &unsure);
+        true
+    }
+
+    /// Closes the inboxes of up to `count` idle on-demand runs of a kind, the least recently used first. The driver must call
+    /// [`Node::stop_idle`](crate::proto::Node::stop_idle) for each.
+    pub fn evict(&mut self, now: Time, scope: ScopeId, kind: &Kind, count: usize) -> Vec<(Target, Epoch)> {
+        let (group, mut previous, mut closed) = ((scope, kind.clone()), None, Vec::new());
+        while closed.len() < count
+            && let Some((listed, to)) = self.inboxes.candidates.after(&group, previous.take())
+            && let Some((usage, candidates)) = self.inboxes.usage(&to)
+        {
+            if usage.last > listed {
+                candidates.insert(&to, usage, kind);
+            } else if let Some((_, run)) = self.inboxes.idle_at(&to, Duration::ZERO)
+                && self.close_if_idle(now, &to, run.epoch, Duration::ZERO)
+            {
+                closed.push((to.clone(), run.epoch));
+            } else if let Some((usage, candidates)) = self.inboxes.usage(&to).filter(|_| listed < now) {
+                // It is in use, so the next search need not pass it.
+                usage.last = now;
+                candidates.insert(&to, usage, kind);
+            }
+            previous = Some((listed, to));
+        }
+        closed
+    }
+}

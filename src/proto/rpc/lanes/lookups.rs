@@ -1,0 +1,91 @@
+//! Looks up the child of a lane, and has it started if one of the waiting calls is on demand.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::{Lanes, Route};
+use crate::error::Undelivered;
+use crate::proto::rpc::{CallNo, CallOutput, Connections, Outputs, Target};
+use crate::proto::{Epoch, InstanceId, Rule, Time};
+use crate::spec::Spec;
+
+/// The first delay before looking up a child again that was not where it was expected. It doubles each time.
+const PAUSE_MIN: Duration = Duration::from_millis(1);
+/// The longest such delay.
+const PAUSE_MAX: Duration = Duration::from_millis(64);
+
+impl<C> Lanes<C> {
+    /// Returns the spec with which a call starts its child.
+    pub(super) fn start_of(&self, call: CallNo) -> Option<&Arc<Spec>> {
+        self.calls.get(&call)?.request.options.start.as_ref()
+    }
+
+    fn first_start(&self, to: &Target) -> Option<Arc<Spec>> {
+        self.lanes.get(to)?.waiting.iter().find_map(|call| self.start_of(*call)).cloned()
+    }
+
+    /// Requests a lookup of the child, excluding the run `not`.
+    pub(super) fn seek<W>(&mut self, to: &Target, not: Option<Epoch>, out: &mut Outputs<C, W>) {
+        let start = self.first_start(to);
+        let Some(lane) = self.lanes.get_mut(to) else { return };
+        lane.route = Route::LookingUp { may_start: start.is_some() };
+        // It is normal that an on-demand child has ended since its last call.
+        let pause = match lane.tries.checked_sub(1 + u32::from(start.is_some())) {
+            Some(doubled) => (PAUSE_MIN * (1 << doubled.min(16))).min(PAUSE_MAX),
+            None => Duration::ZERO,
+        };
+        if start.is_some() {
+            lane.why = Undelivered::NotReached;
+        }
+        out.push_back(CallOutput::Seek { to: to.clone(), not, pause, start });
+    }
+
+    /// Handles the result of a lookup.
+    pub(in crate::proto::rpc) fn found<W>(
+        &mut self,
+        now: Time,
+        to: &Target,
+        found: Result<InstanceId, Undelivered>,
+        conns: &mut Connections<W>,
+        out: &mut Outputs<C, W>,
+    ) {
+        let Some(Route::LookingUp { may_start }) = self.lanes.get(to).map(|lane| lane.route) else { return };
+        // The child has ended during the lookup, or an on-demand call has come since that began.
+        let starts_again = found.as_ref().is_err_and(|why| *why == Undelivered::NotFound || !may_start)
+            && self.first_start(to).is_some()
+            && !self.rules.lacks(Rule::EndedChildIsStartedAgain);
+        let Some(lane) = self.lanes.get_mut(to) else { return };
+        match found {
+            Ok(host) => {
+                lane.route = Route::To(host);
+                self.advance(now, to, conns, out);
+            }
+            Err(_) if starts_again => {
+                lane.tries += u32::from(may_start);
+                self.seek(to, None, out);
+            }
+            Err(why) => {
+                (lane.route, lane.tries) = (Route::Unknown, 0);
+                let is_of_start = matches!(why, Undelivered::NotStarted { .. } | Undelivered::Unsupported(_));
+                for no in std::mem::take(&mut lane.waiting) {
+                    let why =
+                        if is_of_start && self.start_of(no).is_none() { Undelivered::NotFound } else { why.clone() };
+                    self.end(no, Err(why.into()), out);
+                }
+            }
+        }
+    }
+
+    pub(in crate::proto::rpc) fn lookup_timed_out<W>(
+        &mut self,
+        now: Time,
+        to: &Target,
+        conns: &mut Connections<W>,
+        out: &mut Outputs<C, W>,
+    ) {
+        if let Some(lane) = self.lanes.get_mut(to).filter(|lane| matches!(lane.route, Route::LookingUp { .. })) {
+            lane.route = Route::Unknown;
+            self.advance(now, to, conns, out);
+        }
+    }
+}

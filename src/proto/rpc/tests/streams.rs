@@ -1,0 +1,114 @@
+//! Streams and on-demand calls beside peers that are too old for them, or that ignore the rules.
+
+use std::task::Poll;
+
+use super::*;
+use crate::error::StreamError;
+use crate::spec::ChildSpec;
+
+fn call_with(node: &mut Part, options: RequestOptions) -> CallNo {
+    let no = node.call((at(0), at(5_000)), &child("c"), Request { options, ..request("") }, 1, &unsure);
+    node.found(at(0), &child("c"), Ok(me(1)), &unsure);
+    no
+}
+
+fn subscription() -> RequestOptions {
+    RequestOptions { is_subscription: true, start: None }
+}
+
+fn on_demand() -> RequestOptions {
+    let spec = ChildSpec::raw("c", "kind", "").unwrap().into_on_demand().unwrap();
+    RequestOptions { is_subscription: false, start: Some(spec.into()) }
+}
+
+fn connected(node: Part, capabilities: Capabilities) -> Part {
+    let mut node = node;
+    node.opened(at(0), me(1), CONN, capabilities);
+    node
+}
+
+fn sent(node: &mut Part) -> Vec<Question> {
+    let mut questions = Vec::new();
+    while let Some(frame) = node.next_frame(at(0), CONN, || "sender") {
+        Incoming::default().read(&frame, |question| questions.push(question)).unwrap();
+    }
+    questions
+}
+
+fn result(node: &mut Part) -> Option<Result<Bytes, CallError>> {
+    std::iter::from_fn(|| node.poll_output()).find_map(|output| match output {
+        CallOutput::Ended { result, .. } => Some(result),
+        _ => None,
+    })
+}
+
+#[test]
+fn a_subscription_to_a_released_node_fails_at_once() {
+    let mut node = connected(Calls::new(me(0), Rules::default()), Capabilities::V0_1_1);
+    call_with(&mut node, subscription());
+    assert!(matches!(result(&mut node), Some(Err(CallError::Undelivered(Undelivered::Unsupported(_))))));
+    assert_eq!(sent(&mut node), [Question::Anew]);
+}
+
+/// Goal: only a client sends a spec, and only to a node that reads it. A released node still relays calls to a child that exists.
+#[test]
+fn a_spec_is_sent_only_by_a_client_to_a_current_node() {
+    let node = || Calls::new(me(0), Rules::default());
+    for (node, capabilities, has_spec) in [
+        (node(), Capabilities::ALL, false),
+        (node().of_client(), Capabilities::ALL, true),
+        (node().of_client(), Capabilities::V0_1_1, false),
+    ] {
+        let mut node = connected(node, capabilities);
+        let call = call_with(&mut node, on_demand());
+        assert_eq!(matches!(sent(&mut node)[1], Question::AskWith { .. }), has_spec);
+        node.handle_answer(at(0), CONN, Answer::Failed { call, error: Undelivered::NotFound.into() });
+        let is_too_old = matches!(result(&mut node), Some(Err(CallError::Undelivered(Undelivered::Unsupported(_)))));
+        assert_eq!(is_too_old, capabilities == Capabilities::V0_1_1);
+    }
+}
+
+#[test]
+fn a_host_that_sends_without_credit_is_disconnected() {
+    let mut node = connected(Calls::new(me(0), Rules::default()), Capabilities::ALL);
+    let call = call_with(&mut node, subscription());
+    node.handle_answer(at(0), CONN, Answer::Opened { call, run: run(1, 1) });
+    let body = Bytes::from(vec![0; WINDOW_BYTES as usize]);
+    (0..3).for_each(|_| node.handle_answer(at(0), CONN, Answer::Item { call, body: body.clone() }));
+    assert!(std::iter::from_fn(|| node.poll_output()).any(|output| matches!(output, CallOutput::Close(CONN))));
+    let items = [(); 2].map(|()| node.next_item(at(0), call, || "subscriber"));
+    assert_eq!(items, [Poll::Ready(Some(Ok(body))), Poll::Ready(Some(Err(StreamError::Lost)))]);
+    assert_eq!(node.open_replies(), (0, 0));
+}
+
+/// Goal: streams that wait leave the connection to other calls, and all continue. Method: 200 streams fill their windows while nothing is
+/// sent.
+#[test]
+fn busy_streams_do_not_choke_their_connection() {
+    let (mut pair, item) = (Pair::new(), Bytes::from(vec![0; 30_000]));
+    pair.nodes[1].open_inbox(at(0), child("c"), run(1, 1));
+    for caller in 0..200 {
+        pair.nodes[0].call(
+            (at(0), at(5_000)),
+            &child("c"),
+            Request { options: subscription(), ..request("") },
+            caller,
+            &unsure,
+        );
+    }
+    pair.found(1);
+    pair.deliver();
+    let streams: Vec<_> = std::iter::from_fn(|| pair.take(run(1, 1)).map(|(taken, _)| taken.back)).collect();
+    let host = &mut pair.nodes[1];
+    let mut waiting = 0;
+    for back in streams {
+        host.open_stream(at(0), back);
+        let sent =
+            (0..).take_while(|_| host.send_item(at(0), back, &item, Some(&"stream")) == ItemResult::Sent).count();
+        waiting += usize::from(sent * item.len() < WINDOW_BYTES as usize);
+    }
+    assert!(waiting > 150 && !host.is_choked(CONN));
+    while host.next_frame(at(0), CONN, || "sender").is_some() {}
+    let woken = std::iter::from_fn(|| host.poll_output()).filter(|output| matches!(output, CallOutput::Wake("stream")));
+    assert_eq!(woken.count(), waiting);
+}

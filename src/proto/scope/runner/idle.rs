@@ -1,0 +1,118 @@
+//! Ends children that nobody uses: those that are idle, and on-demand children that keep failing.
+//!
+//! The run reports that its idle timeout has passed. If that is a safe time to stop, the calls close its inbox unless a request has come
+//! meanwhile, and the run is stopped. The child is removed when the run has ended, so the next one can't overlap with it.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::Runner;
+use crate::proto::context::Context;
+use crate::proto::crdt::ChildKey;
+use crate::proto::scope::delivery::Notice;
+use crate::proto::scope::table::Phase;
+use crate::proto::{Epoch, Output, Rule, Time};
+use crate::status::reasons::StopReason;
+
+/// After this many consecutive backoffs, about 15 s by default, an on-demand child is removed. A call that still waits starts it again.
+const BACKOFFS_MAX: u32 = 5;
+
+/// The idle runs that wait for a sign that the store is up, each with the time of its report and its idle timeout.
+#[derive(Debug, Default)]
+pub(super) struct IdleReports(BTreeMap<ChildKey, (Time, Duration)>);
+
+impl Runner<'_> {
+    /// Whether this node can be sure enough that no other one runs its children. A removal would stop that run, which may be in use.
+    pub(super) fn is_up_to_date(&self, cx: &Context) -> bool {
+        let was_paused = cx.resumed.is_some_and(|at| cx.now.since(at) < cx.membership.suspicion_max());
+        !(was_paused || self.sync.is_resyncing()) || cx.rules.lacks(Rule::StaleRunsRemoveNothing)
+    }
+
+    /// Whether a run may remove its child: it is of the current version, and is the only run.
+    pub(super) fn may_remove(&self, cx: &Context, key: &ChildKey) -> bool {
+        let version = self.table.run(key).map(|run| run.version);
+        self.table.live(key).is_some_and(|record| Some(record.dot) == version)
+            && self.is_up_to_date(cx)
+            && (!self.table.is_claimed_elsewhere(key) || cx.rules.lacks(Rule::StaleRunsRemoveNothing))
+    }
+
+    /// Whether the store has answered a request sent at `since` or later, so that a run which stops now can save its state. If not, asks it
+    /// to, and [`store_answered`](Self::store_answered) follows.
+    pub(super) fn is_store_up(&mut self, cx: &Context, since: Time) -> bool {
+        let Some(store) = self.store.as_mut().filter(|_| !cx.rules.lacks(Rule::IdleStopsAwaitStore)) else {
+            return true;
+        };
+        let is_up = store.lease.was_renewed_after(cx.now, since);
+        if !is_up {
+            store.lease.renew_soon();
+        }
+        is_up
+    }
+
+    /// Handles a run that has been idle for `timeout`. It repeats the report for as long as that holds.
+    pub(super) fn handle_idle(&mut self, cx: &mut Context, key: &ChildKey, timeout: Duration) {
+        if self.is_store_up(cx, cx.now) {
+            self.close_if_idle(cx, key, timeout);
+        } else {
+            self.state.idle_reports.0.insert(key.clone(), (cx.now, timeout));
+        }
+    }
+
+    /// Continues the idle stops that have waited for the store.
+    pub(crate) fn store_answered(&mut self, cx: &mut Context) {
+        for (key, (since, timeout)) in std::mem::take(&mut self.state.idle_reports.0) {
+            if self.is_store_up(cx, since) {
+                self.close_if_idle(cx, &key, timeout);
+            } else {
+                self.state.idle_reports.0.insert(key, (since, timeout));
+            }
+        }
+        self.continue_evictions(cx);
+    }
+
+    fn close_if_idle(&mut self, cx: &mut Context, key: &ChildKey, timeout: Duration) {
+        if let Some(run) = self.table.run(key).filter(|run| run.phase() == Phase::Running && self.may_remove(cx, key)) {
+            let (scope, id, epoch) = (self.table.scope(), key.id().clone(), run.epoch);
+            cx.outputs.push_back(Output::CloseIfIdle { scope, id, epoch, timeout });
+        }
+    }
+
+    /// Stops a run whose inbox was closed because it is idle.
+    pub(crate) fn stop_idle(&mut self, cx: &mut Context, key: &ChildKey, epoch: Epoch) {
+        let is_up = |phase| matches!(phase, Phase::Starting | Phase::Running);
+        let Some(run) = self.table.run_mut(key).filter(|run| run.epoch == epoch && is_up(run.phase())) else { return };
+        run.is_stopped_as_idle = true;
+        self.state.limits.note_stopping(run);
+        cx.stats.stops_idle += 1;
+        self.stop_run(cx, key, StopReason::Idle);
+    }
+
+    /// Removes the child of a run that was stopped as idle and has ended.
+    pub(super) fn end_idle(&mut self, cx: &mut Context, key: &ChildKey) {
+        if self.may_remove(cx, key) {
+            self.writer().remove(cx, key, Some(Notice::Idle));
+        }
+        self.end_run(cx, key);
+    }
+
+    /// Removes an on-demand child that keeps failing, and so would never become idle. Returns whether it has.
+    pub(super) fn remove_if_failing(&mut self, cx: &mut Context, key: &ChildKey) -> bool {
+        let keeps_failing = self.table.run(key).is_some_and(|run| {
+            let backoffs = run.history.as_ref().map_or(0, |history| history.backoffs);
+            backoffs >= BACKOFFS_MAX && run.start_wait().is_none() && run.spec.is_on_demand()
+        });
+        let is_removed = keeps_failing && self.remove_unused(cx, key);
+        cx.stats.removed_failing += u64::from(is_removed);
+        is_removed
+    }
+
+    /// Removes a child that has no run at the moment, unless that is unsafe or the store is failing. Returns whether it has.
+    pub(super) fn remove_unused(&mut self, cx: &mut Context, key: &ChildKey) -> bool {
+        let is_removed = self.may_remove(cx, key) && self.store.as_ref().is_none_or(|it| it.lease.is_fresh(cx.now));
+        if is_removed {
+            self.writer().remove(cx, key, Some(Notice::Idle));
+            self.end_run(cx, key);
+        }
+        is_removed
+    }
+}

@@ -1,0 +1,46 @@
+//! Reports to the protocol loop when the idle timeout of a run has passed.
+
+use std::future::Future;
+use std::pin::Pin;
+use std::task::Context;
+use std::time::Duration;
+
+use tokio::time::Sleep;
+
+use crate::proto::ChildEvent;
+use crate::proto::rpc::Target;
+use crate::runtime::child::context::ChildContext;
+
+/// The shortest interval between two checks of a run that is in use or has been reported.
+const CHECK_MIN: Duration = Duration::from_millis(10);
+/// The longest interval between two reports. The loop ignores one that comes at a bad time.
+const REPORT_MAX: Duration = Duration::from_secs(5);
+
+/// Requests do not move the timer. When it fires, it is set again for what is left of the timeout.
+pub(super) struct IdleTimer {
+    timeout: Duration,
+    sleep: Pin<Box<Sleep>>,
+}
+
+impl IdleTimer {
+    pub(super) fn new(ctx: &ChildContext, timeout: Duration) -> Self {
+        ctx.send_event(ChildEvent::MayIdle);
+        IdleTimer { timeout, sleep: Box::pin(ctx.dispatcher().timers.sleep(timeout)) }
+    }
+
+    /// Call while the run waits for a request.
+    pub(super) fn poll(&mut self, ctx: &ChildContext, to: &Target, cx: &mut Context<'_>) {
+        while self.sleep.as_mut().poll(cx).is_ready() {
+            let dispatcher = ctx.dispatcher();
+            let next = match dispatcher.with(|calls, now| calls.idle_at(to, self.timeout).map(|at| at.since(now))) {
+                None => self.timeout.max(CHECK_MIN),
+                Some(Duration::ZERO) => {
+                    ctx.send_event(ChildEvent::Idle(self.timeout));
+                    self.timeout.clamp(CHECK_MIN, REPORT_MAX)
+                }
+                Some(left) => left,
+            };
+            self.sleep.set(dispatcher.timers.sleep(next));
+        }
+    }
+}

@@ -1,0 +1,146 @@
+//! One call from its start to its result: its timeout, and the retries of an idempotent request.
+
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use bytes::Bytes;
+use tokio::sync::oneshot;
+use tokio::task::coop::consume_budget;
+
+use super::child_ref::ChildHandle;
+use crate::error::{CallError, InDoubt, SpecError, StreamError, Unavailable, Undelivered};
+use crate::proto::Time;
+use crate::proto::rpc::{self, CallNo};
+
+/// This long before a call times out (at most a tenth of the timeout), the request is withdrawn from the child's node, so that the error
+/// can say whether the child has taken it.
+const WITHDRAWN_BEFORE: Duration = Duration::from_millis(100);
+
+/// The first and the longest pause before an idempotent request is sent again. It doubles each time.
+const RETRY_PAUSE_MIN: Duration = Duration::from_millis(5);
+const RETRY_PAUSE_MAX: Duration = Duration::from_millis(500);
+/// How often it is sent again after the child has panicked or dropped it. The request may be the cause, and would keep the child down.
+const RETRIES_AFTER_FAILURE: u32 = 2;
+
+pub(super) struct PreparedCall {
+    pub(super) handle: Result<Arc<ChildHandle>, SpecError>,
+    pub(super) request: Result<rpc::Request, Undelivered>,
+    pub(super) within: Duration,
+    pub(super) is_idempotent: bool,
+}
+
+impl PreparedCall {
+    pub(super) async fn run(self) -> Result<Bytes, CallError> {
+        match self.start() {
+            Ok(mut call) => call.finish().await,
+            Err(error) => {
+                consume_budget().await;
+                Err(error)
+            }
+        }
+    }
+
+    /// Queues the request.
+    pub(super) fn start(self) -> Result<InFlight, CallError> {
+        let (handle, request, within) = (self.handle?, self.request?, self.within);
+        let dispatcher = &handle.access.dispatcher;
+        if request.body.len() > dispatcher.body_bytes_max {
+            return Err(Undelivered::TooLarge { bytes: request.body.len(), max: dispatcher.body_bytes_max }.into());
+        }
+        let retry = self.is_idempotent.then(|| Box::new((request.clone(), dispatcher.clock.now() + within)));
+        let (caller, reply) = oneshot::channel();
+        let call = dispatcher
+            .with(|calls, now| calls.call((now, now + within), &handle.to, request, caller, &dispatcher.check_mark()));
+        Ok(InFlight { handle, call, reply, within, retry, has_ended: false })
+    }
+}
+
+/// A call whose request is queued. Dropping it cancels the call.
+pub(super) struct InFlight {
+    handle: Arc<ChildHandle>,
+    call: CallNo,
+    reply: oneshot::Receiver<Result<Bytes, CallError>>,
+    within: Duration,
+    /// The request and the deadline, if it is idempotent.
+    retry: Option<Box<(rpc::Request, Time)>>,
+    has_ended: bool,
+}
+
+impl InFlight {
+    pub(super) async fn finish(&mut self) -> Result<Bytes, CallError> {
+        match (self.wait().await, self.retry.take()) {
+            (Err(CallError::InDoubt(doubt)), Some(retry)) => Box::pin(self.retry(doubt, *retry)).await,
+            (result, _) => result,
+        }
+    }
+
+    async fn wait(&mut self) -> Result<Bytes, CallError> {
+        let (dispatcher, call) = (&self.handle.access.dispatcher, self.call);
+        dispatcher.timers.keep_early_timer();
+        let last = WITHDRAWN_BEFORE.min(self.within / 10);
+        let mut ended = dispatcher.timers.timeout(self.within - last, &mut self.reply).await;
+        if ended.is_err() {
+            dispatcher.with(|calls, now| calls.withdraw(now, call));
+            ended = dispatcher.timers.timeout(last, &mut self.reply).await;
+        }
+        self.has_ended = true;
+        let ended = match ended {
+            Ok(ended) => ended,
+            Err(_) => {
+                dispatcher.with(|calls, now| calls.give_up(now, call));
+                (&mut self.reply).await
+            }
+        };
+        ended.map_err(|_| Unavailable::NodeGone)?.map_err(|error| self.handle.explain(error))
+    }
+
+    /// Sends a request again until it is answered or that can't help. The call stays in doubt even if the later attempts are undelivered.
+    async fn retry(&mut self, mut doubt: InDoubt, (request, until): (rpc::Request, Time)) -> Result<Bytes, CallError> {
+        let dispatcher = self.handle.access.dispatcher.clone();
+        let (mut error, mut pause, mut failures) = (CallError::from(doubt.clone()), RETRY_PAUSE_MIN, 0);
+        loop {
+            failures += u32::from(matches!(error, CallError::InDoubt(InDoubt::Crashed | InDoubt::Dropped)));
+            let within = until.since(dispatcher.clock.now()).saturating_sub(pause);
+            if !error.is_temporary() || failures > RETRIES_AFTER_FAILURE || within < RETRY_PAUSE_MIN {
+                return Err(doubt.into());
+            }
+            dispatcher.timers.sleep(pause).await;
+            pause = (pause * 2).min(RETRY_PAUSE_MAX);
+            let (handle, request) = (Ok(self.handle.clone()), Ok(request.clone()));
+            *self = PreparedCall { handle, request, within, is_idempotent: false }.start()?;
+            error = match self.wait().await {
+                Ok(reply) => return Ok(reply),
+                Err(error) => error,
+            };
+            if let CallError::InDoubt(later) = &error {
+                doubt = later.clone();
+            }
+        }
+    }
+
+    /// Returns the result if the call has already ended.
+    pub(super) fn try_finish(&mut self) -> Option<Result<Bytes, CallError>> {
+        let ended = self.reply.try_recv().ok()?;
+        self.has_ended = true;
+        Some(ended)
+    }
+
+    /// Keeps a call that has opened a stream, so that dropping it drops the stream.
+    pub(super) fn into_stream(mut self) -> Self {
+        self.has_ended = false;
+        self
+    }
+
+    pub(super) fn poll_item(&self, cx: &Context<'_>) -> Poll<Option<Result<Bytes, StreamError>>> {
+        self.handle.access.dispatcher.with(|calls, now| calls.next_item(now, self.call, || cx.waker().clone()))
+    }
+}
+
+impl Drop for InFlight {
+    fn drop(&mut self) {
+        if !self.has_ended {
+            self.handle.access.dispatcher.with(|calls, now| calls.give_up(now, self.call));
+        }
+    }
+}

@@ -1,0 +1,136 @@
+//! The handle with which a child answers a request.
+
+use std::fmt;
+use std::future::poll_fn;
+use std::marker::PhantomData;
+use std::task::Poll;
+
+use bytes::Bytes;
+use tokio::task::coop::consume_budget;
+
+use super::request::{self, Request};
+use super::stream_sender::StreamSender;
+use crate::error::UNAUTHORISED;
+use crate::proto::rpc::{Ended, ReplyAddress};
+use crate::runtime::child::context::ChildContext;
+
+/// The handle for replying to a request. If it is dropped, the caller learns that there will be no reply.
+#[must_use = "the caller is waiting for a reply"]
+pub struct ReplyTo<R> {
+    answering: Answering,
+    reply: PhantomData<fn(R)>,
+}
+
+/// A request that a run has read and not answered.
+pub(super) struct Answering {
+    pub(super) ctx: ChildContext,
+    /// `None` if nobody waits for a reply.
+    pub(super) back: Option<ReplyAddress>,
+}
+
+impl Answering {
+    /// Checks the size of an encoded reply.
+    pub(super) fn limited(&self, body: Result<Bytes, String>) -> Result<Bytes, String> {
+        let (body, max) = (body?, self.ctx.dispatcher().body_bytes_max);
+        if body.len() > max { Err(format!("it has {} bytes, and the limit is {max}", body.len())) } else { Ok(body) }
+    }
+
+    fn send(&mut self, body: Result<Bytes, String>) {
+        let body = if self.ctx.is_authorised() { self.limited(body) } else { Err(UNAUTHORISED.into()) };
+        self.end(body.map_err(Ended::Unsent));
+    }
+
+    pub(super) fn end(&mut self, how: Result<Bytes, Ended>) {
+        if let Some(back) = self.back.take() {
+            self.ctx.dispatcher().with(|calls, now| calls.reply(now, back, how));
+        }
+    }
+
+    pub(super) fn is_closed(&self) -> bool {
+        self.back.is_none_or(|back| !self.ctx.dispatcher().with(|calls, _| calls.is_awaited(back, None)))
+    }
+
+    pub(super) async fn closed(&self) {
+        consume_budget().await;
+        let Some(back) = self.back else { return };
+        poll_fn(|cx| match self.ctx.dispatcher().with(|calls, _| calls.is_awaited(back, Some(cx.waker().clone()))) {
+            true => Poll::Pending,
+            false => Poll::Ready(()),
+        })
+        .await;
+    }
+}
+
+impl Drop for Answering {
+    fn drop(&mut self) {
+        if self.back.is_some() {
+            self.end(Err(if std::thread::panicking() { Ended::Crashed } else { Ended::Dropped }));
+        }
+    }
+}
+
+impl<R: Request> ReplyTo<R> {
+    /// Sends the reply, without waiting for the caller to receive it.
+    pub fn send(mut self, reply: R::Reply) {
+        self.answering.send(request::write(&reply));
+    }
+
+    /// Answers with a stream of replies, which completes the caller's [`subscribe`](crate::ChildRef::subscribe). A caller that has used
+    /// [`call`](crate::ChildRef::call) gets the first item as its reply, and the stream is closed after that.
+    pub fn stream(self) -> StreamSender<R> {
+        StreamSender::open(self.answering)
+    }
+}
+
+impl<R> ReplyTo<R> {
+    pub(super) fn new(answering: Answering) -> Self {
+        ReplyTo { answering, reply: PhantomData }
+    }
+
+    /// Refuses the request after reading it. The caller receives the reason and assumes that the request had no effect, so make sure that
+    /// it had none.
+    ///
+    /// The caller of [`send`](crate::ChildRef::send) waits for no reply, and does not see the refusal.
+    pub fn refuse(mut self, why: impl fmt::Display) {
+        self.answering.end(Err(Ended::Refused(why.to_string())));
+    }
+
+    /// Whether nobody waits for the reply: the call has timed out, was dropped or has lost its connection. Always `true` for a
+    /// [`send`](crate::ChildRef::send).
+    #[doc(alias = "is_cancelled")]
+    pub fn is_closed(&self) -> bool {
+        self.answering.is_closed()
+    }
+
+    /// Waits until [`is_closed`](Self::is_closed) holds. Cancel safe.
+    ///
+    /// # Example
+    /// ```
+    /// # use haulout::{ReplyTo, Request};
+    /// # #[derive(serde::Serialize, serde::Deserialize)] struct Report {}
+    /// # impl Request for Report { const NAME: &'static str = "report"; type Reply = String; }
+    /// # async fn slow_report() -> String { String::new() }
+    /// async fn answer(mut reply: ReplyTo<Report>) {
+    ///     tokio::select! {
+    ///         report = slow_report() => reply.send(report),
+    ///         () = reply.closed() => {} // the work is cancelled
+    ///     }
+    /// }
+    /// ```
+    pub async fn closed(&mut self) {
+        self.answering.closed().await;
+    }
+}
+
+impl ReplyTo<()> {
+    /// Replies to [`ChildRef::call_raw`](crate::ChildRef::call_raw) with raw bytes.
+    pub fn send_raw(mut self, reply: impl Into<Bytes>) {
+        self.answering.send(Ok(reply.into()));
+    }
+}
+
+impl<R> fmt::Debug for ReplyTo<R> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ReplyTo").finish_non_exhaustive()
+    }
+}

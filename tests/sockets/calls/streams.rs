@@ -1,0 +1,170 @@
+//! Streaming replies, to the child's own node, to another one and to a client.
+
+use haulout::{ChildRef, InDoubt, SendItemError, StreamError, StreamSender, Subscription, Undelivered};
+
+use crate::support::rooms::{Fail, Hold, LASTING, Post, Rooms, spec};
+use crate::support::{DEADLINE, soon};
+
+/// Returns handles to one room from its own node, from another node and from a client.
+async fn handles(rooms: &Rooms) -> [ChildRef; 3] {
+    let spec = || spec("room", LASTING);
+    [rooms.cluster[0].supervisor.on_demand(spec()), rooms.room("room", LASTING), rooms.client().await.on_demand(spec())]
+}
+
+async fn open(rooms: &mut Rooms, room: &ChildRef) -> (StreamSender<Hold>, Subscription<Hold>) {
+    let subscribing = tokio::spawn(room.subscribe(Hold {}).within(DEADLINE).into_future());
+    let sender = rooms.next_held().await.1.stream();
+    (sender, subscribing.await.unwrap().unwrap())
+}
+
+/// Returns the items of a stream, and its error.
+async fn rest(subscription: &mut Subscription<Hold>) -> (Vec<String>, Option<StreamError>) {
+    let (mut items, mut error) = (Vec::new(), None);
+    while let Some(next) = soon("the stream goes on", subscription.next()).await {
+        assert_eq!(error, None);
+        next.map_or_else(|end| error = Some(end), |item| items.push(item));
+    }
+    (items, error)
+}
+
+/// Goal: items of any size arrive in order, and a finished stream ends without an error.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn items_arrive_in_order() {
+    let mut rooms = Rooms::of(1, |scope| scope).await;
+    let item = |number: usize| {
+        format!(
+            "{number}{}",
+            " ".repeat([0, 0, 40_000, 100, 400_000][number % 50 % 11 % 5] * usize::from(number < 100))
+        )
+    };
+    for room in handles(&rooms).await {
+        let (mut sender, mut subscription) = open(&mut rooms, &room).await;
+        tokio::spawn(async move {
+            for number in 0..10_000 {
+                sender.send(item(number)).await.unwrap();
+            }
+            sender.finish();
+        });
+        let (items, error) = rest(&mut subscription).await;
+        assert!(items.into_iter().eq((0..10_000).map(item)) && error.is_none(), "{error:?}");
+    }
+}
+
+/// Goal: a subscriber that takes nothing holds up only its own stream, which continues when it does.
+#[tokio::test]
+async fn a_slow_subscriber_holds_up_nothing_else() {
+    let mut rooms = Rooms::of(1, |scope| scope).await;
+    for room in handles(&rooms).await {
+        let ((mut slow, mut unread), item) = (open(&mut rooms, &room).await, "x".repeat(1_000));
+        let sent = (0..1_000).take_while(|_| slow.try_send(&item).is_ok()).count();
+        assert!((240..256).contains(&sent), "{sent}");
+        room.call(Post { number: 0 }).await.unwrap();
+        let (mut other, mut read) = open(&mut rooms, &room).await;
+        other.send("other".to_owned()).await.unwrap();
+        assert_eq!(soon("the other stream goes on", read.next()).await, Some(Ok("other".into())));
+        assert_eq!(slow.try_send(&item), Err(SendItemError::Full));
+
+        let finish = async move {
+            slow.send(&item).await.unwrap();
+            slow.finish();
+        };
+        let ((), (items, error)) = tokio::join!(finish, rest(&mut unread));
+        assert_eq!((items.len(), error), (sent + 1, None));
+    }
+}
+
+/// Goal: the child learns that a caller is gone, for streams and for plain replies.
+#[tokio::test]
+async fn the_child_learns_that_a_caller_is_gone() {
+    let mut rooms = Rooms::of(1, |scope| scope).await;
+    for room in handles(&rooms).await {
+        let (mut sender, subscription) = open(&mut rooms, &room).await;
+        assert!(!sender.is_closed());
+        drop(subscription);
+        soon("the stream is closed", sender.closed()).await;
+        assert_eq!(sender.send(String::new()).await, Err(SendItemError::Closed));
+
+        let call = tokio::spawn(room.call(Hold {}).within(DEADLINE).into_future());
+        let (_, mut reply) = rooms.next_held().await;
+        assert!(!reply.is_closed());
+        call.abort();
+        soon("the reply is closed", reply.closed()).await;
+    }
+    let room = rooms.room("room", LASTING);
+    let (mut sender, mut subscription) = open(&mut rooms, &room).await;
+    rooms.cluster.take("n1").node.leave().await.unwrap();
+    soon("the stream of a node that has left is closed", sender.closed()).await;
+    assert_eq!(rest(&mut subscription).await.1, Some(StreamError::Lost));
+}
+
+/// Goal: every end other than `finish` is an error that says what happened, after the items that were sent.
+#[tokio::test]
+async fn a_stream_never_ends_silently() {
+    let mut rooms = Rooms::of(1, |scope| scope).await;
+    for room in handles(&rooms).await {
+        let (mut sender, mut subscription) = open(&mut rooms, &room).await;
+        sender.try_send("last".to_owned()).unwrap();
+        drop(sender);
+        assert_eq!(rest(&mut subscription).await, (vec!["last".into()], Some(StreamError::Dropped)));
+
+        let (sender, mut subscription) = open(&mut rooms, &room).await;
+        sender.fail("no");
+        assert_eq!(rest(&mut subscription).await.1, Some(StreamError::Failed("no".into())));
+
+        let (_held_by_a_task, mut subscription) = open(&mut rooms, &room).await;
+        let mut held_by_the_run = room.subscribe(Fail {}).await.unwrap();
+        assert_eq!(rest(&mut subscription).await.1, Some(StreamError::Crashed));
+        assert_eq!(held_by_the_run.next().await, Some(Err(StreamError::Crashed)));
+
+        let (sender, mut subscription) = open(&mut rooms, &room).await;
+        rooms.caller().supervisor.terminate_child("room").await.unwrap();
+        assert_eq!(rest(&mut subscription).await.1, Some(StreamError::Terminated));
+        assert!(sender.is_closed());
+    }
+    let room = rooms.room("room", LASTING);
+    let (mut sender, mut subscription) = open(&mut rooms, &room).await;
+    assert!(matches!(sender.try_send("x".repeat(17 << 20)), Err(SendItemError::Unwritable(_))));
+    assert!(matches!(rest(&mut subscription).await.1, Some(StreamError::Unsent(_))));
+}
+
+/// Goal: an open stream does not delay a leave, and tells its subscribers that the child has moved.
+#[tokio::test]
+async fn a_stream_ends_when_its_child_moves() {
+    let mut rooms = Rooms::of(2, |scope| scope).await;
+    let mut streams = Vec::new();
+    for room in [rooms.room("room", LASTING), rooms.client().await.on_demand(spec("room", LASTING))] {
+        streams.push(open(&mut rooms, &room).await);
+    }
+    let host = rooms.caller().supervisor.whereis("room").await.unwrap().unwrap().node;
+    rooms.cluster.take(&host).node.leave().await.unwrap();
+    for (_, subscription) in &mut streams {
+        assert_eq!(rest(subscription).await.1, Some(StreamError::Moved));
+    }
+    rooms.room("room", LASTING).call(Post { number: 0 }).await.unwrap();
+}
+
+/// Goal: a subscription may be refused or answered once, and a call may be answered by a stream.
+#[tokio::test]
+async fn calls_and_streams_mix() {
+    let mut rooms = Rooms::of(1, |scope| scope).await;
+    for room in handles(&rooms).await {
+        let mut single = room.subscribe(Post { number: 0 }).await.unwrap();
+        assert_eq!((single.next().await, single.next().await), (Some(Ok(LASTING.into())), None));
+
+        let refused = tokio::spawn(room.subscribe(Hold {}).into_future());
+        rooms.next_held().await.1.refuse("private");
+        assert_eq!(refused.await.unwrap().unwrap_err(), Undelivered::Refused("private".into()).into());
+
+        let call = tokio::spawn(room.call(Hold {}).into_future());
+        let mut sender = rooms.next_held().await.1.stream();
+        assert_eq!(
+            [sender.try_send("first".to_owned()), sender.try_send(String::new())],
+            [Ok(()), Err(SendItemError::Closed)]
+        );
+        assert_eq!(call.await.unwrap().unwrap(), "first");
+
+        let call = tokio::spawn(room.call(Hold {}).into_future());
+        rooms.next_held().await.1.stream().finish();
+        assert_eq!(call.await.unwrap(), Err(InDoubt::Dropped.into()));
+    }
+}
