@@ -82,6 +82,7 @@ impl Trio {
                 labels: Vec::new(),
                 version: String::new(),
                 children: Vec::new(),
+                on_demand_max: Vec::new(),
                 members_min: 1,
             };
             node.command(trio.now, RequestId(u64::MAX), Command::JoinScope(setup));

@@ -13,6 +13,7 @@ mod clock;
 mod cluster;
 #[path = "../processes/node.rs"]
 mod node;
+mod on_demand;
 #[path = "../../examples/service_monitor/ports.rs"]
 mod ports;
 #[allow(dead_code, reason = "no process is killed here")]
@@ -37,7 +38,7 @@ use std::time::Duration;
 use clap::{Parser, Subcommand, ValueEnum};
 use haulout::{BoxError, Key};
 
-use crate::calls::{CallStats, Load, To};
+use crate::calls::{Begin, CallStats, Load, To};
 use crate::cluster::{Cluster, LONG_TIMEOUT, unexpected};
 use crate::node::{Answer, NodeOptions, Request};
 use crate::stats::{quantile, show};
@@ -94,6 +95,14 @@ enum Part {
     Spread,
     /// Starts, 30 ms apart.
     Start,
+    /// Calls that start their child.
+    First,
+    /// Calls through an on-demand handle to a running child.
+    Handle,
+    /// One stream.
+    Stream,
+    /// A million children come and go.
+    Churn,
 }
 
 fn main() -> ExitCode {
@@ -124,6 +133,10 @@ async fn measure(options: &Options) -> Result<(), BoxError> {
                 Part::Inside => bench.inside(50_000 / fewer, &mut rows).await,
                 Part::Spread => bench.spread(20_000 / fewer, &mut rows).await,
                 Part::Start => starts(options.released.as_deref(), 150 / fewer, &mut rows).await,
+                Part::First => bench.first_calls(500 / fewer, &mut rows).await,
+                Part::Handle => bench.handles(20_000 / fewer, &mut rows).await,
+                Part::Stream => bench.stream(200_000 / fewer, &mut rows).await,
+                Part::Churn => bench.churn(50_000 / fewer, &mut rows).await,
             };
             if let Err(error) = measured {
                 // Print the results so far.
@@ -187,6 +200,9 @@ enum Route {
     Inside,
     /// All children, in random order.
     Spread,
+    OnDemand,
+    New(Begin, Duration),
+    Stream,
 }
 
 /// The results of one pass, or the medians of all passes.
@@ -255,6 +271,9 @@ impl Bench {
             Route::Bare => To::Bare(self.bare),
             Route::Plain | Route::Keyed | Route::Inside => To::Echoes(1),
             Route::Spread => To::Echoes(self.children),
+            Route::OnDemand => To::OnDemand,
+            Route::New(how, idle) => To::New(how, idle),
+            Route::Stream => To::Stream,
         };
         let cluster = if let Route::Keyed = route { &mut self.keyed } else { &mut self.plain };
         let used = cpu_nanos(cluster).await?;

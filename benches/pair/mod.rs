@@ -58,6 +58,7 @@ impl Pair {
                 labels: Vec::new(),
                 version: String::new(),
                 children: Vec::new(),
+                on_demand_max: Vec::new(),
                 members_min: 1,
             };
             node.command(now, RequestId(1), Command::JoinScope(setup));

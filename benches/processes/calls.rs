@@ -1,8 +1,12 @@
 //! Measures calls to children between two processes, and a bare TCP echo of the same bytes.
 
+#[path = "calls/on_demand.rs"]
+mod on_demand;
+
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use haulout::{BoxError, Child, ChildContext, ChildRef, ChildSpec, Supervisor};
 use serde::{Deserialize, Serialize};
@@ -10,6 +14,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
+pub(crate) use self::on_demand::{Begin, Visitor};
 use crate::clock;
 use crate::random::Random;
 use crate::stats::quantile;
@@ -57,6 +62,12 @@ pub(crate) enum To {
     Bare(SocketAddr),
     /// This many echo children, called in random order.
     Echoes(usize),
+    /// The first echo child, through an on-demand handle.
+    OnDemand,
+    /// A new child with this idle timeout each time.
+    New(Begin, Duration),
+    /// The items of one stream.
+    Stream,
 }
 
 /// The latency and throughput of a load.
@@ -109,14 +120,19 @@ async fn echo(mut stream: TcpStream) -> Result<(), std::io::Error> {
 
 /// Runs a load. Each caller makes one call at a time.
 pub(crate) async fn measure(children: &Supervisor, load: Load) -> Result<CallStats, BoxError> {
-    let echoes = if let To::Echoes(count) = load.to { count } else { 0 };
-    let handles: Arc<[ChildRef]> = (0..echoes).map(|number| children.child(name(number))).collect();
+    let handles: Arc<[ChildRef]> = match load.to {
+        To::Echoes(echoes) => (0..echoes).map(|number| children.child(name(number))).collect(),
+        _ => [children.on_demand(ChildSpec::new(name(0), &Echo)?)].into(),
+    };
     let (mut callers, began) = (JoinSet::new(), clock::now());
-    for caller in 0..load.callers {
-        let (count, handles) = (load.count / load.callers, handles.clone());
+    let at_once = if let To::Stream = load.to { 1 } else { load.callers };
+    for caller in 0..at_once {
+        let (count, handles) = (load.count / at_once, handles.clone());
         match load.to {
             To::Bare(addr) => callers.spawn(call_bare(addr, count)),
-            To::Echoes(_) => callers.spawn(call_repeatedly(handles, count, Random::new(caller as u64))),
+            To::Echoes(_) | To::OnDemand => callers.spawn(call_repeatedly(handles, count, Random::new(caller as u64))),
+            To::New(how, idle) => callers.spawn(on_demand::begin(children.clone(), how, idle, count)),
+            To::Stream => callers.spawn(on_demand::stream(children.clone(), count)),
         };
     }
     let took = callers.join_all().await.into_iter().collect::<Result<Vec<_>, _>>()?.concat();

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use crate::calls::{self, CallStats, Echo, Load};
+use crate::calls::{self, CallStats, Echo, Load, Visitor};
 use crate::stats::quantile;
 use crate::{clock, process};
 
@@ -206,8 +206,13 @@ pub(crate) async fn run(options: NodeOptions) -> Result<(), BoxError> {
     let config = Config { bind: options.bind, seeds: options.seed, security, ..Config::default() };
     let node = Node::builder(config).start().await?;
     let scope = node.scope("bench");
-    let children =
-        if options.bystander { scope } else { scope.kind::<Idle>().kind::<Stateful>().kind::<Echo>() }.join().await?;
+    let children = if options.bystander {
+        scope
+    } else {
+        scope.kind::<Idle>().kind::<Stateful>().kind::<Echo>().kind::<Visitor>()
+    }
+    .join()
+    .await?;
     process::answer(&Answer::Ready).await?;
     let mut requests = process::Requests::new();
     while let Some(request) = requests.next().await? {

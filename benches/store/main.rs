@@ -4,6 +4,7 @@
 //! other load on the machine affects them equally.
 
 mod database;
+mod first_calls;
 mod idle;
 mod moves;
 mod nodes;
@@ -46,6 +47,7 @@ enum Part {
     Saves,
     Start,
     Apply,
+    FirstCall,
     Move,
     Failover,
     Idle,
@@ -58,6 +60,7 @@ async fn measure(part: Part, database: &Database, options: &Options) -> Result<V
         Part::Saves => saves::many(database, passes).await,
         Part::Start => starts::one(database, passes).await,
         Part::Apply => starts::apply(database, passes, options.children).await,
+        Part::FirstCall => first_calls::with_load(database, passes).await,
         Part::Move => moves::planned(database, passes).await,
         Part::Failover => moves::failover(database, passes).await,
         Part::Idle => idle::statements(database, options.children).await,
