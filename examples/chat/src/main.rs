@@ -1,0 +1,10 @@
+//! A chat service with rooms on demand. `cargo run -p haulout-chat` runs three processes; `docs/chat-tutorial.md` explains it.
+
+mod room;
+mod service;
+mod web;
+
+#[tokio::main]
+async fn main() -> std::process::ExitCode {
+    service::main().await
+}

@@ -1,0 +1,87 @@
+//! Starts a node and a web server, and stops them in the right order.
+
+use std::net::SocketAddr;
+use std::process::ExitCode;
+use std::time::Duration;
+
+use clap::Parser;
+use haulout::{BoxError, Config, Node, Store};
+use tokio::sync::watch;
+
+use crate::room::Room;
+use crate::web::{App, routes};
+
+/// How long a load balancer needs to notice that this process is no longer ready.
+const DRAIN_DELAY: Duration = Duration::from_secs(1);
+
+/// A chat service. Without --listen, it runs three processes, on the ports 8081 to 8083.
+#[derive(Parser)]
+struct Flags {
+    /// Runs one process, which serves HTTP at this address.
+    #[arg(long)]
+    listen: Option<SocketAddr>,
+    /// The URL of the store.
+    #[arg(long, default_value = "sqlite:chat.db")]
+    store: String,
+    /// After how many seconds without a post or a follower a room stops.
+    #[arg(long, default_value_t = 120)]
+    idle: u64,
+}
+
+pub(crate) async fn main() -> ExitCode {
+    tracing_subscriber::fmt()
+        .with_max_level(tracing_subscriber::filter::LevelFilter::WARN)
+        .with_writer(std::io::stderr)
+        .init();
+    let flags = Flags::parse();
+    let result = match flags.listen {
+        Some(listen) => serve(listen, &flags).await,
+        None => run_three().await,
+    };
+    result.inspect_err(|error| eprintln!("error: {error}")).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)
+}
+
+async fn serve(listen: SocketAddr, flags: &Flags) -> Result<(), BoxError> {
+    let listener =
+        tokio::net::TcpListener::bind(listen).await.map_err(|error| format!("cannot listen on {listen}: {error}"))?;
+    let (store, node) = (Store::connect(&flags.store).await?, Node::builder(Config::from_env()?).start().await?);
+    let supervisor = node.scope("chat").store(store).kind::<Room>().on_demand_max("room", 10_000).join().await?;
+    let (drain, is_draining) = watch::channel(false);
+    let app = routes(App { supervisor, idle_secs: flags.idle, is_draining });
+    let stop = stop_signal()?;
+    println!("process {} serves http://{}", std::process::id(), listener.local_addr()?);
+    let drained = async move {
+        stop.await;
+        drain.send_replace(true);
+        tokio::time::sleep(DRAIN_DELAY).await;
+    };
+    // First HTTP, because requests in progress need the node. Then the rooms move to the other processes.
+    axum::serve(listener, app).with_graceful_shutdown(drained).await?;
+    Ok(node.leave().await?)
+}
+
+/// Resolves on Ctrl-C, and on the SIGTERM of a service manager.
+fn stop_signal() -> std::io::Result<impl Future<Output = ()>> {
+    use tokio::signal::unix::{SignalKind, signal};
+    let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
+    Ok(async move {
+        tokio::select! {
+            _ = interrupt.recv() => {}
+            _ = terminate.recv() => {}
+        }
+    })
+}
+
+/// Ctrl-C reaches all three. This process ignores it, and waits for them.
+async fn run_three() -> Result<(), BoxError> {
+    let (_ignored, mut processes) =
+        (tokio::signal::unix::signal(tokio::signal::unix::SignalKind::interrupt())?, Vec::new());
+    for port in 8081..=8083 {
+        let mut command = tokio::process::Command::new(std::env::current_exe()?);
+        processes.push(command.args(std::env::args_os().skip(1)).arg(format!("--listen=127.0.0.1:{port}")).spawn()?);
+    }
+    for process in &mut processes {
+        process.wait().await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,86 @@
+//! The HTTP routes. Any process serves any room.
+
+use std::time::Duration;
+
+use axum::extract::{DefaultBodyLimit, Path, State};
+use axum::http::{HeaderMap, StatusCode};
+use axum::response::sse::{Event, KeepAlive, Sse};
+use axum::response::{Html, IntoResponse, Redirect};
+use axum::routing::{get, post};
+use axum::{Json, Router};
+use futures_util::{StreamExt, stream};
+use haulout::{CallError, ChildRef, ChildSpec, Supervisor};
+use tokio::sync::watch;
+
+use crate::room::{Follow, Message, Post, Room};
+
+#[derive(Clone)]
+pub(crate) struct App {
+    pub(crate) supervisor: Supervisor,
+    pub(crate) idle_secs: u64,
+    pub(crate) is_draining: watch::Receiver<bool>,
+}
+
+type Failure = (StatusCode, String);
+
+pub(crate) fn routes(app: App) -> Router {
+    Router::new()
+        .route("/", get(Redirect::temporary("/rooms/lobby")))
+        .route("/rooms/{name}", get(Html(include_str!("page.html"))))
+        .route("/rooms/{name}/messages", post(post_message).layer(DefaultBodyLimit::max(4_096)))
+        .route("/rooms/{name}/events", get(events))
+        .route("/ready", get(ready))
+        .with_state(app)
+}
+
+impl App {
+    fn room(&self, name: &str) -> Result<ChildRef, Failure> {
+        let spec = ChildSpec::new(format!("room/{name}"), &Room::new(self.idle_secs));
+        Ok(self.supervisor.on_demand(spec.map_err(|error| (StatusCode::BAD_REQUEST, error.to_string()))?))
+    }
+}
+
+/// Both requests are idempotent, so the browser may repeat them whenever that can help.
+fn failure(error: CallError) -> Failure {
+    let status = if error.is_temporary() { StatusCode::SERVICE_UNAVAILABLE } else { StatusCode::INTERNAL_SERVER_ERROR };
+    (status, error.to_string())
+}
+
+async fn ready(State(app): State<App>) -> StatusCode {
+    let has_joined = tokio::time::timeout(Duration::from_millis(100), app.supervisor.ready()).await == Ok(Ok(()));
+    if has_joined && !*app.is_draining.borrow() { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE }
+}
+
+async fn post_message(
+    State(app): State<App>,
+    Path(name): Path<String>,
+    Json(post): Json<Post>,
+) -> Result<Json<Message>, Failure> {
+    app.room(&name)?.call(post).await.map(Json).map_err(failure)
+}
+
+/// Follows a room through its moves. If the response ends, the browser reconnects with the number of its last message.
+async fn events(
+    State(mut app): State<App>,
+    Path(name): Path<String>,
+    headers: HeaderMap,
+) -> Result<impl IntoResponse, Failure> {
+    let after = headers.get("last-event-id").and_then(|id| id.to_str().ok()?.parse().ok()).unwrap_or(0);
+    let room = app.room(&name)?;
+    let messages = room.subscribe(Follow { after }).await.map_err(failure)?;
+    let events = stream::unfold((room, messages, after), async |(room, mut messages, after)| {
+        loop {
+            match messages.next().await? {
+                Ok(message) => {
+                    let event = Event::default().id(message.number.to_string()).json_data(&message);
+                    return Some((event, (room, messages, message.number)));
+                }
+                Err(error) if error.is_temporary() => messages = room.subscribe(Follow { after }).await.ok()?,
+                Err(_) => return None,
+            }
+        }
+    });
+    // An open response would keep the server from shutting down.
+    let draining = async move { _ = app.is_draining.wait_for(|is_draining| *is_draining).await };
+    Ok(Sse::new(events.take_until(draining)).keep_alive(KeepAlive::default()))
+}
