@@ -1,18 +1,23 @@
 //! Starts a node and a web server, and stops them in the right order.
 
+use std::io::{Write, stderr};
 use std::net::SocketAddr;
 use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Parser;
+use futures_util::future::join_all;
 use haulout::{BoxError, Config, Node, Store};
-use tokio::sync::watch;
+use rustix::process::{Pid, Signal, kill_process};
+use tokio::sync::{oneshot, watch};
 
 use crate::room::Room;
 use crate::web::{App, routes};
 
 /// How long a load balancer needs to notice that this process is no longer ready.
 const DRAIN_DELAY: Duration = Duration::from_secs(1);
+/// How long requests in progress may take after that: a little longer than a call.
+const REQUESTS_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// A chat service. Without --listen, it runs three processes, on the ports 8081 to 8083.
 #[derive(Parser)]
@@ -29,16 +34,15 @@ struct Flags {
 }
 
 pub(crate) async fn main() -> ExitCode {
-    tracing_subscriber::fmt()
-        .with_max_level(tracing_subscriber::filter::LevelFilter::WARN)
-        .with_writer(std::io::stderr)
-        .init();
+    tracing_subscriber::fmt().with_max_level(tracing_subscriber::filter::LevelFilter::WARN).with_writer(stderr).init();
     let flags = Flags::parse();
     let result = match flags.listen {
         Some(listen) => serve(listen, &flags).await,
         None => run_three().await,
     };
-    result.inspect_err(|error| eprintln!("error: {error}")).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)
+    result
+        .inspect_err(|error| _ = stderr().write_all(format!("error: {error}\n").as_bytes()))
+        .map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)
 }
 
 async fn serve(listen: SocketAddr, flags: &Flags) -> Result<(), BoxError> {
@@ -50,13 +54,15 @@ async fn serve(listen: SocketAddr, flags: &Flags) -> Result<(), BoxError> {
     let app = routes(App { supervisor, idle_secs: flags.idle, is_draining });
     let stop = stop_signal()?;
     println!("process {} serves http://{}", std::process::id(), listener.local_addr()?);
-    let drained = async move {
-        stop.await;
-        drain.send_replace(true);
-        tokio::time::sleep(DRAIN_DELAY).await;
-    };
+    let (close, closed) = oneshot::channel::<()>();
+    let server =
+        tokio::spawn(axum::serve(listener, app).with_graceful_shutdown(async { _ = closed.await }).into_future());
+    stop.await;
+    drain.send_replace(true);
+    tokio::time::sleep(DRAIN_DELAY).await;
+    drop(close);
     // First HTTP, because requests in progress need the node. Then the rooms move to the other processes.
-    axum::serve(listener, app).with_graceful_shutdown(drained).await?;
+    _ = tokio::time::timeout(REQUESTS_TIMEOUT, server).await;
     Ok(node.leave().await?)
 }
 
@@ -72,16 +78,20 @@ fn stop_signal() -> std::io::Result<impl Future<Output = ()>> {
     })
 }
 
-/// Ctrl-C reaches all three. This process ignores it, and waits for them.
+/// Runs three processes until all have ended, and passes a stop signal on to them.
 async fn run_three() -> Result<(), BoxError> {
-    let (_ignored, mut processes) =
-        (tokio::signal::unix::signal(tokio::signal::unix::SignalKind::interrupt())?, Vec::new());
+    let (stop, mut processes) = (stop_signal()?, Vec::new());
     for port in 8081..=8083 {
         let mut command = tokio::process::Command::new(std::env::current_exe()?);
         processes.push(command.args(std::env::args_os().skip(1)).arg(format!("--listen=127.0.0.1:{port}")).spawn()?);
     }
-    for process in &mut processes {
-        process.wait().await?;
+    tokio::select! {
+        _ = join_all(processes.iter_mut().map(|process| process.wait())) => {}
+        () = stop => {}
     }
-    Ok(())
+    for id in processes.iter().filter_map(|process| Pid::from_raw(process.id()?.cast_signed())) {
+        kill_process(id, Signal::TERM)?;
+    }
+    let ends = join_all(processes.iter_mut().map(|process| process.wait())).await;
+    if ends.into_iter().flatten().any(|end| end.success()) { Ok(()) } else { Err("no process has ended well".into()) }
 }
