@@ -7,6 +7,7 @@ step_format() {
   cargo fmt --all --check
   cargo fmt --check --manifest-path benches/peers/Cargo.toml
   cargo fmt --check --manifest-path fuzz/Cargo.toml
+  cargo fmt --check --manifest-path tests/telemetry/Cargo.toml
 }
 
 step_dependencies() {
@@ -53,6 +54,16 @@ step_store() {
   timeout 600 cargo test --workspace --test chat -- --ignored
 }
 
+step_operator() {
+  need_operator_tools
+  timeout 600 cargo test --workspace --test operator -- --ignored
+}
+
+need_operator_tools() {
+  need chromium chromium || fail "the console is tested in chromium (as root: apt-get install chromium)"
+  need promtool prometheus || fail "the metrics are checked by promtool (as root: apt-get install prometheus)"
+}
+
 step_released() {
   tests/released/run.sh program
 }
@@ -89,12 +100,13 @@ from_readme() {
   timeout 1200 "$@"
 }
 
-# The peer comparison and the fuzz targets are separate workspaces. Their lock files go stale when this workspace's dependencies
-# change.
+# The peer comparison, the fuzz targets and the telemetry tests are separate workspaces. Their lock files go stale when this workspace's
+# dependencies change.
 lock_files() {
   cargo fetch --locked
   cargo fetch --locked --manifest-path benches/peers/Cargo.toml
   cargo fetch --locked --manifest-path fuzz/Cargo.toml
+  cargo fetch --locked --manifest-path tests/telemetry/Cargo.toml
 }
 
 no_tokio() {

@@ -12,10 +12,22 @@ step_slowest_tests() {
 # The default steps check all features together.
 step_features() {
   local feature
-  for feature in doctor metrics postgres sqlite; do
+  for feature in doctor metrics metrics-0-25 postgres sqlite; do
     cargo clippy -p haulout --features "$feature" --lib -- -D warnings
   done
   cargo clippy -p haulout --all-targets -- -D warnings --cfg haulout_not_linux
+}
+
+step_installed() {
+  need_operator_tools
+  cargo install --debug --locked --force --path cli --root target/installed
+  cargo test --workspace --test operator --no-run
+  HAULOUT_PROGRAM=$PWD/target/installed/bin/haulout timeout 600 cargo test --workspace --test operator -- --ignored guide:: console::
+}
+
+step_telemetry() {
+  cargo clippy --locked --manifest-path tests/telemetry/Cargo.toml --all-targets -- -D warnings
+  timeout 1200 cargo test --locked --manifest-path tests/telemetry/Cargo.toml
 }
 
 step_optimised() {
@@ -141,6 +153,7 @@ step_seeds() {
   batch gentle "$first" 400 || status=$?
   batch store "$first" 600 || status=$?
   target/simulation/haulout-sim on-demand --from "$first" --seeds 200 || status=$?
+  target/simulation/haulout-sim plans --from "$first" --seeds 200 || status=$?
   unused=$(comm -12 <(unused_invariants swarm) <(unused_invariants gentle) | comm -12 - <(unused_invariants store))
   [[ -z $unused ]] || fail "these invariants checked no case: $unused"
   simulate run --seed "$first" --check-determinism

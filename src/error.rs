@@ -2,6 +2,7 @@
 //!
 //! When a node refuses a client's request, it sends the message of the `SpecError` or `StartError` to the client.
 
+mod admin;
 mod calls;
 mod client;
 mod store;
@@ -19,6 +20,7 @@ use crate::config::ConfigError;
 use crate::config::key::{HOW_TO_MAKE, KEYS_MAX, KeyError};
 use crate::config::redact::hide;
 use crate::spec::{ChildId, GROUP_CHILDREN_MAX, Kind, Spec};
+pub use admin::AdminError;
 #[cfg(feature = "runtime")]
 pub(crate) use calls::UNAUTHORISED;
 pub use calls::{CallError, InDoubt, Undelivered};

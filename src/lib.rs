@@ -90,6 +90,7 @@
 //! | `Superseded` | It is already running on another node. Leave all writes to that run. |
 //! | `StartTimeout` | It is restarted after a delay. |
 //! | `LeaseEnding` | The exclusive child starts again when a node is granted its lock. |
+//! | `Restart` | It starts again, because an operator has asked for that. |
 //! | `Idle` | The child is removed. An on-demand call starts it again. |
 //!
 //! A child can pass state to its next run with `ChildContext::hand_over`. The next run reads it with `ChildContext::inherited`.
@@ -125,6 +126,8 @@
 //! # Further reading
 //!
 //! - [`operations`]: metrics and log messages, and how to respond to them.
+//! - `docs/operating.md`, `docs/console.md`: the program `haulout` and its console. [`admin`] has the same answers for programs.
+//! - `docs/monitoring.md`: Prometheus, alerts and traces.
 //! - `docs/configuration.md`: every field of [`Config`], keys and key rotation, profiles, limits, `haulout-doctor`.
 //! - `docs/calls.md`: how to call a child from any node, and what to do when a call fails.
 //! - `docs/streams.md`: how a child answers with a stream of items.
@@ -148,7 +151,7 @@
 //! | feature | enables |
 //! |---|---|
 //! | `runtime` (default) | The tokio-based API. Without it, only the deterministic state machine is built, for the simulator. |
-//! | `metrics` | Publishing all of a node's metrics through the `metrics` facade; see [`operations`]. |
+//! | `metrics`, `metrics-0-25` | Publishing all of a node's metrics through version 0.24 or 0.25 of the `metrics` facade; see [`operations`]. |
 //! | `doctor` | The `doctor` module and the `haulout-doctor` program, which check whether nodes can reach each other. |
 //! | `postgres`, `sqlite` | A `Store` in that database. |
 //! | `simulation` | For `haulout-sim` only: lets a simulated node disable protocol rules and force rare code paths. |
@@ -178,6 +181,7 @@ mod on_demand_page {}
 #[doc = include_str!("../docs/streams.md")]
 mod streams_page {}
 
+pub mod admin;
 mod config;
 mod error;
 mod logging;
@@ -195,19 +199,20 @@ pub use config::host_port::{HostPort, HostPortError};
 pub use config::key::{Key, KeyError};
 pub use config::{Config, ConfigError, Limits, Profile, Security};
 pub use error::{
-    ApplyError, CallError, ClientError, ConnectError, DurabilityError, InDoubt, JoinScopeError, LeaveError, LoadError,
-    SaveError, SendItemError, SetKeyringError, SpecError, StartError, StartNodeError, StateError, StoreError,
-    StreamError, TerminateError, Unavailable, Undelivered, UpdateError, WaitError, WatchError, WhereisError,
+    AdminError, ApplyError, CallError, ClientError, ConnectError, DurabilityError, InDoubt, JoinScopeError, LeaveError,
+    LoadError, SaveError, SendItemError, SetKeyringError, SpecError, StartError, StartNodeError, StateError,
+    StoreError, StreamError, TerminateError, Unavailable, Undelivered, UpdateError, WaitError, WatchError,
+    WhereisError,
 };
 pub use proto::{Epoch, Figure, FigureKind, InstanceId, ScopeStats, Stats};
 #[cfg(feature = "doctor")]
 pub use runtime::doctor;
 #[cfg(feature = "runtime")]
 pub use runtime::{
-    Apply, BoxError, CallChild, CallEach, Child, ChildContext, ChildRef, ChildWatch, Client, DeleteStateError, Inbox,
-    Node, NodeBuilder, Received, Replies, ReplyTo, Request, SavedState, SavedStates, ScopeBuilder, SendToChild,
-    StartChild, StartOrUpdate, Started, StartedOrUpdated, Store, StreamSender, Subscribe, Subscription, Supervisor,
-    TerminateChild, UpdateChild,
+    Apply, BoxError, CallChild, CallEach, Child, ChildContext, ChildRef, ChildWatch, Client, DeleteStateError,
+    Imported, Inbox, Node, NodeBuilder, Received, Replies, ReplyTo, Request, SavedState, SavedStates, ScopeBuilder,
+    SendToChild, StartChild, StartOrUpdate, Started, StartedOrUpdated, Store, StoredChild, StreamSender, Subscribe,
+    Subscription, Supervisor, TerminateChild, UpdateChild,
 };
 pub use spec::{
     ARGS_BYTES_MAX, Applied, ChildId, ChildSpec, GROUP_CHILDREN_MAX, Kind, NAME_BYTES_MAX, NODE_SELECTOR_MAX,

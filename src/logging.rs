@@ -8,6 +8,7 @@
 //! whole process.
 
 use std::cell::OnceCell;
+use std::fmt::{self, Display};
 
 use tracing::Level;
 use tracing::level_filters::{LevelFilter, STATIC_MAX_LEVEL};
@@ -56,6 +57,18 @@ macro_rules! line {
     (@level trace) => { tracing::Level::TRACE };
 }
 pub(crate) use line;
+
+/// Shows a user's text with its control characters escaped, so that it can't forge a line or drive a terminal.
+pub(crate) struct Escaped<T>(pub(crate) T);
+
+impl<T: Display> Display for Escaped<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0
+            .to_string()
+            .chars()
+            .try_for_each(|it| if it.is_control() { it.escape_default().fmt(f) } else { it.fmt(f) })
+    }
+}
 
 /// Whether this level is enabled, in a `tracing` subscriber or, if there is none, in the logger of the `log` crate. `tracing` forwards to
 /// that logger if its `log` feature is on.

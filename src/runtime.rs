@@ -1,5 +1,6 @@
 //! The tokio side: handles, sockets, timers and child tasks. All protocol decisions are made in `proto`.
 
+pub(crate) mod admin;
 pub(crate) mod api;
 pub(crate) mod child;
 mod client;
@@ -24,4 +25,4 @@ pub use rpc::{
     CallChild, CallEach, ChildRef, ChildWatch, Inbox, Received, Replies, ReplyTo, Request, SendToChild, StreamSender,
     Subscribe, Subscription,
 };
-pub use store::{DeleteStateError, SavedState, SavedStates, Store};
+pub use store::{DeleteStateError, Imported, SavedState, SavedStates, Store, StoredChild};

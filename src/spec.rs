@@ -351,10 +351,17 @@ impl Spec {
     ///
     /// Compares each of the selector's labels (at most 8) with each of the node's (at most 16).
     pub fn selects(&self, labels: &[(String, String)]) -> bool {
-        let has = |(key, value): &(Box<str>, Box<str>)| {
-            labels.iter().any(|(label, text)| **key == **label && **value == **text)
-        };
-        self.node_selector.iter().filter(options::is_label).all(has)
+        self.missing_label(labels).is_none()
+    }
+
+    /// Returns the labels that a node needs to run the child: the node selector without haulout's own options.
+    pub fn required_labels(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.node_selector.iter().filter(options::is_label).map(|(key, value)| (&**key, &**value))
+    }
+
+    /// Returns the first required label that is not among these.
+    pub(crate) fn missing_label(&self, labels: &[(String, String)]) -> Option<(&str, &str)> {
+        self.required_labels().find(|(key, value)| !labels.iter().any(|(label, text)| key == label && value == text))
     }
 
     /// Whether a spec received from another node exceeds the limits that this node enforces.

@@ -92,7 +92,7 @@ pub enum Unplaced {
     UnknownKind,
     /// Every member with this kind failed to decode the child's arguments or to start it. Contains the last error seen.
     Declined(Arc<str>),
-    /// Every member that could run the child is draining.
+    /// Every member that could run the child is leaving or drained.
     Draining,
     /// Some members have registered the kind, but none of them matches the child's node selector.
     NodeSelector,
@@ -106,7 +106,7 @@ impl fmt::Display for Unplaced {
         match self {
             Unplaced::UnknownKind => f.write_str("no live member knows its kind"),
             Unplaced::Declined(error) => write!(f, "no member that knows its kind can decode its arguments: {error}"),
-            Unplaced::Draining => f.write_str("every member that could run it is leaving"),
+            Unplaced::Draining => f.write_str("every member that could run it is leaving or drained"),
             Unplaced::NodeSelector => {
                 f.write_str("no live member that knows its kind has the labels of its node selector")
             }
@@ -240,7 +240,7 @@ pub struct Location {
 }
 
 /// A live member of a scope.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct MemberInfo {
     /// The member's stable name.
@@ -259,8 +259,12 @@ pub struct MemberInfo {
     pub version: String,
     /// Whether the member has synchronised the scope's state and may own children.
     pub settled: bool,
-    /// Whether the member is leaving and no longer owns any children.
+    /// Whether the member owns no children any more, because it is leaving or was drained.
     pub draining: bool,
+    /// Whether an operator has drained it. It stays a member.
+    pub drained: bool,
+    /// Whether it has finished leaving. In [`Event::MemberDown`], this tells a graceful leave from a failure.
+    pub left: bool,
     /// The name that placement uses for the member: its own, or that of a member that it replaced in a rolling update.
     pub place: Arc<str>,
     /// Whether the member is waiting to replace an older member. Until then, it owns only children that no other member can run.

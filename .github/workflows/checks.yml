@@ -58,7 +58,7 @@ jobs:
         run: echo "FIRST_SEED=$((GITHUB_RUN_NUMBER * 1000000))" >>"$GITHUB_ENV"
       - id: root
         # These make network namespaces or install packages.
-        if: contains(fromJSON('["containers", "faults", "instructions", "store", "store-faults"]'), matrix.name)
+        if: contains(fromJSON('["containers", "faults", "installed", "instructions", "operator", "store", "store-faults"]'), matrix.name)
         run: sudo env "PATH=$PATH" "RUSTUP_HOME=$HOME/.rustup" "CARGO_HOME=$HOME/.cargo" .ci/run "$STEP"
       - if: steps.root.outcome == 'skipped'
         run: .ci/run "$STEP"

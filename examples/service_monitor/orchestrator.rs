@@ -87,7 +87,7 @@ impl Orchestrator {
             leave_timeout: Duration::from_secs(2),
             ..Config::default()
         };
-        let path = self.setup.dir.join(format!("{name}.toml"));
+        let path = self.config_of(&name);
         std::fs::write(&path, toml::to_string(&config)?)?;
         let process = Process::spawn(&name, self.node_args(&path), &self.log_of(&name))?;
         self.screen.log(format!("{name} is process {}", process.pid()));
@@ -104,6 +104,11 @@ impl Orchestrator {
         args.extend(self.setup.is_broken.then(|| "--break".into()));
         args.extend(self.setup.verbose.then(|| "--verbose".into()));
         args
+    }
+
+    /// Returns the configuration file of a node.
+    pub(crate) fn config_of(&self, name: &str) -> PathBuf {
+        self.setup.dir.join(format!("{name}.toml"))
     }
 
     fn log_of(&self, name: &str) -> PathBuf {

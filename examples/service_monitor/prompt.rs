@@ -24,6 +24,12 @@ const HELP: &str = "commands:
 pub(crate) async fn interact(orchestrator: &mut Orchestrator) -> Result<Vec<(String, u64)>, BoxError> {
     orchestrator.screen.disable_live_table();
     orchestrator.screen.print(HELP);
+    if let Some(config) = orchestrator.names().first().map(|name| orchestrator.config_of(name)) {
+        let program = format!("cargo run -p haulout-cli -- --config '{}'", config.display());
+        orchestrator.screen.print(&format!(
+            "in another terminal:\n    {program} status\n    {program} console --allow-changes   # then open the URL that it prints"
+        ));
+    }
     let mut lines = BufReader::new(tokio::io::stdin()).lines();
     let mut terminated = Vec::new();
     loop {

@@ -447,6 +447,7 @@ mod tests {
             let child = ChildSpec::raw(id, kind, args.to_owned()).expect("a spec");
             let start = StartChild {
                 token: None,
+                waited_for: None,
                 scope: ScopeId::of("s"),
                 run: RunId(1),
                 id: child.id().clone(),

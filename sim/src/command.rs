@@ -11,6 +11,7 @@ pub(crate) mod list;
 pub(crate) mod minimise;
 pub(crate) mod mutants;
 pub(crate) mod on_demand;
+pub(crate) mod plans;
 pub(crate) mod run;
 pub(crate) mod sweep;
 

@@ -6,4 +6,5 @@ pub mod deploys;
 pub mod detection;
 pub mod groups;
 pub mod on_demand;
+pub mod plans;
 pub mod sweep;

@@ -68,7 +68,7 @@ pub use checker::{
 };
 #[cfg(feature = "cli")]
 pub use experiments::bench;
-pub use experiments::{deploys, detection, groups, on_demand, sweep};
+pub use experiments::{deploys, detection, groups, on_demand, plans, sweep};
 pub use results::{explain, metrics as tally, recording};
 
 pub use base::parallel::for_each_seed;

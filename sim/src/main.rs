@@ -44,6 +44,8 @@ enum Command {
     OnDemand(command::on_demand::OnDemand),
     /// Measures how many children calls can start per second.
     FirstCalls(command::on_demand::FirstCalls),
+    /// Runs clusters in which an operator plans changes and makes them, and checks that the plans come true.
+    Plans(command::plans::Plans),
     /// Measures how often children move while a service is deployed.
     Deploys(command::deploys::Deploys),
     /// Lists scenarios, faults, invariants or rules.
@@ -74,6 +76,7 @@ fn main() -> ExitCode {
         Command::Detection(detection) => detection.execute(),
         Command::Groups(groups) => groups.execute(),
         Command::OnDemand(runs) => runs.execute(),
+        Command::Plans(runs) => Ok(runs.execute()),
         Command::FirstCalls(calls) => calls.execute(),
         Command::Deploys(deploys) => deploys.execute(),
         Command::List(list) => list.execute(),

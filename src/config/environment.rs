@@ -41,7 +41,7 @@ impl Config {
             line!(
                 NODE,
                 [names],
-                warn!(%names, "environment variables with our prefix are no settings; correct their names")
+                warn!(%names, "some environment variables match no setting and are ignored; check their spelling")
             );
         }
         config

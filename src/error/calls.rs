@@ -98,8 +98,8 @@ pub enum Undelivered {
     /// The child's inbox was full until the call timed out. Reduce the call rate or the child's workload.
     #[error("the child's inbox was full until the call timed out")]
     InboxFull,
-    /// The call timed out while the request was queued in the inbox. The child is busy; use a longer timeout.
-    #[error("timed out in the child's inbox: the child is busy")]
+    /// The call timed out while the request was queued in the inbox. The child is busy, or waits for something such as its store.
+    #[error("timed out in the child's inbox: the child is busy, or waits for its store")]
     NotTaken,
     /// The child does not handle requests with this name. A later version of the service may.
     #[error("the child does not handle this type of request")]

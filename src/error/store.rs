@@ -17,7 +17,9 @@ pub enum StoreError {
     #[error("cannot reach the database ({0}): check that it is running, and its address")]
     Unreachable(Arc<str>),
     /// The database did not answer in time, or a row stayed locked.
-    #[error("the database did not answer in time: check its load, the network, and open transactions")]
+    #[error(
+        "the database did not answer in time: check its load, the network, and paused processes with open transactions"
+    )]
     Timeout,
     /// The TLS handshake failed, or the server's certificate was rejected.
     #[error("cannot secure the connection to the database ({0}): check sslmode and sslrootcert")]

@@ -195,7 +195,7 @@ pub(crate) struct Context {
     pub(crate) now: Time,
     pub(crate) config: Config,
     pub(crate) name: Arc<str>,
-    wall_ms_at_zero: u64,
+    pub(crate) wall_ms_at_zero: u64,
     pub(crate) rules: Rules,
     pub(crate) sites: Sites,
     pub(crate) fanout: Fanout,
@@ -231,9 +231,11 @@ pub(crate) struct Context {
     pub(crate) subcommands: Subcommands,
     /// The relaying member, while relayed messages are handled.
     pub(crate) via: Option<Identity>,
-    /// When the last pause ended in which this node may have been declared down.
+    /// When the last pause ended in which this node may have been declared down, until it has stopped the runs from before that.
     pub(crate) resumed: Option<Time>,
     pub(crate) draining: bool,
+    /// Whether an operator has drained this node.
+    pub(crate) is_drained: bool,
     /// A leaving node drains the children up to this stage.
     pub(crate) leave_stage: i8,
     /// How long a state transfer may make no progress.
@@ -298,6 +300,7 @@ impl Context {
             via: None,
             resumed: None,
             draining: false,
+            is_drained: false,
             leave_stage: i8::MAX,
             state_timeout: STATE_TIMEOUT,
             crashed: BTreeSet::new(),

@@ -220,6 +220,18 @@ pub enum Command {
         /// The new keys.
         keys: Vec<Key>,
     },
+    /// Restart a child that runs on this node.
+    Restart {
+        /// The scope.
+        scope: ScopeId,
+        /// The child.
+        id: ChildId,
+    },
+    /// Move the children of all scopes away without leaving, or own children again.
+    Drain {
+        /// Whether the node is to be drained.
+        is_drained: bool,
+    },
     /// Drain the node and leave the cluster.
     Leave {
         /// How long to wait for others to take over.
@@ -285,6 +297,10 @@ pub enum Reply {
     Status(Box<ChildStatus>),
     /// To `SetKeyring`.
     KeyringSet(Result<(), SetKeyringError>),
+    /// To `Restart`: `Ok` when the run has been told to stop, or else the reason.
+    Restarting(Result<(), &'static str>),
+    /// To `Drain`: whether it has changed anything.
+    Drained(bool),
     /// To `Leave`.
     Left(Result<(), LeaveError>),
     /// To any command on a scope that this node has not joined, or after it left.
@@ -499,6 +515,8 @@ pub struct StartChild {
     pub state_status: StateStatus,
     /// The fencing token, if the child is exclusive.
     pub token: Option<u64>,
+    /// The node whose lock this start had to wait for.
+    pub waited_for: Option<Arc<str>>,
 }
 
 /// Why the state machine wants to be called at its deadline.

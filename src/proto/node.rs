@@ -4,7 +4,8 @@
 //! results between them. A part owns its state, and gets the [`Context`] and the earlier parts that it needs as arguments.
 
 use std::net::SocketAddr;
-use std::time::Duration;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
 
 use super::admission::joining::Joiner;
 use super::admission::member_gate::MemberGate;
@@ -13,7 +14,7 @@ use super::admission::status::{self, StatusReporter};
 use super::admission::udp_check::UdpResponder;
 use super::compat::pending_joins::PendingJoins;
 use super::context::{Context, NodeParams, Timer};
-use super::crdt::ChildKey;
+use super::crdt::{Capability, ChildKey};
 use super::detector::crashes::CrashDetector;
 use super::detector::death_reports::DeathVerifier;
 use super::detector::silence::SilenceDetector;
@@ -28,12 +29,14 @@ use super::{
     ChildEvent, Command, ConnId, Epoch, Identity, InstanceId, Lookup, Output, Page, Reply, RequestId, Rule, RunId,
     ScopeId, ScopeStats, Site, Stats, StreamEvent, Time, Transmit, Wakeup,
 };
+use crate::admin::{ChildSummary, Explanation, Plan, PlannedMove};
 use crate::config::{Config, ConfigError};
 use crate::error::{StoreError, Unavailable, Undelivered};
-use crate::spec::{ChildId, ChildSpec, Kind};
+use crate::spec::{ChildId, ChildSpec, Kind, Spec};
 use crate::status::{Location, MemberInfo, NotRunning, Standing, StoreStatus, Which};
 
 mod coordination;
+mod draining;
 mod leave;
 mod metrics;
 mod pauses;
@@ -233,6 +236,16 @@ impl Node {
             Command::SetKeyring { keys } => {
                 let set = auth::set_keyring(cx, &keys);
                 cx.reply(request, Reply::KeyringSet(set));
+            }
+            Command::Drain { is_drained } => {
+                let reply =
+                    draining::set(cx, &mut self.scopes, is_drained).map_or_else(Reply::Unavailable, Reply::Drained);
+                cx.reply(request, reply);
+            }
+            Command::Restart { scope, id } => {
+                let scope = self.scopes.get_mut(&scope).ok_or("its node has not joined the scope");
+                let result = scope.and_then(|scope| scope.runner().restart_on_request(cx, &ChildKey::new(id)));
+                cx.reply(request, Reply::Restarting(result));
             }
             Command::Leave { timeout } => {
                 self.leave.request(cx, request, timeout);
@@ -529,6 +542,74 @@ impl Node {
     /// Returns the gauges of one scope, or `None` if this node has not joined it.
     pub fn measured_scope(&self, scope: ScopeId) -> Option<ScopeStats> {
         self.scopes.get(&scope).map(|scope| scope.stats(self.cx.now))
+    }
+}
+
+/// Queries for operators. Those about a scope return `None` unless this node has settled in it. Pages are as for [`page`](Self::page).
+impl Node {
+    /// Returns the names of the scopes that this node has joined.
+    pub fn scope_names(&self) -> Vec<Arc<str>> {
+        self.scopes.values().map(|scope| scope.table().scope_name()).collect()
+    }
+
+    /// Returns the current time by the wall clock. It is only for display.
+    pub fn wall_time(&self, now: Time) -> SystemTime {
+        SystemTime::UNIX_EPOCH + Duration::from_millis(self.cx.wall_ms_at_zero) + now.since(Time::ZERO)
+    }
+
+    /// Whether an operator has drained this node.
+    pub fn is_drained(&self) -> bool {
+        self.cx.is_drained
+    }
+
+    /// Whether a node is this one or an active member, and is not known to be too old for the requests of operators.
+    pub fn answers_operators(&self, node: InstanceId) -> bool {
+        let mut records = self.scopes.values().filter_map(|scope| scope.roster().get(node));
+        node == self.cx.me().instance
+            || self.cx.membership.identity_of(node).is_some()
+                && records.all(|member| member.capabilities.has(Capability::Admin))
+    }
+
+    /// Returns one page of the children with their conditions.
+    pub fn summaries(&self, scope: ScopeId, end: Option<usize>, max: usize) -> Option<Page<ChildSummary>> {
+        Some(self.settled_scope(scope)?.listing().summaries(&self.cx, end, max))
+    }
+
+    /// Explains where a child runs, if it is known.
+    pub fn explanation(&self, scope: ScopeId, id: &ChildId) -> Option<Option<Explanation>> {
+        Some(self.settled_scope(scope)?.explanation(&self.cx, &ChildKey::new(id.clone())))
+    }
+
+    /// Returns the spec of a child as it is replicated.
+    pub fn spec(&self, scope: ScopeId, id: &ChildId) -> Option<Arc<Spec>> {
+        let record = self.settled_scope(scope)?.table().record(&ChildKey::new(id.clone()))?;
+        (!record.is_ended()).then(|| record.value.spec.clone())
+    }
+
+    /// Returns one page of the children that a plan would move, or why the plan is invalid.
+    pub fn plan(
+        &self,
+        scope: ScopeId,
+        plan: &Plan,
+        end: Option<usize>,
+        max: usize,
+    ) -> Option<Result<Page<PlannedMove>, String>> {
+        Some(self.settled_scope(scope)?.listing().plan(&self.cx, plan, (end, max)))
+    }
+
+    /// Returns one page of the children that run here, each with the reason if a drain can't move it.
+    pub fn remaining(
+        &self,
+        scope: ScopeId,
+        end: Option<usize>,
+        max: usize,
+    ) -> Option<Page<(ChildId, Option<Arc<str>>)>> {
+        Some(self.settled_scope(scope)?.listing().remaining(end, max))
+    }
+
+    /// Returns the number of handed-over states that are on their way to other nodes.
+    pub fn states_in_transfer(&self) -> usize {
+        self.scopes.values().map(|scope| scope.states().sending_len()).sum()
     }
 }
 

@@ -17,6 +17,7 @@ mod inboxes;
 mod keepalive;
 mod lanes;
 mod messages;
+mod metadata;
 mod relays;
 mod replies;
 mod subscriptions;
@@ -28,7 +29,7 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::crdt::Capabilities;
-use super::{ConnId, Epoch, InstanceId, Rules, Time};
+use super::{ConnId, Epoch, InstanceId, Rules, Stats, Time};
 use crate::error::{CallError, Unavailable, Undelivered};
 use crate::spec::Spec;
 use connections::{Connection, Connections, LocalMessage};
@@ -41,6 +42,7 @@ use lanes::Lanes;
 pub use messages::{
     Answer, CallNo, Ended, MarkState, Question, Request, RequestName, RequestOptions, Returned, RunMark, Target,
 };
+pub use metadata::{METADATA_BYTES_MAX, Metadata};
 use relays::Relays;
 use replies::Replies;
 pub use replies::{ItemResult, WINDOW_BYTES};
@@ -127,6 +129,7 @@ pub struct Calls<C, W> {
     outputs: Outputs<C, W>,
     /// Whether the node is leaving, and so makes no new calls.
     is_draining: bool,
+    requests_taken: u64,
     rules: Rules,
 }
 
@@ -142,6 +145,7 @@ impl<C, W> Calls<C, W> {
             conns: Connections::new(CHOKED_BYTES),
             outputs: VecDeque::new(),
             is_draining: false,
+            requests_taken: 0,
             rules,
         }
     }
@@ -401,6 +405,7 @@ impl<C, W> Calls<C, W> {
     pub fn take(&mut self, now: Time, to: &Target, run: RunMark, waker: impl FnOnce() -> W) -> Option<Taken> {
         let taken = self.inboxes.take(now, to, run, waker, &mut self.conns);
         if let Some(Taken { back, request }) = &taken {
+            self.requests_taken += u64::from(to.node().is_none());
             self.begin_reply(now, to, *back, request.options.is_subscription);
         }
         self.settle(now, &unsure);
@@ -430,6 +435,18 @@ impl<C, W> Calls<C, W> {
     /// Returns the numbers of pending calls and of open inboxes.
     pub fn sizes(&self) -> (usize, usize) {
         (self.lanes.len(), self.inboxes.len())
+    }
+
+    /// Adds the metrics of calls to `stats`.
+    pub fn measure(&self, stats: &mut Stats) {
+        stats.requests_taken += self.requests_taken;
+        stats.calls_in_flight += self.lanes.len() as u64;
+        self.relays.measure(stats);
+    }
+
+    /// Returns how many requests wait in the inbox of a child, if it has one here.
+    pub fn inbox_len(&self, to: &Target) -> Option<usize> {
+        self.inboxes.waiting_len(to)
     }
 
     /// Returns the numbers of replies and streams that runs have open, and of streams that this node receives.

@@ -35,6 +35,7 @@ use super::wire::ScopeMessage;
 use super::{
     ChildEvent, Epoch, Identity, InstanceId, Output, RequestId, Rule, RunId, ScopeId, ScopeSetup, ScopeStats, Time,
 };
+use crate::admin::Explanation;
 use crate::logging::line;
 use crate::spec::ChildId;
 use crate::status::{Event, NotRunning, StoreStatus};
@@ -199,20 +200,21 @@ impl Scope {
             version: setup.version,
             settled: false,
             joined: u64::MAX,
-            draining: cx.draining,
+            draining: cx.draining || cx.is_drained,
             left: false,
         };
         let declarations = Declarations::new(id, setup.children);
         if !record.add_capabilities(cx.capabilities(), declarations.startup().hash()) {
             line!(
                 SCOPE,
-                [scope = id],
+                [scope = setup.name.clone()],
                 warn!(
-                    ?scope,
+                    scope,
                     "labels leave no room for those of haulout, so this node acts as an older version; use fewer labels"
                 )
             );
         }
+        record.set_drained(cx.is_drained);
         let mut scope = Scope {
             table: Table::new(id, setup.name.into(), me, cx.rules),
             roster: Roster::new(id, me),
@@ -262,7 +264,6 @@ impl Scope {
         if !may_settle || !self.syncer().end_settling(cx) {
             return;
         }
-        line!(SCOPE, [id = self.id()], info!(scope = ?id, "settled"));
         cx.admission.note_settled();
         let joined = self.table.owned_replica().top() + 1;
         let place = self.roster.first_place(cx, &self.table);
@@ -412,6 +413,20 @@ impl Scope {
         }
     }
 
+    /// Explains why a child runs where it does, or nowhere.
+    pub(crate) fn explanation(&self, cx: &Context, key: &ChildKey) -> Option<Explanation> {
+        self.listing().explanation(cx, key, self.runner.wait_of(cx, (&self.table, &self.roster), key))
+    }
+
+    /// Publishes whether an operator has drained this node.
+    pub(crate) fn publish_drained(&mut self, cx: &mut Context) {
+        let is_drained = cx.is_drained;
+        self.roster.change_me(cx, &mut self.table, |record| {
+            record.draining = is_drained;
+            record.set_drained(is_drained);
+        });
+    }
+
     /// Returns the metrics of the scope. The cost does not depend on the number of children.
     pub(crate) fn stats(&self, now: Time) -> ScopeStats {
         let count = |activity| self.table.count(activity) as u64;
@@ -430,6 +445,7 @@ impl Scope {
             children_stopping: count(Activity::Stopping),
             children_backing_off: count(Activity::BackingOff),
             children_waiting_for_node: self.placement.held_for_node_len() as u64,
+            store_failing: u64::from(matches!(self.store_status(), Some(StoreStatus::Failing(_)))),
             kinds_declined: self.runner.broken_kinds_len() as u64,
             orphan_nanos_max: lasted(self.runner.longest_downtime_since()),
             records: (self.table.records_len() + self.table.owned_len()) as u64,

@@ -408,6 +408,20 @@ metrics_table! {
     call_connections_dead,
     /// Detached sends from this node that failed: the child did not take them, or may not have.
     detached_sends_failed,
+    /// Calls, sends and subscriptions of this node that have succeeded.
+    calls_succeeded,
+    /// Those that failed, and that the child has not processed.
+    calls_undelivered,
+    /// Those that failed, and that the child may have processed.
+    calls_in_doubt,
+    /// Attempts to send an idempotent request again.
+    calls_retried,
+    /// Requests that children on this node have taken from their inboxes.
+    requests_taken,
+    /// Calls that this node has relayed for clients, and that have succeeded.
+    client_calls_succeeded,
+    /// Calls that this node has relayed for clients, and that have failed.
+    client_calls_failed,
     /// Log lines that this node dropped because the log subscriber was blocked or too slow. No event is lost with them.
     log_lines_left_out,
     gauges:
@@ -448,6 +462,12 @@ metrics_table! {
     stream_backlog_bytes,
     /// Commands, child events and connection events waiting for the protocol loop.
     inputs_waiting,
+    /// Calls of this node and its clients that have not ended yet.
+    calls_in_flight,
+    /// Clients that are connected to this node.
+    clients_connected,
+    /// 1 if an operator has drained this node, and otherwise 0.
+    drained,
     /// How late the last timer fired, in nanoseconds.
     wakeup_late_nanos,
     /// The longest delay of a timer since the node started, in nanoseconds.
@@ -489,6 +509,8 @@ metrics_table! {
     children_waiting_for_node,
     /// Kinds of children that fail to start on this node although other members run them. This node leaves them to those members.
     kinds_declined,
+    /// 1 while the requests of this node to the scope's store are failing, and otherwise 0.
+    store_failing,
     /// The longest current downtime of a child that this node owns, in nanoseconds. 0 if all are running.
     orphan_nanos_max,
     /// Records that this node holds: desired children, claims and members.

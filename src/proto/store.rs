@@ -104,6 +104,8 @@ pub enum Operation {
     Get(ChildKey),
     /// Reads the saved states with ids after this one, in the order of their ids' bytes.
     List(Option<ChildKey>),
+    /// Lists the scopes of the same cluster, for an operator.
+    Scopes,
 }
 
 impl Operation {
@@ -144,6 +146,8 @@ pub enum Answer {
     Saved(Vec<Saved>),
     /// To `Get` and `List`. An empty list is the last page.
     States(Vec<(ChildKey, Bytes)>),
+    /// To `Scopes`.
+    Scopes(Vec<String>),
     /// To `Close` and `Forget`.
     Done,
 }

@@ -4,18 +4,21 @@ mod dialler;
 mod handshake;
 mod lookup;
 
+use std::collections::BTreeMap;
 use std::fmt;
+use std::net::SocketAddr;
 use std::sync::Arc;
 
+use super::admin::Admin;
 use super::api::node::unexpected;
 use super::api::supervisor::Started;
-use super::rpc::{Access, CALL_TIMEOUT, CallEach, Change, Changed, ChildRef, Gateway, List, Request};
+use super::rpc::{Access, CALL_TIMEOUT, CallEach, Change, ChangeBy, Changed, ChildRef, Gateway, List, Request};
 use crate::config::Config;
 use crate::config::key::Key;
-use crate::error::{ClientError, ConnectError, SetKeyringError, SpecError};
+use crate::error::{AdminError, ClientError, ConnectError, SetKeyringError, SpecError};
 use crate::proto::{Command, Reply, ScopeId};
 use crate::spec::{ChildId, ChildSpec};
-use crate::status::ChildInfo;
+use crate::status::{ChildInfo, MemberInfo, NotRunning};
 
 /// The maximum number of attempts at a listing. A listing starts over when the client switches to another node.
 const LISTINGS_MAX: usize = 3;
@@ -47,6 +50,8 @@ const LISTINGS_MAX: usize = 3;
 pub struct Client {
     gateway: Arc<Gateway>,
     scope: Arc<str>,
+    /// The name of the operator, if this is one.
+    operator: Option<Arc<str>>,
 }
 
 impl Client {
@@ -60,7 +65,78 @@ impl Client {
     /// not resolve takes up to 6 s.
     pub async fn connect(config: Config, scope: impl AsRef<str>) -> Result<Client, ConnectError> {
         let scope: Arc<str> = scope.as_ref().into();
-        Ok(Client { gateway: dialler::connect(config, ScopeId::of(&scope)).await?, scope })
+        Ok(Client { gateway: dialler::connect(config, ScopeId::of(&scope), None).await?, scope, operator: None })
+    }
+
+    /// Like [`connect`](Self::connect), for a tool of [operators](crate::admin).
+    ///
+    /// The nodes log its commands with `name`, such as `ana@laptop`. Nothing checks that name. It only connects to nodes that are new
+    /// enough for the operators' methods. If no seed accepts it, it tries other members, so the seeds need not have joined the scope.
+    ///
+    /// # Errors
+    /// As for [`connect`](Self::connect).
+    pub async fn connect_as_operator(
+        config: Config,
+        scope: impl AsRef<str>,
+        name: &str,
+    ) -> Result<Client, ConnectError> {
+        let scope: Arc<str> = scope.as_ref().into();
+        let connect = |members| dialler::connect(config.clone(), ScopeId::of(&scope), Some(members));
+        let gateway = match connect(Vec::new()).await {
+            Err(ConnectError::NoNode(why)) => {
+                let mut scopes = discover(config.clone()).await.map_err(|_| ConnectError::NoNode(why))?;
+                let names = scopes.keys().map(|name| &**name).collect::<Vec<_>>().join(", ");
+                let unknown =
+                    || ConnectError::NoNode(format!("none has joined the scope {scope}, only {names}").into());
+                connect(scopes.remove(&scope).ok_or_else(unknown)?).await?
+            }
+            gateway => gateway?,
+        };
+        Ok(Client { gateway, scope, operator: Some(name.into()) })
+    }
+
+    /// Returns the names of the cluster's scopes, sorted. It asks a seed, and through it every other node. A scope is missing if none of
+    /// its members answers within a second, or all run haulout 0.1.0 or 0.1.1.
+    ///
+    /// # Errors
+    /// As for [`connect`](Self::connect).
+    ///
+    /// # Example
+    /// ```no_run
+    /// # async fn example(config: haulout::Config) -> Result<(), haulout::BoxError> {
+    /// for scope in haulout::Client::scopes(config.clone()).await? {
+    ///     let client = haulout::Client::connect_as_operator(config.clone(), &scope, "health check").await?;
+    ///     println!("{scope} has {} problems", client.status().await?.problems().len());
+    /// }
+    /// # Ok(()) }
+    /// ```
+    pub async fn scopes(config: Config) -> Result<Vec<String>, ConnectError> {
+        Ok(discover(config).await?.into_keys().map(|name| name.to_string()).collect())
+    }
+
+    /// Returns the name of the scope.
+    pub fn scope(&self) -> &str {
+        &self.scope
+    }
+
+    /// Returns the live members of the scope, sorted by name, as known to the connected node.
+    ///
+    /// # Errors
+    /// [`AdminError`] if that node does not answer, or runs haulout 0.1.1.
+    pub async fn members(&self) -> Result<Vec<MemberInfo>, AdminError> {
+        self.admin().members().await
+    }
+
+    /// Returns why a child is not running, or `None` if it is. [`explain`](Self::explain) says more.
+    ///
+    /// # Errors
+    /// [`AdminError::NotFound`] if there is no such child, and those of [`members`](Self::members).
+    pub async fn why_not_running<I>(&self, id: I) -> Result<Option<NotRunning>, AdminError>
+    where
+        I: TryInto<ChildId>,
+        SpecError: From<I::Error>,
+    {
+        Ok(self.explain(id).await?.not_running)
     }
 
     /// Returns a handle for calling and watching a child, like [`Supervisor::child`](crate::Supervisor::child).
@@ -74,8 +150,8 @@ impl Client {
         self.access().child(id)
     }
 
-    /// Returns a handle whose calls start the child if there is none. See [`Supervisor::on_demand`](crate::Supervisor::on_demand). Each call
-    /// carries the spec to this client's node, so keep the arguments small.
+    /// Returns a handle whose calls start the child if there is none. See [`Supervisor::on_demand`](crate::Supervisor::on_demand). Each
+    /// call carries the spec to this client's node, so keep the arguments small.
     pub fn on_demand(&self, spec: ChildSpec) -> ChildRef {
         self.access().on_demand(spec)
     }
@@ -160,7 +236,11 @@ impl Client {
 
     /// Sends a command. Returns whether it changed anything.
     async fn change(&self, change: Change) -> Result<bool, ClientError> {
-        match self.gateway.ask(change, CALL_TIMEOUT).await? {
+        let changed = match self.operator.clone() {
+            Some(by) => self.gateway.ask(ChangeBy { change, by }, CALL_TIMEOUT).await?,
+            None => self.gateway.ask(change, CALL_TIMEOUT).await?,
+        };
+        match changed {
             Changed::Done { is_new } => Ok(is_new),
             Changed::AlreadyStarted(existing) => Err(ClientError::AlreadyStarted { existing }),
             Changed::NotFound => Err(ClientError::NotFound),
@@ -170,6 +250,21 @@ impl Client {
     fn access(&self) -> Access {
         self.gateway.access(ScopeId::of(&self.scope))
     }
+
+    pub(super) fn admin(&self) -> Admin {
+        Admin {
+            access: self.access(),
+            home: None,
+            by: Some(self.operator.clone().unwrap_or_else(|| "a client".into())),
+        }
+    }
+}
+
+/// Returns the scopes of a cluster, each with the addresses of its members.
+async fn discover(config: Config) -> Result<BTreeMap<Arc<str>, Vec<SocketAddr>>, ConnectError> {
+    let gateway = dialler::connect(config, ScopeId::none(), Some(Vec::new())).await?;
+    let admin = Admin { access: gateway.access(ScopeId::none()), home: None, by: None };
+    admin.scopes().await.map_err(|error| ConnectError::NoNode(error.to_string().into()))
 }
 
 impl fmt::Debug for Client {

@@ -8,6 +8,8 @@
 
 mod endpoint;
 mod examination;
+#[doc(hidden)]
+pub mod program;
 mod responder;
 
 use std::collections::BTreeSet;

@@ -7,6 +7,7 @@
 //! The loop also touches nothing that user code can block. Worker threads deliver member lists, log lines and metrics. The loop sends
 //! events and replies itself, because those channels never block.
 
+mod access;
 mod inputs;
 pub(crate) mod launch;
 mod leaving;
@@ -24,6 +25,7 @@ use std::time::Duration;
 
 use tokio::net::UdpSocket;
 
+pub(crate) use self::access::LoopAccess;
 use self::inputs::Inputs;
 use self::leaving::LeaveReplies;
 use self::loop_lag::LoopLag;
@@ -37,6 +39,8 @@ use super::child::tasks::Tasks;
 use super::clock::Clock;
 use super::net::connections::{Connections, Inbound};
 use super::net::seeds::Seeds;
+use super::observe::history::Histories;
+use super::observe::snapshot::Snapshot;
 use super::rpc::{Dispatcher, Upgrade};
 use crate::config::Config;
 use crate::error::WaitError;
@@ -75,6 +79,7 @@ struct Driver {
     /// The metrics that the runtime counts, in addition to those of the state machine.
     counted: Stats,
     observers: Observers,
+    histories: Histories,
     inputs: Inputs,
     exit: Exit,
 }
@@ -115,8 +120,12 @@ impl Driver {
         (inputs, observers): (Inputs, Observers),
     ) -> Self {
         let name: Arc<str> = node.read().name().into();
+        let stores = Stores::new(clock.clone());
         let seeds = Seeds::new(&config, node.read().identity().addr);
+        let histories =
+            Histories::new((name.clone(), node.read().identity().instance), node.read().wall_time(Time::ZERO));
         Driver {
+            histories,
             node,
             name,
             clock,
@@ -129,7 +138,7 @@ impl Driver {
             upgrades: BTreeMap::new(),
             tasks,
             scopes: BTreeMap::new(),
-            stores: Stores::new(),
+            stores,
             pending: PendingRequests::default(),
             counted: Stats { datagram_buffer_bytes: datagram_buffer_bytes as u64, ..Stats::default() },
             observers,
@@ -146,6 +155,7 @@ impl Driver {
             self.lag.note_waiting(due);
             let wakeup = self.wait(due).await;
             let is_timer = matches!(wakeup, Wakeup::Timer);
+            self.histories.end_bursts(Some(self.clock.now()));
             self.take(wakeup);
             if !is_timer {
                 // Lets the I/O driver and the connections deliver their input, so that one flush answers all of it. After a timer there is
@@ -168,9 +178,10 @@ impl Driver {
             self.flush();
             self.observers.end_turn(now, &self.scopes);
             self.connections.reap();
-            #[cfg(feature = "metrics")]
+            #[cfg(any(feature = "metrics", feature = "metrics-0-25"))]
             self.publish(now);
         }
+        self.histories.end_bursts(None);
         self.tasks.wake_batches.finish();
         // Fails all pending requests. Clients must learn that while still connected, so that they try another node.
         drop((self.inputs.requests, self.pending));
@@ -185,6 +196,7 @@ impl Driver {
             self.node.read().poll_timeout().map(|(deadline, _why)| deadline),
             self.pending.poll_timeout(),
             self.observers.poll_timeout(),
+            self.histories.poll_timeout(),
             self.tasks.wake_batches.poll_timeout(),
             self.tasks.poll_timeout(),
             self.exit.leave_at,
@@ -277,16 +289,20 @@ impl Driver {
     }
 
     /// Publishes all metrics, at most once a second. It needs no timer, because even an idle node wakes often enough.
-    #[cfg(feature = "metrics")]
+    #[cfg(any(feature = "metrics", feature = "metrics-0-25"))]
     fn publish(&mut self, now: Time) {
         if self.observers.are_metrics_due(now) {
-            let scopes = self
-                .scopes
-                .iter()
-                .filter_map(|(id, parts)| Some((parts.name.clone(), self.node.read().measured_scope(*id)?)));
-            let snapshot = super::observe::metrics::Snapshot { scopes: scopes.collect(), stats: self.stats() };
-            self.observers.publish(now, snapshot);
+            self.observers.publish(now, self.snapshot());
         }
+    }
+
+    fn snapshot(&self) -> Snapshot {
+        let scopes = self
+            .scopes
+            .iter()
+            .filter_map(|(id, parts)| Some((parts.name.clone(), self.node.read().measured_scope(*id)?)));
+        let histograms = [self.dispatcher.call_durations(), self.stores.durations()];
+        Snapshot { node: self.name.clone(), stats: self.stats(), scopes: scopes.collect(), histograms }
     }
 
     fn stats(&self) -> Stats {

@@ -1,8 +1,11 @@
-//! Logs, metrics and events, and the worker threads that keep them off the protocol loop.
+//! Logs, metrics, events and the history, and the worker threads that keep them off the protocol loop.
 
 pub(crate) mod event_log;
 pub(crate) mod event_queue;
+pub(crate) mod histogram;
+pub(crate) mod history;
 pub(crate) mod log_writer;
-#[cfg(feature = "metrics")]
+#[cfg(any(feature = "metrics", feature = "metrics-0-25"))]
 pub(crate) mod metrics;
+pub(crate) mod snapshot;
 pub(crate) mod workers;

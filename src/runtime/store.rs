@@ -4,6 +4,7 @@
 
 #[cfg(any(feature = "postgres", feature = "sqlite"))]
 mod columns;
+mod export;
 #[cfg(feature = "postgres")]
 mod postgres;
 mod saved_states;
@@ -24,6 +25,7 @@ use tokio::sync::{mpsc, oneshot};
 use crate::error::StoreError;
 use crate::proto::store::{Answer, LEASE_DEFAULT, Operation, StoreSetup};
 
+pub use export::{Imported, StoredChild};
 pub use saved_states::{DeleteStateError, SavedState, SavedStates};
 
 /// A connection to a PostgreSQL database or an SQLite file, in which scopes keep their children, saved state and locks.

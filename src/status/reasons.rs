@@ -17,7 +17,8 @@ pub enum StartReason {
     FirstKnown,
     /// The previous run ended on this node.
     Restarted {
-        /// How it ended. [`Outcome::Stopped`] means that this node stopped the child for another node, which then did not start it.
+        /// How it ended. [`Outcome::Stopped`] means that an operator has restarted the child, or that this node stopped it for another
+        /// node, which then did not start it.
         after: Outcome,
     },
     /// Another node had the child and released it. Usually that node has just stopped it, but it may also have failed to start it, or have
@@ -118,6 +119,8 @@ pub enum StopReason {
     /// Nobody uses the child: its idle timeout has passed, or its node needs room for another on-demand child. It is removed when this run
     /// has ended, so save its state now. A state that it hands over is dropped.
     Idle,
+    /// An operator has asked for a restart. The child starts again as soon as this run has ended, with the state that it hands over.
+    Restart,
 }
 
 impl fmt::Display for StopReason {
@@ -131,6 +134,7 @@ impl fmt::Display for StopReason {
             StopReason::Superseded { by: Some(by) } => write!(f, "it is also running on {by}"),
             StopReason::Superseded { by: None } => f.write_str("another run may have replaced it"),
             StopReason::LeaseEnding => f.write_str("the lease of this node is ending"),
+            StopReason::Restart => f.write_str("a restart was requested"),
             StopReason::Idle => f.write_str("it is idle"),
             StopReason::StartTimeout => f.write_str("its init timed out"),
         }

@@ -7,6 +7,7 @@ mod support;
 
 /// Calls to children, watches and clients.
 mod calls {
+    pub(crate) mod admin;
     pub(crate) mod caller_tasks;
     pub(crate) mod clients;
     pub(crate) mod connection_faults;

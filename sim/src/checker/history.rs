@@ -202,9 +202,10 @@ pub(crate) fn scope_of(command: &Command) -> Option<ScopeId> {
         | Command::Seek { scope, .. }
         | Command::SeekOrStart { scope, .. }
         | Command::Watch { scope, .. }
+        | Command::Restart { scope, .. }
         | Command::WaitUntilRunning { scope, .. } => Some(*scope),
         Command::JoinScope(setup) | Command::JoinScopeWithStore(setup, _) => Some(ScopeId::of(&setup.name)),
-        Command::SetKeyring { .. } | Command::Leave { .. } => None,
+        Command::SetKeyring { .. } | Command::Drain { .. } | Command::Leave { .. } => None,
     }
 }
 

@@ -9,7 +9,7 @@ use haulout::proto::{Rule, Rules};
 use haulout_sim::scenario::span;
 use haulout_sim::trace::TraceText;
 use haulout_sim::wall::Stopwatch;
-use haulout_sim::{Scenario, Verdict, crew, on_demand};
+use haulout_sim::{Scenario, Verdict, Violation, crew, on_demand, plans};
 
 use super::Wrong;
 use super::args::Given;
@@ -219,6 +219,7 @@ const QUICK: &[Rule] = &[
     Rule::EndedChildIsStartedAgain,
     Rule::OnDemandIsLimited,
     Rule::LostStreamsFail,
+    Rule::DrainedNodesAreNotAwaited,
 ];
 
 /// Whether a rule has an effect only in a scope with a store. Such rules are tried with the store profile.
@@ -229,6 +230,18 @@ fn is_of_store(rule: Rule) -> bool {
 /// Whether a rule concerns only on-demand children and streams.
 fn is_of_on_demand(rule: Rule) -> bool {
     (Rule::EndedChildIsStartedAgain as usize..=Rule::LostStreamsFail as usize).contains(&(rule as usize))
+}
+
+/// Whether a rule concerns only what operators do.
+fn is_of_operators(rule: Rule) -> bool {
+    (Rule::PlansKeepStayingChildren as usize..=Rule::RestartNeedsOwner as usize).contains(&(rule as usize))
+}
+
+/// The runs in which a mutant is looked for.
+enum Runs {
+    Scenarios(Box<Given>),
+    /// An experiment with a generator of its own, which returns the first violation of a seed.
+    Own(fn(u64, Rules) -> Option<Violation>),
 }
 
 /// How many seeds violated each invariant.
@@ -249,16 +262,19 @@ impl Mutants {
         let (mut missed, mut failing) = (Vec::new(), 0);
         let (on_demand, others): (Vec<_>, Vec<_>) = self.mutants().into_iter().partition(|it| is_of_on_demand(it[0]));
         let (of_store, others): (Vec<_>, Vec<_>) = others.into_iter().partition(|it| is_of_store(it[0]));
-        for (name, given, mutants) in [
-            ("nothing", Some(self.given.clone()), others),
-            ("nothing, with a store", Some(self.given.with_store()), of_store),
-            ("nothing, on demand", None, on_demand),
+        let (of_operators, others): (Vec<_>, Vec<_>) = others.into_iter().partition(|it| is_of_operators(it[0]));
+        let first_on_demand = |seed, rules| on_demand::run(seed, rules, TraceText::Off).violations.into_iter().next();
+        for (name, runs, mutants) in [
+            ("nothing", Runs::Scenarios(self.given.clone().into()), others),
+            ("nothing, with a store", Runs::Scenarios(self.given.with_store().into()), of_store),
+            ("nothing, on demand", Runs::Own(first_on_demand), on_demand),
+            ("nothing, with an operator", Runs::Own(|seed, rules| plans::run(seed, rules).violation), of_operators),
         ] {
             if !mutants.is_empty() {
-                let clean = self.findings(given.as_ref(), &[], &Findings::default())?;
+                let clean = self.findings(&runs, &[], &Findings::default())?;
                 println!("{name:<34}  {clean}");
                 failing += clean.seeds.len();
-                missed.extend(self.undetected(given.as_ref(), mutants, &clean)?);
+                missed.extend(self.undetected(&runs, mutants, &clean)?);
             }
         }
         if missed.is_empty() && failing == 0 {
@@ -270,15 +286,10 @@ impl Mutants {
     }
 
     /// Tries these mutants, and returns the names of those that should have been detected.
-    fn undetected(
-        &self,
-        given: Option<&Given>,
-        mutants: Vec<Vec<Rule>>,
-        clean: &Findings,
-    ) -> Result<Vec<String>, Wrong> {
+    fn undetected(&self, runs: &Runs, mutants: Vec<Vec<Rule>>, clean: &Findings) -> Result<Vec<String>, Wrong> {
         let mut missed = Vec::new();
         for mutant in mutants {
-            let findings = self.findings(given, &mutant, clean)?;
+            let findings = self.findings(runs, &mutant, clean)?;
             let name: Vec<String> = mutant.iter().map(|rule| format!("{rule:?}")).collect();
             println!("{:<34}  {findings}", name.join("+"));
             if findings.seeds.is_empty() && !self.excused(&mutant) {
@@ -324,10 +335,12 @@ impl Mutants {
         !why.is_empty()
     }
 
-    /// Runs the seeds without these rules. Invariants that also fail with all rules enabled are ignored. Without `given`, the runs are
-    /// those of `on-demand`.
-    fn findings(&self, given: Option<&Given>, without: &[Rule], clean: &Findings) -> Result<Findings, Wrong> {
-        let Some(mut given) = given.cloned() else { return Ok(self.findings_on_demand(without, clean)) };
+    /// Runs the seeds without these rules. Invariants that also fail with all rules enabled are ignored.
+    fn findings(&self, runs: &Runs, without: &[Rule], clean: &Findings) -> Result<Findings, Wrong> {
+        let mut given = match runs {
+            Runs::Scenarios(given) => Given::clone(given),
+            Runs::Own(run) => return Ok(self.own_findings(*run, without, clean)),
+        };
         let began = Stopwatch::start();
         given.without = without.to_vec();
         let mut findings = Findings::default();
@@ -345,10 +358,10 @@ impl Mutants {
         Ok(findings)
     }
 
-    fn findings_on_demand(&self, without: &[Rule], clean: &Findings) -> Findings {
+    fn own_findings(&self, run: fn(u64, Rules) -> Option<Violation>, without: &[Rule], clean: &Findings) -> Findings {
         let (began, mut findings) = (Stopwatch::start(), Findings::default());
         let rules = without.iter().fold(Rules::default(), |rules, rule| rules.and(*rule));
-        let work = |seed| on_demand::run(seed, rules, TraceText::Off).violations.into_iter().next();
+        let work = |seed| run(seed, rules);
         crew::each(crew::cores(), self.from..self.from + self.seeds, work, |seed, violation| {
             findings.add(seed, &violation.map_or(Verdict::Passed, Verdict::Failed), clean);
             without.is_empty() || !self.first || findings.seeds.is_empty()

@@ -147,6 +147,7 @@ pub(crate) fn child_called(command: &Command) -> Option<&ChildId> {
         | Command::Seek { id, .. }
         | Command::SeekOrStart { id, .. }
         | Command::Watch { id, .. }
+        | Command::Restart { id, .. }
         | Command::WaitUntilRunning { id, .. } => Some(id),
         Command::JoinScope(_)
         | Command::JoinScopeWithStore(_, _)
@@ -154,6 +155,7 @@ pub(crate) fn child_called(command: &Command) -> Option<&ChildId> {
         | Command::WhichChildren { .. }
         | Command::AwaitReady { .. }
         | Command::SetKeyring { .. }
+        | Command::Drain { .. }
         | Command::Leave { .. } => None,
     }
 }
@@ -196,6 +198,8 @@ pub(crate) fn command(command: &Command) -> String {
         Command::Seek { id, .. } => format!("find the node that takes requests for {id}"),
         Command::Watch { id, .. } => format!("watch {id}"),
         Command::SetKeyring { keys } => format!("use a new keyring with {} keys", keys.len()),
+        Command::Restart { id, .. } => format!("restart {id}"),
+        Command::Drain { is_drained } => if *is_drained { "drain" } else { "undrain" }.into(),
         Command::Leave { timeout } => format!("leave within {}", short(*timeout)),
     }
 }
@@ -208,6 +212,8 @@ pub(crate) fn reply(reply: &Reply) -> String {
         | Reply::Updated(Ok(true))
         | Reply::Terminated(Ok(()))
         | Reply::KeyringSet(Ok(()))
+        | Reply::Restarting(Ok(()))
+        | Reply::Drained(_)
         | Reply::Left(Ok(())) => "succeeded".into(),
         Reply::Started(Ok(true)) => "succeeded (the child is new)".into(),
         Reply::Started(Ok(false)) => "succeeded (the child already existed)".into(),
@@ -217,6 +223,7 @@ pub(crate) fn reply(reply: &Reply) -> String {
         Reply::Updated(Err(error)) => refused(error),
         Reply::Terminated(Err(error)) => refused(error),
         Reply::KeyringSet(Err(error)) => refused(error),
+        Reply::Restarting(Err(error)) => refused(error),
         Reply::Left(Err(error)) => refused(error),
         Reply::Applied(Ok(applied)) => format!("succeeded ({applied})"),
         Reply::Applied(Err(error)) => refused(error),

@@ -29,6 +29,7 @@ mod moves {
     pub(crate) mod groups;
     pub(crate) mod handed_over_state;
     pub(crate) mod leave_stages;
+    pub(crate) mod operators;
     pub(crate) mod state_transfer;
     pub(crate) mod succession;
 }

@@ -89,6 +89,11 @@ impl ScopeId {
         ScopeId(XxHash3_64::oneshot(name.as_bytes()).to_be_bytes())
     }
 
+    /// Returns the id of the empty name, which no scope has.
+    pub fn none() -> Self {
+        ScopeId::of("")
+    }
+
     /// Returns the id as a number.
     pub const fn get(self) -> u64 {
         u64::from_be_bytes(self.0)

@@ -12,8 +12,9 @@ const RESERVED: &str = "haulout:";
 /// One label with this name for each capability that 0.1.1 knows.
 const CAN: &str = "haulout:can";
 /// All later capabilities, as a hexadecimal bit set with bit 0 for the first of them. Unknown bits are ignored. A member with
-/// a store puts a [`StoreLabel`] and a comma in front.
+/// a store puts a [`StoreLabel`] and a comma in front, and a drained one [`DRAINED`] in front of all.
 const FEATURES: &str = "haulout:features";
+const DRAINED: &str = "drained,";
 /// A hash of the member's list of start-up children, if it has any.
 const LIST: &str = "haulout:list";
 
@@ -45,11 +46,13 @@ pub enum Capability {
     OnDemand,
     /// Answers requests with streams, and relays those to clients.
     Streams,
+    /// Answers the requests of operators, and passes the metadata of a request to its child.
+    Admin,
 }
 
 impl Capability {
     /// The newest capability.
-    const LAST: Capability = Capability::Streams;
+    const LAST: Capability = Capability::Admin;
     /// The capabilities of 0.1.1 with their label values, which must never change.
     const LABELLED: [(Capability, &str); 2] =
         [(Capability::NamedArguments, "named-arguments"), (Capability::FollowedLists, "followed-lists")];
@@ -118,8 +121,24 @@ impl MemberRecord {
     pub(crate) fn set_store(&mut self, StoreLabel { id, has_lease }: StoreLabel) {
         if let Some((_, value)) = self.labels.iter_mut().find(|(name, _)| name == FEATURES) {
             let bits = value.rsplit(',').next().unwrap_or_default();
-            *value = format!("store={id:016x}{},{bits:0>7}", if has_lease { '+' } else { '-' });
+            let drained = if value.starts_with(DRAINED) { DRAINED } else { "" };
+            *value = format!("{drained}store={id:016x}{},{bits:0>7}", if has_lease { '+' } else { '-' });
         }
+    }
+
+    /// Publishes whether the member is draining on request, and not because it leaves. Without room for that, it looks like one that
+    /// leaves.
+    pub(crate) fn set_drained(&mut self, is_drained: bool) {
+        let has_room = record_bytes(&self.version, &self.kinds, &self.labels) + 2 * DRAINED.len() <= RECORD_BYTES_MAX;
+        if let Some((_, value)) = self.labels.iter_mut().find(|(name, _)| name == FEATURES) {
+            let rest = value.strip_prefix(DRAINED).unwrap_or(value);
+            *value = if is_drained && has_room { format!("{DRAINED}{rest:0>7}") } else { rest.into() };
+        }
+    }
+
+    /// Returns the value that [`set_drained`](Self::set_drained) has set.
+    pub(crate) fn is_drained(&self) -> bool {
+        self.draining && self.labels.iter().any(|(name, value)| name == FEATURES && value.starts_with(DRAINED))
     }
 
     /// Returns the member's store.

@@ -154,7 +154,7 @@ impl Node {
     fn apply_change(&mut self, change: Change, down: &mut BTreeSet<InstanceId>) {
         match change {
             Change::Up(identity) => {
-                line!(MEMBERSHIP, [identity], info!(member = ?identity, "member up"));
+                line!(MEMBERSHIP, [identity], debug!(member = ?identity, "a node is up"));
                 self.cx.peers.insert(identity.instance, Peer { up_since: self.cx.now, ..Peer::default() });
                 self.cx.unanswered.forget(identity.instance);
                 self.members_down(down);
@@ -166,7 +166,7 @@ impl Node {
                 scopes::send_roots(&mut self.cx, &self.scopes, identity);
             }
             Change::Down(identity) => {
-                line!(MEMBERSHIP, [identity], info!(member = ?identity, "member down"));
+                line!(MEMBERSHIP, [identity], debug!(member = ?identity, "a node is down"));
                 down.insert(identity.instance);
             }
             Change::Rejoined => {
@@ -266,7 +266,9 @@ impl Node {
         }
         match hello.purpose {
             Purpose::Client(scope) => {
-                let refusal = match self.scopes.get(&scope) {
+                // A client that only asks which scopes there are names none.
+                let any = || self.scopes.values().next().filter(|_| scope == crate::proto::ScopeId::none());
+                let refusal = match self.scopes.get(&scope).or_else(any) {
                     None => Refusal::Scope,
                     Some(scope) if !scope.is_settled() || cx.draining => Refusal::NotReady,
                     Some(_) if !cx.links.has_room_for_caller(hello.purpose) => Refusal::Full,

@@ -342,9 +342,9 @@ impl Farewell {
             if children > 0 {
                 line!(
                     SCOPE,
-                    [scope = scope.id(), children],
+                    [scope = scope.table().scope_name(), children],
                     warn!(
-                        ?scope,
+                        scope = &*scope,
                         children,
                         "children are gone with the last node of their scope; start them again when it is back"
                     )
@@ -369,7 +369,7 @@ impl Farewell {
             cx.reply(request, Reply::Left(result.clone()));
         }
         cx.outputs.push_back(Output::Left);
-        line!(NODE, [], info!("left"));
+        line!(NODE, [], debug!("left"));
     }
 }
 

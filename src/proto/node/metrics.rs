@@ -15,6 +15,7 @@ use crate::proto::{HALF_OPEN_MAX, ScopeStats, Stats};
 pub(super) fn measure(cx: &Context, scopes: &Scopes) -> Stats {
     let mut stats = cx.stats;
     cx.membership.measure(&mut stats);
+    stats.drained = u64::from(cx.is_drained);
     stats.shut_out = u64::from(cx.standing.is_shut_out());
     stats.ask_rtt_nanos = nanos(cx.round_trip.at(cx.now));
     let (accepted, queued_bytes) = cx.links.totals();

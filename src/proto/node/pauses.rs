@@ -70,6 +70,7 @@ impl Pauses {
             && !cx.rules.lacks(Rule::PauseEndsRuns)
         {
             scopes.values_mut().for_each(|scope| scope.runner().stop_taken_over(cx, pause.from));
+            cx.resumed = None;
         }
     }
 }

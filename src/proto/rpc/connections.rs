@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
 
+use super::Metadata;
 use super::framing::{Outgoing, Sequence};
-use super::keepalive::Keepalive;
+use super::keepalive::{Keepalive, Usage};
 use super::messages::{Answer, CallNo, Question};
 use crate::error::{CallError, Undelivered};
 use crate::proto::crdt::{Capabilities, Capability};
@@ -52,6 +53,7 @@ pub(super) struct Connection<W> {
     /// Whether this node has sent [`Answer::Bye`], and so returns further requests.
     pub(super) is_draining: bool,
     pub(super) keepalive: Keepalive,
+    pub(super) usage: Usage,
 }
 
 impl<W> Connection<W> {
@@ -66,6 +68,7 @@ impl<W> Connection<W> {
             unanswered: 0,
             is_draining: false,
             keepalive: Keepalive::default(),
+            usage: Usage::Unused,
         }
     }
 }
@@ -94,7 +97,11 @@ impl<W> Connections<W> {
                 let error = Undelivered::Unsupported(format!("{node} is too old for streams").into()).into();
                 return self.local.push_back(LocalMessage::Answer(conn, Answer::Failed { call: *call, error }));
             }
-            Question::Ask { request, .. } => {
+            Question::Ask { to, request, .. } => {
+                if request.options.metadata.len() > 0 && !self.can(conn, Capability::Admin) {
+                    request.options.metadata = Metadata::default();
+                }
+                self.open.entry(conn).and_modify(|connection| connection.usage.note_request(to));
                 request.options.start.take_if(|_| !self.is_client || !self.can(conn, Capability::OnDemand));
                 self.adapt(conn, &mut request.body);
             }

@@ -374,6 +374,10 @@ impl<W> Inboxes<W> {
         Some((inbox.usage.idle_at(timeout, self.rules)?, inbox.run))
     }
 
+    pub(super) fn waiting_len(&self, to: &Target) -> Option<usize> {
+        self.open.get(to).map(|inbox| inbox.waiting.len())
+    }
+
     /// Returns the number of open inboxes.
     pub(super) fn len(&self) -> usize {
         self.open.len()

@@ -8,7 +8,7 @@
 
 use std::time::Duration;
 
-use super::{Answer, CallOutput, Calls, Question, unsure};
+use super::{Answer, CallOutput, Calls, Question, Target, unsure};
 use crate::proto::crdt::Capability;
 use crate::proto::{ConnId, Time};
 
@@ -41,6 +41,26 @@ pub(super) struct Keepalive {
     progress: (usize, Time),
 }
 
+/// After this many ticks without a request, about 25 s, a connection that only operators have used is closed.
+const UNUSED_TICKS_MAX: u32 = 12;
+
+/// What a dialled connection has been used for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Usage {
+    Unused,
+    /// Only for requests to the node itself, the last of them this many ticks ago.
+    ByOperators(u32),
+    ByChildren,
+}
+
+impl Usage {
+    pub(super) fn note_request(&mut self, to: &Target) {
+        if *self != Usage::ByChildren {
+            *self = if to.node().is_some() { Usage::ByOperators(0) } else { Usage::ByChildren };
+        }
+    }
+}
+
 impl<C, W> Calls<C, W> {
     /// Sends a keepalive.
     pub fn ping(&mut self, now: Time, conn: ConnId) {
@@ -52,6 +72,14 @@ impl<C, W> Calls<C, W> {
     /// Returns the time until the next tick, or `None` if the connection is dead and is being replaced.
     pub fn tick(&mut self, now: Time, conn: ConnId, has_heard: bool) -> Option<Duration> {
         let Some(connection) = self.conns.open.get_mut(&conn) else { return Some(TICK) };
+        if let Usage::ByOperators(ticks) = &mut connection.usage {
+            *ticks += 1;
+            // Its keepalives would go on long after anybody has looked at the cluster.
+            if *ticks == UNUSED_TICKS_MAX {
+                self.part(now, conn);
+                return Some(TICK);
+            }
+        }
         let (host, keepalive, made) = (connection.peer, &mut connection.keepalive, self.lanes.made);
         if has_heard {
             let is_idle = keepalive.calls_made == made && self.lanes.len() == 0;

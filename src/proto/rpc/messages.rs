@@ -7,6 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::{METADATA_BYTES_MAX, Metadata};
 use crate::error::{CallError, InDoubt, StreamError, Undelivered};
 use crate::proto::crdt::{ChildKey, Key};
 use crate::proto::{Dot, Epoch, InstanceId, ScopeId};
@@ -23,6 +24,17 @@ impl Target {
     /// Creates the target for a child in a scope.
     pub fn new(scope: ScopeId, id: ChildId) -> Self {
         Target { key: ChildKey::new(id), scope }
+    }
+
+    /// Creates the target at which a node takes the requests of operators. They are calls like any other.
+    pub fn of_node(instance: InstanceId) -> Self {
+        Target::new(ScopeId::LOWEST, ChildId::new(instance.get().to_be_bytes()).unwrap_or_else(|_| ChildId::lowest()))
+    }
+
+    /// Reverses [`of_node`](Self::of_node). Returns `None` for a child.
+    pub fn node(&self) -> Option<InstanceId> {
+        let id = (self.scope == ScopeId::LOWEST).then(|| self.id().as_bytes())?;
+        Some(InstanceId::new(u64::from_be_bytes(id.try_into().ok()?)))
     }
 
     /// Returns the scope.
@@ -119,6 +131,8 @@ pub struct RequestOptions {
     pub is_subscription: bool,
     /// The spec with which to start the child if there is none. Only clients send it.
     pub start: Option<Arc<Spec>>,
+    /// What the caller has attached for the child.
+    pub metadata: Metadata,
 }
 
 /// The number of a call. Each node numbers its calls in increasing order.
@@ -209,7 +223,11 @@ impl Question {
     /// Reverses [`into_wire`](Self::into_wire).
     pub(super) fn into_received(self) -> Self {
         match self {
-            Question::AskWith { call, to, left_ms, seen, request, options } => {
+            Question::AskWith { call, to, left_ms, seen, request, mut options } => {
+                // No correct peer sends more, and inboxes do not count it.
+                if options.metadata.len() > METADATA_BYTES_MAX {
+                    options.metadata = Metadata::default();
+                }
                 Question::Ask { call, to, left_ms, seen, request: Request { options, ..request } }
             }
             other => other,

@@ -15,7 +15,7 @@ use super::messages::{Answer, CallNo, Ended, MarkState, Question, Returned, RunM
 use super::subscriptions::RELAYED_MAX;
 use super::{CallOutput, Calls, CheckMark, Connections, REQUESTS_MAX, WAITING_BYTES_MAX};
 use crate::error::{CallError, Undelivered};
-use crate::proto::{ConnId, Rule, Rules, Time};
+use crate::proto::{ConnId, Rule, Rules, Stats, Time};
 
 /// The least load that a request counts for, in bytes. This also bounds the number of requests.
 const LOAD_MIN: usize = WAITING_BYTES_MAX / REQUESTS_MAX;
@@ -33,6 +33,8 @@ pub(super) struct Relays {
     clients: BTreeMap<ConnId, Client>,
     /// Keyed by this node's call numbers.
     under_way: BTreeMap<CallNo, Relay>,
+    succeeded: u64,
+    failed: u64,
     rules: Rules,
 }
 
@@ -171,7 +173,13 @@ impl Client {
 
 impl Relays {
     pub(super) fn new(rules: Rules) -> Self {
-        Relays { clients: BTreeMap::new(), under_way: BTreeMap::new(), rules }
+        Relays { clients: BTreeMap::new(), under_way: BTreeMap::new(), succeeded: 0, failed: 0, rules }
+    }
+
+    pub(super) fn measure(&self, stats: &mut Stats) {
+        stats.clients_connected += self.clients.len() as u64;
+        stats.client_calls_succeeded += self.succeeded;
+        stats.client_calls_failed += self.failed;
     }
 
     pub(super) fn add(&mut self, now: Time, conn: ConnId) {
@@ -248,9 +256,10 @@ impl<C, W> Calls<C, W> {
 
         let Some(mut relay) = self.relays.under_way.remove(&no) else { return };
         let Some(client) = self.relays.clients.get_mut(&relay.conn) else { return };
-        let (conn, call) = (relay.conn, relay.call);
+        let (conn, call, counts) = (relay.conn, relay.call, u64::from(relay.to.node().is_none()));
         match result {
             Ok((run, body)) => {
+                self.relays.succeeded += counts;
                 // A new cluster numbers runs from 1 again, and the client would refuse a lower number than it has seen.
                 let higher = relay.waived.filter(|seen| seen.is_same_version(&run) && seen.epoch.run > run.epoch.run);
                 let (run, is_stream) = (higher.unwrap_or(run), self.subscriptions.contains(no));
@@ -268,6 +277,7 @@ impl<C, W> Calls<C, W> {
                 self.conns.answer(conn, Answer::Returned { call, why: Returned::Full });
             }
             Err(error) => {
+                self.relays.failed += counts;
                 self.outputs.push_back(CallOutput::Failed { from: (conn, call), to: relay.to.clone(), error })
             }
         }

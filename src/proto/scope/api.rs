@@ -19,6 +19,7 @@ use crate::spec::{ChildId, ChildSpec};
 
 mod apply;
 mod call_routing;
+mod inspection;
 mod listing;
 mod on_demand;
 mod search;
@@ -161,6 +162,8 @@ impl Api<'_> {
             Command::JoinScope(_)
             | Command::JoinScopeWithStore(..)
             | Command::SetKeyring { .. }
+            | Command::Drain { .. }
+            | Command::Restart { .. }
             | Command::Leave { .. } => {
                 debug_assert!(false, "node commands are not routed to a scope");
             }

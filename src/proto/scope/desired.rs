@@ -14,7 +14,7 @@ use super::sync::SyncState;
 use super::table::Table;
 use super::waiters::Waiters;
 use crate::config::suggest::nearest;
-use crate::logging::line;
+use crate::logging::{Escaped, line};
 use crate::proto::base::instance_set::InstanceSet;
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, Desired, Record};
@@ -198,7 +198,7 @@ impl Writer<'_> {
                 SCOPE,
                 [scope = self.table.scope_name(), id = key.id().clone(), kind = kind.clone(), nearest],
                 warn!(
-                    scope = &*scope, child = %id, %kind, nearest,
+                    scope = &*scope, child = %Escaped(&id), %kind, nearest,
                     "no live member knows the kind of a child, so it waits; register the kind on the nodes that should run it"
                 )
             );

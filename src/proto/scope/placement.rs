@@ -15,6 +15,7 @@ use crate::status::Unplaced;
 mod groups;
 mod node_wait;
 mod staying;
+mod verdicts;
 
 use groups::Groups;
 use node_wait::NodeWaits;

@@ -13,6 +13,7 @@ use crate::proto::{Identity, InstanceId, Rule, ScopeId};
 use crate::spec::{ChildSpec, Encoding, Spec};
 use crate::status::{Event, MemberInfo};
 
+mod assumed;
 mod departures;
 mod member;
 mod succession;

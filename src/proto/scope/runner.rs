@@ -27,6 +27,7 @@ mod declines;
 mod idle;
 mod leaving;
 mod limits;
+mod operator;
 mod prepare;
 mod progress;
 mod reconcile;
@@ -44,6 +45,7 @@ use claims::DelayedClaims;
 use declines::Declines;
 use idle::IdleReports;
 use limits::Limits;
+use operator::UnplacedSince;
 use prepare::Preparations;
 use progress::Progress;
 use start_slots::SlotQueues;
@@ -65,6 +67,7 @@ pub(crate) struct RunnerState {
     declines: Declines,
     idle_reports: IdleReports,
     limits: Limits,
+    unplaced_since: UnplacedSince,
     /// The position in the table at which the audit continues.
     audited: usize,
 }

@@ -26,7 +26,7 @@ use self::sending::Routes;
 use super::placement::Placement;
 use super::roster::Roster;
 use super::table::{Phase, Table, has_run};
-use crate::logging::line;
+use crate::logging::{Escaped, line};
 use crate::proto::context::Context;
 use crate::proto::crdt::{Capability, ChildKey, Desired, Record};
 use crate::proto::transport::state_transfer::{Content, Missing};
@@ -81,6 +81,11 @@ impl States {
         self.held.len()
     }
 
+    /// The number of states that a member waits for.
+    pub(crate) fn sending_len(&self) -> usize {
+        self.routes.iter().map(|(_, route)| route.waiting_len()).sum()
+    }
+
     pub(super) fn senders(&mut self) -> &mut Senders {
         &mut self.senders
     }
@@ -126,7 +131,7 @@ fn count_loss(cx: &mut Context, key: &ChildKey, reason: &'static str) {
     line!(
         SCOPE,
         [id = key.id().clone(), reason],
-        warn!(child = %id, reason, "the state that a child handed over is lost; see the reason")
+        warn!(child = %Escaped(&id), reason, "the state that a child handed over is lost; see the reason")
     );
 }
 
@@ -158,7 +163,8 @@ impl Transfers<'_> {
         }
     }
 
-    /// Call before a run stops or ends. If a duplicate with a higher epoch has come and gone meanwhile, this run still has the newest state.
+    /// Call before a run stops or ends. If a duplicate with a higher epoch has come and gone meanwhile, this run still has the newest
+    /// state.
     pub(super) fn note_survivor(&mut self, cx: &Context, key: &ChildKey) {
         let (Some(run), Some(record)) = (self.table.run(key), self.table.live(key)) else { return };
         let last = record.value.run;
@@ -213,12 +219,12 @@ impl Transfers<'_> {
         line!(
             SCOPE,
             [id = key.id().clone(), error],
-            warn!(child = %id, %error, "a child can't decode its state, so it starts again without it; see the error")
+            warn!(child = %Escaped(&id), error = %Escaped(&error), "a child can't decode its state, so it starts again without it; see the error")
         );
     }
 
-    /// Returns the state for the run `epoch`, which begins now and which the child's record does not count yet. It stays here until that run
-    /// is up, so that a failed start passes it on.
+    /// Returns the state for the run `epoch`, which begins now and which the child's record does not count yet. It stays here until that
+    /// run is up, so that a failed start passes it on.
     pub(super) fn state_for_run(
         &mut self,
         cx: &mut Context,

@@ -87,7 +87,7 @@ impl Table {
         self.scope
     }
 
-    pub(super) fn scope_name(&self) -> Arc<str> {
+    pub(crate) fn scope_name(&self) -> Arc<str> {
         self.scope_name.clone()
     }
 

@@ -356,6 +356,12 @@ pub enum Rule {
     StreamsEndWithRun,
     /// A stream whose connection ends fails.
     LostStreamsFail,
+    /// A plan does not move children that stay where they run.
+    PlansKeepStayingChildren,
+    /// A child that waits for its node does not wait for one that an operator has drained.
+    DrainedNodesAreNotAwaited,
+    /// A child is not restarted on request if no member could start it again.
+    RestartNeedsOwner,
 }
 }
 

@@ -74,6 +74,10 @@ pub trait Tables {
     fn set_state(&mut self, key: &ChildKey, state: Option<&Bytes>) -> Result<()>;
     /// Returns one page for [`Operation::List`].
     fn states_after(&mut self, after: Option<&ChildKey>) -> Result<Vec<(ChildKey, Bytes)>>;
+    /// Returns the names of the scopes of the same cluster.
+    fn scope_names(&mut self) -> Result<Vec<String>> {
+        Ok(Vec::new())
+    }
     /// Whether another transaction has locked the slot of a child.
     fn is_busy(&mut self, _key: &ChildKey) -> bool {
         false
@@ -102,6 +106,7 @@ pub fn execute(tables: &mut impl Tables, rules: Rules, operation: &Operation) ->
         Operation::Forget(slots) => transaction.forget(slots),
         Operation::Get(key) => Ok(Answer::States(Vec::from_iter(tables.state(key)?.map(|state| (key.clone(), state))))),
         Operation::List(after) => tables.states_after(after.as_ref()).map(Answer::States),
+        Operation::Scopes => tables.scope_names().map(Answer::Scopes),
     }
 }
 

@@ -16,6 +16,8 @@ use crate::config::key::Key;
 use crate::error::{LeaveError, SetKeyringError, StartNodeError, Unavailable};
 use crate::proto::rpc::Target;
 use crate::proto::{self, Command, ConnId, Epoch, InstanceId, Reply, RequestId, Rules, RunId, ScopeSetup, Stats};
+use crate::runtime::admin;
+use crate::runtime::driver::LoopAccess;
 use crate::runtime::driver::launch::{self, Started};
 use crate::runtime::driver::loop_lag::LoopLag;
 use crate::runtime::driver::shared_state::StateView;
@@ -70,13 +72,21 @@ pub(crate) struct NodeInfo {
 /// A request from a handle to the protocol loop.
 pub(crate) enum LoopRequest {
     /// A command and the channel for its reply. A command that is still waiting at its timeout is cancelled.
-    Command { request: RequestId, command: Command, timeout: Option<Duration>, reply: oneshot::Sender<Reply> },
+    Command {
+        request: RequestId,
+        command: Command,
+        timeout: Option<Duration>,
+        by: Option<Arc<str>>,
+        reply: oneshot::Sender<Reply>,
+    },
     /// Joins a scope.
     Join { request: RequestId, setup: ScopeSetup, parts: ScopeParts, reply: oneshot::Sender<Reply> },
     /// Cancels a request whose caller has stopped waiting.
     Cancel(RequestId),
     /// Performs a read that [`StateView::peek`] could not, because the loop was busy.
     Read(Box<dyn FnOnce(&proto::Node) + Send>),
+    /// Use another part of the loop.
+    Access(Box<dyn FnOnce(LoopAccess<'_>) + Send>),
     /// Requests the node's metrics.
     Stats(oneshot::Sender<Stats>),
     /// Opens a connection for calls to this member.
@@ -251,6 +261,26 @@ impl Node {
         answer.await.map_err(|_| Unavailable::NodeGone)
     }
 
+    /// Returns all metrics of this node and its scopes in the text format of Prometheus, for a `/metrics` route. It needs no feature.
+    ///
+    /// The names follow the conventions of Prometheus: counters end in `_total`, and times are in seconds. See the [operator's
+    /// guide](crate::operations#metrics). The text has about 45 kB, and costs one request to the protocol loop.
+    ///
+    /// # Errors
+    /// [`Unavailable::NodeGone`] if the node has left.
+    ///
+    /// # Example
+    /// ```
+    /// # #[tokio::main] async fn main() -> Result<(), haulout::BoxError> {
+    /// let node = haulout::Node::builder(haulout::Config::default()).start().await?;
+    /// assert!(node.prometheus_text().await?.contains("haulout_calls_in_doubt_total"));
+    /// # Ok(()) }
+    /// ```
+    #[doc(alias = "openmetrics", alias = "scrape")]
+    pub async fn prometheus_text(&self) -> Result<String, Unavailable> {
+        Ok(self.inner.dispatcher.in_loop(|access| access.snapshot()).await?.to_string())
+    }
+
     /// Replaces the keyring. From now on, the first key encrypts and any key decrypts. This does not change the configuration that the node
     /// reads at its next start.
     ///
@@ -304,6 +334,7 @@ impl Node {
     /// State that no node takes over, or whose transfer stalls, is logged and counted as lost but is not an error.
     #[doc(alias = "drain", alias = "shutdown")]
     pub async fn leave(&self) -> Result<(), LeaveError> {
+        admin::pass_on(&self.inner.dispatcher).await;
         match self.call(Command::Leave { timeout: self.inner.leave_timeout }, None).await? {
             Reply::Left(result) => result,
             other => Err(unexpected(other).into()),
@@ -312,7 +343,7 @@ impl Node {
 
     /// Sends a command to the protocol loop and waits for the reply. Dropping the future notifies the loop.
     pub(crate) async fn call(&self, command: Command, timeout: Option<Duration>) -> Result<Reply, Unavailable> {
-        self.ask(|request, reply| LoopRequest::Command { request, command, timeout, reply }).await
+        self.ask(|request, reply| LoopRequest::Command { request, command, timeout, by: None, reply }).await
     }
 
     pub(crate) async fn join(&self, setup: ScopeSetup, parts: ScopeParts) -> Result<Reply, Unavailable> {

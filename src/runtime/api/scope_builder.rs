@@ -209,8 +209,8 @@ impl ScopeBuilder {
     ///
     /// To make room for another one, the least recently used idle child is stopped as if its [idle timeout](crate::Inbox::idle_timeout) had
     /// passed. If none is idle, the new child waits, and its calls time out with
-    /// [`NotRunning::WaitingForRoom`](crate::NotRunning::WaitingForRoom). A child that moves here or is taken over does not wait, so the node
-    /// can exceed the limit until enough children are idle.
+    /// [`NotRunning::WaitingForRoom`](crate::NotRunning::WaitingForRoom). A child that moves here or is taken over does not wait, so the
+    /// node can exceed the limit until enough children are idle.
     ///
     /// # Errors
     /// [`join`](Self::join) returns [`JoinScopeError::UnknownKind`] if the kind is not registered.

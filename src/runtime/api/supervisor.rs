@@ -14,6 +14,7 @@ use super::node::{Node, unexpected};
 use super::or_update::StartOrUpdate;
 use crate::error::{SpecError, StartError, TerminateError, Unavailable, UpdateError, WaitError, WhereisError};
 use crate::proto::{self, Command, Page, Reply, ScopeId, ScopeStats, Time, Unknown};
+use crate::runtime::admin::Admin;
 use crate::runtime::clock::Clock;
 use crate::runtime::rpc::{Access, CallEach, ChildRef, Request};
 use crate::spec::{ChildId, ChildSpec};
@@ -377,8 +378,8 @@ impl Supervisor {
     /// terminated. A call that meets its end starts it again.
     ///
     /// A first call costs a start, which asks every member, and a read from the store if the scope has one. Later calls cost the same as
-    /// through [`child`](Self::child). Nodes of haulout 0.1.0 and 0.1.1 run no on-demand children. The option is stored in the node selector
-    /// under `haulout:options`, which counts as one of its 8 labels.
+    /// through [`child`](Self::child). Nodes of haulout 0.1.0 and 0.1.1 run no on-demand children. The option is stored in the node
+    /// selector under `haulout:options`, which counts as one of its 8 labels.
     ///
     /// # Errors
     /// Returned by the calls, which leave no child behind: [`NotRunning`](crate::Undelivered::NotRunning) if no member could run it,
@@ -398,6 +399,10 @@ impl Supervisor {
     #[doc(alias = "virtual_actor", alias = "grain", alias = "get_or_start", alias = "entity")]
     pub fn on_demand(&self, spec: ChildSpec) -> ChildRef {
         self.access().on_demand(spec)
+    }
+
+    pub(in crate::runtime) fn admin(&self) -> Admin {
+        Admin { access: self.access(), home: Some(self.inner.node.instance()), by: None }
     }
 
     /// Sends the same request to many children: all that this node lists when the future is awaited, or only those [of a

@@ -192,7 +192,7 @@ impl ChildContext {
         let node = start_info.services.node.get();
         // The highest level, so that the span is enabled for every line of the child that passes the filter.
         let span = error_span!(
-            target: "haulout::child", parent: node, "child", scope = &*start_info.scope, child = %id, epoch = %epoch
+            target: "haulout::child", parent: node, "child", scope = &*start_info.scope, child = %crate::logging::Escaped(id), epoch = %epoch
         );
         (!span.is_disabled()).then(|| Box::new(span))
     }
@@ -233,8 +233,8 @@ impl ChildContext {
 
     /// Returns the number of this run, which is higher than that of every earlier run known to this node.
     ///
-    /// Epochs start over when the whole cluster restarts, so an epoch is not a fencing token across such a restart; see [`token`](Self::token). With
-    /// [`init_first`](crate::ChildSpec::init_first), the epoch is final only after `init` has returned.
+    /// Epochs start over when the whole cluster restarts, so an epoch is not a fencing token across such a restart; see
+    /// [`token`](Self::token). With [`init_first`](crate::ChildSpec::init_first), the epoch is final only after `init` has returned.
     pub fn epoch(&self) -> Epoch {
         self.inner.start_info.permitted().map_or(self.inner.epoch, |permission| permission.epoch)
     }
@@ -326,9 +326,9 @@ impl ChildContext {
     /// When the child moves, the next run starts as soon as its node has the state; 10 kB take about one round trip. Without state there is
     /// no delay. A leaving node stays until the next run has the state.
     ///
-    /// The state is kept only in memory, so [`save`](Self::save) whatever must survive a crash. The next run starts without it if either node
-    /// dies, if the transfer stalls for [`state_timeout`](crate::NodeBuilder::state_timeout) or outlasts `leave_timeout`, or if no other
-    /// node can take it. The loss is logged, counted, and reported to the next run by [`state_status`](Self::state_status). An update
+    /// The state is kept only in memory, so [`save`](Self::save) whatever must survive a crash. The next run starts without it if either
+    /// node dies, if the transfer stalls for [`state_timeout`](crate::NodeBuilder::state_timeout) or outlasts `leave_timeout`, or if no
+    /// other node can take it. The loss is logged, counted, and reported to the next run by [`state_status`](Self::state_status). An update
     /// discards the state unless the spec has [`keep_state`](crate::ChildSpec::keep_state).
     ///
     /// # Errors

@@ -2,6 +2,7 @@
 
 use std::any::Any;
 use std::future::Future;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -10,8 +11,8 @@ use tokio::task::AbortHandle;
 
 use super::context::{BoxError, Child, ChildContext};
 use super::tasks::{Report, supervise};
-use crate::runtime::codec::arguments;
-use crate::spec::{Forms, Spec};
+use crate::runtime::codec::{arguments, dynamic};
+use crate::spec::{ChildSpec, Encoding, Forms, Spec};
 
 /// Spawns the task of a child. The child type's own future, which is most of a child's memory, shares the task's allocation.
 type Run = dyn Fn(&Handle, Report, Arc<Spec>) -> AbortHandle + Send + Sync;
@@ -24,6 +25,38 @@ pub(crate) struct Runner {
     pub(crate) run: Arc<Run>,
     /// `None` for closures, which take any bytes.
     pub(crate) read: Option<Read>,
+    pub(crate) conversions: Option<Conversions>,
+}
+
+/// Converts between the arguments of a kind and [values without a type](dynamic). Both directions run user code.
+#[derive(Clone, Copy)]
+pub(crate) struct Conversions {
+    show: fn(&Spec) -> Result<Vec<u8>, String>,
+    spec: fn(&[u8]) -> Result<Spec, String>,
+}
+
+impl Conversions {
+    fn of<C: Child>() -> Self {
+        let spec = |value: &[u8]| {
+            let child: C =
+                dynamic::read(value).map_err(|why| format!("the arguments don't fit the kind {}: {why}", C::KIND))?;
+            Ok(ChildSpec::new("any", &child).map_err(|error| error.to_string())?.desired(Encoding::Exact))
+        };
+        Conversions { show: |spec| dynamic::write(&arguments::read::<C>(Forms::of(&spec.args))?), spec }
+    }
+
+    pub(crate) fn show(self, spec: &Spec) -> Result<Vec<u8>, String> {
+        guarded(|| (self.show)(spec))
+    }
+
+    pub(crate) fn spec(self, value: &[u8]) -> Result<Spec, String> {
+        guarded(|| (self.spec)(value))
+    }
+}
+
+fn guarded<T>(convert: impl FnOnce() -> Result<T, String>) -> Result<T, String> {
+    catch_unwind(AssertUnwindSafe(convert))
+        .map_err(|panic| format!("the conversion panicked: {}", panic_text(&*panic)))?
 }
 
 /// Why a run ended without success.
@@ -60,7 +93,8 @@ where
         };
         user.spawn(supervise(report, run)).abort_handle()
     };
-    Runner { run: Arc::new(run), read: Some(|spec| arguments::read::<C>(Forms::of(&spec.args)).map(drop)) }
+    let read: Read = |spec| arguments::read::<C>(Forms::of(&spec.args)).map(drop);
+    Runner { run: Arc::new(run), read: Some(read), conversions: Some(Conversions::of::<C>()) }
 }
 
 /// Returns the runner for a closure, which receives its arguments as bytes.
@@ -80,7 +114,7 @@ where
         };
         user.spawn(supervise(report, run)).abort_handle()
     };
-    Runner { run: Arc::new(run), read: None }
+    Runner { run: Arc::new(run), read: None, conversions: None }
 }
 
 /// Returns the arguments for a closure: raw bytes unchanged, and typed arguments in the encoding of 0.1.0.

@@ -20,7 +20,7 @@ use super::context::{ChildContext, NodeServices, Permission, StartInfo};
 use super::kinds::{Failure, Runner, panic_text};
 use super::stop_signal::{StopLevel, StopNotice};
 use super::store_use::{Completed, SharedLease, StoreUse};
-use crate::logging::{line, target};
+use crate::logging::{Escaped, line, target};
 use crate::proto::rpc::RunMark;
 use crate::proto::{ChildEvent, RunId, RunTable, StartChild, Time};
 use crate::runtime::clock::Clock;
@@ -239,6 +239,11 @@ impl Tasks {
         self.replace_deadline(run, old_deadline, new_deadline);
     }
 
+    /// Returns the child of a run.
+    pub(crate) fn child_of(&self, run: RunId) -> Option<(crate::proto::ScopeId, &crate::spec::ChildId)> {
+        self.runs.get(run).map(|run| (run.ctx.scope_id(), run.ctx.id()))
+    }
+
     /// Aborts an exclusive run whose lease has ended. Does nothing if it has ended.
     pub(crate) fn revoke(&mut self, now: Time, run: RunId) {
         let Some(Run { ctx, phase, deadline, .. }) = self.runs.get_mut(run) else { return };
@@ -265,7 +270,7 @@ impl Tasks {
         line!(
             SCOPE,
             [scope = ctx.scope().to_owned(), id = ctx.id().clone(), aborts_process = store.aborts_process()],
-            error!(scope, child = %id, aborts_process, "exclusive child still runs after its lease has ended, so it may run twice; let it await")
+            error!(scope, child = %Escaped(&id), aborts_process, "exclusive child still runs after its lease has ended, so it may run twice; let it await")
         );
         if store.aborts_process() {
             (*phase, *deadline) = (Phase::Fatal, Some(now + ABORT_DELAY));
@@ -349,7 +354,7 @@ impl Tasks {
             line!(
                 SCOPE,
                 [id = overdue.ctx.id().clone(), stop_level],
-                debug!(child = %id, ?stop_level, "a run missed its deadline and is aborted")
+                debug!(child = %Escaped(&id), ?stop_level, "a run missed its deadline and is aborted")
             );
             if stop_level == StopLevel::Abort {
                 not_stopped.push(overdue.ctx.id().clone());
@@ -364,7 +369,7 @@ impl Tasks {
             line!(
                 SCOPE,
                 [id, children = not_stopped.len()],
-                warn!(child = %id, children, "child did not stop in time and is aborted; let it end sooner, or raise its shutdown timeout")
+                warn!(child = %Escaped(&id), children, "child did not stop in time and is aborted; let it end sooner, or raise its shutdown timeout")
             );
         }
     }
@@ -460,8 +465,10 @@ impl Report {
             StopLevel::Run => outcome,
             StopLevel::StartTimeout => self.not_started(),
             StopLevel::Stop | StopLevel::Abort => {
-                if let Some(error) = outcome.error() {
-                    warn!(target: target::SCOPE, child = %self.ctx.id(), %error, "child failed while it was stopping; see its error");
+                // The loads and saves of such a run fail, and it should return their errors.
+                let is_replaced = matches!(self.ctx.stop_reason(), Some(StopReason::Superseded { .. }));
+                if let Some(error) = outcome.error().filter(|_| !is_replaced) {
+                    warn!(target: target::SCOPE, child = %Escaped(self.ctx.id()), error = %Escaped(&error), "child failed while it was stopping; see its error");
                 }
                 Outcome::Stopped
             }

@@ -11,11 +11,12 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use twox_hash::XxHash3_64;
 
-use super::handshake::{Caller, Opened};
+use super::handshake::{Caller, Opened, TOO_OLD};
 use super::lookup;
 use crate::config::key::{KEYS_MAX, Key};
 use crate::config::{Config, ConfigError, Security};
 use crate::error::{ConnectError, SetKeyringError, StartNodeError};
+use crate::proto::crdt::Capability;
 use crate::proto::{Command, ConnId, InstanceId, Reply, ScopeId};
 use crate::runtime::api::node::LoopRequest;
 use crate::runtime::driver::launch;
@@ -26,30 +27,40 @@ use crate::runtime::rpc::{Dispatcher, Gateway, Upgrade};
 const HANDSHAKE_MAX: Duration = Duration::from_secs(3);
 /// How long an attempt runs before the next one starts in parallel.
 const HEAD_START: Duration = Duration::from_millis(200);
+/// How many members an operator tries in one search.
+const MEMBERS_TRIED_MAX: usize = 8;
 /// The pause after all seeds have failed.
 const PAUSE: Duration = Duration::from_millis(250);
 
 struct Dialler {
     caller: Caller,
     seeds: Vec<String>,
+    /// For an operator, the addresses to try after the seeds. Its node must be able to answer it.
+    members: Option<watch::Receiver<Vec<SocketAddr>>>,
     dispatcher: Arc<Dispatcher>,
     outage: watch::Sender<Option<Arc<str>>>,
     dialled: u64,
 }
 
-/// Opens the first connection of a client, and spawns the task that opens later ones.
-pub(super) async fn connect(config: Config, scope: ScopeId) -> Result<Arc<Gateway>, ConnectError> {
+/// Opens the first connection of a client, and spawns the task that opens later ones. An operator passes the `members` that it knows.
+pub(super) async fn connect(
+    config: Config,
+    scope: ScopeId,
+    members: Option<Vec<SocketAddr>>,
+) -> Result<Arc<Gateway>, ConnectError> {
     let Config { cluster, seeds, security, .. } = usable(config)?;
     let user = Handle::try_current().map_err(|_| StartNodeError::NoRuntime)?;
     let instance = InstanceId::new(u64::from_be_bytes(launch::random()?));
     let ((to_loop, requests), (outage, outage_receiver)) = (mpsc::unbounded_channel(), watch::channel(None));
     let dispatcher = Dispatcher::of_client(user.clone(), to_loop.downgrade());
     let caller = Caller { cluster, scope, security, instance };
-    let mut dialler = Dialler { caller, seeds, dispatcher: dispatcher.clone(), outage, dialled: 0 };
+    let (is_operator, (learn, members)) = (members.is_some(), watch::channel(members.unwrap_or_default()));
+    let members = is_operator.then_some(members);
+    let mut dialler = Dialler { caller, seeds, members, dispatcher: dispatcher.clone(), outage, dialled: 0 };
     dispatcher.with(|calls, _| calls.dialling(Dispatcher::GATEWAY));
     dialler.dial().await.map_err(ConnectError::NoNode)?;
     user.spawn(dialler.run(requests));
-    Ok(Gateway::new(dispatcher, outage_receiver, to_loop))
+    Ok(Gateway::new(dispatcher, outage_receiver, learn, to_loop))
 }
 
 /// Validates the settings that a client uses, and loads its keys.
@@ -113,9 +124,11 @@ impl Dialler {
     async fn search(&self) -> Result<Opened, Arc<str>> {
         let (mut seeds, mut addrs) = (self.shuffled(self.seeds.clone()), Vec::new());
         let (mut steps, mut errors) = (JoinSet::new(), BTreeSet::new());
+        let mut members = self.shuffled(self.members.as_ref().map(|it| it.borrow().clone()).unwrap_or_default());
+        members.truncate(MEMBERS_TRIED_MAX);
         loop {
-            if let Some(addr) = addrs.pop() {
-                steps.spawn(open(self.caller.clone(), addr));
+            if let Some(addr) = addrs.pop().or_else(|| seeds.is_empty().then(|| members.pop()).flatten()) {
+                steps.spawn(open(self.caller.clone(), addr, self.members.is_some()));
             } else if let Some(seed) = seeds.pop() {
                 steps.spawn(resolve(seed));
             }
@@ -141,8 +154,11 @@ async fn resolve(seed: String) -> Result<Step, String> {
     lookup::resolve(&seed).await.map(Step::Resolved).map_err(|why| format!("{seed}: {why}"))
 }
 
-async fn open(caller: Caller, addr: SocketAddr) -> Result<Step, String> {
+async fn open(caller: Caller, addr: SocketAddr, is_operator: bool) -> Result<Step, String> {
     match timeout(HANDSHAKE_MAX, caller.open(addr)).await {
+        Ok(Ok(opened)) if is_operator && !opened.capabilities.has(Capability::Admin) => {
+            Err(format!("{addr}: {TOO_OLD}"))
+        }
         Ok(Ok(opened)) => Ok(Step::Opened(Box::new(opened))),
         Ok(Err(why)) => Err(format!("{addr}: {why}")),
         Err(_) => Err(format!("{addr}: it has not answered within {HANDSHAKE_MAX:?}")),

@@ -9,7 +9,7 @@ use crate::proto::crdt::Capabilities;
 use crate::proto::rpc::Ciphers;
 use crate::proto::transport::packet::{Binding, Codec, Sender, StreamNonce, Turn};
 use crate::proto::wire::refusal_hint::RefusalHint;
-use crate::proto::wire::{Hello, Message, Purpose, encode, encode_sender};
+use crate::proto::wire::{Hello, Message, Purpose, Refusal, encode, encode_sender};
 use crate::proto::{Identity, InstanceId, ScopeId, placement};
 use crate::runtime::BoxError;
 use crate::runtime::driver::launch::random;
@@ -18,6 +18,7 @@ use crate::runtime::net::framed::FramedConnection;
 const BEYOND_LOOPBACK: &str = "it is not on loopback, and security is plaintext: give this client the keys of the cluster, or \
                                set allow_beyond_loopback";
 const HUNG_UP: &str = "it closed the connection without an answer: it is leaving or full, or runs haulout 0.1.0, which accepts no clients";
+pub(super) const TOO_OLD: &str = "it is too old to answer an operator: upgrade haulout on that node";
 const UNREADABLE: &str = "its answer can't be read: give this client all keys of the cluster, and check the port";
 
 /// The identity and credentials of a client.
@@ -77,6 +78,9 @@ impl Caller {
         match postcard::take_from_bytes(packet.messages) {
             Ok((Message::Welcome(welcome), after)) => {
                 Ok((welcome.nonce, Message::capabilities(postcard::from_bytes(after).ok())))
+            }
+            Ok((Message::Refuse(Refusal::Scope), _)) if self.scope == ScopeId::none() => {
+                Err(format!("it has joined no scope yet, or {TOO_OLD}"))
             }
             Ok((Message::Refuse(refusal), _)) => Err(refusal.explain(&self.cluster)),
             _ => Err(UNREADABLE.into()),

@@ -4,14 +4,15 @@ use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot};
 
-use super::Driver;
-use super::pending::Pending;
+use super::pending::{Pending, PendingNote};
+use super::{Driver, LoopAccess};
 use crate::logging::line;
 use crate::proto::{ChildEvent, Command, ConnId, Reply, RequestId, RunId, ScopeId, ScopeSetup, StreamEvent, Time};
 use crate::runtime::api::node::LoopRequest;
 use crate::runtime::api::scope_builder::ScopeParts;
 use crate::runtime::clock::DueTimer;
 use crate::runtime::net::connections::{Ending, Inbound};
+use crate::runtime::observe::history::Note;
 use crate::runtime::store::{ScopeName, Store};
 
 /// How many inputs of each kind are handled before the outputs are drained: enough that one datagram carries many messages of a burst, and
@@ -107,17 +108,23 @@ impl Driver {
 
     pub(super) fn on_request(&mut self, now: Time, request: LoopRequest) {
         match request {
-            LoopRequest::Command { request, command, timeout, reply } => {
+            LoopRequest::Command { request, command, timeout, by, reply } => {
+                let note = Note::of_command(&command, by, &self.name);
+                let note = note.map(|(scope, note)| Box::new(PendingNote { at: now, scope, note }));
                 let deadline = timeout.map(|timeout| now + timeout);
-                self.pending.insert(request, Pending { reply, deadline, joining: None });
+                self.pending.insert(request, Pending { reply, deadline, joining: None, note });
                 self.node.write().command(now, request, command);
             }
             LoopRequest::Join { request, setup, parts, reply } => self.on_join(now, request, setup, parts, reply),
             LoopRequest::Cancel(request) => {
-                self.pending.remove(request);
+                // A change is still carried out.
+                if let Some(note) = self.pending.remove(request).and_then(|pending| pending.note) {
+                    self.record_command(*note, None);
+                }
                 self.node.write().cancel(request);
             }
             LoopRequest::Read(read) => read(&self.node.read()),
+            LoopRequest::Access(act) => act(LoopAccess(self)),
             LoopRequest::Dial(host) => self.node.write().dial_for_calls(now, host),
             LoopRequest::ConnectionEnded(conn) => self.node.write().handle_stream(now, conn, StreamEvent::Closed),
             LoopRequest::Outrun(to, epoch) => self.node.write().outrun(now, to.scope(), to.id(), epoch),
@@ -146,11 +153,12 @@ impl Driver {
         if new {
             let name = ScopeName { cluster: self.config.cluster.as_str().into(), scope: setup.name.as_str().into() };
             if let Some(store) = store {
-                self.stores.add(name, store, &self.clock);
+                self.stores.add(name, store);
             }
+            self.histories.add_scope(parts.name.clone());
             self.scopes.insert(scope, parts);
         }
-        self.pending.insert(request, Pending { reply, deadline: None, joining: new.then_some(scope) });
+        self.pending.insert(request, Pending { reply, deadline: None, joining: new.then_some(scope), note: None });
         let command = match store_setup {
             Some(store) => Command::JoinScopeWithStore(setup, store),
             None => Command::JoinScope(setup),

@@ -22,6 +22,7 @@ use crate::config::{Config, ConfigError};
 use crate::error::StartNodeError;
 use crate::logging::line;
 use crate::proto::{Fanout, FaultSites, InstanceId, Node, NodeParams};
+use crate::runtime::admin;
 use crate::runtime::api::node::{LoopRequest, NodeInfo};
 use crate::runtime::api::node_options::NodeOptions;
 use crate::runtime::child::kinds::panic_text;
@@ -209,11 +210,12 @@ async fn drive(launch: Launch, span: NodeSpan, log_writer: Rc<LogWriter>) -> Opt
     let (sentinel, user_runtime) = watch_runtime(&user);
     let inputs = Inputs { timer, requests, reports, inbox, inbox_sender, user_runtime };
     let (standing, standing_seen) = watch::channel(node.standing());
-    let observers = Observers::new(&workers, log_writer, standing, &about.name);
+    let observers = Observers::new(&workers, log_writer, standing);
     let state = SharedState::new(node);
     let view = state.view();
     let dispatcher =
         Arc::new(Dispatcher::new(me, clock.clone(), user.clone(), view.clone(), to_loop, options.call_bytes_max));
+    let _server = admin::Server::spawn(&user, dispatcher.clone(), about.instance);
     let services = (clock.clone(), dispatcher.clone(), options.state_bytes_max);
     let tasks = Tasks::new(services, span, user, reports_sender, config.start_timeout);
     let lag = LoopLag::start(&clock);

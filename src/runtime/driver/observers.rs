@@ -10,9 +10,9 @@ use crate::proto::{ScopeId, Stats, Time};
 use crate::runtime::observe::event_log::EventLog;
 use crate::runtime::observe::event_queue::{EventQueue, LOG_WAIT_MAX};
 use crate::runtime::observe::log_writer::LogWriter;
-#[cfg(feature = "metrics")]
-use crate::runtime::observe::metrics::{Metrics, Snapshot};
 use crate::runtime::observe::workers::{DeliveryQueue, Workers};
+#[cfg(any(feature = "metrics", feature = "metrics-0-25"))]
+use crate::runtime::observe::{metrics::Metrics, snapshot::Snapshot};
 use crate::spec::ChildId;
 use crate::status::{Event, NotRunning, Standing};
 
@@ -22,18 +22,12 @@ pub(super) struct Observers {
     events: EventQueue,
     log_writer: Rc<LogWriter>,
     standing: DeliveryQueue<Standing>,
-    #[cfg(feature = "metrics")]
+    #[cfg(any(feature = "metrics", feature = "metrics-0-25"))]
     metrics: Metrics,
 }
 
 impl Observers {
-    #[cfg_attr(not(feature = "metrics"), allow(unused_variables, reason = "only metrics are labelled with the name"))]
-    pub(super) fn new(
-        workers: &Workers,
-        log_writer: Rc<LogWriter>,
-        standing: watch::Sender<Standing>,
-        name: &str,
-    ) -> Self {
+    pub(super) fn new(workers: &Workers, log_writer: Rc<LogWriter>, standing: watch::Sender<Standing>) -> Self {
         Observers {
             log: EventLog::default(),
             events: EventQueue::default(),
@@ -42,8 +36,8 @@ impl Observers {
                 // Receivers may have the first value already.
                 standing.send_if_modified(|known| std::mem::replace(known, now) != *known);
             }),
-            #[cfg(feature = "metrics")]
-            metrics: Metrics::new(name.into(), workers),
+            #[cfg(any(feature = "metrics", feature = "metrics-0-25"))]
+            metrics: Metrics::new(workers),
         }
     }
 
@@ -102,12 +96,12 @@ impl Observers {
         stats.log_lines_left_out += self.log_writer.left_out();
     }
 
-    #[cfg(feature = "metrics")]
+    #[cfg(any(feature = "metrics", feature = "metrics-0-25"))]
     pub(super) fn are_metrics_due(&self, now: Time) -> bool {
         self.metrics.is_due(now)
     }
 
-    #[cfg(feature = "metrics")]
+    #[cfg(any(feature = "metrics", feature = "metrics-0-25"))]
     pub(super) fn publish(&mut self, now: Time, snapshot: Snapshot) {
         self.metrics.publish(now, snapshot);
     }

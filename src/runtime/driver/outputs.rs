@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use super::leaving::OWN_LEAVE;
+use super::pending::PendingNote;
 use super::{Driver, Scopes};
 use crate::error::LeaveError;
 use crate::logging::line;
@@ -11,8 +12,11 @@ use crate::proto::{ConnId, Output, Reply, RequestId, RunId, ScopeId, StartChild,
 use crate::runtime::api::scope_builder::ScopeParts;
 use crate::runtime::child::kinds::Runner;
 use crate::runtime::child::store_use::Completed;
+use crate::runtime::observe::history::Note;
 use crate::runtime::rpc::Upgrade;
-use crate::spec::{Kind, Spec};
+use crate::spec::{Kind, Shutdown, Spec};
+use crate::status::Event;
+use crate::status::reasons::StopReason;
 
 /// The reason for declining a child that only other members can run.
 const UNREGISTERED: &str = "its kind is not registered on this node";
@@ -85,9 +89,9 @@ impl Driver {
             Output::CheckCalls { caller, token } => self.dispatcher.check(caller, token),
             Output::CallsServed { conn } => self.dispatcher.with(|calls, _| calls.peer_is_running(conn)),
             Output::ResolveSeeds => self.seeds.resolve(&self.inputs.inbox_sender),
-            Output::StartChild(start) => self.with_inbox(start, |driver, start| driver.start_child(now, start)),
+            Output::StartChild(start) => self.begin_run(now, start, |driver, start| driver.start_child(now, start)),
             Output::PrepareChild(start) => self.prepare_child(now, start),
-            Output::PermitChild(start) => self.with_inbox(start, |driver, start| driver.tasks.permit(start)),
+            Output::PermitChild(start) => self.begin_run(now, start, |driver, start| driver.tasks.permit(start)),
             Output::CloseIfIdle { scope, id, epoch, timeout } => {
                 let to = Target::new(scope, id);
                 if self.dispatcher.with(|calls, now| calls.close_if_idle(now, &to, epoch, timeout)) {
@@ -96,7 +100,7 @@ impl Driver {
             }
             Output::Evict { scope, kind } => self.evict(now, scope, &kind),
             Output::ReadArguments { scope, run, spec } => self.read_arguments(scope, run, spec),
-            Output::StopChild { run, shutdown, reason } => self.tasks.stop(now, run, shutdown, reason),
+            Output::StopChild { run, shutdown, reason } => self.stop_child(now, run, shutdown, reason),
             Output::RevokeChild { run } => self.tasks.revoke(now, run),
             Output::Lease { scope, until } => self.stores.lease(scope).into_iter().for_each(|lease| lease.set(until)),
             Output::Store(request) => self.stores.submit(*request),
@@ -104,7 +108,7 @@ impl Driver {
             Output::Saved { run, result } => self.tasks.complete(run, Completed::Save(result)),
             Output::Reply { request: OWN_LEAVE, reply } => self.on_own_leave(now, reply),
             Output::Reply { request, reply } => self.on_reply(request, reply),
-            Output::Event { scope, event } => self.observers.emit(now, &self.scopes, scope, event),
+            Output::Event { scope, event } => self.emit(now, scope, event),
             Output::Members { scope } => {
                 if let Some(parts) = self.scopes.get(&scope) {
                     let members = self.node.read().members(scope);
@@ -125,8 +129,38 @@ impl Driver {
         }
     }
 
-    /// Begins a run, and opens its inbox if it is on demand.
-    fn with_inbox(&mut self, start: StartChild, begin: impl FnOnce(&mut Self, StartChild)) {
+    /// Records a command in the history, unless its reply says that it has changed nothing.
+    pub(super) fn record_command(&mut self, PendingNote { at, scope, note }: PendingNote, reply: Option<&Reply>) {
+        let Some(note) = (if let Some(reply) = reply { note.with_reply(reply) } else { Some(note) }) else { return };
+        match scope {
+            Some(scope) => self.histories.record((self.clock.now(), at), scope, note),
+            None => self.histories.record_everywhere((self.clock.now(), at), &note),
+        }
+    }
+
+    fn emit(&mut self, now: Time, scope: ScopeId, event: Event) {
+        // No event says that this node itself is up.
+        if event == Event::Settled {
+            let me = self.node.read().identity().instance;
+            let me = self.node.read().members(scope).into_iter().find(|member| member.instance == me);
+            me.into_iter().for_each(|me| self.histories.observe(now, scope, &Event::MemberUp(me)));
+        }
+        self.histories.observe(now, scope, &event);
+        self.observers.emit(now, &self.scopes, scope, event);
+    }
+
+    fn stop_child(&mut self, now: Time, run: RunId, shutdown: Shutdown, reason: StopReason) {
+        if let Some((scope, id)) = self.tasks.child_of(run)
+            && let Some(note) = Note::of_stop(id, &reason)
+        {
+            self.histories.record((now, now), scope, note);
+        }
+        self.tasks.stop(now, run, shutdown, reason);
+    }
+
+    /// Begins a run, records that, and opens its inbox if it is on demand.
+    fn begin_run(&mut self, now: Time, start: StartChild, begin: impl FnOnce(&mut Self, StartChild)) {
+        Note::of_start(&start).into_iter().for_each(|note| self.histories.record((now, now), start.scope, note));
         let mark = start.spec.is_on_demand().then(|| self.node.read().own_run(start.scope, &start.id)).flatten();
         let inbox = mark.map(|mark| (start.run, mark, start.spec.kind.clone()));
         begin(self, start);
@@ -165,6 +199,7 @@ impl Driver {
 
     fn on_reply(&mut self, request: RequestId, reply: Reply) {
         let Some(pending) = self.pending.remove(request) else { return };
+        pending.note.into_iter().for_each(|note| self.record_command(*note, Some(&reply)));
         match (&reply, pending.joining) {
             (Reply::Left(Ok(()) | Err(LeaveError::StatesLost { .. })), _) => {
                 self.exit.left = true;
@@ -174,6 +209,7 @@ impl Driver {
             (_, Some(scope)) => {
                 self.scopes.remove(&scope);
                 self.stores.remove(scope);
+                self.histories.remove_scope(scope);
             }
         }
         // Fails only if the caller is gone, in which case its cancellation is on the way.

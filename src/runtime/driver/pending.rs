@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use tokio::sync::oneshot;
 
 use crate::proto::{Reply, RequestId, ScopeId, Time};
+use crate::runtime::observe::history::Note;
 
 /// A request that waits for its reply.
 pub(super) struct Pending {
@@ -12,6 +13,17 @@ pub(super) struct Pending {
     pub(super) deadline: Option<Time>,
     /// The scope that was registered for a join, and is removed if the join fails.
     pub(super) joining: Option<ScopeId>,
+    /// What the history says if it succeeds.
+    pub(super) note: Option<Box<PendingNote>>,
+}
+
+/// The note of a command.
+pub(super) struct PendingNote {
+    /// When the command was given, so that it precedes its effects.
+    pub(super) at: Time,
+    /// `None` if it concerns all scopes.
+    pub(super) scope: Option<ScopeId>,
+    pub(super) note: Note,
 }
 
 /// All pending requests. Dropping it fails them.

@@ -10,7 +10,8 @@ use crate::proto::ScopeId;
 use crate::proto::store::{Answer, StoreRequest};
 use crate::runtime::child::store_use::SharedLease;
 use crate::runtime::clock::Clock;
-use crate::runtime::store::{Job, ScopeName, Store};
+use crate::runtime::observe::histogram::{Durations, Histogram};
+use crate::runtime::store::{Job, SavedStates, ScopeName, Store};
 
 /// The result of the request with this ticket.
 pub(super) type StoreResult = (ScopeId, u64, Result<Answer, StoreError>);
@@ -24,19 +25,21 @@ struct ScopeStore {
 /// The stores of the scopes that have one.
 pub(super) struct Stores {
     scopes: BTreeMap<ScopeId, ScopeStore>,
+    clock: Clock,
+    durations: Arc<Histogram>,
     sender: mpsc::UnboundedSender<StoreResult>,
     /// A scope has only a few requests in flight, which bounds this queue.
     pub(super) results: mpsc::UnboundedReceiver<StoreResult>,
 }
 
 impl Stores {
-    pub(super) fn new() -> Self {
+    pub(super) fn new(clock: Clock) -> Self {
         let (sender, results) = mpsc::unbounded_channel();
-        Stores { scopes: BTreeMap::new(), sender, results }
+        Stores { scopes: BTreeMap::new(), clock, durations: Arc::default(), sender, results }
     }
 
-    pub(super) fn add(&mut self, name: ScopeName, store: Store, clock: &Clock) {
-        let lease = Arc::new(SharedLease::new(clock.clone()));
+    pub(super) fn add(&mut self, name: ScopeName, store: Store) {
+        let lease = Arc::new(SharedLease::new(self.clock.clone()));
         self.scopes.insert(ScopeId::of(&name.scope), ScopeStore { store, name: Arc::new(name), lease });
     }
 
@@ -48,11 +51,23 @@ impl Stores {
         self.scopes.get(&scope).map(|scope| &scope.lease)
     }
 
+    pub(super) fn saved_states(&self, scope: ScopeId) -> Option<SavedStates> {
+        self.scopes.get(&scope).map(|it| it.store.saved_states(&it.name.cluster, &it.name.scope))
+    }
+
+    pub(super) fn durations(&self) -> Durations {
+        self.durations.read()
+    }
+
     pub(super) fn submit(&self, StoreRequest { scope, ticket, timeout, operation }: StoreRequest) {
         let Some(ScopeStore { store, name, .. }) = self.scopes.get(&scope) else { return };
-        let sender = self.sender.clone();
-        // Sending fails only if the node is gone.
-        let done = Box::new(move |result| drop(sender.send((scope, ticket, result))));
+        let (sender, clock, durations, began) =
+            (self.sender.clone(), self.clock.clone(), self.durations.clone(), self.clock.now());
+        let done = Box::new(move |result| {
+            durations.record(clock.now().since(began));
+            // Fails only if the node is gone.
+            drop(sender.send((scope, ticket, result)));
+        });
         store.submit(Job { scope: name.clone(), operation, timeout, done });
     }
 }

@@ -3,18 +3,21 @@
 
 use std::time::Duration;
 
-use crate::logging::{self, line};
+use tracing::Level;
+
+use crate::logging::{self, Escaped, line};
 use crate::proto::Time;
 use crate::spec::ChildId;
 use crate::status::{Event, MemberInfo, NotRunning, StoreStatus};
 
-/// The rate limit for event lines: more than anyone reads. Without it, a failing batch could fill a disk.
+/// The rate limit for event lines: more than anyone reads. Without it, a failing batch could fill a disk. Warnings and errors have a
+/// limit of their own, so that other lines can't crowd them out.
 const LINES_PER_SECOND_MAX: u32 = 50;
 
 /// Logs an event if its level is enabled and the rate limit allows.
 macro_rules! log_event {
     ($log:ident, $needed:tt, $level:ident!($($line:tt)*)) => {
-        if logging::is_on(line!(@level $level)) && $log.try_acquire() {
+        if logging::is_on(line!(@level $level)) && $log.try_acquire(line!(@level $level)) {
             line!(SCOPE, $needed, $level!($($line)*));
         }
     };
@@ -24,7 +27,8 @@ macro_rules! log_event {
 #[derive(Debug, Default)]
 pub(crate) struct EventLog {
     since: Time,
-    lines: u32,
+    /// The lines below and from the level WARN.
+    lines: [u32; 2],
     left_out: u64,
 }
 
@@ -41,7 +45,7 @@ impl EventLog {
         log_event!(
             self,
             [scope, id, reason],
-            info!(scope, child = %id, %reason, "timed out waiting for a child to run; see the reason")
+            info!(scope, child = %Escaped(&id), %reason, "timed out waiting for a child to run; see the reason")
         );
     }
 
@@ -60,10 +64,11 @@ impl EventLog {
     }
 
     /// Counts a line against the rate limit, and returns whether it may be written.
-    fn try_acquire(&mut self) -> bool {
-        let has_room = self.lines < LINES_PER_SECOND_MAX;
+    fn try_acquire(&mut self, level: Level) -> bool {
+        let lines = &mut self.lines[usize::from(level <= Level::WARN)];
+        let has_room = *lines < LINES_PER_SECOND_MAX;
         if has_room {
-            self.lines += 1;
+            *lines += 1;
         } else {
             self.left_out += 1;
         }
@@ -115,17 +120,17 @@ impl EventLog {
             Event::DuplicateResolved { id, lasted } => log_event!(
                 self,
                 [scope, id, lasted],
-                warn!(scope, child = %id, ?lasted, "child ran on two nodes, or may have; check the network")
+                warn!(scope, child = %Escaped(&id), ?lasted, "child ran on two nodes, or may have; check the network")
             ),
             Event::StartLost { id, .. } => log_event!(
                 self,
                 [scope, id],
-                warn!(scope, child = %id, "a start lost to a concurrent start with another spec; use one spec for each id")
+                warn!(scope, child = %Escaped(&id), "a start lost to a concurrent start with another spec; use one spec for each id")
             ),
             Event::StartupDiffers { id } => log_event!(
                 self,
                 [scope, id],
-                info!(scope, child = %id, "start-up child runs with another spec until all members list the same one")
+                info!(scope, child = %Escaped(&id), "start-up child runs with another spec until all members list the same one")
             ),
             Event::ChildStarted { .. }
             | Event::StartedUnconfirmed { .. }
@@ -155,57 +160,57 @@ impl EventLog {
     fn write_run_event(&mut self, scope: &str, event: &Event) {
         match event {
             Event::ChildStarted { id, epoch } => {
-                log_event!(self, [scope, id, epoch], debug!(scope, child = %id, %epoch, "child runs"));
+                log_event!(self, [scope, id, epoch], debug!(scope, child = %Escaped(&id), %epoch, "child runs"));
             }
             Event::StartedUnconfirmed { id, epoch, silent } => log_event!(
                 self,
                 [scope, id, epoch, silent = silent.iter().map(|member| member.name.clone()).collect::<Vec<_>>()],
-                warn!(scope, child = %id, %epoch, ?silent, "child starts although members are silent, so it may run twice")
+                warn!(scope, child = %Escaped(&id), %epoch, ?silent, "child starts although members are silent, so it may run twice")
             ),
             Event::ChildExited { id, epoch, outcome } => match outcome.error() {
                 Some(error) => log_event!(
                     self,
                     [scope, id, epoch, error],
-                    warn!(scope, child = %id, %epoch, %error, "child failed; see its error")
+                    warn!(scope, child = %Escaped(&id), %epoch, error = %Escaped(&error), "child failed; see its error")
                 ),
                 None => {
                     log_event!(
                         self,
                         [scope, id, epoch, outcome],
-                        debug!(scope, child = %id, %epoch, ?outcome, "child ended")
+                        debug!(scope, child = %Escaped(&id), %epoch, ?outcome, "child ended")
                     )
                 }
             },
             Event::ChildStartFailed { id, epoch, error } => log_event!(
                 self,
                 [scope, id, epoch, error],
-                warn!(scope, child = %id, %epoch, %error, "child could not be started; see its error")
+                warn!(scope, child = %Escaped(&id), %epoch, error = %Escaped(&error), "child could not be started; see its error")
             ),
             Event::ChildBlocks { id, lasted } => log_event!(
                 self,
                 [scope, id, lasted],
-                warn!(scope, child = %id, ?lasted, "child blocks its thread; let it await, or use spawn_blocking")
+                warn!(scope, child = %Escaped(&id), ?lasted, "child blocks its thread; let it await, or use spawn_blocking")
             ),
             Event::ChildBackoff { id, delay } => log_event!(
                 self,
                 [scope, id, delay],
-                warn!(scope, child = %id, ?delay, "child restarts after a backoff delay; see why its last runs ended")
+                warn!(scope, child = %Escaped(&id), ?delay, "child restarts after a backoff delay; see why its last runs ended")
             ),
             Event::PermanentReturned { id } => log_event!(
                 self,
                 [scope, id],
                 info!(
-                    scope, child = %id,
+                    scope, child = %Escaped(&id),
                     "a Permanent child keeps returning Ok and being restarted; if Ok means done, use Restart::Transient"
                 )
             ),
             Event::ChildCompleted { id, outcome } => {
-                log_event!(self, [scope, id, outcome], info!(scope, child = %id, ?outcome, "child is done"));
+                log_event!(self, [scope, id, outcome], debug!(scope, child = %Escaped(&id), ?outcome, "child is done"));
             }
             Event::ChildDeclined { id, error } => log_event!(
                 self,
                 [scope, id, error],
-                warn!(scope, child = %id, %error, "child can't run here, so another node is tried; see its error")
+                warn!(scope, child = %Escaped(&id), error = %Escaped(&error), "child can't run here, so another node is tried; see its error")
             ),
             _ => debug_assert!(false, "not a run event: {event:?}"),
         }
@@ -289,7 +294,7 @@ impl EventLog {
             Event::LeaveUnderWay { left, of, waits_for: Some(id) } => log_event!(
                 self,
                 [scope, left, of, id],
-                info!(scope, left, of, child = %id, "leaving: a child was told to stop and has not ended")
+                info!(scope, left, of, child = %Escaped(&id), "leaving: a child was told to stop and has not ended")
             ),
             Event::SerialConflict => {
                 log_event!(
@@ -314,10 +319,10 @@ mod tests {
         let mut log = EventLog::default();
         let now = Time::from_nanos(5_000_000_000);
         log.advance(now);
-        let taken = (0..LINES_PER_SECOND_MAX + 7).filter(|_| log.try_acquire()).count();
-        assert_eq!((taken, log.left_out), (LINES_PER_SECOND_MAX as usize, 7));
+        let taken = (0..LINES_PER_SECOND_MAX + 7).filter(|_| log.try_acquire(Level::INFO)).count();
+        assert_eq!((taken, log.left_out, log.try_acquire(Level::WARN)), (LINES_PER_SECOND_MAX as usize, 7, true));
         log.advance(now + Duration::from_secs(1));
-        assert!(log.try_acquire());
+        assert!(log.try_acquire(Level::INFO));
         assert_eq!(log.left_out, 0);
     }
 
@@ -326,6 +331,6 @@ mod tests {
     fn disabled_lines_do_not_count_against_the_limit() {
         let mut log = EventLog::default();
         log.event(Time::ZERO, "jobs", &Event::Settled);
-        assert_eq!((log.lines, log.left_out), (0, 0));
+        assert_eq!((log.lines, log.left_out), ([0; 2], 0));
     }
 }

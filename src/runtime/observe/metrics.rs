@@ -1,11 +1,12 @@
-//! Publishes the metrics of a node to the recorder that the service has installed for the `metrics` crate.
+//! Publishes the metrics of a node to the recorder that the service has installed for the `metrics` crate. Each version of that crate has a
+//! recorder of its own.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use metrics::{Label, SharedString, Unit, counter, describe_counter, describe_gauge, gauge};
-
+use super::histogram::Durations;
+use super::snapshot::{HISTOGRAMS, Snapshot};
 use super::workers::{DeliveryQueue, Workers};
 use crate::proto::{Figure, FigureKind, ScopeStats, Stats, Time};
 
@@ -16,12 +17,6 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// its predecessor.
 static COUNTED: Mutex<BTreeMap<Arc<str>, Counted>> = Mutex::new(BTreeMap::new());
 
-/// All metrics at one moment.
-pub(crate) struct Snapshot {
-    pub(crate) stats: Stats,
-    pub(crate) scopes: Vec<(Arc<str>, ScopeStats)>,
-}
-
 /// Publishes the metrics of one node on a worker thread, because the recorder is user code.
 pub(crate) struct Metrics {
     recorder: DeliveryQueue<Snapshot>,
@@ -29,17 +24,17 @@ pub(crate) struct Metrics {
 }
 
 impl Metrics {
-    pub(crate) fn new(node: Arc<str>, workers: &Workers) -> Self {
-        let mut is_described = false;
+    pub(crate) fn new(workers: &Workers) -> Self {
         let mut before = None;
-        let recorder = workers.queue(move |snapshot| {
-            if !std::mem::replace(&mut is_described, true) {
-                Stats::default().figures().chain(ScopeStats::default().figures()).for_each(describe);
-            }
-            let before = before.get_or_insert_with(|| counted().get(&node).cloned().unwrap_or_default());
+        let recorder = workers.queue(move |snapshot: Snapshot| {
+            let is_first = before.is_none();
+            let before = before.get_or_insert_with(|| counted().get(&snapshot.node).cloned().unwrap_or_default());
             let total = before.and(&snapshot);
-            record(&node, &snapshot, &total);
-            counted().insert(node.clone(), total);
+            #[cfg(feature = "metrics")]
+            v0_24::record(&snapshot, &total, is_first);
+            #[cfg(feature = "metrics-0-25")]
+            v0_25::record(&snapshot, &total, is_first);
+            counted().insert(snapshot.node, total);
         });
         Metrics { recorder, published: None }
     }
@@ -60,15 +55,17 @@ impl Metrics {
 struct Counted {
     stats: Stats,
     scopes: BTreeMap<Arc<str>, ScopeStats>,
+    histograms: [Durations; 2],
 }
 
 impl Counted {
-    fn and(&self, Snapshot { stats, scopes }: &Snapshot) -> Counted {
+    fn and(&self, Snapshot { stats, scopes, histograms, .. }: &Snapshot) -> Counted {
         let mut total = self.clone();
         total.stats.add(stats);
         for (scope, stats) in scopes {
             total.scopes.entry(scope.clone()).or_default().add(stats);
         }
+        total.histograms.iter_mut().zip(histograms).for_each(|(total, durations)| total.add(durations));
         total
     }
 }
@@ -77,47 +74,71 @@ fn counted() -> MutexGuard<'static, BTreeMap<Arc<str>, Counted>> {
     COUNTED.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Records a snapshot. Counters and gauges are looked up each time, so that a recorder can be installed after the node has started.
-fn record(node: &Arc<str>, Snapshot { stats, scopes }: &Snapshot, total: &Counted) {
-    let node = Label::new("node", SharedString::from(node.clone()));
-    set_all(stats.figures().zip(total.stats.figures()), std::slice::from_ref(&node));
-    for (scope, stats) in scopes {
-        let labels = [node.clone(), Label::new("scope", SharedString::from(scope.clone()))];
-        set_all(stats.figures().zip(total.scopes[scope].figures()), &labels);
-    }
-}
-
-/// Sets gauges to their current values, and counters to their totals.
-fn set_all(values: impl Iterator<Item = (Figure, Figure)>, labels: &[Label]) {
-    for (now, total) in values {
-        set(if now.kind == FigureKind::Counter { total } else { now }, labels.to_vec());
-    }
-}
-
-fn describe(figure: Figure) {
-    let unit = match figure.name {
-        name if name.ends_with("_nanos") || name.ends_with("_nanos_max") => Unit::Nanoseconds,
-        name if name.contains("bytes") => Unit::Bytes,
-        _ => Unit::Count,
-    };
-    for metric in names(&figure) {
-        match figure.kind {
-            FigureKind::Counter => describe_counter!(metric, unit, figure.help),
-            FigureKind::Gauge => describe_gauge!(metric, unit, figure.help),
-        }
-    }
-}
-
-fn set(figure: Figure, labels: Vec<Label>) {
-    for metric in names(&figure) {
-        match figure.kind {
-            FigureKind::Counter => counter!(metric, labels.clone()).absolute(figure.value),
-            FigureKind::Gauge => gauge!(metric, labels.clone()).set(figure.value as f64),
-        }
-    }
-}
-
 /// Returns the names of a metric: one, or an older and a newer one.
 fn names(figure: &Figure) -> impl Iterator<Item = &'static str> + use<> {
     std::iter::once(figure.metric).chain(figure.better_metric)
 }
+
+/// Defines a module that records snapshots with one version of the `metrics` crate.
+macro_rules! facade {
+    ($module:ident, $metrics:ident) => {
+        mod $module {
+            use $metrics::{Label, SharedString, Unit, counter, describe_counter, describe_gauge, gauge};
+
+            use super::*;
+
+            /// Counters and gauges are looked up each time, so that a recorder can be installed after the node has started.
+            pub(super) fn record(snapshot: &Snapshot, total: &Counted, is_first: bool) {
+                if is_first {
+                    Stats::default().figures().chain(ScopeStats::default().figures()).for_each(describe);
+                    HISTOGRAMS.into_iter().for_each(|(name, help)| describe_counter!(format!("{name}_bucket"), help));
+                }
+                let node = Label::new("node", SharedString::from(snapshot.node.clone()));
+                set_all(snapshot.stats.figures().zip(total.stats.figures()), std::slice::from_ref(&node));
+                for (scope, stats) in &snapshot.scopes {
+                    let labels = [node.clone(), Label::new("scope", SharedString::from(scope.clone()))];
+                    set_all(stats.figures().zip(total.scopes[scope].figures()), &labels);
+                }
+                // As the series of a Prometheus histogram. A histogram of the crate would call the recorder for every call.
+                for ((name, _), durations) in HISTOGRAMS.into_iter().zip(&total.histograms) {
+                    for (bound, count) in durations.buckets() {
+                        counter!(format!("{name}_bucket"), vec![node.clone(), Label::new("le", bound)]).absolute(count);
+                    }
+                    counter!(format!("{name}_count"), vec![node.clone()]).absolute(durations.count());
+                    gauge!(format!("{name}_sum"), vec![node.clone()]).set(durations.sum_seconds());
+                }
+            }
+
+            /// Sets gauges to their current values, and counters to their totals.
+            fn set_all(values: impl Iterator<Item = (Figure, Figure)>, labels: &[Label]) {
+                for (now, total) in values {
+                    for metric in names(&now) {
+                        match now.kind {
+                            FigureKind::Counter => counter!(metric, labels.to_vec()).absolute(total.value),
+                            FigureKind::Gauge => gauge!(metric, labels.to_vec()).set(now.value as f64),
+                        }
+                    }
+                }
+            }
+
+            fn describe(figure: Figure) {
+                let unit = match figure.name {
+                    name if name.ends_with("_nanos") || name.ends_with("_nanos_max") => Unit::Nanoseconds,
+                    name if name.contains("bytes") => Unit::Bytes,
+                    _ => Unit::Count,
+                };
+                for metric in names(&figure) {
+                    match figure.kind {
+                        FigureKind::Counter => describe_counter!(metric, unit, figure.help),
+                        FigureKind::Gauge => describe_gauge!(metric, unit, figure.help),
+                    }
+                }
+            }
+        }
+    };
+}
+
+#[cfg(feature = "metrics")]
+facade!(v0_24, metrics);
+#[cfg(feature = "metrics-0-25")]
+facade!(v0_25, metrics_0_25);

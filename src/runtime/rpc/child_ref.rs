@@ -64,8 +64,17 @@ impl Access {
         ChildRef { handle: spec.into_on_demand().map(|spec| self.hold(id, Some(Arc::new(spec)))) }
     }
 
+    /// Returns a handle to any target, such as a node.
+    pub(in crate::runtime) fn target(self, to: Target) -> ChildRef {
+        ChildRef { handle: Ok(self.hold_target(to, None)) }
+    }
+
     fn hold(self, id: ChildId, start: Option<Arc<Spec>>) -> Arc<ChildHandle> {
         let to = Target::new(self.scope, id);
+        self.hold_target(to, start)
+    }
+
+    fn hold_target(self, to: Target, start: Option<Arc<Spec>>) -> Arc<ChildHandle> {
         self.dispatcher.with(|calls, _| calls.hold(&to));
         Arc::new(ChildHandle { access: self, to, start })
     }
@@ -152,7 +161,7 @@ impl ChildRef {
         let request = body.map_err(|why| Undelivered::Unwritable(why.into())).and_then(|body| {
             let name = RequestName::new(name).ok_or(Undelivered::Name { bytes: name.len() })?;
             let start = self.handle.as_ref().ok().and_then(|handle| handle.start.clone());
-            Ok(rpc::Request { name, body, wants_reply, options: RequestOptions { is_subscription: false, start } })
+            Ok(rpc::Request { name, body, wants_reply, options: RequestOptions { start, ..RequestOptions::default() } })
         });
         PreparedCall { handle: self.handle.clone(), request, within: CALL_TIMEOUT, is_idempotent: false }
     }
@@ -187,6 +196,35 @@ impl<R> CallChild<R> {
         self.call.within = time;
         self
     }
+
+    /// Attaches a name and a value, which the child reads with [`Received::metadata`](crate::Received::metadata). Use it for what is not
+    /// part of the request, such as the `traceparent` of a trace. Nodes of haulout 0.1.1 drop it.
+    ///
+    /// # Errors
+    /// The call fails with [`Undelivered::Unwritable`] if the names and values exceed 1,024 bytes together, counting one more for each, or
+    /// contain a NUL character.
+    ///
+    /// # Example
+    /// ```no_run
+    /// # #[derive(serde::Serialize, serde::Deserialize)] struct Deposit { amount: u64 }
+    /// # impl haulout::Request for Deposit { const NAME: &'static str = "deposit"; type Reply = u64; }
+    /// # async fn example(account: haulout::ChildRef) -> Result<(), haulout::CallError> {
+    /// account.call(Deposit { amount: 5 }).metadata("request-id", "4bf92f35").await?;
+    /// # Ok(()) }
+    /// ```
+    #[doc(alias = "header", alias = "traceparent", alias = "baggage")]
+    pub fn metadata(mut self, name: &str, value: &str) -> Self {
+        self.call.add_metadata(name, value);
+        self
+    }
+
+    /// Queues the request now, and ignores its result.
+    pub(in crate::runtime) fn in_background(self) {
+        let runtime = self.call.handle.as_ref().map(|handle| handle.access.dispatcher.user.clone()).ok();
+        if let Some((runtime, mut call)) = runtime.zip(self.call.start().ok()) {
+            runtime.spawn(async move { call.finish().await });
+        }
+    }
 }
 
 impl<R: Request> IntoFuture for CallChild<R> {
@@ -218,6 +256,12 @@ impl SendToChild {
     /// Sets how long the child has to take the request. Default: 5 s, or 60 s if the send is [detached](Self::detach).
     pub fn within(mut self, time: Duration) -> Self {
         self.within = Some(time);
+        self
+    }
+
+    /// Attaches a name and a value, like [`CallChild::metadata`].
+    pub fn metadata(mut self, name: &str, value: &str) -> Self {
+        self.call.add_metadata(name, value);
         self
     }
 

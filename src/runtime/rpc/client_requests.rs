@@ -1,6 +1,8 @@
 //! The requests that a client makes of its node. They are sent as calls to children of a reserved scope, and evolve like any request: names
 //! of fields and variants stay, and new fields have a default.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
@@ -11,7 +13,7 @@ use crate::status::{ChildInfo, ChildStatus};
 
 /// Returns the reserved scope. No real scope has an empty name.
 pub(super) fn scope() -> ScopeId {
-    ScopeId::of("")
+    ScopeId::none()
 }
 
 #[derive(Serialize, Deserialize)]
@@ -58,6 +60,18 @@ pub(in crate::runtime) enum Changed {
 
 impl Request for Change {
     const NAME: &'static str = "change";
+    type Reply = Changed;
+}
+
+/// A change by an operator with this name. Only to nodes with `Capability::Admin`.
+#[derive(Serialize, Deserialize)]
+pub(in crate::runtime) struct ChangeBy {
+    pub(in crate::runtime) change: Change,
+    pub(in crate::runtime) by: Arc<str>,
+}
+
+impl Request for ChangeBy {
+    const NAME: &'static str = "change-by";
     type Reply = Changed;
 }
 

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -10,12 +11,13 @@ use bytes::Bytes;
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
 
-use super::client_requests::{self, Change, Changed, List, Listed, Watch};
+use super::client_requests::{self, Change, ChangeBy, Changed, List, Listed, Watch};
 use super::dispatcher::Dispatcher;
 use super::request::{self, Request};
 use crate::error::{DurabilityError, NOT_DURABLE, StartError, TerminateError, Unavailable, UpdateError};
 use crate::proto::rpc::{self, Answer, CallNo, Ended, Question, RunMark, Target};
 use crate::proto::{Command, ConnId, Node, Page, Reply, ScopeId};
+use crate::runtime::admin;
 use crate::runtime::api::node::unexpected;
 use crate::runtime::api::supervisor::PEEKED_MAX;
 use crate::spec::{ChildId, ChildSpec, Spec};
@@ -31,6 +33,8 @@ pub(super) struct ClientServer {
     dispatcher: Arc<Dispatcher>,
     conn: ConnId,
     scope: ScopeId,
+    /// How the history names this client.
+    name: Arc<str>,
     drains: watch::Receiver<bool>,
     tasks: JoinSet<CallNo>,
     /// The task of each request, and whether it has been answered. The client may give up just as its task answers.
@@ -58,10 +62,11 @@ impl ClientServer {
     pub(super) fn new(
         dispatcher: Arc<Dispatcher>,
         conn: ConnId,
-        scope: ScopeId,
+        (scope, addr): (ScopeId, SocketAddr),
         drains: watch::Receiver<bool>,
     ) -> Self {
-        ClientServer { dispatcher, conn, scope, drains, tasks: JoinSet::new(), in_progress: BTreeMap::new() }
+        let name = format!("a client at {}", addr.ip()).into();
+        ClientServer { dispatcher, conn, scope, name, drains, tasks: JoinSet::new(), in_progress: BTreeMap::new() }
     }
 
     /// Removes the messages that are addressed to the node from `questions`, and handles them.
@@ -97,7 +102,7 @@ impl ClientServer {
 
     fn begin(&mut self, call: CallNo, request: rpc::Request) {
         let (dispatcher, conn, scope) = (self.dispatcher.clone(), self.conn, self.scope);
-        let drains = self.drains.clone();
+        let (drains, client) = (self.drains.clone(), self.name.clone());
         if self.in_progress.len() >= REQUESTS_MAX {
             let why = format!(
                 "a client may have {REQUESTS_MAX} watches, changes and listings in progress: make fewer at once"
@@ -110,7 +115,7 @@ impl ClientServer {
             while dispatcher.with(|calls, _| calls.is_choked(conn)) {
                 tokio::time::sleep(BACKPRESSURE_POLL).await;
             }
-            let result = run(&dispatcher, scope, request, drains).await;
+            let result = run(&dispatcher, (scope, client), request, drains).await;
             if !answered.swap(true, Ordering::AcqRel) {
                 respond(&dispatcher, conn, call, result);
             }
@@ -132,14 +137,18 @@ fn respond(dispatcher: &Arc<Dispatcher>, conn: ConnId, call: CallNo, result: Res
 }
 
 async fn run(
-    dispatcher: &Dispatcher,
-    scope: ScopeId,
+    dispatcher: &Arc<Dispatcher>,
+    (scope, client): (ScopeId, Arc<str>),
     request: rpc::Request,
     mut drains: watch::Receiver<bool>,
 ) -> Result<Bytes, Failure> {
     let name = request.name.clone();
     let written = match std::str::from_utf8(name.as_bytes()) {
-        Ok(Change::NAME) => request::write(&change(dispatcher, scope, read(request)?).await?),
+        Ok(Change::NAME) => request::write(&change(dispatcher, scope, read(request)?, client).await?),
+        Ok(ChangeBy::NAME) => {
+            let ChangeBy { change: asked, by } = read(request)?;
+            request::write(&change(dispatcher, scope, asked, by).await?)
+        }
         Ok(List::NAME) => request::write(&list(dispatcher, scope, read(request)?).await?),
         Ok(Watch::NAME) => {
             let Watch { id, known } = read(request)?;
@@ -151,7 +160,7 @@ async fn run(
             };
             request::write(&status)
         }
-        _ => return Err(refused("the node does not support this request: deploy a later haulout there")),
+        _ => return admin::answer(dispatcher, &request).await.map_err(Failure::Ended),
     };
     written.map_err(refused)
 }
@@ -171,14 +180,14 @@ fn checked(id: ChildId, spec: Spec) -> Result<ChildSpec, Failure> {
     Ok(ChildSpec::of_desired(id, checked.spec()))
 }
 
-async fn change(dispatcher: &Dispatcher, scope: ScopeId, change: Change) -> Result<Changed, Failure> {
+async fn change(dispatcher: &Dispatcher, scope: ScopeId, change: Change, by: Arc<str>) -> Result<Changed, Failure> {
     let command = match change {
         // A client outlives its node, so an acknowledged start must too.
         Change::Start(id, spec) => Command::Start { scope, spec: checked(id, spec.into())?, replicated: 1 },
         Change::Update(id, spec) => Command::Update { scope, spec: checked(id, spec.into())?, replicated: 0 },
         Change::Terminate(id) => Command::Terminate { scope, id, replicated: 0 },
     };
-    match dispatcher.command(command, None).await? {
+    match dispatcher.command_by(command, None, Some(by)).await? {
         Reply::Started(Ok(is_new)) | Reply::Updated(Ok(is_new)) => Ok(Changed::Done { is_new }),
         Reply::Terminated(Ok(())) => Ok(Changed::Done { is_new: true }),
         Reply::Started(Err(StartError::AlreadyStarted { existing })) => Ok(Changed::AlreadyStarted(existing)),

@@ -123,12 +123,14 @@ async fn serve(
     }
     let mut stream = TcpStream::from_std(stream)?;
     let Upgrade { ciphers: Ciphers { sending, hearing }, client_of, early, .. } = upgrade;
+    let peer = stream.peer_addr()?;
     let (reader, writer) = stream.split();
     let (is_batching, has_received) = (&AtomicBool::new(false), &AtomicBool::new(true));
     let (decoder, incoming) = (Decoder::resume(rest), Incoming::default());
     let reader = Reader { reader, decoder, hearing, incoming, early, is_batching, has_received };
     if conn.is_accepted() {
-        let mut server = client_of.map(|scope| ClientServer::new(dispatcher.clone(), *conn, scope, signals.drains));
+        let mut server =
+            client_of.map(|scope| ClientServer::new(dispatcher.clone(), *conn, (scope, peer), signals.drains));
         let check_mark = dispatcher.check_mark();
         let handle = |question: &mut Vec<Question>, read| {
             server.iter_mut().for_each(|server| server.take_requests(question));

@@ -10,7 +10,7 @@ use tracing::warn;
 use super::child_ref::ChildHandle;
 use super::in_flight::PreparedCall;
 use crate::error::{CallError, Undelivered};
-use crate::logging::target;
+use crate::logging::{Escaped, target};
 use crate::proto::Time;
 use crate::proto::rpc::{REQUESTS_MAX, Target, WAITING_BYTES_MAX};
 
@@ -58,7 +58,7 @@ impl Reservation {
         if warned.is_none_or(|warned| now.since(warned) >= WARN_INTERVAL) {
             *warned = Some(now);
             drop(warned);
-            warn!(target: target::CALLS, child = %self.handle.to.id(), %error, failed, "a detached send has failed; see the error");
+            warn!(target: target::CALLS, child = %Escaped(self.handle.to.id()), error = %Escaped(&error), failed, "a detached send has failed; see the error");
         }
     }
 }

@@ -13,13 +13,16 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::connections::CallConnections;
 use super::detached::Detached;
+use super::outcomes::Outcomes;
 use super::timers::Timers;
 use crate::error::{CallError, Unavailable, Undelivered};
 use crate::proto::rpc::{Answer, BODY_BYTES_MAX, CallOutput, Calls, MarkState, RunMark, Target};
 use crate::proto::{Command, Epoch, InstanceId, Node, Reply, RequestId, Rules, Stats, Time};
 use crate::runtime::api::node::{LoopRequest, answer_or_cancel, unexpected};
 use crate::runtime::clock::Clock;
+use crate::runtime::driver::LoopAccess;
 use crate::runtime::driver::shared_state::StateView;
+use crate::runtime::observe::histogram::Durations;
 use crate::spec::Spec;
 use crate::status::ChildStatus;
 
@@ -46,6 +49,7 @@ pub(crate) struct Dispatcher {
     requests: AtomicU64,
     pub(super) timers: Timers,
     pub(super) detached: Detached,
+    pub(super) outcomes: Outcomes,
     /// Until when runs may take requests, in nanoseconds.
     allowed_until: AtomicU64,
     pub(super) dead_connections: AtomicU64,
@@ -83,6 +87,7 @@ impl Dispatcher {
             connections: CallConnections::default(),
             requests: AtomicU64::new(FIRST_REQUEST),
             detached: Detached::default(),
+            outcomes: Outcomes::default(),
             allowed_until: AtomicU64::new(u64::MAX),
             dead_connections: AtomicU64::new(0),
             body_bytes_max,
@@ -140,6 +145,17 @@ impl Dispatcher {
     pub(in crate::runtime) fn measure(&self, stats: &mut Stats) {
         stats.call_connections_dead += self.dead_connections.load(Ordering::Relaxed);
         stats.detached_sends_failed += self.detached.failed.load(Ordering::Relaxed);
+        self.outcomes.measure(stats);
+        self.calls().measure(stats);
+    }
+
+    pub(in crate::runtime) fn call_durations(&self) -> Durations {
+        self.outcomes.durations()
+    }
+
+    /// Returns the tokio runtime of the children, or of the client.
+    pub(in crate::runtime) fn runtime(&self) -> &Handle {
+        &self.user
     }
 
     fn calls(&self) -> MutexGuard<'_, Calls<Caller, Waker>> {
@@ -198,6 +214,9 @@ impl Dispatcher {
 
     /// With `may_start`, a child that can't run is left to the protocol loop, which may replace it.
     fn lookup(&self, to: &Target, not: Option<Epoch>, may_start: bool) -> Option<Result<InstanceId, Undelivered>> {
+        if let Some(node) = to.node().filter(|_| self.gateway.is_none()) {
+            return self.view.peek(|state| find_node(state, node));
+        }
         let found = self.gateway.map(Ok).or_else(|| self.view.peek(|node| node.host_of(to.scope(), to.id(), not))?);
         found.filter(|found| found.is_ok() || !may_start)
     }
@@ -213,6 +232,11 @@ impl Dispatcher {
         not: Option<Epoch>,
         start: Option<Arc<Spec>>,
     ) -> Option<Result<InstanceId, Undelivered>> {
+        if let Some(node) = to.node() {
+            return Some(
+                self.read(move |state| find_node(state, node)).await.unwrap_or(Err(Unavailable::NodeGone.into())),
+            );
+        }
         let command = Command::seek(to.scope(), to.id().clone(), not, start);
         match self.command(command, Some(SEEK_MAX)).await {
             Ok(Reply::Found(found)) => Some(found),
@@ -227,9 +251,22 @@ impl Dispatcher {
         command: Command,
         timeout: Option<Duration>,
     ) -> Result<Reply, Unavailable> {
+        self.command_by(command, timeout, None).await
+    }
+
+    /// Like [`command`](Self::command), with the name of whoever has asked for it.
+    pub(in crate::runtime) async fn command_by(
+        &self,
+        command: Command,
+        timeout: Option<Duration>,
+        by: Option<Arc<str>>,
+    ) -> Result<Reply, Unavailable> {
+        /// The name is chosen by a client, and is kept in the history.
+        const BY_CHARS_MAX: usize = 128;
+        let by = by.map(|by| by.char_indices().nth(BY_CHARS_MAX).map_or(by.clone(), |(end, _)| by[..end].into()));
         let request = RequestId(self.requests.fetch_add(1, Ordering::Relaxed));
         let (reply, answer) = oneshot::channel();
-        self.send_to_loop(LoopRequest::Command { request, command, timeout, reply });
+        self.send_to_loop(LoopRequest::Command { request, command, timeout, by, reply });
         answer_or_cancel(answer, || _ = self.send_to_loop(LoopRequest::Cancel(request))).await
     }
 
@@ -243,7 +280,10 @@ impl Dispatcher {
 
     /// Returns a function that tells what the node knows about a run, if that can be read without waiting.
     pub(super) fn check_mark(&self) -> impl Fn(&Target, &RunMark) -> MarkState + '_ {
-        |to, run| self.view.peek(|node| node.check_mark(to.scope(), to.id(), run)).unwrap_or(MarkState::Unsure)
+        |to, run| match to.node() {
+            Some(_) => MarkState::Live(*run),
+            None => self.view.peek(|node| node.check_mark(to.scope(), to.id(), run)).unwrap_or(MarkState::Unsure),
+        }
     }
 
     /// Replaces `NotReached` with the reason why the child is not running, if there is one.
@@ -258,7 +298,7 @@ impl Dispatcher {
     }
 
     /// Reads the node's state machine, through the protocol loop if that holds the lock. Returns `None` if the node is gone.
-    pub(super) async fn read<T: Send + 'static>(
+    pub(in crate::runtime) async fn read<T: Send + 'static>(
         &self,
         read: impl Fn(&Node) -> T + Clone + Send + 'static,
     ) -> Option<T> {
@@ -270,7 +310,22 @@ impl Dispatcher {
         answer.await.ok()
     }
 
+    /// Runs `act` on the protocol loop.
+    pub(in crate::runtime) async fn in_loop<T: Send + 'static>(
+        &self,
+        act: impl FnOnce(LoopAccess<'_>) -> T + Send + 'static,
+    ) -> Result<T, Unavailable> {
+        let (reply, answer) = oneshot::channel();
+        self.send_to_loop(LoopRequest::Access(Box::new(move |access| drop(reply.send(act(access))))));
+        answer.await.map_err(|_| Unavailable::NodeGone)
+    }
+
     pub(in crate::runtime) fn unreachable(self: &Arc<Self>, host: InstanceId) {
         self.with(|calls, now| calls.unreachable(now, host));
     }
+}
+
+/// Looks up a target that stands for a node.
+fn find_node(state: &Node, node: InstanceId) -> Result<InstanceId, Undelivered> {
+    if state.answers_operators(node) { Ok(node) } else { Err(Undelivered::NotFound) }
 }

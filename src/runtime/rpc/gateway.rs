@@ -1,5 +1,6 @@
 //! The gateway: the node to which a client is currently connected.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -23,6 +24,8 @@ pub(in crate::runtime) struct Gateway {
     /// Why the last attempt to connect failed, if it did.
     outage: watch::Receiver<Option<Arc<str>>>,
     next_request: AtomicU64,
+    /// The addresses that the dialler of an operator tries after the seeds.
+    members: watch::Sender<Vec<SocketAddr>>,
     /// The dialler task ends when this is dropped.
     _to_loop: mpsc::UnboundedSender<LoopRequest>,
 }
@@ -31,9 +34,15 @@ impl Gateway {
     pub(in crate::runtime) fn new(
         dispatcher: Arc<Dispatcher>,
         outage: watch::Receiver<Option<Arc<str>>>,
+        members: watch::Sender<Vec<SocketAddr>>,
         to_loop: mpsc::UnboundedSender<LoopRequest>,
     ) -> Arc<Self> {
-        Arc::new(Gateway { dispatcher, outage, next_request: AtomicU64::new(0), _to_loop: to_loop })
+        Arc::new(Gateway { dispatcher, outage, next_request: AtomicU64::new(0), members, _to_loop: to_loop })
+    }
+
+    /// Notes the addresses of the members.
+    pub(in crate::runtime) fn learn(&self, members: Vec<SocketAddr>) {
+        self.members.send_replace(members);
     }
 
     pub(in crate::runtime) fn access(self: &Arc<Self>, scope: ScopeId) -> Access {

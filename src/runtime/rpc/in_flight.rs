@@ -41,18 +41,32 @@ impl PreparedCall {
         }
     }
 
+    /// Attaches a name and a value to the request. If they are invalid, the call fails.
+    pub(super) fn add_metadata(&mut self, name: &str, value: &str) {
+        if let Ok(request) = &mut self.request
+            && let Err(why) = request.options.metadata.push(name, value)
+        {
+            self.request = Err(Undelivered::Unwritable(why.into()));
+        }
+    }
+
     /// Queues the request.
     pub(super) fn start(self) -> Result<InFlight, CallError> {
-        let (handle, request, within) = (self.handle?, self.request?, self.within);
-        let dispatcher = &handle.access.dispatcher;
-        if request.body.len() > dispatcher.body_bytes_max {
-            return Err(Undelivered::TooLarge { bytes: request.body.len(), max: dispatcher.body_bytes_max }.into());
-        }
+        let (handle, within) = (self.handle?, self.within);
+        let (dispatcher, max) = (&handle.access.dispatcher, handle.access.dispatcher.body_bytes_max);
+        let request = self.request.and_then(|request| match request.body.len() {
+            bytes if bytes > max && handle.to.node().is_none() => Err(Undelivered::TooLarge { bytes, max }),
+            _ => Ok(request),
+        });
+        let request = request
+            .map_err(CallError::from)
+            .inspect_err(|why| dispatcher.outcomes.record(Duration::ZERO, Some(why)))?;
         let retry = self.is_idempotent.then(|| Box::new((request.clone(), dispatcher.clock.now() + within)));
         let (caller, reply) = oneshot::channel();
-        let call = dispatcher
-            .with(|calls, now| calls.call((now, now + within), &handle.to, request, caller, &dispatcher.check_mark()));
-        Ok(InFlight { handle, call, reply, within, retry, has_ended: false })
+        let (call, began) = dispatcher.with(|calls, now| {
+            (calls.call((now, now + within), &handle.to, request, caller, &dispatcher.check_mark()), now)
+        });
+        Ok(InFlight { handle, call, began, reply, within, retry, has_ended: false })
     }
 }
 
@@ -60,6 +74,7 @@ impl PreparedCall {
 pub(super) struct InFlight {
     handle: Arc<ChildHandle>,
     call: CallNo,
+    began: Time,
     reply: oneshot::Receiver<Result<Bytes, CallError>>,
     within: Duration,
     /// The request and the deadline, if it is idempotent.
@@ -69,9 +84,19 @@ pub(super) struct InFlight {
 
 impl InFlight {
     pub(super) async fn finish(&mut self) -> Result<Bytes, CallError> {
-        match (self.wait().await, self.retry.take()) {
+        let began = self.began;
+        let result = match (self.wait().await, self.retry.take()) {
             (Err(CallError::InDoubt(doubt)), Some(retry)) => Box::pin(self.retry(doubt, *retry)).await,
             (result, _) => result,
+        };
+        self.count(began, &result);
+        result
+    }
+
+    fn count(&self, began: Time, result: &Result<Bytes, CallError>) {
+        let dispatcher = &self.handle.access.dispatcher;
+        if self.handle.to.node().is_none() {
+            dispatcher.outcomes.record(dispatcher.clock.now().since(began), result.as_ref().err());
         }
     }
 
@@ -106,6 +131,7 @@ impl InFlight {
                 return Err(doubt.into());
             }
             dispatcher.timers.sleep(pause).await;
+            dispatcher.outcomes.note_retry();
             pause = (pause * 2).min(RETRY_PAUSE_MAX);
             let (handle, request) = (Ok(self.handle.clone()), Ok(request.clone()));
             *self = PreparedCall { handle, request, within, is_idempotent: false }.start()?;
@@ -123,6 +149,7 @@ impl InFlight {
     pub(super) fn try_finish(&mut self) -> Option<Result<Bytes, CallError>> {
         let ended = self.reply.try_recv().ok()?;
         self.has_ended = true;
+        self.count(self.began, &ended);
         Some(ended)
     }
 

@@ -25,8 +25,8 @@ const TIME_SLICE: Duration = Duration::from_millis(2);
 
 /// The requests to a child, in order of arrival. Returned by [`ChildContext::inbox`].
 ///
-/// The inbox is open from the first [`next`](Self::next), or from the start of an on-demand run, until the child is told to stop or ends. It holds up to 1,024 requests and 16 MiB;
-/// callers wait while it is full. Requests that the child has not taken go to its next run.
+/// The inbox is open from the first [`next`](Self::next), or from the start of an on-demand run, until the child is told to stop or ends.
+/// It holds up to 1,024 requests and 16 MiB; callers wait while it is full. Requests that the child has not taken go to its next run.
 pub struct Inbox {
     ctx: ChildContext,
     dispatcher: Arc<Dispatcher>,
@@ -57,15 +57,16 @@ impl Inbox {
         Inbox { ctx, dispatcher, reader: None, busy_since: None, idle: None }
     }
 
-    /// Ends the child when it has been idle for this long: it has had no request, and no caller waits for a reply or a stream. Default: never.
+    /// Ends the child when it has been idle for this long: it has had no request, and no caller waits for a reply or a stream. Default:
+    /// never.
     ///
     /// [`next`](Self::next) then returns `None`, and the stop reason is [`Idle`](crate::StopReason::Idle). The child can save its state
     /// within its shutdown timeout. When the run has ended, the child is removed from all nodes, whatever its restart policy is and however
     /// it was started. A request that comes too late goes to a new run if its handle is [on demand](crate::Supervisor::on_demand), and
     /// otherwise fails with [`NotFound`](crate::Undelivered::NotFound).
     ///
-    /// The timeout fires only while the child waits in `next`. It is postponed while the scope's store is down, and for a few seconds after a
-    /// pause of the process. An on-demand run waits at least a second for its first request.
+    /// The timeout fires only while the child waits in `next`. It is postponed while the scope's store is down, and for a few seconds after
+    /// a pause of the process. An on-demand run waits at least a second for its first request.
     ///
     /// # Example
     /// ```
@@ -107,7 +108,10 @@ impl Inbox {
                 step => step,
             });
             match step.await {
-                Step::Take(taken) => return Some(Received { ctx: ctx.clone(), taken: Some(taken), unreadable: None }),
+                Step::Take(mut taken) => {
+                    let metadata = std::mem::take(&mut taken.request.options.metadata);
+                    return Some(Received { ctx: ctx.clone(), taken: Some(taken), metadata, unreadable: None });
+                }
                 Step::Yield => tokio::task::yield_now().await,
                 Step::End => break,
             }
@@ -180,6 +184,7 @@ impl fmt::Debug for Inbox {
 pub struct Received {
     ctx: ChildContext,
     taken: Option<Taken>,
+    metadata: crate::proto::rpc::Metadata,
     unreadable: Option<String>,
 }
 
@@ -201,6 +206,19 @@ impl Received {
     pub fn name(&self) -> &str {
         let name = self.taken.as_ref().map(|taken| taken.request.name.as_bytes());
         name.and_then(|name| std::str::from_utf8(name).ok()).unwrap_or_default()
+    }
+
+    /// Returns the names and values that the caller has [attached](crate::CallChild::metadata), in that order. They stay available after
+    /// the request has been read.
+    ///
+    /// # Example
+    /// ```
+    /// fn request_id(received: &haulout::Received) -> Option<&str> {
+    ///     received.metadata().find(|(name, _)| *name == "request-id").map(|(_, value)| value)
+    /// }
+    /// ```
+    pub fn metadata(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.metadata.iter()
     }
 
     /// Returns the request as raw bytes, or `None` if it was already read. A typed request is MessagePack with field names.

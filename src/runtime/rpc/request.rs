@@ -32,9 +32,11 @@ pub(super) use crate::runtime::codec::values::read;
 pub trait Request: Serialize + DeserializeOwned + Send + 'static {
     /// The name by which children recognise this request: 1 to 255 bytes, and the same in every version of the service.
     const NAME: &'static str;
-    /// The type of the reply, or of the items of a [stream](crate::ChildRef::subscribe). Use a `Result` if the child may reject the request.
+    /// The type of the reply, or of the items of a [stream](crate::ChildRef::subscribe). Use a `Result` if the child may reject the
+    /// request.
     type Reply: Serialize + DeserializeOwned + Send + 'static;
-    /// Whether processing the request twice has the same effect as once, as for a query or a change with an idempotency key. Default: `false`.
+    /// Whether processing the request twice has the same effect as once, as for a query or a change with an idempotency key. Default:
+    /// `false`.
     ///
     /// A call that ends [in doubt](crate::CallError::InDoubt) is then sent again within its timeout, if that [can
     /// help](crate::CallError::is_temporary). After a panic of the child or a dropped reply, it is sent at most twice more. Later calls

@@ -51,7 +51,8 @@ impl<R: Request> StreamSender<R> {
     /// Sends an item, and waits while the subscriber is too far behind. The item is serialized at once. If the future is dropped before it
     /// has completed, the item is not sent.
     ///
-    /// A child takes no requests while it awaits this, so use it in a task of its own, and [`try_send`](Self::try_send) in the child's loop.
+    /// A child takes no requests while it awaits this, so use it in a task of its own, and [`try_send`](Self::try_send) in the child's
+    /// loop.
     ///
     /// # Errors
     /// [`SendItemError::Closed`] if the subscriber is gone, or if the child is told to stop while this waits.

@@ -23,8 +23,8 @@ impl ChildRef {
     /// order and timeout. The stream itself has no timeout. If the child answers with a single reply, that is the only item.
     ///
     /// # Errors
-    /// As for [`call`](Self::call), and [`Undelivered::Unsupported`](crate::Undelivered::Unsupported) if the child's node or a client's node
-    /// is of haulout 0.1.1.
+    /// As for [`call`](Self::call), and [`Undelivered::Unsupported`](crate::Undelivered::Unsupported) if the child's node or a client's
+    /// node is of haulout 0.1.1.
     ///
     /// # Example
     /// ```no_run
@@ -57,6 +57,12 @@ impl<R> Subscribe<R> {
     /// Sets how long the child has to open the stream. Default: 5 s.
     pub fn within(mut self, time: Duration) -> Self {
         self.call.within = time;
+        self
+    }
+
+    /// Attaches a name and a value, like [`CallChild::metadata`](crate::CallChild::metadata).
+    pub fn metadata(mut self, name: &str, value: &str) -> Self {
+        self.call.add_metadata(name, value);
         self
     }
 }

@@ -191,5 +191,6 @@ async fn execute(caller: &Caller<'_>, operation: &Operation) -> Result<Answer> {
         Operation::Forget(slots) => states::forget(caller, slots).await,
         Operation::Get(key) => states::get(caller, key).await,
         Operation::List(after) => states::list(caller, after.as_ref()).await,
+        Operation::Scopes => children::scopes(caller).await,
     }
 }

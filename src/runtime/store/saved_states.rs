@@ -11,13 +11,13 @@ use thiserror::Error;
 use super::{ScopeName, Store};
 use crate::error::{LoadError, StoreError};
 use crate::proto::crdt::ChildKey;
-use crate::proto::store::{Answer, Basis, Load, Loaded, Operation, Save, Saved};
+use crate::proto::store::{Answer, Basis, Load, Loaded, Operation, SAVED_BYTES_MAX, Save, Saved};
 use crate::proto::{InstanceId, RunId};
 use crate::runtime::codec::values;
 use crate::spec::ChildId;
 
 /// Enough for a page of 24 MiB over a slow link.
-const TIMEOUT: Duration = Duration::from_secs(60);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// How often a delete tries again at once, because a running child's save has locked the row or its next run has loaded.
 const DELETE_ATTEMPTS: u64 = 20;
@@ -38,16 +38,16 @@ pub struct SavedState {
     bytes: Bytes,
 }
 
-/// The error returned by [`SavedStates::delete`].
+/// The error returned by [`SavedStates::delete`] and [`SavedStates::put`].
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum DeleteStateError {
     /// The child is exclusive, and a node holds its lock. Nothing was changed. The lock of a crashed node remains until another node
     /// of the scope has seen its lease expire.
-    #[error("nothing was deleted, because a node holds the lock of this exclusive child: terminate the child first")]
+    #[error("nothing was changed, because a node holds the lock of this exclusive child: terminate the child first")]
     Locked,
-    /// The store has failed. The state may or may not be deleted, and it is safe to try again.
-    #[error("the state may or may not be deleted: {0}")]
+    /// The store has failed. The state may or may not be changed, and it is safe to try again.
+    #[error("the state may or may not be changed: {0}")]
     Store(#[from] StoreError),
 }
 
@@ -114,15 +114,35 @@ impl SavedStates {
     pub async fn delete(&self, id: impl AsRef<[u8]>) -> Result<bool, DeleteStateError> {
         // A mistyped name must not create rows, and a run without state need not be superseded.
         let Some(SavedState { id, .. }) = self.get(id).await? else { return Ok(false) };
-        let key = ChildKey::new(id);
+        self.replace(ChildKey::new(id), None).await.map(|()| true)
+    }
+
+    /// Sets the saved state of a child to [bytes that were read](SavedState::bytes) from a store. It is for imports.
+    ///
+    /// A run that has loaded the state is superseded: its next save fails, and it restarts with this state.
+    ///
+    /// # Errors
+    /// As for [`delete`](Self::delete), and [`StoreError::Config`] if there are more than 16 MiB.
+    #[doc(alias = "import")]
+    pub async fn put(&self, id: &ChildId, bytes: impl Into<Bytes>) -> Result<(), DeleteStateError> {
+        let bytes = bytes.into();
+        if bytes.len() > SAVED_BYTES_MAX {
+            return Err(super::invalid("a saved state is limited to 16 MiB").into());
+        }
+        self.replace(ChildKey::new(id.clone()), Some(bytes)).await
+    }
+
+    async fn replace(&self, key: ChildKey, state: Option<Bytes>) -> Result<(), DeleteStateError> {
         let random = getrandom::u64().map_err(|error| StoreError::Unreachable(error.to_string().into()))?;
         for attempt in 1..=DELETE_ATTEMPTS {
             let Some(token) = self.take_token(&key, InstanceId::new(random), RunId(attempt)).await? else { continue };
-            let save = Save { key: key.clone(), token, number: 1, state: None };
+            let save = Save { key: key.clone(), token, number: 1, state: state.clone() };
             if matches!(self.run(Operation::Save(vec![save])).await?, Answer::Saved(saved) if saved == [Saved::Done]) {
-                // The state is gone, and an empty row that stays behind does no harm.
-                let _ = self.run(Operation::Forget(vec![(key, token)])).await;
-                return Ok(true);
+                if state.is_none() {
+                    // The state is gone, and an empty row that stays behind does no harm.
+                    let _ = self.run(Operation::Forget(vec![(key, token)])).await;
+                }
+                return Ok(());
             }
         }
         Err(StoreError::Timeout.into())
@@ -156,7 +176,7 @@ impl SavedStates {
     }
 }
 
-fn unexpected_answer() -> StoreError {
+pub(super) fn unexpected_answer() -> StoreError {
     StoreError::Database("the answer does not match the request".into())
 }
 

@@ -126,6 +126,8 @@ impl Cluster {
     pub fn listing_in(&mut self, node: NodeIdx, scope: ScopeId) -> Option<Vec<ChildInfo>> {
         let which = Which::Global;
         let boot = self.slots[node.0].process.as_ref()?.boot;
+        // An overloaded node has answered an earlier look too late.
+        self.seen = None;
         self.feed(node, boot, Input::Command(LOOK, Box::new(Command::WhichChildren { scope, which })));
         match self.seen.take() {
             Some(Reply::Children(children)) => Some(children),

@@ -224,7 +224,8 @@ fn a_stream_fails_with_its_connection() {
     });
 }
 
-/// Goal: an on-demand child that never becomes idle, because it keeps failing, does not stay for ever. Method: its `init` fails, or its run.
+/// Goal: an on-demand child that never becomes idle, because it keeps failing, does not stay for ever. Method: its `init` fails, or its
+/// run.
 #[test]
 fn a_child_that_keeps_failing_is_removed() {
     for plan in [Plan::failing("no"), Plan::ending(Range::fixed(millis(1)), Outcome::Error("no".into()))] {

@@ -28,7 +28,8 @@ fn questions() -> Vec<(&'static str, Question)> {
         options: RequestOptions::default(),
     };
     let start = ChildSpec::raw("sample", "kind", "").and_then(ChildSpec::into_on_demand).expect("a spec");
-    let options = RequestOptions { is_subscription: true, start: Some(start.into()) };
+    let mut options = RequestOptions { is_subscription: true, start: Some(start.into()), ..RequestOptions::default() };
+    options.metadata.push("name", "value").unwrap();
     let ask = |seen, request| Question::Ask { call: 7, to: to(), left_ms: 5_000, seen, request };
     vec![
         ("Question::Ask", ask(None, request(true))),

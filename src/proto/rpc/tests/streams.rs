@@ -13,12 +13,12 @@ fn call_with(node: &mut Part, options: RequestOptions) -> CallNo {
 }
 
 fn subscription() -> RequestOptions {
-    RequestOptions { is_subscription: true, start: None }
+    RequestOptions { is_subscription: true, ..RequestOptions::default() }
 }
 
 fn on_demand() -> RequestOptions {
     let spec = ChildSpec::raw("c", "kind", "").unwrap().into_on_demand().unwrap();
-    RequestOptions { is_subscription: false, start: Some(spec.into()) }
+    RequestOptions { start: Some(spec.into()), ..RequestOptions::default() }
 }
 
 fn connected(node: Part, capabilities: Capabilities) -> Part {

@@ -27,7 +27,7 @@ fn state_of(claim: &Claim) -> ChildState {
 }
 
 /// Returns the claim that describes a child best: a running one if there is any, and then the latest run.
-fn best<'a>(claims: impl Iterator<Item = MemberClaim<'a>>) -> Option<MemberClaim<'a>> {
+pub(super) fn best<'a>(claims: impl Iterator<Item = MemberClaim<'a>>) -> Option<MemberClaim<'a>> {
     claims
         .filter(|(_, claim)| claim.is_live())
         .max_by_key(|(instance, claim)| (claim.state == ClaimState::Running, claim.epoch, *instance))
@@ -68,7 +68,13 @@ impl Listing<'_> {
         Page { children: specs.collect(), next }
     }
 
-    fn info(self, now: Time, key: &ChildKey, entry: &Entry, claim: Option<MemberClaim<'_>>) -> Option<ChildInfo> {
+    pub(super) fn info(
+        self,
+        now: Time,
+        key: &ChildKey,
+        entry: &Entry,
+        claim: Option<MemberClaim<'_>>,
+    ) -> Option<ChildInfo> {
         let (record, child) = (entry.live(), entry.child()?);
         let spec = match (record, child.local()) {
             (Some(record), _) => &record.value.spec,

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::Durability;
 use crate::error::StoreError;
-use crate::logging::line;
+use crate::logging::{Escaped, line};
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::store::unexpected;
@@ -52,7 +52,7 @@ impl Durability<'_> {
                 line!(
                     SCOPE,
                     [scope = self.table.scope_name(), id = first.id().clone(), children = children.len()],
-                    warn!(scope = &*scope, child = %id, children, "the lease was not renewed in time, so exclusive children stop; check the store")
+                    warn!(scope = &*scope, child = %Escaped(&id), children, "the lease was not renewed in time, so exclusive children stop; check the store")
                 );
             }
             children.iter().for_each(|key| self.runner().stop_for_lease(cx, key, left));

@@ -146,7 +146,7 @@ impl Placement {
 
 impl Owners<'_> {
     /// Returns the children of a group that are spread, with their versions: the oldest ones, if they match the first.
-    fn to_spread(self, name: &str) -> Vec<(ChildKey, Dot)> {
+    pub(super) fn to_spread(self, name: &str) -> Vec<(ChildKey, Dot)> {
         let group =
             self.placement.groups.groups.get(name).filter(|_| !self.placement.rules.lacks(Rule::GroupsAreSpread));
         let oldest = group.into_iter().flat_map(|group| group.children.values().take(GROUP_CHILDREN_MAX));
@@ -157,7 +157,7 @@ impl Owners<'_> {
     }
 
     /// Computes the owners of children for which the same members are eligible.
-    fn spread(self, children: &[(ChildKey, Dot)]) -> Vec<(ChildKey, Option<InstanceId>)> {
+    pub(super) fn spread(self, children: &[(ChildKey, Dot)]) -> Vec<(ChildKey, Option<InstanceId>)> {
         let Some(first) = children.first().and_then(|(key, _)| self.table.record(key)) else { return Vec::new() };
         let is_eligible =
             |(instance, _): &&(InstanceId, Candidate)| self.roster.is_eligible(*instance, &first.value.spec);

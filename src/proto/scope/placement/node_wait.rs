@@ -114,8 +114,10 @@ impl<'a> Owners<'a> {
         // The wait includes the time that a node takes to leave.
         let since = waits.held.get(key).map_or(now, |held| held.since);
         let leaving = |member: &'a Member| {
-            let until =
-                Some(since + wait).filter(|until| member.record.settled && member.is_leaving() && *until > now)?;
+            // A drained node is not about to restart.
+            let is_drained = member.is_drained && !self.placement.rules.lacks(Rule::DrainedNodesAreNotAwaited);
+            let is_leaving = member.record.settled && member.is_leaving() && !is_drained;
+            let until = Some(since + wait).filter(|until| is_leaving && *until > now)?;
             would_own(&member.record, &member.by_name).then_some((&member.by_name, until))
         };
         let (candidate, until) = match last {

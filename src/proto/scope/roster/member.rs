@@ -10,7 +10,7 @@ use crate::spec::{Encoding, Spec};
 use crate::status::MemberInfo;
 
 /// An active member. Only the [`Roster`](super::Roster) hands out mutable references.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Member {
     pub(crate) record: Arc<MemberRecord>,
     pub(crate) addr: SocketAddr,
@@ -28,6 +28,8 @@ pub(crate) struct Member {
     pub(crate) is_shadowed: bool,
     /// Whether it waits for a place, and owns only what no other member can run.
     pub(crate) is_reserve: bool,
+    /// Whether it is draining on request, and not because it leaves.
+    pub(crate) is_drained: bool,
     /// The serial number of its record.
     pub(super) serial: u64,
     /// The serial number of this node's record that it is known to have.
@@ -72,6 +74,7 @@ impl Member {
             by_name: by_name(record),
             is_shadowed: false,
             is_reserve: old.map_or(record.place() == Some(""), |old| old.is_reserve),
+            is_drained: record.is_drained(),
             serial,
             echoed: old.map_or(0, |old| old.echoed),
         }
@@ -123,6 +126,8 @@ impl Member {
             version: record.version.clone(),
             settled: record.settled,
             draining: record.draining,
+            drained: self.is_drained,
+            left: record.left,
             place: self.candidate.name.clone(),
             waits_for_place: self.is_reserve,
         }

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use super::Runner;
-use crate::logging::line;
+use crate::logging::{Escaped, line};
 use crate::proto::context::Context;
 use crate::proto::crdt::{BucketMap, ChildKey, ClaimState};
 use crate::proto::{ChildEvent, Dot, Output, Rule, RunId};
@@ -29,7 +29,7 @@ pub(super) fn report_unreadable(cx: &mut Context, key: &ChildKey, error: &Arc<st
     line!(
         SCOPE,
         [id = key.id().clone(), error = error.clone()],
-        warn!(child = %id, %error, "child can't run here, so another node is tried; see its error")
+        warn!(child = %Escaped(&id), error = %Escaped(&error), "child can't run here, so another node is tried; see its error")
     );
 }
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use super::Runner;
 use super::supervision::start_error;
-use crate::logging::line;
+use crate::logging::{Escaped, line};
 use crate::proto::context::Context;
 use crate::proto::crdt::{BucketMap, ChildKey};
 use crate::proto::{ChildEvent, Dot, Epoch, Output, Rule, RunId, StartChild};
@@ -108,6 +108,7 @@ impl Runner<'_> {
             self.state.preparations.set(&key, version, Stage::Init(run));
             cx.outputs.push_back(Output::PrepareChild(StartChild {
                 token: None,
+                waited_for: None,
                 scope: self.table.scope(),
                 run,
                 id: key.id().clone(),
@@ -167,7 +168,7 @@ impl Runner<'_> {
             line!(
                 SCOPE,
                 [id = key.id().clone(), error = error.clone()],
-                warn!(child = %id, %error, "child can't start here, so it stays where it runs; see its error")
+                warn!(child = %Escaped(&id), error = %Escaped(&error), "child can't start here, so it stays where it runs; see its error")
             );
             self.decline_unprepared(cx, key, &error);
             cx.event(self.table.scope(), Event::ChildDeclined { id: key.id().clone(), error });

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::Runner;
 use super::declines::Course;
-use crate::logging::line;
+use crate::logging::{Escaped, line};
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, Claim, ClaimState, Desired, Record};
 use crate::proto::scope::table::{Child, Local, Phase};
@@ -97,6 +97,7 @@ impl Runner<'_> {
             self.withdraw_stale_decline(cx, key, Some(version));
             self.drop_prepared_unless_for(cx, key, version);
         }
+        self.state.unplaced_since.set(cx.now, key, matches!(action, Action::Yield(Yield::Unplaced)));
         match action {
             Action::Wait => {}
             Action::Forget if is_idle => {
@@ -202,7 +203,7 @@ impl Runner<'_> {
             line!(
                 SCOPE,
                 [id = key.id().clone()],
-                error!(child = %id, "bug: the audit found a child in a wrong state and repaired it; report it")
+                error!(child = %Escaped(&id), "bug: the audit found a child in a wrong state and repaired it; report it")
             );
             self.place(key);
             self.table.mark(key);

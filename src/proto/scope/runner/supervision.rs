@@ -7,7 +7,7 @@ use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, ClaimState};
 use crate::proto::scope::delivery::Notice;
 use crate::proto::scope::store::Action;
-use crate::proto::scope::table::{Downtime, Phase, PreviousRun, Run, RunEnd, has_run};
+use crate::proto::scope::table::{Downtime, Phase, PreviousRun, Run, RunEnd, WaitingFor, has_run};
 use crate::proto::stats::nanos;
 use crate::proto::transport::state_transfer::Missing;
 use crate::proto::wire::Verdict;
@@ -75,6 +75,10 @@ impl Runner<'_> {
         let prepared = self.take_prepared(cx, key, version);
         let Some(run) = self.table.run_mut(key) else { return };
         (run.id, run.version, run.started) = (prepared.unwrap_or_else(|| cx.next_run()), version, cx.now);
+        let waited_for = run.start_wait().and_then(|wait| match &wait.published {
+            Some(WaitingFor::Lock(holder)) => Some(holder.clone()),
+            _ => None,
+        });
         run.history.iter_mut().for_each(|history| (history.outlived_run, history.start_wait) = (None, None));
         // After concurrent starts with the same logical clock, the winning record may know nothing of this node's runs.
         let last = if run.epoch.birth == birth { last.max(run.epoch.run) } else { last };
@@ -91,8 +95,8 @@ impl Runner<'_> {
         }
         cx.stats.starts += 1;
         let token = self.store.as_mut().and_then(|store| store.locks.assign(cx.now, key, run));
-        let start =
-            StartChild { scope: self.table.scope(), run, id, spec, epoch, reason, inherited, state_status, token };
+        let scope = self.table.scope();
+        let start = StartChild { scope, run, id, spec, epoch, reason, inherited, state_status, token, waited_for };
         cx.outputs.push_back(if prepared.is_some() { Output::PermitChild(start) } else { Output::StartChild(start) });
         self.write_claim(cx, key, ClaimState::Starting);
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::pacing::Stops;
 use super::{States, Transfers};
-use crate::logging::line;
+use crate::logging::{Escaped, line};
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::{Capability, ChildKey};
 use crate::proto::scope::table::Asker;
@@ -41,6 +41,10 @@ pub(super) struct Route {
 }
 
 impl Route {
+    pub(super) fn waiting_len(&self) -> usize {
+        self.waiting.len()
+    }
+
     fn is_busy(&self) -> bool {
         self.outgoing.backlog() > 0 || !self.stops.is_empty()
     }
@@ -172,7 +176,7 @@ impl Transfers<'_> {
         line!(
             SCOPE,
             [id = key.id().clone(), to = self.roster.display_name(asker.instance)],
-            warn!(child = %id, %to, "a state transfer made no progress for state_timeout; check TCP between the nodes")
+            warn!(child = %Escaped(&id), %to, "a state transfer made no progress for state_timeout; check TCP between the nodes")
         );
         false
     }

@@ -105,6 +105,7 @@ impl Bench {
         let id = ChildId::new("x").unwrap();
         let start = StartChild {
             token: None,
+            waited_for: None,
             scope: ScopeId::of("scope"),
             run,
             id,

@@ -116,3 +116,11 @@ fn child(decoder: &mut RowDecoder, columns: &tokio_postgres::Row) -> Result<(Chi
     }
     Ok((key, Some(row)))
 }
+
+pub(super) async fn scopes(caller: &Caller<'_>) -> Result<Answer> {
+    let (sql, cluster) =
+        (format!("SELECT name FROM \"{}\".scopes WHERE cluster = $1", caller.schema), caller.scope.cluster.as_bytes());
+    let rows = caller.client.query_typed(&sql, &[cluster.typed()]).await;
+    let name = |row| get(row, 0).map(|name| String::from_utf8_lossy(name).into_owned());
+    rows.map_err(|error| super::errors::classify(&error))?.iter().map(name).collect::<Result<_>>().map(Answer::Scopes)
+}

@@ -130,7 +130,8 @@ impl Database {
 
 /// Whether the operation needs no write lock.
 pub(super) fn is_read(operation: &Operation) -> bool {
-    matches!(operation, Operation::Read(_) | Operation::Snapshot { .. } | Operation::Get(_) | Operation::List(_))
+    use Operation::{Get, List, Read, Scopes, Snapshot};
+    matches!(operation, Read(_) | Snapshot { .. } | Get(_) | List(_) | Scopes)
 }
 
 /// Returns the id of the store, if this release supports its schema.

@@ -22,20 +22,21 @@ const NO_SCOPE: i64 = 0;
 
 pub(super) struct ScopeTables<'a> {
     connection: &'a Connection,
+    cluster: &'a [u8],
     scope: i64,
 }
 
 impl<'a> ScopeTables<'a> {
-    pub(super) fn find(connection: &'a Connection, name: &ScopeName, creates: bool) -> Result<Self> {
-        let (tables, name) =
-            (ScopeTables { connection, scope: NO_SCOPE }, [name.cluster.as_bytes(), name.scope.as_bytes()]);
+    pub(super) fn find(connection: &'a Connection, name: &'a ScopeName, creates: bool) -> Result<Self> {
+        let tables = ScopeTables { connection, cluster: name.cluster.as_bytes(), scope: NO_SCOPE };
+        let name = [tables.cluster, name.scope.as_bytes()];
         let find = "SELECT id FROM haulout_scopes WHERE cluster = ? AND name = ?";
         let mut scope = tables.one(find, name, |row| get(row, 0))?;
         if scope.is_none() && creates {
             tables.execute("INSERT INTO haulout_scopes (cluster, name) VALUES (?, ?)", name)?;
             scope = Some(connection.last_insert_rowid());
         }
-        Ok(ScopeTables { connection, scope: scope.unwrap_or(NO_SCOPE) })
+        Ok(ScopeTables { scope: scope.unwrap_or(NO_SCOPE), ..tables })
     }
 
     fn execute(&self, sql: &str, params: impl Params) -> Result<()> {
@@ -250,6 +251,11 @@ impl Tables for ScopeTables<'_> {
             Some(state) => self.execute(save, (scope, id, &state[..])),
             None => self.execute("DELETE FROM haulout_states WHERE scope = ? AND id = ?", (scope, id)),
         }
+    }
+
+    fn scope_names(&mut self) -> Result<Vec<String>> {
+        let name = |row: &rusqlite::Row<'_>| Ok(Some(String::from_utf8_lossy(bytes(row, 0)?).into_owned()));
+        self.all("SELECT name FROM haulout_scopes WHERE cluster = ?", [self.cluster], name)
     }
 
     fn states_after(&mut self, after: Option<&ChildKey>) -> Result<Vec<(ChildKey, Bytes)>> {

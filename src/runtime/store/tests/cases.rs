@@ -19,6 +19,7 @@ super::for_each_back_end!(
     concurrent_runs_lose_no_acknowledged_save,
     tokens_start_at_the_clock_and_rise_across_scopes,
     an_operator_reads_and_deletes_states,
+    an_operator_copies_the_children_of_a_cluster,
     a_newer_schema_is_refused,
     dropped_or_replaced_tables_fail_every_operation,
     invalid_rows_are_reported,
@@ -141,6 +142,21 @@ async fn assert_all_fail(scope: &Scope, error: StoreError) {
     for operation in one_of_each_operation() {
         assert_eq!(scope.run(operation.clone()).await.err().as_ref(), Some(&error), "{operation:?}");
     }
+}
+
+async fn an_operator_copies_the_children_of_a_cluster(place: Place) {
+    let scope = place.connect().await;
+    scope.run(write(vec![start("b", dot(1, 1)), start("a", dot(1, 2))])).await.unwrap();
+    let (store, children) = (&scope.store, scope.store.export_children("shop", "bank").await.unwrap());
+    assert_eq!(store.scopes("shop").await.unwrap(), ["bank"]);
+    assert!(store.scopes("sho").await.unwrap().is_empty());
+    for expected in [(2, 0), (0, 2)] {
+        let imported = store.import_children("copy", "jobs", children.clone()).await.unwrap();
+        assert_eq!((imported.added, imported.unchanged), expected);
+    }
+    let copied = store.export_children("copy", "jobs").await.unwrap();
+    assert!(copied.iter().map(|it| it.spec()).eq(children.iter().map(|it| it.spec())));
+    assert_eq!(store.scopes("copy").await.unwrap(), ["jobs"]);
 }
 
 async fn a_newer_schema_is_refused(place: Place) {

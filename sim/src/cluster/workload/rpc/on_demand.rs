@@ -72,7 +72,7 @@ impl Cluster {
         self.instance(node)?;
         let (id, number) = (spec.id().clone(), self.asks.len());
         let start = Some(Arc::new(spec.into_on_demand().expect("the node selector has room")));
-        self.on_demand.options.insert(number, RequestOptions { is_subscription, start });
+        self.on_demand.options.insert(number, RequestOptions { is_subscription, start, ..RequestOptions::default() });
         self.begin_ask(node, (self.scope(), id), within);
         Some(number)
     }

@@ -1,0 +1,293 @@
+//! The command line.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::builder::PossibleValuesParser;
+use clap::{Args, Parser, Subcommand};
+use haulout::admin::Condition;
+
+const EXIT_CODES: &str = "\
+Exit codes:
+  0  fine
+  1  something needs attention: a problem, or a child that can't run or move
+  2  wrong command line, configuration or input
+  3  no such child, node or state
+  4  no answer; a change may have been made
+  5  refused; nothing was changed";
+
+/// Inspects and changes a running haulout cluster.
+///
+/// It reads the cluster's configuration file or the HAULOUT_* variables, and connects as a client.
+#[derive(Parser)]
+#[command(name = "haulout", version, after_help = EXIT_CODES, max_term_width = 80)]
+pub(crate) struct Cli {
+    #[command(flatten)]
+    pub(crate) common: Common,
+    #[command(subcommand)]
+    pub(crate) command: Command,
+}
+
+#[derive(Args)]
+#[command(next_help_heading = "Options of all commands")]
+pub(crate) struct Common {
+    /// The configuration of a node, in TOML [default: the HAULOUT_* variables]
+    #[arg(short, long, global = true, value_name = "FILE")]
+    pub(crate) config: Option<String>,
+    /// A node to connect to, instead of the configured seeds
+    #[arg(long, global = true, value_name = "HOST:PORT")]
+    pub(crate) seed: Vec<String>,
+    /// The scope, if there are several
+    #[arg(short, long, global = true)]
+    pub(crate) scope: Option<String>,
+    /// Prints JSON
+    #[arg(long, global = true)]
+    pub(crate) json: bool,
+    /// The child's id is given in hexadecimal
+    #[arg(long, global = true)]
+    pub(crate) hex: bool,
+}
+
+#[derive(Subcommand)]
+pub(crate) enum Command {
+    /// Shows what needs attention, the members, the children and the store
+    Status,
+    /// Lists children
+    Children(Children),
+    /// Shows one child and what has happened to it, also after it has ended
+    Describe { id: String },
+    /// Explains why a child runs where it does, or nowhere
+    Explain { id: String },
+    /// Shows which children a change of members would move
+    Plan(Plan),
+    /// Starts a child
+    Start(Start),
+    /// Removes a child for good
+    Terminate { id: String },
+    /// Restarts a child without changing its spec
+    Restart { id: String },
+    /// Sends a child a request and prints the reply
+    Call(Call),
+    /// Moves the children of all scopes off a node, which keeps running
+    Drain {
+        node: String,
+        /// How long to wait for the children. The drain goes on after that
+        #[arg(long, default_value = "10m", value_parser = humantime::parse_duration)]
+        timeout: Duration,
+    },
+    /// Lets a drained node run children again
+    Undrain { node: String },
+    /// Shows crashes, deploys, moves, failures and commands
+    Events {
+        /// Goes on printing them as they happen
+        #[arg(short, long)]
+        follow: bool,
+    },
+    /// Prints the metrics of a node, in the text format of Prometheus
+    Metrics { node: String },
+    /// Reads or deletes the saved state of a child
+    #[command(subcommand)]
+    State(State),
+    /// Prints the store's schema, or exports or imports its contents
+    #[command(subcommand)]
+    Store(Store),
+    /// Serves a live web page of the cluster
+    Console(Console),
+    /// Checks whether the nodes can reach each other, like haulout-doctor
+    Doctor {
+        /// `serve` stands in for this host's node while none is running
+        #[arg(default_value = "check", value_parser = ["check", "serve"])]
+        mode: String,
+    },
+    /// Prints the script that completes this program's arguments in a shell
+    Completions { shell: clap_complete::Shell },
+}
+
+#[derive(Args)]
+pub(crate) struct Children {
+    /// Only those whose id contains this
+    pub(crate) text: Option<String>,
+    /// Only those of this kind
+    #[arg(long)]
+    pub(crate) kind: Option<String>,
+    /// Only those on this node
+    #[arg(long)]
+    pub(crate) node: Option<String>,
+    /// Only those in one of these conditions
+    #[arg(long, alias = "state", value_delimiter = ',')]
+    #[arg(value_parser = PossibleValuesParser::new(Condition::ALL.iter().map(|it| it.as_str())))]
+    pub(crate) condition: Vec<String>,
+    /// At most this many. The others are counted
+    #[arg(long)]
+    pub(crate) limit: Option<usize>,
+    /// Only the ids, one per line
+    #[arg(short, long)]
+    pub(crate) quiet: bool,
+}
+
+#[derive(Args)]
+#[command(group = clap::ArgGroup::new("change").required(true).multiple(true))]
+pub(crate) struct Plan {
+    /// A member that is drained, leaves or dies
+    #[arg(long, value_name = "NODE", group = "change")]
+    pub(crate) without: Vec<String>,
+    /// A node that joins, or is undrained
+    #[arg(long, value_name = "NAME", group = "change")]
+    pub(crate) with: Vec<String>,
+    /// The member whose kinds, labels and weight new nodes have [default: the first by name]
+    #[arg(long, value_name = "NODE", requires = "with")]
+    pub(crate) like: Option<String>,
+}
+
+/// The arguments of a child, or a request.
+#[derive(Args)]
+pub(crate) struct Body {
+    /// The JSON, @FILE, or - for standard input [default: {}]
+    #[arg(value_name = "JSON", allow_negative_numbers = true)]
+    pub(crate) text: Option<String>,
+    /// Takes it as bytes, not as JSON
+    #[arg(long)]
+    pub(crate) raw: bool,
+}
+
+#[derive(Args)]
+pub(crate) struct Start {
+    pub(crate) id: String,
+    pub(crate) kind: String,
+    #[command(flatten)]
+    pub(crate) arguments: Body,
+    /// Replaces the whole spec of an existing child
+    #[arg(long)]
+    pub(crate) update: bool,
+    /// When it is restarted
+    #[arg(long, default_value = "permanent", value_parser = ["permanent", "transient", "temporary"])]
+    pub(crate) restart: String,
+    /// How long it may take to stop, or brutal or infinity [default: 5s]
+    #[arg(long, value_name = "TIME", value_parser = shutdown)]
+    pub(crate) shutdown: Option<haulout::Shutdown>,
+    /// How many restarts in a time need no backoff [default: 3/5s]
+    #[arg(long, value_name = "COUNT/TIME", value_parser = max_restarts)]
+    pub(crate) max_restarts: Option<(u32, Duration)>,
+    /// A label that its node must have
+    #[arg(long, value_name = "NAME=VALUE", value_parser = label)]
+    pub(crate) label: Vec<(String, String)>,
+    /// A group that is spread evenly
+    #[arg(long, value_name = "NAME")]
+    pub(crate) group: Option<String>,
+    /// How long it waits for its node to return
+    #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
+    pub(crate) wait_for_node: Option<Duration>,
+    /// When it moves off a node that leaves
+    #[arg(long, value_name = "STAGE", allow_negative_numbers = true)]
+    pub(crate) leave_stage: Option<i8>,
+    /// It never runs twice. Needs a store
+    #[arg(long)]
+    pub(crate) exclusive: bool,
+    /// It does not move when nodes join
+    #[arg(long)]
+    pub(crate) staying: bool,
+    /// It keeps its handed-over state across updates
+    #[arg(long)]
+    pub(crate) keep_state: bool,
+    /// Its next run is prepared before the last one stops
+    #[arg(long)]
+    pub(crate) init_first: bool,
+}
+
+#[derive(Args)]
+pub(crate) struct Call {
+    pub(crate) id: String,
+    /// The NAME of the request type
+    pub(crate) request: String,
+    #[command(flatten)]
+    pub(crate) body: Body,
+    /// How long to wait for the reply
+    #[arg(long, default_value = "5s", value_parser = humantime::parse_duration)]
+    pub(crate) timeout: Duration,
+}
+
+#[derive(Args)]
+pub(crate) struct Database {
+    /// The URL of the store [default: HAULOUT_STORE, DATABASE_URL or the PG* variables]
+    #[arg(long, value_name = "URL")]
+    pub(crate) store: Option<String>,
+}
+
+#[derive(Subcommand)]
+pub(crate) enum State {
+    /// Prints it as JSON
+    Get {
+        id: String,
+        /// Prints the stored bytes
+        #[arg(long)]
+        raw: bool,
+        #[command(flatten)]
+        database: Database,
+    },
+    /// Deletes it. A run that has loaded it restarts when it next saves
+    Delete {
+        id: String,
+        #[command(flatten)]
+        database: Database,
+    },
+}
+
+#[derive(Subcommand)]
+pub(crate) enum Store {
+    /// Prints the SQL that creates or migrates the tables in PostgreSQL
+    Schema {
+        /// The name of the schema
+        #[arg(default_value = "haulout")]
+        name: String,
+    },
+    /// Prints all saved states and children, as JSON lines
+    Export {
+        #[command(flatten)]
+        database: Database,
+    },
+    /// Adds what `export` has printed
+    Import {
+        /// The file, or - for standard input
+        file: PathBuf,
+        /// Replaces saved states that differ. Children are never replaced
+        #[arg(long)]
+        overwrite: bool,
+        /// The cluster that the file is of, if that is not the configured one
+        #[arg(long, value_name = "NAME")]
+        from_cluster: Option<String>,
+        #[command(flatten)]
+        database: Database,
+    },
+}
+
+#[derive(Args)]
+pub(crate) struct Console {
+    /// The address to listen on. Beyond loopback, reading needs a token
+    #[arg(long, default_value = "127.0.0.1:8080", value_name = "IP:PORT")]
+    pub(crate) listen: SocketAddr,
+    /// Allows restarts, terminations and drains, with a token that it prints
+    #[arg(long)]
+    pub(crate) allow_changes: bool,
+    /// A host name under which it is reached, as through a proxy. Reading then needs a token
+    #[arg(long, value_name = "NAME")]
+    pub(crate) allow_host: Vec<String>,
+}
+
+fn shutdown(text: &str) -> Result<haulout::Shutdown, humantime::DurationError> {
+    match text {
+        "brutal" => Ok(haulout::Shutdown::Brutal),
+        "infinity" => Ok(haulout::Shutdown::Infinity),
+        _ => humantime::parse_duration(text).map(haulout::Shutdown::Timeout),
+    }
+}
+
+fn max_restarts(text: &str) -> Result<(u32, Duration), &'static str> {
+    let parts =
+        text.split_once('/').and_then(|(count, time)| count.parse().ok().zip(humantime::parse_duration(time).ok()));
+    parts.ok_or("write it like 3/5s")
+}
+
+fn label(text: &str) -> Result<(String, String), &'static str> {
+    text.split_once('=').map(|(name, value)| (name.into(), value.into())).ok_or("write it like zone=east")
+}

@@ -1,0 +1,118 @@
+//! The commands that act on one child: `start`, `terminate`, `restart` and `call`.
+
+use base64ct::{Base64, Encoding};
+use haulout::{ChildId, ChildSpec, Client, ClientError, Restart, Spec, SpecError, Started};
+use serde_json::json;
+
+use crate::arguments::{Call, Start};
+use crate::context::Context;
+use crate::failure::{Exit, Failure, Result};
+use crate::values::{from_message_pack, to_message_pack};
+
+fn report(context: &Context, id: &ChildId, result: &str, text: &str) -> Result {
+    context.out.either(&json!({"id": id.to_string(), "result": result}), format_args!("{id} {text}."))?;
+    Ok(Exit::Fine)
+}
+
+fn with_options(mut spec: ChildSpec, start: &Start) -> std::result::Result<ChildSpec, SpecError> {
+    spec = spec.node_selector(start.label.iter().cloned())?.restart(match &*start.restart {
+        "transient" => Restart::Transient,
+        "temporary" => Restart::Temporary,
+        _ => Restart::Permanent,
+    });
+    spec = start.shutdown.into_iter().fold(spec, ChildSpec::shutdown);
+    spec = start.max_restarts.into_iter().fold(spec, |spec, (count, window)| spec.max_restarts(count, window));
+    spec = start.group.iter().try_fold(spec, ChildSpec::in_group)?;
+    spec = start.wait_for_node.into_iter().try_fold(spec, ChildSpec::wait_for_node)?;
+    spec = start.leave_stage.into_iter().try_fold(spec, ChildSpec::leave_stage)?;
+    let flags = [
+        (start.exclusive, ChildSpec::exclusive as fn(_) -> _),
+        (start.staying, ChildSpec::staying),
+        (start.keep_state, ChildSpec::keep_state),
+        (start.init_first, ChildSpec::init_first),
+    ];
+    flags.into_iter().filter(|(is_set, _)| *is_set).try_fold(spec, |spec, (_, set)| set(spec))
+}
+
+async fn spec_of(client: &Client, id: &ChildId, start: &Start) -> Result<ChildSpec> {
+    let spec = match start.arguments.raw {
+        true => ChildSpec::raw(id, &start.kind, start.arguments.bytes()?)?,
+        false => {
+            client.spec_from(id, &start.kind, &start.arguments.json()?).await.map_err(|error| {
+                match Failure::from(error) {
+                    Failure(exit, why) if why.contains("raw bytes") => {
+                        Failure::new(exit, format_args!("{why}: add --raw"))
+                    }
+                    other => other,
+                }
+            })?
+        }
+    };
+    Ok(with_options(spec, start)?)
+}
+
+/// Names what an update changes. An option that the command line leaves out is easily overlooked.
+fn changes(old: &Spec, new: &Spec) -> String {
+    let (before, after) = (haulout_console::json::spec(old), haulout_console::json::spec(new));
+    let differing = ["kind", "restart", "shutdown", "options"].into_iter().filter(|name| before[name] != after[name]);
+    let mut changes: Vec<_> =
+        differing.map(|name| format!("{name}: {} becomes {}", before[name], after[name])).collect();
+    changes.extend((old.args != new.args).then(|| "other arguments".into()));
+    if changes.is_empty() { "other restart limits".into() } else { changes.join("; ") }
+}
+
+pub(super) async fn start(context: &Context, start: Start) -> Result {
+    let (id, client) = (context.id(&start.id)?, context.client().await?);
+    let spec = spec_of(&client, &id, &start).await?;
+    match client.start_child(spec.clone()).await {
+        Ok(Started::New) => report(context, &id, "started", "is started")?,
+        Ok(_) => report(context, &id, "existing", "exists already, with the same spec")?,
+        Err(ClientError::AlreadyStarted { existing }) => {
+            let changes = changes(&existing, spec.spec());
+            if !start.update {
+                let message = format!("the child exists with another spec: add --update to replace that ({changes})");
+                return Err(Failure::new(Exit::Refused, message));
+            }
+            client.update_child(spec).await?;
+            report(context, &id, "updated", &format!("is updated ({changes})"))?
+        }
+        Err(error) => return Err(error.into()),
+    };
+    match client.why_not_running(&id).await {
+        Ok(Some(haulout::NotRunning::Unplaced(why))) => {
+            context.out.note(format_args!("It is unplaced: {why}. See `haulout explain`."));
+            Ok(Exit::Attention)
+        }
+        _ => Ok(Exit::Fine),
+    }
+}
+
+pub(super) async fn terminate(context: &Context, id: ChildId) -> Result {
+    context.client().await?.terminate_child(&id).await?;
+    report(context, &id, "terminated", "is terminated")
+}
+
+pub(super) async fn restart(context: &Context, id: ChildId) -> Result {
+    context.client().await?.restart_child(&id).await?;
+    report(context, &id, "restarting", "was told to stop, and starts again")
+}
+
+pub(super) async fn call(context: &Context, Call { id, request, body, timeout }: Call) -> Result {
+    let (id, out) = (context.id(&id)?, &context.out);
+    let bytes = if body.raw { body.bytes()? } else { to_message_pack(&body.json()?) };
+    let reply = context.client().await?.child(&id).call_raw(&request, bytes, timeout).await?;
+    match from_message_pack(&reply) {
+        _ if body.raw && out.is_json => out.json(&json!({"base64": Base64::encode_string(&reply)}))?,
+        _ if body.raw => out.bytes(&reply)?,
+        Ok(value) if out.is_json => out.json(&value)?,
+        Ok(value) => out.pretty_json(&value)?,
+        Err(why) => {
+            let reply = Base64::encode_string(&reply);
+            let message = format!(
+                "the request was processed, but its reply can't be shown as JSON ({why}). In base64 it is \"{reply}\""
+            );
+            return Err(Failure::new(Exit::Attention, message));
+        }
+    }
+    Ok(Exit::Fine)
+}

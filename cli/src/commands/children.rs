@@ -1,0 +1,123 @@
+//! `children`, `describe` and `explain`.
+
+use std::io;
+
+use haulout::ChildId;
+use haulout::admin::{ChildDescription, ChildFilter, ChildSummary, Condition, Explanation};
+use haulout_console::json;
+
+use super::events::{note_missing, sentence};
+use crate::arguments::Children;
+use crate::context::Context;
+use crate::failure::{Exit, Result};
+use crate::output::{Output, age, children, clock, row};
+
+pub(super) async fn list(
+    context: &Context,
+    Children { text, kind, node, condition, limit, quiet }: Children,
+) -> Result {
+    let (mut filter, out) = (ChildFilter::default(), &context.out);
+    (filter.text, filter.kind, filter.node, filter.limit) = (text, kind, node, limit);
+    filter.conditions =
+        Condition::ALL.iter().copied().filter(|it| condition.iter().any(|name| name == it.as_str())).collect();
+    let found = context.client().await?.find_children(filter).await?;
+    if out.is_json {
+        return Ok(out.json(&json::found(&found)).map(|()| Exit::Fine)?);
+    } else if quiet {
+        found.children.iter().try_for_each(|child| out.unwrapped(&child.info.id))?;
+    } else if found.matched == 0 {
+        out.note("No child matches.");
+    } else {
+        let child = |ChildSummary { info, condition, .. }: &ChildSummary| {
+            row![
+                info.id,
+                info.kind,
+                condition,
+                info.node.as_deref().unwrap_or("-"),
+                info.since.map_or("-".into(), age),
+                info.restarts
+            ]
+        };
+        let heading = row!["ID", "KIND", "CONDITION", "NODE", "FOR", "RESTARTS"];
+        out.table(0, &[heading].into_iter().chain(found.children.iter().map(child)).collect::<Vec<_>>())?;
+    }
+    if found.matched > found.children.len() {
+        out.note(format_args!("--limit leaves out {}.", children(found.matched - found.children.len())));
+    }
+    Ok(Exit::Fine)
+}
+
+fn print_summary(out: &Output, Explanation { child, summary, since, .. }: &Explanation) -> io::Result<()> {
+    let since = since.map_or(String::new(), |since| format!(" Since {} UTC, {} ago.", clock(since), age(since)));
+    out.text(format_args!("{} is {}: {summary}.{since}", child.info.id, child.condition))
+}
+
+pub(super) async fn explain(context: &Context, id: ChildId) -> Result {
+    let (explanation, out) = (context.client().await?.explain(&id).await?, &context.out);
+    if out.is_json {
+        out.json(&json::explanation(&explanation))?;
+    } else {
+        print_summary(out, &explanation)?;
+        out.text("")?;
+        out.text("Candidates, in order:")?;
+        let candidates = (1..).zip(&explanation.candidates).map(|(number, it)| row![number, it.node, it.verdict]);
+        out.table(2, &candidates.collect::<Vec<_>>())?;
+    }
+    Ok(Exit::attention_if(explanation.child.condition != Condition::Running))
+}
+
+pub(super) async fn describe(context: &Context, id: ChildId) -> Result {
+    let (description, out) = (context.client().await?.describe(&id).await?, &context.out);
+    if out.is_json {
+        return Ok(out.json(&json::description(&id, &description)).map(|()| Exit::Fine)?);
+    }
+    match &description.explanation {
+        Some(explanation) => print_summary(out, explanation)?,
+        None => out.text(format_args!("{id} does not exist any more."))?,
+    }
+    out.table(2, &details(&description))?;
+    out.text("")?;
+    out.text(if description.history.is_empty() { "No member remembers an event." } else { "Events (UTC):" })?;
+    out.table(
+        2,
+        &description
+            .history
+            .iter()
+            .map(|it| row![clock(it.at), it.node, sentence(it, it.predicate())])
+            .collect::<Vec<_>>(),
+    )?;
+    note_missing(out, &description.missing);
+    Ok(Exit::Fine)
+}
+
+fn details(description: &ChildDescription) -> Vec<Vec<String>> {
+    let info = description.explanation.as_ref().map(|it| &it.child.info);
+    let (run, spec) =
+        (info.filter(|info| info.node.is_some()), description.spec.as_ref().map(haulout::ChildSpec::spec));
+    let arguments = |spec: &haulout::Spec| match description.arguments::<json::Lenient>() {
+        Ok(json::Lenient(value)) => value.to_string(),
+        Err(why) => format!("{} bytes ({why})", spec.args.len()),
+    };
+    let policy = |spec| {
+        let (value, options) = (json::spec(spec), json::options(spec));
+        let [restart, shutdown] =
+            ["restart", "shutdown"].map(|name| value[name].as_str().unwrap_or_default().to_owned());
+        [restart, format!("shutdown {shutdown}")].into_iter().chain(options).collect::<Vec<_>>().join(", ")
+    };
+    let details = [
+        ("kind", info.map(|info| info.kind.to_string())),
+        ("node", run.and_then(|run| run.node.as_deref()).map(str::to_owned)),
+        ("uptime", run.filter(|run| run.state == haulout::ChildState::Running).and_then(|run| run.since).map(age)),
+        ("epoch", run.map(|run| run.epoch.to_string())),
+        ("restarts", run.map(|run| format!("{} on this node", run.restarts))),
+        ("last error", run.and_then(|run| run.last_error.as_deref()).map(str::to_owned)),
+        ("spec", spec.map(policy)),
+        ("arguments", spec.map(arguments)),
+        ("inbox", description.inbox_len.map(|len| format!("{len} waiting"))),
+        (
+            "saved state",
+            description.saved_bytes.map(|bytes| if bytes == 0 { "none".into() } else { format!("{bytes} bytes") }),
+        ),
+    ];
+    details.into_iter().filter_map(|(name, value)| Some(row![name, value?])).collect()
+}

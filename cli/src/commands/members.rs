@@ -1,0 +1,164 @@
+//! The commands about members: `plan`, `drain`, `undrain` and `metrics`.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::time::Duration;
+
+use haulout::admin::{DrainProgress, Plan, PlannedMove};
+use haulout::{AdminError, Client};
+use serde_json::{Value, json};
+use tokio::time::{Instant, sleep};
+
+use crate::arguments;
+use crate::context::Context;
+use crate::failure::{Exit, Failure, Result};
+use crate::output::{Output, children, row};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+const REPORT_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Returns a client of a scope that a node has joined. If there is none, its requests fail with the names of the members.
+async fn client_with(context: &Context, node: &str) -> Result<Client> {
+    let mut last = None;
+    for client in context.clients("command line").await? {
+        if client.members().await?.iter().any(|member| *member.name == *node) {
+            return Ok(client);
+        }
+        last = Some(client);
+    }
+    last.ok_or_else(|| Failure::usage("there is no scope"))
+}
+
+pub(super) async fn plan(context: &Context, arguments::Plan { without, with, like }: arguments::Plan) -> Result {
+    let (clients, mut rosters, mut plans) = (context.clients("command line").await?, Vec::new(), Vec::new());
+    let mut standbys = BTreeSet::new();
+    for client in &clients {
+        let members = client.members().await?;
+        standbys.extend(members.iter().filter(|it| it.waits_for_place).map(|it| it.name.to_string()));
+        rosters.push(members.iter().map(|member| member.name.to_string()).collect::<Vec<_>>());
+    }
+    // A node need not be in every scope. One that is in none is left for the first scope to report.
+    let is_known = |name: &String| rosters.iter().any(|names| names.contains(name));
+    for (client, names) in clients.iter().zip(&rosters) {
+        let applies = |name: &&String| names.contains(name) || !is_known(name);
+        let mut plan = without.iter().filter(applies).fold(Plan::default(), Plan::without);
+        if like.iter().all(|like| applies(&like)) {
+            plan = like.iter().fold(with.iter().fold(plan, Plan::with), Plan::like);
+        }
+        plans.push((client.scope(), client.plan(plan).await?));
+    }
+    if context.out.is_json {
+        let child = |it: &PlannedMove| json!({"id": it.id.to_string(), "kind": it.kind, "from": it.from, "to": it.to});
+        let scope = |(scope, moves): &(&str, Vec<_>)| json!({"scope": scope, "moves": moves.iter().map(child).collect::<Value>()});
+        context.out.json(&json!({"scopes": plans.iter().map(scope).collect::<Value>()}))?;
+    } else {
+        plans.iter().try_for_each(|(scope, moves)| print_plan(&context.out, scope, moves))?;
+    }
+    if !without.is_empty() && !standbys.is_empty() {
+        context.out.note(format_args!(
+            "This is the plan for a drain or a crash. A node that leaves passes all its children to a member on standby: {}.",
+            Vec::from_iter(standbys).join(", ")
+        ));
+    }
+    Ok(Exit::attention_if(plans.iter().flat_map(|(_, moves)| moves).any(|it| it.to.is_none())))
+}
+
+/// Prints the summary last, where a long list does not scroll it away.
+fn print_plan(out: &Output, scope: &str, moves: &[PlannedMove]) -> io::Result<()> {
+    let (moving, stuck): (Vec<_>, Vec<_>) = moves.iter().partition(|it| it.to.is_some());
+    let child = |it: &&PlannedMove| {
+        row![it.id, it.kind, it.from.as_deref().unwrap_or("-"), it.to.as_deref().unwrap_or("nowhere")]
+    };
+    if !moves.is_empty() {
+        out.table(
+            0,
+            &[row!["ID", "KIND", "FROM", "TO"]]
+                .into_iter()
+                .chain(moving.iter().chain(&stuck).map(child))
+                .collect::<Vec<_>>(),
+        )?;
+    }
+    let mut shares = BTreeMap::<_, usize>::new();
+    moving.iter().filter_map(|it| it.to.as_ref()).for_each(|to| *shares.entry(to).or_default() += 1);
+    let shares = shares.iter().map(|(node, count)| format!("{count} to {node}")).collect::<Vec<_>>().join(", ");
+    out.text(format_args!(
+        "In {scope}, {} would move{}{shares}.",
+        children(moving.len()),
+        if moving.is_empty() { "" } else { ": " }
+    ))?;
+    if !stuck.is_empty() {
+        out.text(format_args!(
+            "{} can't move, and would keep running after a drain, or stop with the node.",
+            children(stuck.len())
+        ))?;
+    }
+    Ok(())
+}
+
+pub(super) async fn drain(context: &Context, node: &str, timeout: Duration) -> Result {
+    let (client, out) = (client_with(context, node).await?, &context.out);
+    let (mut progress, began) = (client.drain(node).await?, Instant::now());
+    let mut reported = None;
+    while progress.is_drained && progress.moving > 0 && began.elapsed() < timeout {
+        if reported.is_none_or(|(at, left): (Instant, _)| at.elapsed() >= REPORT_INTERVAL && left != progress.moving) {
+            out.note(format_args!("Draining {node}: {} still to move.", children(progress.moving)));
+            reported = Some((Instant::now(), progress.moving));
+        }
+        sleep(POLL_INTERVAL).await;
+        match client.drain_progress(node).await {
+            // It is busy stopping its children.
+            Err(AdminError::Unanswered { .. }) => {}
+            answer => progress = answer?,
+        }
+    }
+    if !progress.is_drained {
+        return Err(Failure::new(Exit::Refused, format_args!("{node} was undrained or restarted meanwhile")));
+    }
+    print_drain(out, node, &progress)?;
+    Ok(Exit::attention_if(progress.moving + progress.stuck_count > 0))
+}
+
+fn print_drain(
+    out: &Output,
+    node: &str,
+    DrainProgress { moving, stuck, stuck_count, .. }: &DrainProgress,
+) -> io::Result<()> {
+    if out.is_json {
+        let stuck: Value =
+            stuck.iter().map(|it| json!({"scope": it.scope, "id": it.id.to_string(), "reason": it.reason})).collect();
+        return out.json(&json!({"node": node, "moving": moving, "stuck_count": stuck_count, "stuck": stuck}));
+    }
+    match moving {
+        0 => out.text(format_args!("{node} is drained, until `haulout undrain` or its next start."))?,
+        _ => out.text(format_args!("{node} is still draining, with {} to move.", children(*moving)))?,
+    }
+    if *stuck_count > 0 {
+        out.text(format_args!("It still runs {} that can't move:", children(*stuck_count)))?;
+        out.table(2, &stuck.iter().map(|it| row![it.scope, it.id, it.reason]).collect::<Vec<_>>())?;
+    }
+    if *stuck_count > stuck.len() {
+        out.text(format_args!("and {} more, which `haulout children --node` lists.", stuck_count - stuck.len()))?;
+    }
+    Ok(())
+}
+
+pub(super) async fn undrain(context: &Context, node: &str) -> Result {
+    client_with(context, node).await?.undrain(node).await?;
+    context.out.either(
+        &json!({"node": node, "result": "undrained"}),
+        format_args!("{node} is not drained, and takes its share of the children."),
+    )?;
+    Ok(Exit::Fine)
+}
+
+pub(super) async fn metrics(context: &Context, node: &str) -> Result {
+    let text = client_with(context, node).await?.metrics_of(node).await?;
+    if context.out.is_json {
+        let samples = text.lines().filter(|line| !line.starts_with('#')).filter_map(|line| line.rsplit_once(' '));
+        let samples = samples.map(|(series, value)| (series.to_owned(), value.parse().unwrap_or(Value::Null)));
+        context.out.json(&Value::Object(samples.collect()))?;
+    } else {
+        text.lines().try_for_each(|line| context.out.unwrapped(line))?;
+    }
+    Ok(Exit::Fine)
+}

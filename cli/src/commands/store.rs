@@ -1,0 +1,108 @@
+//! The commands that use the database and no node: `state` and `store`.
+
+mod export;
+mod import;
+
+use base64ct::{Base64, Encoding};
+use haulout::{SavedStates, Store};
+use haulout_console::json::Lenient;
+use serde_json::json;
+
+use crate::arguments::{self, Database, State};
+use crate::context::{Context, only};
+use crate::failure::{Exit, Failure, Result};
+
+/// Connects to a store. Unless it `may_create` one, a mistyped path is an error and not an empty store.
+async fn connect(Database { store }: Database, may_create: bool) -> Result<Store> {
+    let from_env =
+        || ["HAULOUT_STORE", "DATABASE_URL"].into_iter().filter_map(std::env::var_os).find(|url| !url.is_empty());
+    let Some(url) = store.or_else(|| from_env()?.into_string().ok()) else {
+        return Ok(Store::from_env().await?);
+    };
+    let path = url.trim().strip_prefix("sqlite:").map(|path| path.strip_prefix("//").unwrap_or(path));
+    match path.filter(|path| !may_create && !std::path::Path::new(path).exists()) {
+        Some(path) => Err(Failure::usage(format_args!("there is no SQLite file {path}"))),
+        None => Ok(Store::connect(url).await?),
+    }
+}
+
+/// Returns the scope that `--scope` names, or else all that the cluster has in the store.
+async fn scopes(context: &Context, store: &Store, cluster: &str) -> Result<Vec<String>> {
+    let scopes = store.scopes(cluster).await?;
+    match context.scope() {
+        _ if scopes.is_empty() => Err(Failure::new(
+            Exit::NotFound,
+            format_args!(
+                "the store has nothing of the cluster {cluster}: check the URL, and the cluster's name in the configuration"
+            ),
+        )),
+        Some(scope) if scopes.iter().any(|it| it == scope) => Ok(vec![scope.into()]),
+        Some(scope) => Err(Failure::new(
+            Exit::NotFound,
+            format_args!("the store has no scope {scope}, only {}", scopes.join(", ")),
+        )),
+        None => Ok(scopes),
+    }
+}
+
+async fn states(context: &Context, database: Database) -> Result<SavedStates> {
+    let (cluster, store) = (context.config()?.cluster, connect(database, false).await?);
+    Ok(store.saved_states(&cluster, &only(scopes(context, &store, &cluster).await?)?))
+}
+
+pub(super) async fn state(context: &Context, command: State) -> Result {
+    let (out, none) = (&context.out, || Failure::new(Exit::NotFound, "this child has no saved state"));
+    match command {
+        State::Get { id, raw, database } => {
+            let state = states(context, database).await?.get(context.id(&id)?.as_bytes()).await?.ok_or_else(none)?;
+            match state.decode() {
+                _ if raw && out.is_json => out.json(&json!({"base64": Base64::encode_string(state.bytes())}))?,
+                _ if raw => out.bytes(state.bytes())?,
+                Ok(Lenient(value)) if out.is_json => out.json(&value)?,
+                Ok(Lenient(value)) => out.pretty_json(&value)?,
+                Err(why) => {
+                    return Err(Failure::new(
+                        Exit::Refused,
+                        format_args!("it can't be shown as JSON, so add --raw: {why}"),
+                    ));
+                }
+            }
+        }
+        State::Delete { id, database } => {
+            let id = context.id(&id)?;
+            states(context, database).await?.delete(id.as_bytes()).await?.then_some(()).ok_or_else(none)?;
+            out.either(
+                &json!({"id": id.to_string(), "result": "deleted"}),
+                format_args!(
+                    "The saved state of {id} is deleted. A run that has loaded it is restarted when it next saves."
+                ),
+            )?;
+        }
+    }
+    Ok(Exit::Fine)
+}
+
+pub(super) async fn store(context: &Context, command: arguments::Store) -> Result {
+    match command {
+        arguments::Store::Schema { name } => {
+            let sql = Store::schema_sql(&name)?;
+            if context.out.is_json {
+                context.out.json(&json!({"sql": sql}))?
+            } else {
+                context.out.verbatim(format!("{sql}\n").as_bytes())?
+            }
+            Ok(Exit::Fine)
+        }
+        arguments::Store::Export { database } => {
+            let (cluster, store) = (context.config()?.cluster, connect(database, false).await?);
+            export::export(&context.out, &store, &cluster, &scopes(context, &store, &cluster).await?).await
+        }
+        arguments::Store::Import { file, overwrite, from_cluster, database } => {
+            // The whole file is checked before anything is written.
+            let cluster = context.config()?.cluster;
+            let mut entries = import::read(&file, from_cluster.as_deref().unwrap_or(&cluster))?;
+            entries.retain(|(scope, _)| context.scope().is_none_or(|wanted| wanted == scope));
+            import::import(&context.out, (&connect(database, true).await?, &cluster), entries, overwrite).await
+        }
+    }
+}

@@ -1,0 +1,103 @@
+//! What every command needs: the output, the configuration, and clients for the chosen scopes.
+
+use std::net::{Ipv4Addr, Ipv6Addr};
+
+use haulout::{ChildId, Client, Config};
+use haulout_console::json;
+
+use crate::arguments::Common;
+use crate::failure::{Failure, Result};
+use crate::output::Output;
+
+pub(crate) struct Context {
+    common: Common,
+    pub(crate) out: Output,
+}
+
+#[allow(clippy::disallowed_methods, reason = "it only names the operator in the nodes' logs")]
+fn variable(name: &str) -> Option<String> {
+    std::env::var(name).ok().filter(|value| !value.is_empty())
+}
+
+/// Returns the name under which the nodes log this program's commands.
+fn operator(tool: &str) -> String {
+    let user = variable("SUDO_USER").or_else(|| variable("USER")).or_else(|| variable("USERNAME"));
+    let host = variable("HOSTNAME").or_else(|| std::fs::read_to_string("/proc/sys/kernel/hostname").ok());
+    format!("{}@{} ({tool})", user.as_deref().unwrap_or("somebody"), host.as_deref().map_or("somewhere", str::trim))
+}
+
+impl Context {
+    pub(crate) fn new(common: Common) -> Self {
+        Context { out: Output { is_json: common.json }, common }
+    }
+
+    pub(crate) fn id(&self, text: &str) -> Result<ChildId> {
+        if !self.common.hex {
+            return Ok(ChildId::new(text)?);
+        }
+        let bytes = json::from_hex(text.strip_prefix("0x").unwrap_or(text));
+        Ok(ChildId::new(
+            bytes.ok_or_else(|| Failure::usage("with --hex, the id must be pairs of hexadecimal digits"))?,
+        )?)
+    }
+
+    pub(crate) fn config(&self) -> Result<Config> {
+        haulout::doctor::program::load(self.common.config.as_deref(), crate::output::warn).map_err(Failure::usage)
+    }
+
+    /// Returns the configuration with seeds. That of a node has none if the nodes find each other through a store.
+    fn client_config(&self) -> Result<Config> {
+        let mut config = self.config()?;
+        let mut own = config.advertise.unwrap_or(config.bind);
+        if own.ip().is_unspecified() {
+            own.set_ip(if own.is_ipv4() { Ipv4Addr::LOCALHOST.into() } else { Ipv6Addr::LOCALHOST.into() });
+        }
+        if !self.common.seed.is_empty() {
+            config.seeds.clone_from(&self.common.seed);
+        } else if own.port() != 0 && !config.seeds.contains(&own.to_string()) {
+            config.seeds.push(own.to_string());
+        } else if config.seeds.is_empty() {
+            return Err(Failure::usage(
+                "no node is named: give --config FILE or --seed HOST:PORT, or set HAULOUT_SEEDS",
+            ));
+        }
+        Ok(config)
+    }
+
+    /// Returns the scope that `--scope` names.
+    pub(crate) fn scope(&self) -> Option<&str> {
+        self.common.scope.as_deref()
+    }
+
+    /// Connects to the scope that `--scope` names, or else to all.
+    pub(crate) async fn clients(&self, tool: &str) -> Result<Vec<Client>> {
+        let (config, mut clients) = (self.client_config()?, Vec::new());
+        for scope in self.scopes(&config).await? {
+            clients.push(Client::connect_as_operator(config.clone(), scope, &operator(tool)).await?);
+        }
+        Ok(clients)
+    }
+
+    /// Connects to the scope that `--scope` names, or else to the only one.
+    pub(crate) async fn client(&self) -> Result<Client> {
+        let config = self.client_config()?;
+        let scope = only(self.scopes(&config).await?)?;
+        Ok(Client::connect_as_operator(config, scope, &operator("command line")).await?)
+    }
+
+    async fn scopes(&self, config: &Config) -> Result<Vec<String>> {
+        match self.scope() {
+            Some(scope) => Ok(vec![scope.into()]),
+            None => Ok(Client::scopes(config.clone()).await?),
+        }
+    }
+}
+
+/// Returns the only scope, or asks for a choice.
+pub(crate) fn only(mut scopes: Vec<String>) -> Result<String> {
+    match scopes.pop() {
+        Some(scope) if scopes.is_empty() => Ok(scope),
+        Some(last) => Err(Failure::usage(format_args!("choose a scope with --scope: {} or {last}", scopes.join(", ")))),
+        None => Err(Failure::usage("there is no scope")),
+    }
+}

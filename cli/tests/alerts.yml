@@ -1,0 +1,17 @@
+# For `promtool test rules`: a healthy cluster raises no alert, and a split one with failing calls raises two.
+rule_files: [../../docs/deploy/alerts.yml]
+tests:
+  - interval: 1m
+    input_series:
+      - { series: 'haulout_scope_members{job="j",scope="s",node="a"}', values: 2x10 1x20 }
+      - { series: 'haulout_scope_members{job="j",scope="s",node="b"}', values: 2x10 1x20 }
+      - { series: 'haulout_calls_in_doubt_total{job="j",node="a"}', values: 0x10 0+50x20 }
+      - { series: 'haulout_calls_undelivered_total{job="j",node="a"}', values: 0+1x31 }
+      - { series: 'haulout_call_duration_seconds_count{job="j",node="a"}', values: 0+1000x31 }
+    promql_expr_test:
+      - { expr: count(ALERTS), eval_time: 10m, exp_samples: [] }
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 25m
+        exp_samples:
+          - { labels: '{alertname="HauloutClusterSplit"}', value: 1 }
+          - { labels: '{alertname="HauloutCallsFailing"}', value: 1 }

@@ -1,0 +1,166 @@
+//! What the program does with unusual clusters and wrong input.
+
+use rustix::process::Signal;
+
+use crate::cluster::{Cluster, has, until};
+use crate::service::JOBS;
+
+async fn one_node() -> Cluster {
+    Cluster::start(&[("node-a", "jobs")]).await
+}
+
+#[tokio::test]
+async fn mistakes_get_an_exit_code_and_the_remedy() {
+    let cluster = one_node().await;
+    for (line, code, phrase) in [
+        ("haulout describe nobody", 3, "no child with this id"),
+        ("haulout terminate nobody --json", 3, r#""exit_code":3"#),
+        ("haulout drain node-x", 3, "the members are node-a"),
+        ("haulout plan --with node-a", 5, "is a member already"),
+        ("haulout status --scope job", 4, "only jobs"),
+        (r#"haulout start new job '{"target": "x", "eror": "y"}'"#, 5, "unknown field `eror`"),
+        (r#"haulout start new job '{"target": 1}'"#, 5, "field `target`"),
+        ("haulout start new job \"{'target': 1}\"", 2, "plain double quotes"),
+        ("haulout start new jbo", 5, "the kinds are echo, job"),
+        ("haulout start new echo", 5, "add --raw"),
+        (r#"haulout start job-1 job '{"target": "other"}'"#, 5, "add --update to replace that (other arguments)"),
+        (r#"haulout call job-1 count '{"by": "x"}'"#, 5, "field `by`"),
+        ("HAULOUT_SEEDS= haulout status", 2, "give --config FILE or --seed"),
+        ("HAULOUT_CLUSTER=other haulout status", 4, "no node accepts this client"),
+        ("haulout state get job-1 --store sqlite:typo.db", 2, "there is no SQLite file typo.db"),
+        ("HAULOUT_CLUSTER=other haulout store export", 3, "nothing of the cluster other"),
+        ("haulout store export | HAULOUT_CLUSTER=other haulout store import -", 2, "is of the cluster \"haulout\""),
+        ("haulout --json bogus", 2, r#""exit_code":2"#),
+        ("haulout store export | head -n 3 | haulout store import -", 2, "is cut off"),
+    ] {
+        cluster.run(line).await.expect(code, &[phrase]);
+    }
+}
+
+#[tokio::test]
+async fn odd_text_is_shown_whole_and_stays_text() {
+    let cluster = one_node().await;
+    let (id, long) = (r#""$(printf 'a\033[2J\nb')""#, "x".repeat(255));
+    cluster
+        .run(&format!(r#"haulout start {id} job '{{"target": "", "error": "red \u001b[31m"}}'"#))
+        .await
+        .expect(0, &[]);
+    cluster
+        .run(&format!("haulout start {long} echo --raw && haulout start --hex ff00 echo --raw"))
+        .await
+        .expect(0, &["0xff00"]);
+    until("it is failing", async || {
+        has(&cluster.run("haulout status").await.text, r"a\u{1b}[2J\nb is failing: red \u{1b}[31m")
+    })
+    .await;
+    cluster.run(&format!("haulout describe {id}")).await.expect(0, &[r"failed: red \u{1b}[31m (", "times)"]);
+    assert!(cluster.run("haulout children").await.text.replace('\n', "").contains(&long));
+    assert_eq!(cluster.json("haulout children b").await["children"][0]["id"], "a\x1b[2J\nb");
+    cluster.run("haulout children --limit 2").await.expect(0, &["--limit leaves out 31 children"]);
+    cluster.run("printf 'some bytes' | haulout call --hex ff00 any - --raw").await.expect(0, &["some bytes"]);
+    let log = cluster.log("node-a");
+    assert!(!log.contains('\x1b') && log.contains(r"child=a\u{1b}[2J\nb") && !log.contains("scope-"), "{log}");
+    assert_eq!(log.matches(" settled").count(), 1, "{log}");
+}
+
+#[tokio::test]
+async fn a_closed_pipe_ends_the_program_quietly() {
+    let cluster = one_node().await;
+    for (line, code) in [
+        ("status", 0),
+        ("children --json", 0),
+        ("events --follow", 0),
+        ("completions bash", 0),
+        ("store schema", 0),
+        ("store export", 0),
+        ("metrics node-a", 0),
+        ("plan --without node-a", 1),
+    ] {
+        let (reader, writer) = std::io::pipe().unwrap();
+        drop(reader);
+        let mut command = cluster.shell(&format!("haulout {line}"));
+        let child = command.stdout(writer).stderr(std::process::Stdio::piped()).spawn().unwrap();
+        let output = crate::cluster::soon(line, child.wait_with_output()).await.unwrap();
+        assert_eq!((output.status.code(), &output.stderr[..]), (Some(code), &b""[..]), "{line}");
+    }
+}
+
+#[tokio::test]
+async fn scopes_are_found_on_any_node_and_drained_together() {
+    let cluster = Cluster::start(&[("node-a", "jobs,mail"), ("node-b", "jobs,mail,reports")]).await;
+    cluster.run("haulout children").await.expect(2, &["--scope: jobs, mail or reports"]);
+    cluster.run("haulout status").await.expect(0, &["Scope jobs: 30", "Scope mail: 30", "Scope reports: 0"]);
+    cluster.run("haulout start one echo --raw --scope reports").await.expect(0, &[]);
+    cluster.run("haulout plan --without node-a").await.expect(0, &["In jobs", "In mail", "In reports, 0 children"]);
+    cluster.run("haulout drain node-a").await.expect(0, &["node-a is drained"]);
+    for scope in ["jobs", "mail"] {
+        let line = format!("haulout children --scope {scope} --node node-b --condition running");
+        until("all have moved", async || {
+            cluster.json(&line).await["matched"].eq(&JOBS).then_some(()).ok_or(line.clone())
+        })
+        .await;
+    }
+}
+
+#[tokio::test]
+#[ignore = "slow"]
+async fn the_history_outlives_a_deploy_and_a_paused_node_is_named() {
+    let mut cluster = Cluster::start(&[("node-a", "jobs"), ("node-b", "jobs")]).await;
+    let (id, _) = cluster.places().await.into_iter().find(|(_, node)| node == "node-b").unwrap();
+    cluster.run(&format!("haulout restart {id}")).await.expect(0, &[]);
+    cluster.end("node-b", Signal::TERM).await;
+    cluster.add("node-c", "jobs").await;
+    cluster.settle(JOBS).await;
+    cluster
+        .run(&format!("haulout describe {id}"))
+        .await
+        .expect(0, &["node-b was told to restart by ana@", "moved here from node-b"]);
+    cluster.run("haulout events").await.expect(0, &["node-b left", "node-c joined, with version 1.4.0"]);
+
+    cluster.signal("node-c", Signal::STOP);
+    let status = cluster.run("haulout status --scope jobs").await;
+    assert!(
+        has(&status.text, "node-c does not answer").is_ok() || has(&status.text, "node-c").is_err(),
+        "{}",
+        status.text
+    );
+    until("it is declared down", async || has(&cluster.run("haulout events").await.text, "node-c was declared down"))
+        .await;
+}
+
+/// The new process has never seen the old one, and learns of it only from the lock.
+#[tokio::test]
+#[ignore = "slow"]
+async fn a_takeover_by_a_restarted_node_is_explained() {
+    let mut cluster = Cluster::start(&[("node-a", "jobs"), ("node-b", "jobs")]).await;
+    cluster.run("haulout start billing echo --raw --exclusive --label host=node-b").await.expect(0, &[]);
+    cluster.settle(JOBS + 1).await;
+    cluster.end("node-b", Signal::KILL).await;
+    until("it is missed", async || has(&cluster.run("haulout status").await.text, "Store: works node-b ")).await;
+    cluster.add("node-b", "jobs").await;
+    until("it waits", async || has(&cluster.run("haulout explain billing").await.text, "for its lock")).await;
+    cluster.run("haulout restart billing").await.expect(5, &["it waits for its lock"]);
+    cluster.settle(JOBS + 1).await;
+    cluster.run("haulout describe billing").await.expect(0, &["was taken over from node-b"]);
+    until("it is logged", async || has(&cluster.log("node-b"), "child was taken over from node-b")).await;
+    cluster.run("haulout start billing echo --raw --update").await.expect(0, &[r#""exclusive""#, "becomes []"]);
+}
+
+/// Goal: a cluster runs from an imported store, whose file a user has kept. Method: an export of the first format.
+#[tokio::test]
+async fn an_export_of_the_first_format_is_imported_whole() {
+    let cluster = one_node().await;
+    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/exports/1.jsonl");
+    cluster.run(&format!("haulout store import {file}")).await.expect(0, &["states: 1, children: 2"]);
+    cluster.settle(JOBS + 2).await;
+    cluster.run(r#"haulout call kept count '{"by": 1}'"#).await.expect(0, &[r#""total": 42"#]);
+    cluster.run("haulout describe --hex ff00").await.expect(0, &["exclusive"]);
+    cluster
+        .run(&format!("haulout store import {file}"))
+        .await
+        .expect(1, &["Unchanged: 2", "kept the store has another state"]);
+    cluster
+        .run(&format!("sed 's/\"total\":41/\"total\":7/' {file} | haulout store import -"))
+        .await
+        .expect(2, &["remove base64"]);
+}

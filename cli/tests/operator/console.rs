@@ -1,0 +1,130 @@
+//! The console: who may use it, and what its page shows.
+
+use haulout_console::{Console, Token};
+use rustix::process::Signal;
+use serde_json::{Value, json};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::process::Child;
+
+use crate::browser::Browser;
+use crate::cluster::{Cluster, soon, until};
+use crate::guide;
+
+/// Starts the console, and returns the URLs that it prints.
+async fn start(cluster: &Cluster, flags: &str) -> (Child, Value) {
+    let (process, mut lines) = cluster.spawn(&format!("haulout console --json --listen 127.0.0.1:0 {flags}"));
+    (process, serde_json::from_str(&soon("it starts", lines.next_line()).await.unwrap().unwrap()).unwrap())
+}
+
+/// Returns the address and the token in a URL.
+fn parts(url: &Value) -> (&str, &str) {
+    let (addr, rest) = url.as_str().unwrap().trim_start_matches("http://").split_once('/').unwrap();
+    (addr, rest.trim_start_matches("#token="))
+}
+
+/// Returns the status of a request. `headers` replace the usual ones.
+async fn status((addr, token): (&str, &str), request: &str, headers: &str) -> u16 {
+    let body = json!({"scope": "jobs", "action": "restart", "target": "job-1"}).to_string();
+    let headers = if headers.is_empty() { format!("host: {addr}") } else { headers.into() };
+    let mut stream = TcpStream::connect(addr).await.unwrap();
+    let head =
+        format!("{request} HTTP/1.1\r\n{headers}\r\nauthorization: Bearer {token}\r\ncontent-type: application/json");
+    stream
+        .write_all(format!("{head}\r\nconnection: close\r\ncontent-length: {}\r\n\r\n{body}", body.len()).as_bytes())
+        .await
+        .unwrap();
+    let mut line = [0; "HTTP/1.1 200".len()];
+    soon(request, stream.read_exact(&mut line)).await.unwrap();
+    String::from_utf8_lossy(&line[9..]).parse().unwrap()
+}
+
+const READ: &str = "GET /api/overview?scope=jobs";
+const CHANGE: &str = "POST /api/change";
+
+#[tokio::test]
+async fn it_is_read_only_and_private_unless_told_otherwise() {
+    let cluster = Cluster::start(&[("node-a", "jobs")]).await;
+    let (_console, urls) = start(&cluster, "").await;
+    let local = parts(&urls["url"]);
+    assert_eq!((status(local, READ, "").await, status(local, CHANGE, "").await), (200, 403));
+    assert_eq!(status(local, READ, "host: other.example").await, 403);
+    assert_eq!(status(local, READ, &format!("host: {}\r\norigin: http://other.example", local.0)).await, 403);
+
+    let (_console, urls) = start(&cluster, "--allow-changes --allow-host ops.example").await;
+    let (reader, changer) = (parts(&urls["url"]), parts(&urls["url_for_changes"]));
+    for (who, expected) in [((reader.0, ""), [200, 401, 401]), (reader, [200, 200, 401]), (changer, [200, 200, 200])] {
+        let ask = async |request| status(who, request, "host: ops.example").await;
+        assert_eq!([ask("GET /").await, ask(READ).await, ask(CHANGE).await], expected);
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs chromium"]
+async fn the_page_shows_a_crash_and_works_by_keyboard() {
+    let mut cluster = Cluster::three().await;
+    guide::find_out_why_a_child_is_unplaced(&cluster).await;
+    guide::plan_and_drain(&cluster).await;
+    let ((_console, urls), mut browser) =
+        (start(&cluster, "--allow-changes").await, Browser::start(&cluster.folder).await);
+    browser.open(urls["url_for_changes"].as_str().unwrap()).await;
+    browser.shows("report is unplaced").await;
+    browser.shows("node-c").await;
+
+    let (id, node) = guide::kill_a_node_and_read_what_happened(&mut cluster).await;
+    let cards =
+        format!("[...document.querySelectorAll('[data-child={id}]')].map((it) => it.closest('.node').dataset.node)");
+    until("the map has it elsewhere", async || {
+        browser.evaluate(&cards).await.eq(&json!([node])).then_some(()).ok_or(cards.clone())
+    })
+    .await;
+    browser.choose("Timeline").await;
+    browser.shows("ALL EVENTS").await;
+    browser.shows("node-c crashed").await;
+    browser.shows("node-b was drained by ana@").await;
+
+    browser.press(&format!("/{id}")).await;
+    browser.shows(&format!("WITH “{}” IN THE ID", id.to_uppercase())).await;
+    browser.choose(&id).await;
+    browser.shows("was taken over from node-c").await;
+    browser.choose("Restart").await;
+    browser.shows(&format!("Restart {id}?")).await;
+    browser.choose("Restart").await;
+    browser.shows("(console)").await;
+
+    let markup = "<img src=x onerror=alert(1)>";
+    cluster
+        .run(&format!(r#"haulout start '{markup}' job '{{"target": "", "error": "<b>bold</b>"}}'"#))
+        .await
+        .expect(0, &[]);
+    browser.choose("Overview").await;
+    browser.shows(&format!("{markup} is failing: <b>bold</b>")).await;
+
+    // The console's only seed goes first.
+    cluster.end("node-a", Signal::KILL).await;
+    browser.shows("node-a crashed").await;
+    cluster.end("node-b", Signal::KILL).await;
+    browser.shows("The cluster is lost").await;
+    assert_eq!(browser.errors, [Value::Null; 0]);
+}
+
+#[tokio::test]
+#[ignore = "needs chromium"]
+async fn a_mounted_console_asks_for_its_token() {
+    const SECRET: &str = "0123456789abcdef";
+    let node = haulout::Node::builder(haulout::Config::default()).start().await.unwrap();
+    let console = Console::new(Token::new(SECRET).unwrap()).scope(node.scope("jobs").join().await.unwrap());
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let addr = listener.local_addr().unwrap().to_string();
+    tokio::spawn(axum::serve(listener, axum::Router::new().nest("/ops/console", console.router())).into_future());
+    assert_eq!(status((&addr, ""), "GET /ops/console/api/scopes", "").await, 401);
+
+    let folder = Cluster::without_nodes();
+    let mut browser = Browser::start(&folder.folder).await;
+    browser.open(&format!("http://{addr}/ops/console")).await;
+    browser.shows("needs its token").await;
+    browser.press(&format!("{SECRET}\n")).await;
+    browser.shows("0 children on 1 member").await;
+    browser.shows("read-only").await;
+    assert_eq!(browser.errors, [Value::Null; 0]);
+}

@@ -1,0 +1,9 @@
+//! The program and its console, on a cluster of real processes. `HAULOUT_PROGRAM` names an installed program to test instead of this build.
+
+mod browser;
+mod cluster;
+mod commands;
+mod console;
+mod guide;
+mod monitoring;
+mod service;

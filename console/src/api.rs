@@ -1,0 +1,195 @@
+//! The routes: the page, and the JSON that it asks for.
+
+use std::sync::Arc;
+
+use axum::extract::{DefaultBodyLimit, Query, Request, State};
+use axum::http::header::{CACHE_CONTROL, CONTENT_SECURITY_POLICY, REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS};
+use axum::http::{HeaderValue, StatusCode};
+use axum::middleware::{Next, from_fn_with_state};
+use axum::response::{Html, IntoResponse, Response};
+use axum::routing::{get, post};
+use axum::{Extension, Json, Router};
+use haulout::admin::{ChildFilter, Condition, Plan};
+use haulout::{AdminError, ChildId};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use crate::guard::{Guard, Right, Token};
+use crate::json;
+use crate::overview::Scope;
+use crate::source::with_handle;
+
+/// How many children a search shows.
+const FOUND_MAX: usize = 200;
+const SCRIPT: &str = concat!(
+    include_str!("page/elements.js"),
+    include_str!("page/overview.js"),
+    include_str!("page/timeline.js"),
+    include_str!("page/children.js"),
+    include_str!("page/app.js"),
+);
+
+pub(crate) struct App {
+    pub(crate) guard: Guard,
+    pub(crate) scopes: Vec<Scope>,
+}
+
+struct Failure(StatusCode, String);
+
+type Answer = Result<Json<Value>, Failure>;
+
+impl IntoResponse for Failure {
+    fn into_response(self) -> Response {
+        (self.0, Json(json!({"error": self.1}))).into_response()
+    }
+}
+
+impl From<AdminError> for Failure {
+    fn from(error: AdminError) -> Self {
+        let status = match error {
+            AdminError::NotFound | AdminError::UnknownNode { .. } | AdminError::Spec(_) => StatusCode::NOT_FOUND,
+            AdminError::Refused(_) | AdminError::TooOld { .. } => StatusCode::CONFLICT,
+            _ => StatusCode::SERVICE_UNAVAILABLE,
+        };
+        Failure(status, error.to_string())
+    }
+}
+
+pub(crate) fn routes<S: Clone + Send + Sync + 'static>(app: Arc<App>) -> Router<S> {
+    let needing = |right| from_fn_with_state((app.clone(), right), admit);
+    Router::new()
+        .route("/", get(page).layer(needing(Right::Page)))
+        .route("/api/scopes", get(scopes).layer(needing(Right::Read)))
+        .route("/api/overview", get(overview).layer(needing(Right::Read)))
+        .route("/api/children", get(children).layer(needing(Right::Read)))
+        .route("/api/child", get(child).layer(needing(Right::Read)))
+        .route("/api/plan", get(plan).layer(needing(Right::Read)))
+        .route("/api/change", post(change).layer(needing(Right::Change)))
+        .layer(DefaultBodyLimit::max(4_096))
+        .with_state(app)
+}
+
+async fn admit(State((app, needed)): State<(Arc<App>, Right)>, request: Request, next: Next) -> Response {
+    let (mut parts, body) = request.into_parts();
+    let mut response = match app.guard.check(&parts) {
+        Ok(right) if right >= needed => {
+            parts.extensions.insert(right);
+            next.run(Request::from_parts(parts, body)).await
+        }
+        Ok(_) if needed == Right::Change && app.guard.change.is_none() => {
+            Failure(StatusCode::FORBIDDEN, "this console is read-only".into()).into_response()
+        }
+        Ok(_) => Failure(StatusCode::UNAUTHORIZED, "the token is missing or wrong".into()).into_response(),
+        Err(why) => Failure(StatusCode::FORBIDDEN, why.into()).into_response(),
+    };
+    for (name, value) in
+        [(CACHE_CONTROL, "no-store"), (X_CONTENT_TYPE_OPTIONS, "nosniff"), (REFERRER_POLICY, "same-origin")]
+    {
+        response.headers_mut().insert(name, HeaderValue::from_static(value));
+    }
+    response
+}
+
+/// One document, so that it works at any path. Only its own script and style may run.
+async fn page() -> Result<Response, Failure> {
+    let nonce = Token::random().map_err(|error| Failure(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))?;
+    let html = format!(
+        include_str!("page/index.html"),
+        nonce = nonce.expose(),
+        style = include_str!("page/style.css"),
+        script = SCRIPT
+    );
+    let policy = format!(
+        "default-src 'none'; script-src 'nonce-{0}'; style-src 'nonce-{0}'; connect-src 'self'; img-src data:; base-uri 'none'; \
+         form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'",
+        nonce.expose()
+    );
+    Ok(([(CONTENT_SECURITY_POLICY, policy)], Html(html)).into_response())
+}
+
+#[derive(Deserialize)]
+struct Parameters {
+    scope: String,
+    id: Option<String>,
+    text: Option<String>,
+    node: Option<String>,
+    condition: Option<Condition>,
+}
+
+impl App {
+    fn scope(&self, name: &str) -> Result<&Scope, Failure> {
+        let unknown = || Failure(StatusCode::NOT_FOUND, "this console does not show that scope".into());
+        self.scopes.iter().find(|scope| scope.name == name).ok_or_else(unknown)
+    }
+}
+
+/// Returns the id that is shown as this text. An id that is not UTF-8 is shown in hexadecimal.
+async fn resolve(scope: &Scope, text: &str) -> Result<ChildId, AdminError> {
+    let id = ChildId::new(text);
+    let binary = text.strip_prefix("0x").and_then(json::from_hex).and_then(|bytes| ChildId::new(bytes).ok());
+    match binary.filter(|binary| binary.to_string() == text) {
+        Some(binary) if with_handle!(scope.source, |it| it.explain(&binary).await).is_ok() => Ok(binary),
+        _ => Ok(id?),
+    }
+}
+
+async fn scopes(State(app): State<Arc<App>>, Extension(right): Extension<Right>) -> Json<Value> {
+    let names: Vec<_> = app.scopes.iter().map(|scope| &scope.name).collect();
+    Json(json!({"scopes": names, "allows_changes": app.guard.change.is_some(), "may_change": right == Right::Change}))
+}
+
+async fn overview(State(app): State<Arc<App>>, Query(query): Query<Parameters>) -> Answer {
+    Ok(Json(app.scope(&query.scope)?.overview().await?))
+}
+
+async fn children(State(app): State<Arc<App>>, Query(query): Query<Parameters>) -> Answer {
+    let mut filter = ChildFilter::default();
+    (filter.text, filter.node, filter.conditions) = (query.text, query.node, Vec::from_iter(query.condition));
+    filter.limit = Some(FOUND_MAX);
+    Ok(Json(json::found(&with_handle!(app.scope(&query.scope)?.source, |it| it.find_children(filter).await)?)))
+}
+
+async fn child(State(app): State<Arc<App>>, Query(query): Query<Parameters>) -> Answer {
+    let scope = app.scope(&query.scope)?;
+    let id = resolve(scope, &query.id.unwrap_or_default()).await?;
+    Ok(Json(json::description(&id, &with_handle!(scope.source, |it| it.describe(&id).await)?)))
+}
+
+/// Counts what draining a node would move.
+async fn plan(State(app): State<Arc<App>>, Query(query): Query<Parameters>) -> Answer {
+    let plan = Plan::default().without(query.node.unwrap_or_default());
+    let moves = with_handle!(app.scope(&query.scope)?.source, |it| it.plan(plan).await)?;
+    let stuck = moves.iter().filter(|it| it.to.is_none()).count();
+    Ok(Json(json!({"moving": moves.len() - stuck, "stuck": stuck})))
+}
+
+#[derive(Deserialize)]
+struct Change {
+    scope: String,
+    action: Action,
+    /// The id of a child, or the name of a node.
+    target: String,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Action {
+    Restart,
+    Terminate,
+    Drain,
+    Undrain,
+}
+
+async fn change(State(app): State<Arc<App>>, Json(Change { scope, action, target }): Json<Change>) -> Answer {
+    let scope = app.scope(&scope)?;
+    with_handle!(scope.source, |it| match action {
+        Action::Restart => it.restart_child(&resolve(scope, &target).await?).await?,
+        Action::Terminate => {
+            let id = resolve(scope, &target).await?;
+            it.terminate_child(&id).await.map_err(|error| Failure(StatusCode::CONFLICT, error.to_string()))?;
+        }
+        Action::Drain => drop(it.drain(&target).await?),
+        Action::Undrain => it.undrain(&target).await?,
+    });
+    Ok(Json(json!({})))
+}

@@ -1,0 +1,159 @@
+//! Decides who may read and change: the tokens, and the checks of `Host` and `Origin`.
+
+use std::fmt;
+use std::net::IpAddr;
+
+use axum::http::header::{AUTHORIZATION, HOST, ORIGIN};
+use axum::http::request::Parts;
+use axum::http::uri::Authority;
+
+const TOKEN_CHARS_MIN: usize = 16;
+
+/// A secret that a browser must present. `Debug` does not show it.
+#[derive(Clone)]
+pub struct Token(String);
+
+/// The error returned when there is no usable token.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum TokenError {
+    /// It is shorter than 16 characters, or has one that is not visible ASCII.
+    Invalid,
+    /// The operating system has no random numbers.
+    NoRandomness,
+}
+
+impl fmt::Display for TokenError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            TokenError::Invalid => "a token must have at least 16 characters, all of them visible ASCII",
+            TokenError::NoRandomness => "the operating system provides no random numbers for a token",
+        })
+    }
+}
+
+impl std::error::Error for TokenError {}
+
+impl Token {
+    /// Uses a secret as a token. White space around it is ignored, as when it was read from a file.
+    ///
+    /// # Errors
+    /// [`TokenError::Invalid`].
+    pub fn new(secret: &str) -> Result<Token, TokenError> {
+        let secret = secret.trim();
+        let is_valid = secret.len() >= TOKEN_CHARS_MIN && secret.bytes().all(|byte| byte.is_ascii_graphic());
+        is_valid.then(|| Token(secret.into())).ok_or(TokenError::Invalid)
+    }
+
+    /// Returns a new token of 128 random bits.
+    ///
+    /// # Errors
+    /// [`TokenError::NoRandomness`].
+    pub fn random() -> Result<Token, TokenError> {
+        let mut bytes = [0; 16];
+        getrandom::fill(&mut bytes).map_err(|_| TokenError::NoRandomness)?;
+        Ok(Token(format!("{:032x}", u128::from_be_bytes(bytes))))
+    }
+
+    /// Returns the secret.
+    pub fn expose(&self) -> &str {
+        &self.0
+    }
+
+    /// Takes as long wherever the first difference is.
+    fn matches(&self, given: &[u8]) -> bool {
+        let differences = self.0.bytes().zip(given).fold(0, |all, (a, b)| std::hint::black_box(all | (a ^ b)));
+        differences == 0 && given.len() == self.0.len()
+    }
+}
+
+impl fmt::Debug for Token {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Token(..)")
+    }
+}
+
+/// What a request may do.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Right {
+    /// Load the page, which contains no data.
+    Page,
+    Read,
+    Change,
+}
+
+#[derive(Debug)]
+pub(crate) struct Guard {
+    pub(crate) read: Option<Token>,
+    pub(crate) change: Option<Token>,
+    pub(crate) hosts: Vec<String>,
+}
+
+impl Guard {
+    /// Returns what a request may do, or why it is refused.
+    pub(crate) fn check(&self, request: &Parts) -> Result<Right, &'static str> {
+        let header = |name| request.headers.get(name).map(|value| value.to_str().unwrap_or_default());
+        let host = header(HOST).or(request.uri.authority().map(Authority::as_str)).unwrap_or_default();
+        if !host.parse::<Authority>().is_ok_and(|it| self.is_own(it.host()) && !host.contains('@')) {
+            return Err(
+                "this console does not serve that host name: allow it with --allow-host or Console::allow_host",
+            );
+        }
+        let is_same = |origin: &str| origin.split_once("://").is_some_and(|(_, it)| it.eq_ignore_ascii_case(host));
+        if !header(ORIGIN).is_none_or(is_same) {
+            return Err("this console does not answer pages of other sites");
+        }
+        let given =
+            header(AUTHORIZATION).and_then(|value| value.strip_prefix("Bearer ")).unwrap_or_default().as_bytes();
+        Ok(if self.change.as_ref().is_some_and(|token| token.matches(given)) {
+            Right::Change
+        } else if self.read.as_ref().is_none_or(|token| token.matches(given)) {
+            Right::Read
+        } else {
+            Right::Page
+        })
+    }
+
+    fn is_own(&self, host: &str) -> bool {
+        host.trim_start_matches('[').trim_end_matches(']').parse::<IpAddr>().is_ok()
+            || self.hosts.iter().map(String::as_str).chain(["localhost"]).any(|name| name.eq_ignore_ascii_case(host))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const READ: &str = "read-0123456789abcdef";
+    const CHANGE: &str = "change-0123456789abcdef";
+
+    fn check(headers: &[(&str, &str)]) -> Option<Right> {
+        let guard =
+            Guard { read: Token::new(READ).ok(), change: Token::new(CHANGE).ok(), hosts: vec!["ops.example".into()] };
+        let request = headers.iter().fold(axum::http::Request::builder(), |it, (name, value)| it.header(*name, *value));
+        guard.check(&request.body(()).unwrap().into_parts().0).ok()
+    }
+
+    #[test]
+    fn a_token_gives_its_right_and_a_part_of_one_gives_none() {
+        let with = |token: &str| check(&[("host", "localhost"), ("authorization", &format!("Bearer {token}"))]);
+        assert_eq!([READ, CHANGE].map(with), [Some(Right::Read), Some(Right::Change)]);
+        assert_eq!(["", &READ[..16], &format!("{READ}0")].map(with), [Some(Right::Page); 3]);
+        assert!(Token::new("short").is_err() && !format!("{:?}", Token::new(READ)).contains(READ));
+    }
+
+    #[test]
+    fn other_hosts_and_origins_are_refused() {
+        for host in ["localhost:80", "127.0.0.1:8080", "[::1]:8080", "OPS.example"] {
+            assert!(check(&[("host", host), ("origin", &format!("https://{host}"))]).is_some(), "{host}");
+        }
+        for host in
+            ["", "other.example", "localhost.other.example", "other.example@localhost", "127.0.0.1.other.example"]
+        {
+            assert_eq!(check(&[("host", host)]), None, "{host}");
+        }
+        for origin in ["null", "http://other.example", "http://localhost:81"] {
+            assert_eq!(check(&[("host", "localhost:80"), ("origin", origin)]), None, "{origin}");
+        }
+    }
+}

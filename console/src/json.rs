@@ -1,0 +1,231 @@
+//! The answers of a cluster as JSON, for the page and for `haulout --json`. Scripts rely on the names, so only add to them.
+#![allow(missing_docs, reason = "each function is named after what it converts")]
+
+use std::fmt;
+use std::time::{Duration, SystemTime};
+
+use haulout::admin::{
+    ChildDescription, ChildSummary, Condition, Counts, Explanation, FoundChildren, HistoryEntry, MemberStatus, Report,
+    ScopeStatus,
+};
+use haulout::{ChildId, Shutdown, Spec};
+use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};
+use serde_json::{Map, Number, Value, json};
+
+/// The last second that RFC 3339 can express.
+const YEAR_9999: Duration = Duration::from_secs(253_402_300_799);
+
+#[allow(clippy::disallowed_methods, reason = "it is only shown")]
+pub fn now() -> SystemTime {
+    SystemTime::now()
+}
+
+/// Formats a time in RFC 3339, in UTC and with milliseconds.
+pub fn timestamp(time: SystemTime) -> String {
+    humantime::format_rfc3339_millis(time.clamp(SystemTime::UNIX_EPOCH, SystemTime::UNIX_EPOCH + YEAR_9999)).to_string()
+}
+
+pub fn time(time: SystemTime) -> Value {
+    timestamp(time).into()
+}
+
+pub fn from_hex(text: &str) -> Option<Vec<u8>> {
+    let digits: Vec<u32> = text.chars().map(|digit| digit.to_digit(16)).collect::<Option<_>>()?;
+    digits.chunks(2).map(|pair| u8::try_from(pair[0] * 16 + pair.get(1)?).ok()).collect()
+}
+
+fn counts(counts: &Counts) -> Value {
+    Condition::ALL
+        .iter()
+        .map(|it| (it.as_str().to_owned(), json!(counts.get(it).unwrap_or(&0))))
+        .collect::<Map<_, _>>()
+        .into()
+}
+
+fn member(member: &MemberStatus) -> Value {
+    let (info, report) =
+        (&member.info, if let Report::Answered(report) = &member.report { Some(report) } else { None });
+    json!({
+        "name": info.name,
+        "addr": info.addr,
+        "instance": info.instance.to_string(),
+        "state": member.state(),
+        "version": info.version,
+        "weight": info.weight,
+        "kinds": info.kinds,
+        "labels": info.labels.iter().map(|(name, value)| (name.clone(), json!(value))).collect::<Map<_, _>>(),
+        "children": counts(&member.children),
+        "too_old": member.report == Report::TooOld,
+        "haulout": report.map(|it| &it.haulout),
+        "uptime_seconds": report.map(|it| it.uptime.as_secs_f64()),
+        "requests_taken": report.map(|it| it.requests_taken),
+        "store": report.and_then(|it| it.store.as_ref()),
+    })
+}
+
+pub fn status(status: &ScopeStatus) -> Value {
+    let problem = |it: haulout::admin::Problem| json!({"text": it.text, "child": it.child.map(|id| id.to_string())});
+    json!({
+        "scope": status.scope,
+        "answered_by": status.node,
+        "problems": status.problems().into_iter().map(problem).collect::<Value>(),
+        "members": status.members.iter().map(member).collect::<Value>(),
+        "children": counts(&status.children),
+    })
+}
+
+pub fn child(ChildSummary { info, condition, other_node, .. }: &ChildSummary) -> Value {
+    json!({
+        "id": info.id.to_string(),
+        "kind": info.kind,
+        "condition": condition,
+        "state": info.state.to_string(),
+        "node": info.node,
+        "other_node": other_node,
+        "since": info.since.map(time),
+        "epoch": info.epoch.to_string(),
+        "restarts": info.restarts,
+        "last_error": info.last_error,
+    })
+}
+
+pub fn found(found: &FoundChildren) -> Value {
+    json!({"matched": found.matched, "children": found.children.iter().map(child).collect::<Value>()})
+}
+
+pub fn explanation(explanation: &Explanation) -> Value {
+    let candidate = |it: &haulout::admin::Candidate| {
+        // A verdict with details is an object with one key.
+        let verdict = json!(it.verdict);
+        let name = verdict.as_object().and_then(|it| it.keys().next()).map_or(verdict.clone(), |name| json!(name));
+        json!({"node": it.node, "verdict": name, "text": it.verdict.to_string()})
+    };
+    json!({
+        "child": child(&explanation.child),
+        "summary": explanation.summary,
+        "since": explanation.since.map(time),
+        "candidates": explanation.candidates.iter().map(candidate).collect::<Value>(),
+    })
+}
+
+pub fn entry(entry: &HistoryEntry) -> Value {
+    json!({
+        "at": time(entry.at),
+        "node": entry.node,
+        "event": entry.event,
+        "child": entry.child.as_ref().map(ToString::to_string),
+        "kind": entry.kind,
+        "count": entry.count,
+        "member": entry.member,
+        "detail": entry.detail,
+        "text": if entry.child.is_some() { entry.predicate() } else { entry.to_string() },
+    })
+}
+
+/// Returns the options of a spec in words.
+pub fn options(spec: &Spec) -> Vec<String> {
+    let flags = [
+        (spec.is_exclusive(), "exclusive"),
+        (spec.is_on_demand(), "on demand"),
+        (spec.stays(), "staying"),
+        (spec.keeps_state(), "keeps its state"),
+        (spec.inits_first(), "init first"),
+    ];
+    let flags = flags.into_iter().filter(|(is_set, _)| *is_set).map(|(_, name)| name.to_owned());
+    flags
+        .chain(spec.group().map(|name| format!("in the group {name}")))
+        .chain(spec.waits_for_node().map(|wait| format!("waits {} for its node", humantime::format_duration(wait))))
+        .chain(Some(spec.leave_stage()).filter(|stage| *stage != 0).map(|stage| format!("leave stage {stage}")))
+        .chain(spec.required_labels().map(|(name, value)| format!("needs {name}={value}")))
+        .collect()
+}
+
+pub fn spec(spec: &Spec) -> Value {
+    let shutdown = match spec.shutdown {
+        Shutdown::Timeout(timeout) => humantime::format_duration(timeout).to_string(),
+        Shutdown::Brutal => "brutal".into(),
+        Shutdown::Infinity => "infinity".into(),
+    };
+    json!({"kind": spec.kind, "restart": spec.restart, "shutdown": shutdown, "options": options(spec), "argument_bytes": spec.args.len()})
+}
+
+pub fn description(id: &ChildId, description: &ChildDescription) -> Value {
+    let arguments = description.spec.as_ref().map(|_| description.arguments::<Lenient>());
+    let (arguments, error) =
+        arguments.map_or((None, None), |it| (it.clone().ok().map(|it| it.0), it.err().map(|it| it.to_string())));
+    json!({
+        "id": id.to_string(),
+        "explanation": description.explanation.as_ref().map(explanation),
+        "spec": description.spec.as_ref().map(|it| spec(it.spec())),
+        "arguments": arguments,
+        "arguments_error": error,
+        "inbox": description.inbox_len,
+        "saved_bytes": description.saved_bytes,
+        "history": description.history.iter().map(entry).collect::<Value>(),
+        "missing": description.missing,
+    })
+}
+
+/// Any value as JSON would have it: keys become text, and bytes a list of numbers. What JSON can't express is an error.
+#[derive(Clone, Debug)]
+pub struct Lenient(pub Value);
+
+impl<'de> Deserialize<'de> for Lenient {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_any(LenientVisitor).map(Lenient)
+    }
+}
+
+struct LenientVisitor;
+
+macro_rules! scalars {
+    ($($visit:ident($type:ty)),*) => { $(fn $visit<E>(self, value: $type) -> Result<Value, E> { Ok(json!(value)) })* };
+}
+
+impl<'de> Visitor<'de> for LenientVisitor {
+    type Value = Value;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a value that JSON can express")
+    }
+
+    scalars!(visit_bool(bool), visit_u64(u64), visit_i64(i64), visit_str(&str), visit_bytes(&[u8]));
+
+    fn visit_f64<E: Error>(self, value: f64) -> Result<Value, E> {
+        Number::from_f64(value)
+            .map(Value::Number)
+            .ok_or_else(|| E::custom(format_args!("JSON can't express the number {value}")))
+    }
+
+    fn visit_f32<E: Error>(self, value: f32) -> Result<Value, E> {
+        self.visit_f64(value.to_string().parse().unwrap_or(f64::NAN))
+    }
+
+    fn visit_unit<E>(self) -> Result<Value, E> {
+        Ok(Value::Null)
+    }
+
+    fn visit_none<E>(self) -> Result<Value, E> {
+        Ok(Value::Null)
+    }
+
+    fn visit_some<D: Deserializer<'de>>(self, deserializer: D) -> Result<Value, D::Error> {
+        deserializer.deserialize_any(self)
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Value, A::Error> {
+        std::iter::from_fn(|| list.next_element().transpose()).map(|it| it.map(|Lenient(value)| value)).collect()
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Value, A::Error> {
+        let mut object = Map::new();
+        while let Some((Lenient(key), Lenient(value))) = map.next_entry()? {
+            match key {
+                Value::String(key) => object.insert(key, value),
+                Value::Number(_) | Value::Bool(_) => object.insert(key.to_string(), value),
+                _ => return Err(A::Error::custom(format_args!("JSON can't express the key {key}"))),
+            };
+        }
+        Ok(object.into())
+    }
+}

@@ -1,0 +1,81 @@
+//! A live web console for haulout clusters: what needs attention, where children run, and what has happened.
+//!
+//! `haulout console` serves it for any cluster. This crate mounts it into a service's own axum router. The page is in the binary and loads
+//! nothing from other servers. It asks the cluster only while a browser shows it.
+//!
+//! ```no_run
+//! use haulout_console::{Console, Token};
+//!
+//! # fn example(supervisor: haulout::Supervisor, secret: &str) -> Result<(), haulout::BoxError> {
+//! let console = Console::new(Token::new(secret)?).scope(supervisor).allow_host("jobs.internal");
+//! let app: axum::Router = axum::Router::new().nest("/console", console.router());
+//! // Open http://jobs.internal/console#token=SECRET
+//! # Ok(()) }
+//! ```
+//!
+//! Tokens travel in a header, so serve it over TLS unless you trust the network.
+
+#[cfg(doctest)]
+#[doc = include_str!("../../docs/console.md")]
+mod console_page {}
+
+mod api;
+mod guard;
+#[doc(hidden)]
+pub mod json;
+mod overview;
+mod source;
+
+use std::sync::Arc;
+
+use axum::Router;
+
+pub use guard::{Token, TokenError};
+pub use source::Source;
+
+/// Builds the console's routes. It is read-only unless [`allow_changes`](Self::allow_changes) is called.
+#[derive(Debug)]
+#[must_use]
+pub struct Console {
+    guard: guard::Guard,
+    sources: Vec<Source>,
+}
+
+impl Console {
+    /// Creates a console that shows the cluster to browsers that have this token.
+    pub fn new(token: Token) -> Self {
+        Console { guard: guard::Guard { read: Some(token), change: None, hosts: Vec::new() }, sources: Vec::new() }
+    }
+
+    /// Creates a console that needs no token for reading. Only for a listener of its own on loopback.
+    #[doc(hidden)]
+    pub fn on_loopback() -> Self {
+        Console { guard: guard::Guard { read: None, change: None, hosts: Vec::new() }, sources: Vec::new() }
+    }
+
+    /// Adds a scope, by a supervisor or a client. Like any supervisor, the router keeps the node from leaving when the service drops its
+    /// other handles, so call `Node::leave`.
+    pub fn scope(mut self, source: impl Into<Source>) -> Self {
+        self.sources.push(source.into());
+        self
+    }
+
+    /// Lets browsers that have this token restart and terminate children, and drain nodes. It permits reading too.
+    pub fn allow_changes(mut self, token: Token) -> Self {
+        self.guard.change = Some(token);
+        self
+    }
+
+    /// Accepts requests for this host name, on any port. Without this, only `localhost` and IP addresses are accepted, so that a page on
+    /// another site can't reach the console by pointing its own name at it.
+    pub fn allow_host(mut self, name: impl Into<String>) -> Self {
+        self.guard.hosts.push(name.into());
+        self
+    }
+
+    /// Returns the routes. They work at any path.
+    pub fn router<S: Clone + Send + Sync + 'static>(self) -> Router<S> {
+        let scopes = self.sources.into_iter().map(overview::Scope::new).collect();
+        api::routes(Arc::new(api::App { guard: self.guard, scopes }))
+    }
+}

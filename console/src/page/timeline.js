@@ -1,0 +1,78 @@
+// The timeline: lanes that show when things have happened, and the events as sentences.
+
+const ROUTINE = ["started", "completed"];
+const LANES = {
+  Crashes: ["member_crashed", "member_down", "store_failed", "store_recovered"],
+  Deploys: ["member_joined", "member_left", "drained", "undrained"],
+  Moves: ["moved", "taken_over"],
+  Failures: ["failed", "declined", "ran_twice"],
+  Commands: ["start_requested", "terminated", "updated", "restart_requested", "applied"],
+};
+const MARKS = {
+  member_crashed: "failing", member_down: "failing", store_failed: "failing", failed: "failing", declined: "unplaced", ran_twice: "doubled",
+  moved: "moving", taken_over: "moving", member_joined: "running", store_recovered: "running", undrained: "running", started: "running",
+  drained: "waiting", member_left: "stopping", stopped: "stopping",
+};
+
+const mark = (entry, attributes = {}) => el(`span.cell.${MARKS[entry.event] ?? "starting"}`, attributes);
+
+// Lists events, the latest first. `names` says whether each names its child.
+function events(entries, names) {
+  const item = (entry) => {
+    const isOfMember = !entry.child && (entry.event.startsWith("member_") || entry.event.endsWith("drained"));
+    const isMove = LANES.Moves.includes(entry.event);
+    const text = isMove ? entry.text.replace("moved here", "moved") : entry.text;
+    const repeats = entry.child && entry.count > 1 && ` (${number(entry.count)} times)`;
+    const relation = isMove ? "now on" : LANES.Commands.includes(entry.event) ? "through" : "on";
+    const where = !isOfMember && entry.node && el("span.soft", ` · ${relation} ${entry.node}`);
+    const sentence = el("span", names && entry.child && [childLink(entry.child), " "], isOfMember ? el("b", text) : text, repeats, where);
+    return el("li", el("time", { datetime: entry.at, title: entry.at }, clock(entry.at)), mark(entry), sentence);
+  };
+  return entries.length ? el("ul.events", entries.toReversed().map(item)) : el("p.soft", "Nothing has been recorded.");
+}
+
+// Folds what would crowd a short list: the same failure of one child, and the children that one node has lost within seconds.
+function digest(entries) {
+  const latest = new Map();
+  const shown = [];
+  for (const entry of entries.toReversed()) {
+    const isMove = LANES.Moves.includes(entry.event);
+    const key = JSON.stringify(isMove ? [entry.event, entry.member] : [entry.event, entry.child, entry.text]);
+    const same = (isMove || (entry.event === "failed" && entry.child)) && latest.get(key);
+    if (!same || (isMove && Date.parse(same.at) - Date.parse(entry.at) > 10_000)) {
+      latest.set(key, { ...entry });
+      shown.push(latest.get(key));
+      continue;
+    }
+    same.count += entry.count;
+    if (isMove && (!same.child || same.child !== entry.child)) {
+      const verb = entry.event === "moved" ? "moved" : "were taken over";
+      Object.assign(same, { child: null, node: null, text: `${number(same.count)} children ${verb} from ${entry.member ?? "other nodes"}` });
+    }
+  }
+  return shown.reverse();
+}
+
+function lanes(timeline, until) {
+  const [from, to] = [Math.min(Date.parse(timeline[0]?.at ?? until), Date.parse(until) - 10_000), Date.parse(until)];
+  const place = (entry) => {
+    const element = mark(entry, { title: `${clock(entry.at)} ${entry.child ?? ""} ${entry.text}` });
+    element.style.left = `${Math.min(100, (100 * (Date.parse(entry.at) - from)) / (to - from)).toFixed(1)}%`;
+    return element;
+  };
+  const lane = ([name, shown]) => [
+    el("a", { href: href("timeline", { lane: name }) }, name),
+    el("div.lane", { "aria-hidden": true }, timeline.filter((entry) => shown.includes(entry.event)).map(place)),
+  ];
+  const axis = el("div.axis.soft", [0, 1, 2, 3].map((part) => el("span", clock(from + ((to - from) * part) / 4))), el("span", "now"));
+  return el("div.lanes", Object.entries(LANES).map(lane), el("span"), axis);
+}
+
+const missing = (names) => names.length > 0 && el("p.soft", `This lacks the records of ${names.join(", ")}: too old, or not answering.`);
+
+function timelinePage({ timeline, at, missing: names }, parameters) {
+  const lane = Object.hasOwn(LANES, parameters.get("lane")) && parameters.get("lane");
+  const shown = timeline.filter((entry) => !lane || LANES[lane].includes(entry.event));
+  const footer = el("p.soft", lane ? el("a", { href: href("timeline") }, "Show all events") : "These are the last 1,000 events at most.");
+  return [section("Timeline", lanes(timeline, at)), section(lane || "All events", events(shown, true), footer, missing(names))];
+}

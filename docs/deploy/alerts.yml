@@ -1,0 +1,59 @@
+# Alert rules for the metrics of `Node::prometheus_text`. ../monitoring.md explains the metrics.
+# They take the label `job` for one cluster. If you have several under one job, add the label that tells them apart to each `by`.
+groups:
+  - name: haulout
+    rules:
+      - alert: HauloutChildrenUnplaced
+        expr: max by (job, scope) (haulout_scope_children_unplaced) > 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "No node can run {{ $value }} children of {{ $labels.scope }}. See `haulout status`."
+
+      - alert: HauloutChildDown
+        expr: max by (job, scope) (haulout_scope_orphan_max_seconds) > 60
+        labels: { severity: critical }
+        annotations:
+          summary: "A child of {{ $labels.scope }} has been down for over a minute. See `haulout status`."
+
+      - alert: HauloutClusterSplit
+        expr: min by (job, scope) (haulout_scope_members) < count by (job, scope) (haulout_scope_members)
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "The nodes of {{ $labels.scope }} do not all see each other, so children may run twice. See `haulout doctor`."
+
+      - alert: HauloutStoreFailing
+        expr: max by (job, scope) (haulout_scope_store_failing) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "The store of {{ $labels.scope }} is failing. See `haulout status`."
+
+      - alert: HauloutStateLost
+        expr: sum by (job) (increase(haulout_states_lost_total[10m])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Handed-over state was lost. The log names the children."
+
+      - alert: HauloutChildrenRanTwice
+        expr: sum by (job) (increase(haulout_duplicate_seconds_total[10m])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Children have run twice, after a pause or a partition. See `haulout events`."
+
+      - alert: HauloutCallsFailing
+        expr: >-
+          sum by (job) (rate(haulout_calls_in_doubt_total[5m]) + rate(haulout_calls_undelivered_total[5m]))
+          > 0.01 * sum by (job) (rate(haulout_call_duration_seconds_count[5m]))
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "More than 1 % of the calls to children fail."
+
+      - alert: HauloutNodeLeftDrained
+        expr: haulout_drained > 0
+        for: 6h
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.node }} has been drained for six hours. See `haulout undrain`."

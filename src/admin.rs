@@ -1,0 +1,24 @@
+//! What an operator can ask a cluster: its status, why a child runs where it does, what a change would move, and what has happened.
+//!
+//! This module has the answers, as plain data. The questions are methods of `Supervisor` and `Client`, such as `status`, `explain`, `plan`,
+//! `drain` and `history`. The program `haulout` and the console are built on them.
+//!
+//! Answers show what the queried nodes know at that moment. Times are by the wall clock of the node that recorded them. Ids, errors and
+//! labels come from users, so escape them before you show them in a terminal or a page.
+//!
+//! The types are sent between nodes with their field names. New fields need a default.
+
+mod children;
+mod explanation;
+mod history;
+mod plan;
+mod status;
+
+pub use children::{ChildFilter, ChildSummary, Condition, FoundChildren};
+pub use explanation::{Candidate, Explanation, Verdict};
+pub use history::{HistoryEntry, HistoryEvent};
+pub use plan::{DrainProgress, Plan, PlannedMove, StuckChild};
+pub use status::{Counts, MemberStatus, NodeReport, Problem, Report, ScopeStatus};
+
+#[cfg(feature = "runtime")]
+pub use crate::runtime::admin::{ChildDescription, History};

@@ -1,0 +1,48 @@
+//! The errors of operators' requests.
+
+use std::sync::Arc;
+
+use thiserror::Error;
+
+use super::{SpecError, Unavailable};
+
+/// The error returned by the [operators' methods](crate::admin) of a supervisor or a client. Only `Unanswered` may have changed anything.
+#[derive(Clone, Debug, Error, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum AdminError {
+    /// No child with this id is known.
+    #[error("no child with this id is known")]
+    NotFound,
+    /// No live member of the scope has this name.
+    #[error("no member is named {name}: the members are {members}")]
+    UnknownNode {
+        /// The name.
+        name: Arc<str>,
+        /// The names of the members, separated by commas. A long list is cut, and ends with how many are left out.
+        members: Arc<str>,
+    },
+    /// The node that has to answer runs haulout 0.1.0 or 0.1.1.
+    #[error("{node} is too old to answer: upgrade haulout on that node")]
+    TooOld {
+        /// The name of the node.
+        node: Arc<str>,
+    },
+    /// A node did not answer in time, or died. It may have carried out the request. Only a restart has an effect if it is repeated.
+    #[error("{node} did not answer, and may have carried out the request: try again")]
+    Unanswered {
+        /// The name of the node.
+        node: Arc<str>,
+    },
+    /// A node has refused the request, for this reason.
+    #[error("{0}")]
+    Refused(Arc<str>),
+    /// No node accepts this client. The message lists each seed and its error. The client keeps reconnecting, so retry the request.
+    #[error("no node accepts this client: {0}")]
+    NoNode(Arc<str>),
+    /// The supervisor's own node is gone.
+    #[error(transparent)]
+    Unavailable(#[from] Unavailable),
+    /// The id or the kind is empty or too long.
+    #[error(transparent)]
+    Spec(#[from] SpecError),
+}

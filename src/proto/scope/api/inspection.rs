@@ -1,0 +1,165 @@
+//! What operators are shown of the children: their conditions, why they run where they do, and what a change of members would move.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use super::Listing;
+use super::listing::best;
+use crate::admin::{Candidate, ChildSummary, Condition, Explanation, Plan, PlannedMove, Verdict};
+use crate::proto::context::Context;
+use crate::proto::crdt::{ChildKey, Claim, ClaimState};
+use crate::proto::scope::placement::Owners;
+use crate::proto::scope::table::{Entry, Phase, has_run};
+use crate::proto::{InstanceId, Page, Rule};
+use crate::spec::{ChildId, Restart, Spec};
+use crate::status::{ChildState, NotRunning};
+
+impl Listing<'_> {
+    /// Like [`page`](Self::page), with the condition of each child.
+    pub(crate) fn summaries(self, cx: &Context, end: Option<usize>, max: usize) -> Page<ChildSummary> {
+        let (entries, next) = self.0.table.page(end, max);
+        Page { children: entries.into_iter().filter_map(|(key, entry)| self.summary(cx, key, entry)).collect(), next }
+    }
+
+    fn summary(self, cx: &Context, key: &ChildKey, entry: &Entry) -> Option<ChildSummary> {
+        let run = best(entry.claims());
+        let info = self.info(cx.now, key, entry, run)?;
+        let (owner, record) = (entry.child()?.owner(), entry.live());
+        let is_other = |(instance, claim): &(InstanceId, &Claim)| {
+            claim.state == ClaimState::Running && run.is_some_and(|(first, _)| first != *instance)
+        };
+        let (condition, other) = match (run, record) {
+            (_, None) => (Condition::Stopping, None),
+            _ if entry.claims().any(|it| is_other(&it)) => {
+                (Condition::Doubled, entry.claims().find(is_other).map(|(instance, _)| instance))
+            }
+            (Some((instance, claim)), Some(record)) => {
+                let next = owner.filter(|owner| *owner != instance && !self.stays_on(instance, &record.value.spec));
+                let condition = condition_of(cx, claim, &record.value.spec, next.is_some());
+                (condition, next.filter(|_| condition == Condition::Moving))
+            }
+            (None, Some(record)) => match info.state {
+                ChildState::Unplaced(_) => (Condition::Unplaced, None),
+                ChildState::WaitingForNode(_) => (Condition::Waiting, None),
+                _ if has_run(record) => (Condition::Moving, owner),
+                _ => (Condition::Starting, None),
+            },
+        };
+        Some(ChildSummary { info, condition, other_node: other.map(|it| self.0.roster.display_name(it)) })
+    }
+
+    /// Whether a run stays on a member, whoever owns its child.
+    fn stays_on(self, member: InstanceId, spec: &Spec) -> bool {
+        spec.restart == Restart::Temporary || spec.stays() && self.0.roster.is_eligible(member, spec)
+    }
+
+    /// Explains where a child runs. `wait` is what this node's runner knows: what the child waits for here, and since when.
+    pub(crate) fn explanation(
+        self,
+        cx: &Context,
+        key: &ChildKey,
+        wait: Option<(Option<String>, Option<u64>)>,
+    ) -> Option<Explanation> {
+        let child = self.summary(cx, key, self.0.table.entry(key)?)?;
+        let (record, not_running) = (self.0.table.live(key), self.explain(cx.now, key));
+        let candidates = record.map(|record| self.0.verdicts(key, record)).unwrap_or_default();
+        let (detail, since_ms) = wait.unwrap_or_default();
+        let summary = match (&not_running, record, detail) {
+            (_, None, _) => "it was terminated, and its last run has not ended yet".into(),
+            (Some(why @ NotRunning::Pending { .. }), _, Some(detail)) => format!("{why}, {detail}"),
+            (Some(why), ..) => why.to_string(),
+            (None, Some(record), _) => why_there(&child, &record.value.spec, &candidates),
+        };
+        let since = since_ms.and_then(|ms| SystemTime::UNIX_EPOCH.checked_add(Duration::from_millis(ms)));
+        Some(Explanation { since: child.info.since.or(since), child, summary, not_running, candidates })
+    }
+
+    /// Returns the children among up to `max` entries whose place a plan changes.
+    ///
+    /// # Errors
+    /// The reason why the plan is invalid.
+    pub(crate) fn plan(
+        self,
+        cx: &Context,
+        plan: &Plan,
+        (end, max): (Option<usize>, usize),
+    ) -> Result<Page<PlannedMove>, String> {
+        let roster = self.0.roster.assuming(plan)?;
+        let (planned, mut groups) = (Listing(Owners { roster: &roster, ..self.0 }), BTreeMap::new());
+        let (entries, next) = self.0.table.page(end, max);
+        let moves = entries.into_iter().filter_map(|(key, entry)| {
+            let (record, run) = (entry.live()?, best(entry.claims()));
+            let (spec, from) = (&record.value.spec, run.map(|(instance, _)| instance));
+            let owner = planned.0.compute_owner(key, record, &mut groups);
+            let remaining = run.filter(|(instance, _)| roster.get(*instance).is_some());
+            let stays = |(instance, claim): &(InstanceId, &Claim)| {
+                let is_up = claim.state != ClaimState::Backoff || spec.restart == Restart::Temporary;
+                owner.is_none() || is_up && planned.stays_on(*instance, spec)
+            };
+            let to = match remaining.filter(stays) {
+                Some((instance, _)) if !cx.rules.lacks(Rule::PlansKeepStayingChildren) => Some(instance),
+                _ if has_run(record) && spec.restart == Restart::Temporary => None,
+                _ => owner,
+            };
+            // A child that is on its way there anyway is not moved by the plan.
+            let is_same = to == from || from.is_none() && to == entry.child()?.owner();
+            (!is_same).then(|| PlannedMove {
+                id: key.id().clone(),
+                kind: spec.kind.clone(),
+                from: from.map(|it| self.0.roster.display_name(it)),
+                to: to.map(|it| roster.display_name(it)),
+            })
+        });
+        Ok(Page { children: moves.collect(), next })
+    }
+
+    /// Returns the children that run here among up to `max` entries, each with the reason if it can't move.
+    pub(crate) fn remaining(self, end: Option<usize>, max: usize) -> Page<(ChildId, Option<Arc<str>>)> {
+        let (entries, next) = self.0.table.page(end, max);
+        let remaining = entries.into_iter().filter(|(_, entry)| entry.runs_here()).filter_map(|(key, entry)| {
+            let run = self.0.table.run(key)?;
+            let reason = match entry.child()?.owner() {
+                _ if run.phase() == Phase::Stopping => None,
+                _ if run.spec.restart == Restart::Temporary => Some("it is temporary, and runs until it ends".into()),
+                None => Some("no other member can run it".into()),
+                Some(_) => None,
+            };
+            Some((key.id().clone(), reason))
+        });
+        Page { children: remaining.collect(), next }
+    }
+}
+
+/// Returns the condition of a child that has one run.
+fn condition_of(cx: &Context, claim: &Claim, spec: &Spec, has_other_owner: bool) -> Condition {
+    let is_recent = || Duration::from_millis(cx.wall_ms().saturating_sub(claim.since_ms)) < spec.max_restart_window;
+    match claim.state {
+        _ if claim.is_waiting_to_start() => Condition::Waiting,
+        ClaimState::Backoff => Condition::Failing,
+        _ if has_other_owner => Condition::Moving,
+        ClaimState::Stopping => Condition::Stopping,
+        ClaimState::Running if claim.last_error.is_none() || !is_recent() => Condition::Running,
+        _ if claim.last_error.is_some() => Condition::Failing,
+        _ if claim.epoch.run > 1 && claim.restarts == 0 => Condition::Moving,
+        _ => Condition::Starting,
+    }
+}
+
+/// Says why a child that is running is on its node.
+fn why_there(child: &ChildSummary, spec: &Spec, candidates: &[Candidate]) -> String {
+    let node = child.info.node.as_deref().unwrap_or("a node that is not known yet");
+    let owner = candidates.iter().find(|it| it.verdict == Verdict::Owner).map(|it| &*it.node);
+    let reason = match (child.condition, owner, spec.group()) {
+        (Condition::Doubled, ..) => format!("and also on {}", child.other_node.as_deref().unwrap_or_default()),
+        (Condition::Moving, Some(owner), _) => format!("and is about to move to {owner}"),
+        (_, None, _) => "but no member may own it now, so it can't move or fail over".into(),
+        (_, Some(owner), _) if owner != node && spec.restart == Restart::Temporary => {
+            "because a temporary child never moves".into()
+        }
+        (_, Some(owner), _) if owner != node => "because it stays on the node on which it has started".into(),
+        (_, _, Some(group)) => format!("because the group {group} is spread evenly"),
+        _ => "the first candidate that can run it".into(),
+    };
+    format!("it runs on {node}, {reason}")
+}

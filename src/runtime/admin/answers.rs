@@ -1,0 +1,246 @@
+//! How a node answers each request, from what it knows itself. An error is the reason of a refusal.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::requests::*;
+use crate::admin::{
+    ChildSummary, Condition, Counts, DrainProgress, Explanation, HistoryEntry, MemberStatus, NodeReport, PlannedMove,
+    Report, ScopeStatus, StuckChild,
+};
+use crate::error::Unavailable;
+use crate::proto::rpc::Target;
+use crate::proto::{Command, Node, Page, Reply, ScopeId, Time};
+use crate::runtime::api::node::unexpected;
+use crate::runtime::api::supervisor::PEEKED_MAX;
+use crate::runtime::child::kinds::Conversions;
+use crate::runtime::driver::LoopAccess;
+use crate::runtime::rpc::Dispatcher;
+use crate::spec::{ARGS_BYTES_MAX, Kind, Spec};
+use crate::status::StoreStatus;
+
+/// About how many items one part of a list has.
+const PART_MAX: usize = 4_096;
+const EXAMPLES_MAX: usize = 100;
+const STUCK_MAX: usize = 10_000;
+const NOT_READY: &str = "the node has not settled in this scope, or has left it: try again";
+
+type Answer<T> = Result<T, String>;
+
+pub(super) struct Answers<'a>(pub(super) &'a Arc<Dispatcher>);
+
+impl Answers<'_> {
+    async fn read<T: Send + 'static>(&self, read: impl Fn(&Node) -> Option<T> + Clone + Send + 'static) -> Answer<T> {
+        self.0.read(read).await.flatten().ok_or_else(|| NOT_READY.into())
+    }
+
+    async fn in_loop<T: Send + 'static>(&self, act: impl FnOnce(LoopAccess<'_>) -> T + Send + 'static) -> Answer<T> {
+        self.0.in_loop(act).await.map_err(|why| why.to_string())
+    }
+
+    /// Passes pages to `take` until it returns `false` or none is left, and returns where the next one begins. Each page holds the
+    /// protocol loop up only briefly.
+    async fn walk<T: Send + 'static>(
+        &self,
+        mut end: Option<usize>,
+        page: impl Fn(&Node, Option<usize>) -> Option<Answer<Page<T>>> + Clone + Send + 'static,
+        mut take: impl FnMut(Vec<T>) -> bool,
+    ) -> Answer<Option<usize>> {
+        loop {
+            let page = page.clone();
+            let Page { children, next } = self.read(move |node| page(node, end)).await??;
+            end = next;
+            if !take(children) || end.is_none() {
+                return Ok(end);
+            }
+            tokio::task::yield_now().await;
+        }
+    }
+
+    async fn part<T>(&self, items: Vec<T>, left_out: usize, next: Option<usize>) -> Answer<Part<T>> {
+        Ok(Part { by: self.read(|node| Some(node.identity().instance)).await?, items, left_out, next })
+    }
+
+    pub(super) async fn scopes(&self, _: ListScopes) -> Answer<Scopes> {
+        self.read(|node| {
+            let others = node.active().into_iter().map(|it| it.instance).filter(|it| node.answers_operators(*it));
+            Some(Scopes { names: node.scope_names(), addr: node.identity().addr, others: others.collect() })
+        })
+        .await
+    }
+
+    pub(super) async fn members(&self, ListMembers { scope }: ListMembers) -> Answer<Vec<Member>> {
+        let member =
+            |node: &Node, info: crate::MemberInfo| Member { can_answer: node.answers_operators(info.instance), info };
+        self.read(move |node| Some(node.members(scope).into_iter().map(|info| member(node, info)).collect())).await
+    }
+
+    pub(super) async fn survey(&self, Survey { scope }: Survey) -> Answer<ScopeStatus> {
+        let (mut children, mut by_node, mut examples) = (Counts::new(), BTreeMap::<_, Counts>::new(), Vec::new());
+        let count = |page: Vec<ChildSummary>| {
+            for child in page {
+                let count = children.entry(child.condition).or_default();
+                *count += 1;
+                let doubled_on = child.other_node.as_ref().filter(|_| child.condition == Condition::Doubled);
+                for node in child.info.node.iter().chain(doubled_on) {
+                    *by_node.entry(node.clone()).or_default().entry(child.condition).or_default() += 1;
+                }
+                if child.condition != Condition::Running && *count <= EXAMPLES_MAX {
+                    examples.push(child);
+                }
+            }
+            true
+        };
+        self.walk(None, move |node, end| node.summaries(scope, end, PEEKED_MAX).map(Ok), count).await?;
+        examples.sort_by(|a, b| (a.condition, &a.info.id).cmp(&(b.condition, &b.info.id)));
+        let status = |Member { info, can_answer }| MemberStatus {
+            children: by_node.remove(&info.name).unwrap_or_default(),
+            report: if can_answer { Report::Silent } else { Report::TooOld },
+            info,
+        };
+        let members = self.members(ListMembers { scope }).await?.into_iter().map(status).collect();
+        let name_of = move |node: &Node| node.scope_names().into_iter().find(|name| ScopeId::of(name) == scope);
+        let (scope, node) = self.read(move |node| Some((name_of(node)?, node.name().into()))).await?;
+        Ok(ScopeStatus { scope, node, members, children, examples })
+    }
+
+    pub(super) async fn report(&self, GetReport { scope }: GetReport) -> Answer<NodeReport> {
+        let (stats, store) =
+            self.read(move |node| Some((node.measured_scope(scope)?, node.store_status(scope)))).await?;
+        let mut calls = crate::Stats::default();
+        self.0.measure(&mut calls);
+        Ok(NodeReport {
+            haulout: env!("CARGO_PKG_VERSION").into(),
+            uptime: self.0.with(|_, now| now.since(Time::ZERO)),
+            requests_taken: calls.requests_taken,
+            kinds_declined: stats.kinds_declined,
+            has_store_problem: store
+                .as_ref()
+                .is_some_and(|it| !matches!(it, StoreStatus::Durable | StoreStatus::Starting)),
+            store: store.map(|status| status.to_string().into()),
+        })
+    }
+
+    pub(super) async fn metrics(&self, _: GetMetrics) -> Answer<String> {
+        Ok(self.in_loop(|access| access.snapshot()).await?.to_string())
+    }
+
+    pub(super) async fn find(&self, Find { scope, filter, end }: Find) -> Answer<Part<ChildSummary>> {
+        let (limit, mut found, mut left_out) = (filter.limit.filter(|limit| *limit <= PART_MAX), Vec::new(), 0);
+        let take = |page: Vec<ChildSummary>| {
+            found.extend(page.into_iter().filter(|child| filter.matches(child)));
+            let Some(limit) = limit else { return found.len() < PART_MAX };
+            if found.len() > limit {
+                found.select_nth_unstable_by(limit, |a, b| a.info.id.cmp(&b.info.id));
+                left_out += found.drain(limit..).len();
+            }
+            true
+        };
+        let next = self.walk(end, move |node, end| node.summaries(scope, end, PEEKED_MAX).map(Ok), take).await?;
+        self.part(found, left_out, next).await
+    }
+
+    pub(super) async fn plan(&self, ComputePlan { scope, plan, end }: ComputePlan) -> Answer<Part<PlannedMove>> {
+        let (plan, mut moves) = (Arc::new(plan), Vec::new());
+        let take = |page| {
+            moves.extend::<Vec<_>>(page);
+            moves.len() < PART_MAX
+        };
+        let next = self.walk(end, move |node, end| node.plan(scope, &plan, end, PEEKED_MAX), take).await?;
+        self.part(moves, 0, next).await
+    }
+
+    pub(super) async fn explain(&self, Explain { scope, id }: Explain) -> Answer<Option<Explanation>> {
+        self.read(move |node| node.explanation(scope, &id)).await
+    }
+
+    pub(super) async fn spec(&self, GetSpec { scope, id }: GetSpec) -> Answer<Option<Spec>> {
+        self.read(move |node| Some(node.spec(scope, &id).map(Arc::unwrap_or_clone))).await
+    }
+
+    pub(super) async fn saved_bytes(&self, GetSavedBytes { scope, id }: GetSavedBytes) -> Answer<Option<usize>> {
+        let Some(states) = self.in_loop(move |access| access.saved_states(scope)).await? else { return Ok(None) };
+        let state = states.get(id.as_bytes()).await.map_err(|error| error.to_string())?;
+        Ok(Some(state.map_or(0, |state| state.bytes().len())))
+    }
+
+    pub(super) async fn story(&self, GetStory { scope, id }: GetStory) -> Answer<(Vec<HistoryEntry>, Option<usize>)> {
+        let inbox = self.0.with(|calls, _| calls.inbox_len(&Target::new(scope, id.clone())));
+        Ok((self.in_loop(move |access| access.histories().story(scope, &id)).await?, inbox))
+    }
+
+    async fn conversions(&self, scope: ScopeId, kind: Kind) -> Answer<Conversions> {
+        let name = kind.clone();
+        match self.in_loop(move |access| access.conversions(scope, &kind)).await? {
+            Some(Some(conversions)) => Ok(conversions),
+            Some(None) => {
+                Err(format!("children of kind {name} take raw bytes, and have no type to convert them through"))
+            }
+            None => Err(format!("the node has not registered the kind {name}")),
+        }
+    }
+
+    pub(super) async fn show_arguments(&self, ShowArguments { scope, spec }: ShowArguments) -> Answer<Bytes> {
+        self.conversions(scope, spec.kind.clone()).await?.show(&spec).map(Bytes::from)
+    }
+
+    pub(super) async fn convert_arguments(&self, request: ConvertArguments) -> Answer<Spec> {
+        if request.arguments.len() > 4 * ARGS_BYTES_MAX {
+            return Err(format!("arguments are limited to {ARGS_BYTES_MAX} bytes"));
+        }
+        self.conversions(request.scope, request.kind).await?.spec(&request.arguments)
+    }
+
+    async fn command(&self, command: Command, by: Option<Arc<str>>) -> Answer<Reply> {
+        self.0.command_by(command, None, by).await.map_err(|why: Unavailable| why.to_string())
+    }
+
+    pub(super) async fn restart(&self, Restart { scope, id, by }: Restart) -> Answer<()> {
+        match self.command(Command::Restart { scope, id }, by).await? {
+            Reply::Restarting(result) => result.map_err(|why| format!("the child was not restarted, because {why}")),
+            other => Err(unexpected(other).to_string()),
+        }
+    }
+
+    pub(super) async fn drain(&self, Drain { is_drained, by }: Drain) -> Answer<DrainProgress> {
+        if let Some(is_drained) = is_drained {
+            self.command(Command::Drain { is_drained }, by).await?;
+        }
+        let mut progress = DrainProgress::default();
+        for name in self.read(|node| Some(node.scope_names())).await? {
+            let (scope, none) = (ScopeId::of(&name), || Page { children: Vec::new(), next: None });
+            let count = |page: Vec<_>| {
+                for (id, reason) in page {
+                    let Some(reason) = reason else {
+                        progress.moving += 1;
+                        continue;
+                    };
+                    progress.stuck_count += 1;
+                    if progress.stuck.len() < STUCK_MAX {
+                        progress.stuck.push(StuckChild { scope: name.clone(), id, reason });
+                    }
+                }
+                true
+            };
+            self.walk(
+                None,
+                move |node, end| Some(Ok(node.remaining(scope, end, PEEKED_MAX).unwrap_or_else(none))),
+                count,
+            )
+            .await?;
+        }
+        let (is_drained, states) = self.read(|node| Some((node.is_drained(), node.states_in_transfer()))).await?;
+        progress.stuck.sort_by(|a, b| (&a.scope, &a.id).cmp(&(&b.scope, &b.id)));
+        Ok(DrainProgress { is_drained, moving: progress.moving + states, ..progress })
+    }
+
+    pub(super) async fn timeline(&self, GetTimeline { scope, after }: GetTimeline) -> Answer<(Vec<HistoryEntry>, u64)> {
+        self.in_loop(move |access| access.histories().timeline(scope, after)).await
+    }
+
+    pub(super) async fn inherit(&self, Inherit { scope, legacy }: Inherit) -> Answer<()> {
+        self.in_loop(move |access| access.histories().inherit(scope, legacy)).await
+    }
+}

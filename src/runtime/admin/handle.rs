@@ -1,0 +1,265 @@
+//! Asks nodes, and combines their answers. The *home* node is a supervisor's own node, or the one to which a client is connected.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use tokio::task::JoinSet;
+
+use super::requests::*;
+use crate::admin::{ChildFilter, DrainProgress, Explanation, FoundChildren, Plan, PlannedMove, Report, ScopeStatus};
+use crate::error::{AdminError, CallError, ClientError, InDoubt, Undelivered};
+use crate::proto::InstanceId;
+use crate::proto::rpc::Target;
+use crate::runtime::codec::dynamic;
+use crate::runtime::rpc::{Access, CALL_TIMEOUT, Request};
+use crate::spec::{ChildId, ChildSpec, Kind, sort_by_id};
+use crate::status::{MemberInfo, NotRunning};
+
+/// How long a member may take if its answer is one of many. A paused one must not hold up the others for long.
+pub(super) const BRIEF_TIMEOUT: Duration = Duration::from_secs(1);
+/// How often a list is begun. It starts over when a client switches to another node.
+const LISTINGS_MAX: usize = 3;
+/// How many members an error names.
+const NAMED_MAX: usize = 20;
+
+/// The means to ask the nodes of a scope.
+#[derive(Clone, Debug)]
+pub(in crate::runtime) struct Admin {
+    pub(in crate::runtime) access: Access,
+    /// The home node, unless this is a client.
+    pub(in crate::runtime) home: Option<InstanceId>,
+    /// Who asks, unless it is the service on the home node.
+    pub(in crate::runtime) by: Option<Arc<str>>,
+}
+
+fn error_of(node: &str, error: CallError) -> AdminError {
+    match error {
+        CallError::Undelivered(Undelivered::Refused(why)) => AdminError::Refused(why),
+        CallError::Undelivered(Undelivered::NoNode(why)) => AdminError::NoNode(why),
+        CallError::Undelivered(Undelivered::Unavailable(why)) => why.into(),
+        CallError::Undelivered(Undelivered::Unreadable(why)) | CallError::InDoubt(InDoubt::Unreadable(why)) => {
+            AdminError::Refused(format!("{node} runs a different version of haulout ({why})").into())
+        }
+        CallError::Undelivered(error @ Undelivered::TooLarge { .. }) => AdminError::Refused(error.to_string().into()),
+        _ => AdminError::Unanswered { node: node.into() },
+    }
+}
+
+// Asking.
+impl Admin {
+    pub(super) async fn call<R: Request>(
+        &self,
+        node: InstanceId,
+        request: R,
+        within: Duration,
+    ) -> Result<R::Reply, CallError> {
+        self.access.clone().target(Target::of_node(node)).call(request).within(within).await
+    }
+
+    /// Asks the home node. A client repeats the request once if its node was lost, so it must change nothing.
+    pub(super) async fn ask_home<R: Request + Clone>(&self, request: R) -> Result<R::Reply, AdminError> {
+        let Some(gateway) = &self.access.gateway else {
+            let home = self.home.unwrap_or(InstanceId::LOWEST);
+            return self.call(home, request, CALL_TIMEOUT).await.map_err(|error| error_of("this node", error));
+        };
+        let reply = match gateway.ask(request.clone(), CALL_TIMEOUT).await {
+            Err(ClientError::Unanswered) => gateway.ask(request, CALL_TIMEOUT).await,
+            reply => reply,
+        };
+        reply.map_err(|error| match error {
+            ClientError::Refused(why) => AdminError::Refused(why),
+            ClientError::NoNode(why) => AdminError::NoNode(why),
+            _ => AdminError::Unanswered { node: "this client's node".into() },
+        })
+    }
+
+    pub(super) async fn ask<R: Request>(&self, member: &Member, request: R) -> Result<R::Reply, AdminError> {
+        if !member.can_answer {
+            return Err(AdminError::TooOld { node: member.info.name.clone() });
+        }
+        self.call(member.info.instance, request, CALL_TIMEOUT).await.map_err(|error| error_of(&member.info.name, error))
+    }
+
+    /// Asks nodes at once, and returns the answers that arrive within [`BRIEF_TIMEOUT`].
+    pub(super) async fn ask_each<R: Request>(
+        &self,
+        requests: impl IntoIterator<Item = (InstanceId, R)>,
+    ) -> BTreeMap<InstanceId, R::Reply> {
+        let mut calls = JoinSet::new();
+        for (node, request) in requests {
+            let admin = self.clone();
+            let call = async move { admin.call(node, request, BRIEF_TIMEOUT).await.ok().map(|reply| (node, reply)) };
+            calls.spawn_on(call, self.access.dispatcher.runtime());
+        }
+        let mut answers = BTreeMap::new();
+        while let Some(ended) = calls.join_next().await {
+            answers.extend(ended.ok().flatten());
+        }
+        answers
+    }
+
+    /// Returns all parts of a list, and how many items were left out.
+    async fn list<T, R>(&self, request: impl Fn(Option<usize>) -> R) -> Result<(Vec<T>, usize), AdminError>
+    where
+        R: Request<Reply = Part<T>> + Clone,
+    {
+        'anew: for _ in 0..LISTINGS_MAX {
+            let mut all = self.ask_home(request(None)).await?;
+            while all.next.is_some() {
+                let more = self.ask_home(request(all.next)).await?;
+                if more.by != all.by || more.next >= all.next {
+                    continue 'anew;
+                }
+                all.items.extend(more.items);
+                all.next = more.next;
+            }
+            return Ok((all.items, all.left_out));
+        }
+        Err(AdminError::Unanswered { node: "this client's node".into() })
+    }
+}
+
+// Members.
+impl Admin {
+    /// Returns the names of all scopes, each with the addresses of its members that have answered.
+    pub(in crate::runtime) async fn scopes(&self) -> Result<BTreeMap<Arc<str>, Vec<SocketAddr>>, AdminError> {
+        let home = self.ask_home(ListScopes {}).await?;
+        let others = self.ask_each(home.others.iter().map(|node| (*node, ListScopes {}))).await;
+        let mut scopes = BTreeMap::<_, Vec<_>>::new();
+        for Scopes { names, addr, .. } in others.into_values().chain([home]) {
+            names.into_iter().for_each(|name| scopes.entry(name).or_default().push(addr));
+        }
+        Ok(scopes)
+    }
+
+    pub(super) async fn roster(&self) -> Result<Vec<Member>, AdminError> {
+        let members = self.ask_home(ListMembers { scope: self.access.scope }).await?;
+        if let Some(gateway) = &self.access.gateway {
+            gateway.learn(members.iter().filter(|it| it.can_answer).map(|it| it.info.addr).collect());
+        }
+        Ok(members)
+    }
+
+    pub(in crate::runtime) async fn members(&self) -> Result<Vec<MemberInfo>, AdminError> {
+        Ok(self.roster().await?.into_iter().map(|member| member.info).collect())
+    }
+
+    async fn member(&self, name: &str) -> Result<Member, AdminError> {
+        let members = self.roster().await?;
+        named(&members, name).cloned()
+    }
+
+    pub(super) async fn status(&self) -> Result<ScopeStatus, AdminError> {
+        let scope = self.access.scope;
+        let mut status = self.ask_home(Survey { scope }).await?;
+        let asked = status.members.iter().filter(|member| member.report == Report::Silent);
+        let mut reports =
+            self.ask_each(asked.map(|it| (it.info.instance, GetReport { scope })).collect::<Vec<_>>()).await;
+        for member in &mut status.members {
+            reports
+                .remove(&member.info.instance)
+                .into_iter()
+                .for_each(|report| member.report = Report::Answered(report));
+        }
+        Ok(status)
+    }
+
+    pub(super) async fn metrics(&self, node: &str) -> Result<String, AdminError> {
+        self.ask(&self.member(node).await?, GetMetrics {}).await
+    }
+
+    pub(super) async fn drain(&self, node: &str, is_drained: Option<bool>) -> Result<DrainProgress, AdminError> {
+        self.ask(&self.member(node).await?, Drain { is_drained, by: self.by.clone() }).await
+    }
+
+    pub(super) async fn plan(&self, plan: Plan) -> Result<Vec<PlannedMove>, AdminError> {
+        let (scope, members) = (self.access.scope, self.roster().await?);
+        plan.without.iter().chain(&plan.like).try_for_each(|name| named(&members, name).map(drop))?;
+        let (mut moves, _) = self.list(|end| ComputePlan { scope, plan: plan.clone(), end }).await?;
+        sort_by_id(&mut moves, |it| &it.id);
+        Ok(moves)
+    }
+}
+
+// Children.
+impl Admin {
+    pub(super) async fn find(&self, filter: ChildFilter) -> Result<FoundChildren, AdminError> {
+        let scope = self.access.scope;
+        let (mut children, left_out) = self.list(|end| Find { scope, filter: filter.clone(), end }).await?;
+        sort_by_id(&mut children, |child| &child.info.id);
+        let matched = children.len() + left_out;
+        children.truncate(filter.limit.unwrap_or(usize::MAX));
+        Ok(FoundChildren { children, matched })
+    }
+
+    pub(in crate::runtime) async fn explain(&self, id: ChildId) -> Result<Explanation, AdminError> {
+        let request = Explain { scope: self.access.scope, id };
+        let explanation = self.ask_home(request.clone()).await?.ok_or(AdminError::NotFound)?;
+        // Only the owner knows what a start waits for.
+        let Some(NotRunning::Pending { node }) = &explanation.not_running else { return Ok(explanation) };
+        let Ok(Member { info, can_answer: true }) = self.member(node).await else { return Ok(explanation) };
+        Ok(self.call(info.instance, request, BRIEF_TIMEOUT).await.ok().flatten().unwrap_or(explanation))
+    }
+
+    pub(super) async fn restart(&self, id: ChildId) -> Result<(), AdminError> {
+        let Explanation { child, summary, .. } = self.explain(id.clone()).await?;
+        let no_run = || AdminError::Refused(format!("the child has no run to restart: {summary}").into());
+        let member = self.member(&child.info.node.ok_or_else(no_run)?).await?;
+        self.ask(&member, Restart { scope: self.access.scope, id, by: self.by.clone() }).await
+    }
+
+    /// Asks the members that have registered a kind in turn, until one answers.
+    pub(super) async fn ask_with_kind<R: Request + Clone>(
+        &self,
+        members: &[Member],
+        kind: &Kind,
+        request: R,
+    ) -> Result<R::Reply, AdminError> {
+        let mut knowing: Vec<_> = members.iter().filter(|member| member.info.kinds.contains(kind)).collect();
+        knowing.sort_by_key(|member| (!member.can_answer, member.info.draining));
+        let mut kinds: Vec<_> = members.iter().flat_map(|it| &it.info.kinds).map(Kind::as_str).collect();
+        kinds.sort_unstable();
+        kinds.dedup();
+        let unknown = format!("no member has registered the kind {kind}: the kinds are {}", listed(kinds));
+        let mut reply = Err(AdminError::Refused(unknown.into()));
+        for member in knowing.into_iter().take(2) {
+            reply = self.ask(member, request.clone()).await;
+            if !matches!(reply, Err(AdminError::Unanswered { .. })) {
+                break;
+            }
+        }
+        reply
+    }
+
+    pub(super) async fn spec_from(&self, id: ChildId, kind: Kind, arguments: Vec<u8>) -> Result<ChildSpec, AdminError> {
+        let request = ConvertArguments { scope: self.access.scope, kind: kind.clone(), arguments: arguments.into() };
+        Ok(ChildSpec::of_desired(id, &self.ask_with_kind(&self.roster().await?, &kind, request).await?))
+    }
+}
+
+pub(super) fn write_arguments(arguments: &(impl Serialize + ?Sized)) -> Result<Vec<u8>, AdminError> {
+    dynamic::write(arguments).map_err(|why| AdminError::Refused(format!("the arguments can't be sent: {why}").into()))
+}
+
+pub(super) fn read_arguments<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, AdminError> {
+    dynamic::read(bytes).map_err(|why| AdminError::Refused(format!("the arguments can't be shown: {why}").into()))
+}
+
+fn named<'a>(members: &'a [Member], name: &str) -> Result<&'a Member, AdminError> {
+    members.iter().find(|member| *member.info.name == *name).ok_or_else(|| AdminError::UnknownNode {
+        name: name.into(),
+        members: listed(members.iter().map(|member| &*member.info.name).collect()).into(),
+    })
+}
+
+fn listed(names: Vec<&str>) -> String {
+    match names.split_at_checked(NAMED_MAX) {
+        Some((first, rest)) if !rest.is_empty() => format!("{}, and {} more", first.join(", "), rest.len()),
+        _ if names.is_empty() => "none".into(),
+        _ => names.join(", "),
+    }
+}

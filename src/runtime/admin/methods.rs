@@ -1,0 +1,208 @@
+//! The operators' methods, which supervisors and clients share.
+
+use serde::Serialize;
+
+use super::handle::write_arguments;
+use super::{ChildDescription, History};
+use crate::admin::{ChildFilter, DrainProgress, Explanation, FoundChildren, Plan, PlannedMove, ScopeStatus};
+use crate::error::{AdminError, SpecError};
+use crate::runtime::{Client, Supervisor};
+use crate::spec::{ChildId, ChildSpec, Kind};
+
+macro_rules! admin_methods {
+    ($handle:ident, $name:literal) => {
+        /// For [operators](crate::admin). Each request to a node times out after 5 s.
+        impl $handle {
+            /// Returns the members, the numbers of children by condition, and [what needs attention](ScopeStatus::problems).
+            ///
+            /// One node passes over all children, and every member is asked for a report. A member that takes longer than a second is
+            /// reported as silent.
+            ///
+            /// # Errors
+            /// [`AdminError`] if that one node does not answer or has not settled.
+            ///
+            /// # Example
+            /// ```no_run
+            #[doc = concat!("# async fn example(scope: haulout::", $name, ") -> Result<(), haulout::AdminError> {")]
+            /// for problem in scope.status().await?.problems() {
+            ///     println!("{}", problem.text);
+            /// }
+            /// # Ok(()) }
+            /// ```
+            #[doc(alias = "health")]
+            pub async fn status(&self) -> Result<ScopeStatus, AdminError> {
+                self.admin().status().await
+            }
+
+            /// Returns the children that match a filter. One node passes over all children, and sends only those.
+            ///
+            /// # Errors
+            /// As for [`status`](Self::status).
+            #[doc(alias = "search")]
+            pub async fn find_children(&self, filter: ChildFilter) -> Result<FoundChildren, AdminError> {
+                self.admin().find(filter).await
+            }
+
+            /// Explains why a child runs where it does, or nowhere: the members in placement order, what rules each out, and what the child
+            /// waits for.
+            ///
+            /// # Errors
+            /// [`AdminError::NotFound`] if there is no such child, and those of [`status`](Self::status).
+            ///
+            /// # Example
+            /// ```no_run
+            #[doc = concat!("# async fn example(scope: haulout::", $name, ") -> Result<(), haulout::AdminError> {")]
+            /// for candidate in scope.explain("billing").await?.candidates {
+            ///     println!("{} {}", candidate.node, candidate.verdict); // such as "node-b lacks the label zone=eu"
+            /// }
+            /// # Ok(()) }
+            /// ```
+            pub async fn explain<I>(&self, id: I) -> Result<Explanation, AdminError>
+            where
+                I: TryInto<ChildId>,
+                SpecError: From<I::Error>,
+            {
+                let id = id.try_into().map_err(SpecError::from)?;
+                self.admin().explain(id).await
+            }
+
+            /// Returns all that is known about a child, including its recent history. It asks every member, and reads the child's saved
+            /// state.
+            ///
+            /// # Errors
+            /// [`AdminError::NotFound`] if the child does not exist, and has neither a history nor a saved state. Those of
+            /// [`status`](Self::status).
+            pub async fn describe<I>(&self, id: I) -> Result<ChildDescription, AdminError>
+            where
+                I: TryInto<ChildId>,
+                SpecError: From<I::Error>,
+            {
+                let id = id.try_into().map_err(SpecError::from)?;
+                self.admin().describe(id).await
+            }
+
+            /// Returns the children that a change of members would move, sorted by id. Nothing is changed.
+            ///
+            /// It shows where they end up if they start there, and if nothing else changes. It does not cover a node of a new
+            /// [version](crate::ScopeBuilder::version) that replaces an old one, which takes exactly that node's children.
+            ///
+            /// # Errors
+            /// [`AdminError::UnknownNode`] if the plan removes a node that is no member, [`AdminError::Refused`] if it adds a member, and
+            /// those of [`status`](Self::status).
+            ///
+            /// # Example
+            /// ```no_run
+            #[doc = concat!("# async fn example(scope: haulout::", $name, ") -> Result<(), haulout::AdminError> {")]
+            /// let moves = scope.plan(haulout::admin::Plan::default().without("node-a")).await?;
+            /// let is_safe = moves.iter().all(|child| child.to.is_some());
+            /// # Ok(()) }
+            /// ```
+            #[doc(alias = "dry_run")]
+            pub async fn plan(&self, plan: Plan) -> Result<Vec<PlannedMove>, AdminError> {
+                self.admin().plan(plan).await
+            }
+
+            /// Returns the spec of a typed child, without knowing its type. A member that has registered the kind converts the arguments,
+            /// such as a `serde_json::Value`. The spec equals the one that [`ChildSpec::new`] returns for the same value there.
+            ///
+            /// # Errors
+            /// [`AdminError::Refused`] if no member has registered the kind with a type, or the arguments don't fit it. An unknown field is
+            /// an error too.
+            ///
+            /// # Example
+            /// ```no_run
+            #[doc = concat!("# async fn example(scope: haulout::", $name, ") -> Result<(), haulout::BoxError> {")]
+            /// let spec = scope.spec_from("db", "monitor", &serde_json::json!({"target": "db:5432"})).await?;
+            /// scope.start_child(spec).await?;
+            /// # Ok(()) }
+            /// ```
+            pub async fn spec_from<I, A>(&self, id: I, kind: &str, arguments: &A) -> Result<ChildSpec, AdminError>
+            where
+                I: TryInto<ChildId>,
+                SpecError: From<I::Error>,
+                A: Serialize + ?Sized,
+            {
+                let id = id.try_into().map_err(SpecError::from)?;
+                self.admin().spec_from(id, Kind::new(kind)?, write_arguments(arguments)?).await
+            }
+
+            /// Restarts a child without changing its spec. It returns when the run has been told to stop, with
+            /// [`StopReason::Restart`](crate::StopReason::Restart). A child that waits for a restart starts at once.
+            ///
+            /// The next run gets the state that this one hands over. It starts on the child's owner, so a
+            /// [staying](ChildSpec::staying) child may move.
+            ///
+            /// # Errors
+            /// [`AdminError::NotFound`]. [`AdminError::Refused`] if the child has no run, is temporary, or has no member that could start
+            /// it again. [`AdminError::TooOld`] or [`AdminError::Unanswered`] for its node.
+            pub async fn restart_child<I>(&self, id: I) -> Result<(), AdminError>
+            where
+                I: TryInto<ChildId>,
+                SpecError: From<I::Error>,
+            {
+                let id = id.try_into().map_err(SpecError::from)?;
+                self.admin().restart(id).await
+            }
+
+            /// Begins to move the children of all scopes off a node, which stays a member and still serves calls and commands. It gets no
+            /// children until it is undrained or restarted. Poll [`drain_progress`](Self::drain_progress) until none is moving.
+            ///
+            /// Children that no other member can run, and temporary ones, keep running there. Leave stages are ignored.
+            ///
+            /// # Errors
+            /// [`AdminError::UnknownNode`], [`AdminError::TooOld`], [`AdminError::Unanswered`], and [`AdminError::Refused`] if the node is
+            /// leaving.
+            ///
+            /// # Example
+            /// ```no_run
+            #[doc = concat!("# async fn example(scope: haulout::", $name, ") -> Result<(), haulout::AdminError> {")]
+            /// let mut progress = scope.drain("node-a").await?;
+            /// while progress.is_drained && progress.moving > 0 {
+            ///     tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+            ///     progress = scope.drain_progress("node-a").await?;
+            /// }
+            /// println!("{} children can't move", progress.stuck_count);
+            /// # Ok(()) }
+            /// ```
+            #[doc(alias = "cordon")]
+            pub async fn drain(&self, node: &str) -> Result<DrainProgress, AdminError> {
+                self.admin().drain(node, Some(true)).await
+            }
+
+            /// Returns the children that a node still has. The node passes over all children of its scopes.
+            ///
+            /// # Errors
+            /// As for [`drain`](Self::drain).
+            pub async fn drain_progress(&self, node: &str) -> Result<DrainProgress, AdminError> {
+                self.admin().drain(node, None).await
+            }
+
+            /// Lets a drained node own children again, so that its share moves back. Does nothing if it is not drained.
+            ///
+            /// # Errors
+            /// As for [`drain`](Self::drain).
+            #[doc(alias = "uncordon")]
+            pub async fn undrain(&self, node: &str) -> Result<(), AdminError> {
+                self.admin().drain(node, Some(false)).await.map(drop)
+            }
+
+            /// Returns the metrics of a member, like [`Node::prometheus_text`](crate::Node::prometheus_text) there.
+            ///
+            /// # Errors
+            /// [`AdminError::UnknownNode`], [`AdminError::TooOld`] or [`AdminError::Unanswered`].
+            #[doc(alias = "statistics")]
+            pub async fn metrics_of(&self, node: &str) -> Result<String, AdminError> {
+                self.admin().metrics(node).await
+            }
+
+            /// Returns a reader of what has happened in the scope, on all members. Nothing happens until it is read.
+            #[doc(alias = "timeline", alias = "audit")]
+            pub fn history(&self) -> History {
+                History::new(self.admin())
+            }
+        }
+    };
+}
+
+admin_methods!(Supervisor, "Supervisor");
+admin_methods!(Client, "Client");

@@ -1,0 +1,99 @@
+//! The task that takes the requests that are addressed to a node. It runs on the children's runtime, because some run user code.
+
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::task::Poll;
+
+use bytes::Bytes;
+use tokio::runtime::Handle;
+use tokio::task::{AbortHandle, JoinSet};
+
+use super::answers::Answers;
+use super::requests::*;
+use crate::proto::InstanceId;
+use crate::proto::rpc::{self, Ended, RunMark, Taken, Target};
+use crate::runtime::codec::values;
+use crate::runtime::rpc::{Dispatcher, Request};
+
+/// How many requests are answered at once. Further ones wait in the inbox.
+const CONCURRENT_MAX: usize = 32;
+/// The largest request. That is the history of a leaving node.
+const REQUEST_BYTES_MAX: usize = 2 << 20;
+
+/// Ends the task when it is dropped.
+pub(in crate::runtime) struct Server(AbortHandle);
+
+impl Server {
+    pub(in crate::runtime) fn spawn(user: &Handle, dispatcher: Arc<Dispatcher>, me: InstanceId) -> Self {
+        let to = Target::of_node(me);
+        dispatcher.with(|calls, now| calls.open_inbox(now, to.clone(), RunMark::NONE));
+        Server(user.spawn(serve(dispatcher, to)).abort_handle())
+    }
+}
+
+impl Drop for Server {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
+}
+
+async fn serve(dispatcher: Arc<Dispatcher>, to: Target) {
+    let mut tasks = JoinSet::new();
+    loop {
+        while tasks.try_join_next().is_some() {}
+        if tasks.len() >= CONCURRENT_MAX {
+            tasks.join_next().await;
+        }
+        let next = poll_fn(|cx| {
+            let taken = dispatcher.with(|calls, now| calls.take(now, &to, RunMark::NONE, || cx.waker().clone()));
+            taken.map_or(Poll::Pending, Poll::Ready)
+        });
+        let (Taken { back, request }, dispatcher) = (next.await, dispatcher.clone());
+        tasks.spawn(async move {
+            let reply = answer(&dispatcher, &request).await;
+            dispatcher.with(|calls, now| calls.reply(now, back, reply));
+        });
+    }
+}
+
+/// Answers one request.
+pub(in crate::runtime) async fn answer(dispatcher: &Arc<Dispatcher>, request: &rpc::Request) -> Result<Bytes, Ended> {
+    if request.body.len() > REQUEST_BYTES_MAX {
+        return Err(Ended::Refused(format!("a request to a node is limited to {REQUEST_BYTES_MAX} bytes")));
+    }
+    macro_rules! dispatch {
+        ($($type:ident => $method:ident,)*) => {
+            match std::str::from_utf8(request.name.as_bytes()) {
+                $(Ok($type::NAME) => {
+                    let request: $type = values::read(&request.body).map_err(Ended::Unreadable)?;
+                    Answers(dispatcher).$method(request).await.and_then(|reply: <$type as Request>::Reply| values::write(&reply))
+                })*
+                _ => Err("the node does not support this request: deploy a later haulout there".into()),
+            }
+        };
+    }
+    let reply = dispatch! {
+        ListScopes => scopes,
+        ListMembers => members,
+        Survey => survey,
+        GetReport => report,
+        GetMetrics => metrics,
+        Find => find,
+        ComputePlan => plan,
+        Explain => explain,
+        GetSpec => spec,
+        GetSavedBytes => saved_bytes,
+        GetStory => story,
+        ShowArguments => show_arguments,
+        ConvertArguments => convert_arguments,
+        Restart => restart,
+        Drain => drain,
+        GetTimeline => timeline,
+        Inherit => inherit,
+    };
+    let fits = |reply: Vec<u8>| match reply.len() <= rpc::BODY_BYTES_MAX {
+        true => Ok(Bytes::from(reply)),
+        false => Err("the answer is too large to send".into()),
+    };
+    reply.and_then(fits).map_err(Ended::Refused)
+}

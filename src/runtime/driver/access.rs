@@ -1,0 +1,31 @@
+//! What a request of an operator may touch on the protocol loop, apart from the state machine. None of it blocks or runs user code.
+
+use super::Driver;
+use crate::proto::ScopeId;
+use crate::runtime::child::kinds::Conversions;
+use crate::runtime::observe::history::Histories;
+use crate::runtime::observe::snapshot::Snapshot;
+use crate::runtime::store::SavedStates;
+use crate::spec::Kind;
+
+/// See the module.
+pub(crate) struct LoopAccess<'a>(pub(super) &'a mut Driver);
+
+impl<'a> LoopAccess<'a> {
+    pub(crate) fn snapshot(self) -> Snapshot {
+        self.0.snapshot()
+    }
+
+    pub(crate) fn histories(self) -> &'a mut Histories {
+        &mut self.0.histories
+    }
+
+    pub(crate) fn saved_states(self, scope: ScopeId) -> Option<SavedStates> {
+        self.0.stores.saved_states(scope)
+    }
+
+    /// Returns `None` for an unknown kind, and `Some(None)` for one without a type.
+    pub(crate) fn conversions(self, scope: ScopeId, kind: &Kind) -> Option<Option<Conversions>> {
+        Some(self.0.scopes.get(&scope)?.runners.get(kind)?.conversions)
+    }
+}

@@ -1,0 +1,228 @@
+//! The history that a node keeps of each scope, and the log lines about the same events.
+//!
+//! There are two views. The *timeline* is what the log shows: a few entries of each burst, and a summary of the rest. The *stories* have
+//! every entry about a child, for `describe`. Both are bounded, and keep routine entries apart so that those can't displace the others.
+
+mod bursts;
+mod notes;
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use self::bursts::Bursts;
+pub(crate) use self::notes::Note;
+use crate::admin::{HistoryEntry, HistoryEvent};
+use crate::logging::{Escaped, line};
+use crate::proto::{InstanceId, ScopeId, Time};
+use crate::spec::ChildId;
+use crate::status::{Event, StoreStatus};
+
+/// How many entries are kept: notable and routine ones. An entry takes about 150 bytes and its text.
+const TIMELINE_MAX: [usize; 2] = [1_024, 256];
+const STORIES_MAX: [usize; 2] = [4_096, 1_024];
+/// How many entries of each view a leaving node passes on.
+const PASSED_ON_MAX: usize = 1_024;
+/// The longest text that is accepted in an entry from another node.
+const TEXT_BYTES_MAX: usize = 1_024;
+
+/// The notable entries of the timeline and of the stories.
+pub(crate) type Legacy = [Vec<HistoryEntry>; 2];
+
+/// The notable and the routine entries of one view, each with its position in this node's history.
+struct View {
+    entries: [VecDeque<(u64, HistoryEntry)>; 2],
+    max: [usize; 2],
+}
+
+impl View {
+    fn new(max: [usize; 2]) -> Self {
+        View { entries: Default::default(), max }
+    }
+
+    fn push(&mut self, entry: HistoryEntry, is_routine: bool) {
+        let (entries, max) = (&mut self.entries[usize::from(is_routine)], self.max[usize::from(is_routine)]);
+        if entries.len() == max {
+            entries.pop_front();
+        }
+        entries.push_back((entry.origin.1, entry));
+    }
+
+    fn select(&self, is_wanted: impl Fn(u64, &HistoryEntry) -> bool) -> Vec<HistoryEntry> {
+        self.entries
+            .iter()
+            .flatten()
+            .filter(|(at, entry)| is_wanted(*at, entry))
+            .map(|(_, entry)| entry.clone())
+            .collect()
+    }
+
+    /// Adds the entries of another node, and keeps the latest.
+    fn merge(&mut self, position: u64, others: Vec<HistoryEntry>) {
+        let is_short = |it: &HistoryEntry| {
+            [Some(&it.node), it.member.as_ref(), it.detail.as_ref()]
+                .into_iter()
+                .flatten()
+                .all(|it| it.len() <= TEXT_BYTES_MAX)
+        };
+        let entries = &mut self.entries[0];
+        entries.extend(others.into_iter().take(PASSED_ON_MAX).filter(is_short).map(|entry| (position, entry)));
+        entries.make_contiguous().sort_by_key(|(_, entry)| entry.at);
+        entries.drain(..entries.len().saturating_sub(self.max[0]));
+    }
+}
+
+struct ScopeHistory {
+    name: Arc<str>,
+    timeline: View,
+    stories: View,
+    bursts: Bursts,
+    is_settled: bool,
+    is_store_failing: bool,
+}
+
+impl ScopeHistory {
+    fn publish(&mut self, entry: HistoryEntry, is_routine: bool) {
+        use HistoryEvent::*;
+        // The other events have lines of their own, with other levels.
+        let is_logged = match entry.event {
+            Moved | TakenOver | Restarted | Completed | StartRequested | Terminated | Updated | RestartRequested => {
+                true
+            }
+            Applied | Drained | Undrained => true,
+            Started | Stopped => !is_routine,
+            _ => false,
+        };
+        match &entry.child {
+            _ if !is_logged => {}
+            Some(id) => line!(
+                SCOPE,
+                [
+                    scope = self.name.clone(),
+                    id,
+                    times = Some(entry.count).filter(|it| *it > 1),
+                    text = entry.predicate()
+                ],
+                info!(scope = &*scope, child = %Escaped(&id), times, "child {}", Escaped(&text))
+            ),
+            None => line!(SCOPE, [scope = self.name.clone(), entry], info!(scope = &*scope, "{}", Escaped(&entry))),
+        }
+        self.timeline.push(entry, is_routine);
+    }
+}
+
+/// The histories of a node's scopes.
+pub(crate) struct Histories {
+    node: (Arc<str>, InstanceId),
+    wall_at_zero: SystemTime,
+    /// The position of the last entry.
+    position: u64,
+    scopes: BTreeMap<ScopeId, ScopeHistory>,
+}
+
+impl Histories {
+    pub(crate) fn new(node: (Arc<str>, InstanceId), wall_at_zero: SystemTime) -> Self {
+        Histories { node, wall_at_zero, position: 0, scopes: BTreeMap::new() }
+    }
+
+    pub(crate) fn add_scope(&mut self, name: Arc<str>) {
+        let (timeline, stories, bursts) = (View::new(TIMELINE_MAX), View::new(STORIES_MAX), Bursts::default());
+        let history = ScopeHistory { name, timeline, stories, bursts, is_settled: false, is_store_failing: false };
+        self.scopes.insert(ScopeId::of(&history.name), history);
+    }
+
+    pub(crate) fn remove_scope(&mut self, scope: ScopeId) {
+        self.scopes.remove(&scope);
+    }
+
+    /// Records what has happened at `at`, which may be a little before `now`.
+    pub(crate) fn record(&mut self, (now, at): (Time, Time), scope: ScopeId, note: Note) {
+        let Some(history) = self.scopes.get_mut(&scope) else { return };
+        self.position += 1;
+        let Note { event, child, kind, member, detail, subject, is_routine } = note;
+        let (at, node, origin) =
+            (self.wall_at_zero + at.since(Time::ZERO), self.node.0.clone(), (self.node.1, self.position));
+        let entry = HistoryEntry { at, node, event, child, kind, count: 1, member, detail, origin, subject };
+        if entry.child.is_none() {
+            return history.publish(entry, is_routine);
+        }
+        if history.bursts.admit(now, &entry, is_routine) {
+            history.publish(entry.clone(), is_routine);
+        }
+        history.stories.push(entry, is_routine);
+    }
+
+    /// Records the same in every scope.
+    pub(crate) fn record_everywhere(&mut self, times: (Time, Time), note: &Note) {
+        self.scopes
+            .keys()
+            .copied()
+            .collect::<Vec<_>>()
+            .into_iter()
+            .for_each(|scope| self.record(times, scope, note.clone()));
+    }
+
+    /// Records an event, if it is news.
+    pub(crate) fn observe(&mut self, now: Time, scope: ScopeId, event: &Event) {
+        let Some(history) = self.scopes.get_mut(&scope) else { return };
+        history.is_settled |= *event == Event::Settled;
+        let is_news = match event {
+            // These members were there before this node.
+            Event::MemberUp(member) => history.is_settled || member.instance == self.node.1,
+            Event::Store(status) => {
+                let is_failing = matches!(status, StoreStatus::Failing(_));
+                std::mem::replace(&mut history.is_store_failing, is_failing) != is_failing
+            }
+            _ => true,
+        };
+        if is_news && let Some(note) = Note::of_event(event) {
+            self.record((now, now), scope, note);
+        }
+    }
+
+    /// Returns when [`end_bursts`](Self::end_bursts) is due.
+    pub(crate) fn poll_timeout(&self) -> Option<Time> {
+        self.scopes.values().filter_map(|history| history.bursts.poll_timeout()).min()
+    }
+
+    /// Adds the summaries of the bursts that have ended by this time, or of all.
+    pub(crate) fn end_bursts(&mut self, by: Option<Time>) {
+        for history in self.scopes.values_mut() {
+            for (mut summary, is_routine) in history.bursts.take_ended(by) {
+                self.position += 1;
+                summary.origin.1 = self.position;
+                history.publish(summary, is_routine);
+            }
+        }
+    }
+
+    /// Returns the timeline after a position, and the current position.
+    pub(crate) fn timeline(&self, scope: ScopeId, after: u64) -> (Vec<HistoryEntry>, u64) {
+        let entries = self.scopes.get(&scope).map(|history| history.timeline.select(|position, _| position > after));
+        (entries.unwrap_or_default(), self.position)
+    }
+
+    /// Returns all entries about one child. The timeline remembers a command after many moves have displaced its story.
+    pub(crate) fn story(&self, scope: ScopeId, id: &ChildId) -> Vec<HistoryEntry> {
+        let views = self.scopes.get(&scope).into_iter().flat_map(|history| [&history.stories, &history.timeline]);
+        let entries = views.flat_map(|view| view.select(|_, entry| entry.child.as_ref() == Some(id)));
+        entries.map(|entry| (entry.origin, entry)).collect::<BTreeMap<_, _>>().into_values().collect()
+    }
+
+    /// Returns what this node passes on when it leaves.
+    pub(crate) fn legacy(&self, scope: ScopeId) -> Legacy {
+        let latest = |view: &View| view.entries[0].iter().rev().take(PASSED_ON_MAX).map(|(_, it)| it.clone()).collect();
+        self.scopes.get(&scope).map(|history| [latest(&history.timeline), latest(&history.stories)]).unwrap_or_default()
+    }
+
+    /// Keeps what a leaving node has passed on.
+    pub(crate) fn inherit(&mut self, scope: ScopeId, [timeline, stories]: Legacy) {
+        let Some(history) = self.scopes.get_mut(&scope) else { return };
+        self.position += 1;
+        history.timeline.merge(self.position, timeline);
+        history.stories.merge(self.position, stories);
+    }
+}
+
+#[cfg(test)]
+mod tests;

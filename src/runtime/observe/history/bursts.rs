@@ -1,0 +1,80 @@
+//! Turns many similar entries in a short time into a few entries and one summary.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::admin::{HistoryEntry, HistoryEvent};
+use crate::proto::Time;
+use crate::spec::Kind;
+
+/// How many entries of a burst name their child.
+const NAMED_MAX: u32 = 5;
+/// A burst ends after a pause this long, or when it has lasted `LENGTH_MAX`.
+const PAUSE: Duration = Duration::from_secs(1);
+const LENGTH_MAX: Duration = Duration::from_secs(10);
+/// Beyond this many bursts at once, entries are told apart only by their event.
+const BURSTS_MAX: usize = 64;
+
+/// What the entries of a burst share. With the kind, a single job is named although a thousand accounts move with it.
+type Key = (HistoryEvent, bool, Option<Kind>, Option<Arc<str>>, Option<Arc<str>>);
+
+struct Burst {
+    began: Time,
+    last: Time,
+    named: u32,
+    summary: Option<HistoryEntry>,
+}
+
+impl Burst {
+    fn end(&self) -> Time {
+        let latest = self.began + LENGTH_MAX;
+        if self.summary.is_some() { latest.min(self.last + PAUSE) } else { latest }
+    }
+}
+
+#[derive(Default)]
+pub(super) struct Bursts(BTreeMap<Key, Burst>);
+
+impl Bursts {
+    /// Returns whether an entry is shown by itself. If not, it is added to a summary.
+    pub(super) fn admit(&mut self, now: Time, entry: &HistoryEntry, is_routine: bool) -> bool {
+        // Errors often contain the child's id or a number.
+        let has_error = matches!(entry.event, HistoryEvent::Failed | HistoryEvent::Declined | HistoryEvent::Completed);
+        let detail = entry.detail.clone().filter(|_| !has_error && entry.event != HistoryEvent::RanTwice);
+        let mut key = (entry.event, is_routine, entry.kind.clone(), entry.member.clone(), detail);
+        if self.0.len() >= BURSTS_MAX && !self.0.contains_key(&key) {
+            key = (entry.event, is_routine, None, None, None);
+        }
+        let burst = self.0.entry(key).or_insert(Burst { began: now, last: now, named: 0, summary: None });
+        (burst.last, burst.named) = (now, burst.named.saturating_add(1));
+        match &mut burst.summary {
+            _ if burst.named <= NAMED_MAX => return true,
+            None => burst.summary = Some(entry.clone()),
+            Some(summary) => {
+                summary.count += 1;
+                summary.child.take_if(|child| Some(&*child) != entry.child.as_ref());
+                summary.kind.take_if(|kind| Some(&*kind) != entry.kind.as_ref());
+                summary.member.take_if(|member| Some(&*member) != entry.member.as_ref());
+                summary.detail.take_if(|detail| Some(&*detail) != entry.detail.as_ref());
+            }
+        }
+        false
+    }
+
+    /// Returns when the next summary is due.
+    pub(super) fn poll_timeout(&self) -> Option<Time> {
+        self.0.values().filter(|burst| burst.summary.is_some()).map(Burst::end).min()
+    }
+
+    /// Forgets the bursts that have ended by this time, or all. Returns their summaries, and whether each is routine.
+    pub(super) fn take_ended(&mut self, by: Option<Time>) -> Vec<(HistoryEntry, bool)> {
+        let mut summaries = Vec::new();
+        self.0.retain(|(_, is_routine, ..), burst| {
+            let has_ended = by.is_none_or(|now| burst.end() <= now);
+            summaries.extend(burst.summary.take_if(|_| has_ended).map(|summary| (summary, *is_routine)));
+            !has_ended
+        });
+        summaries
+    }
+}

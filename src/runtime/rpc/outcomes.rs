@@ -1,0 +1,44 @@
+//! Counts how the calls of a node end, and how long they take.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use crate::error::CallError;
+use crate::proto::Stats;
+use crate::runtime::observe::histogram::{Durations, Histogram};
+
+#[derive(Debug, Default)]
+pub(super) struct Outcomes {
+    durations: Histogram,
+    succeeded: AtomicU64,
+    undelivered: AtomicU64,
+    in_doubt: AtomicU64,
+    retried: AtomicU64,
+}
+
+impl Outcomes {
+    pub(super) fn record(&self, lasted: Duration, error: Option<&CallError>) {
+        self.durations.record(lasted);
+        let counter = match error {
+            None => &self.succeeded,
+            Some(CallError::Undelivered(_)) => &self.undelivered,
+            Some(CallError::InDoubt(_)) => &self.in_doubt,
+        };
+        counter.fetch_add(1, Ordering::Relaxed);
+    }
+
+    pub(super) fn note_retry(&self) {
+        self.retried.fetch_add(1, Ordering::Relaxed);
+    }
+
+    pub(super) fn measure(&self, stats: &mut Stats) {
+        stats.calls_succeeded += self.succeeded.load(Ordering::Relaxed);
+        stats.calls_undelivered += self.undelivered.load(Ordering::Relaxed);
+        stats.calls_in_doubt += self.in_doubt.load(Ordering::Relaxed);
+        stats.calls_retried += self.retried.load(Ordering::Relaxed);
+    }
+
+    pub(super) fn durations(&self) -> Durations {
+        self.durations.read()
+    }
+}
