@@ -22,6 +22,7 @@ pub(crate) fn play(cluster: &mut Cluster) -> Result<(), String> {
     cluster.ask("b", "terminate plain-0")?;
     cluster.converge("one node has the store")?;
     check_exclusive_runs(cluster, 1, &["a"])?;
+    drain_the_new_node(cluster)?;
 
     // Only released nodes are left. They take over every other child, and must leave these alone.
     cluster.kill("a")?;
@@ -52,6 +53,17 @@ fn start_children(cluster: &mut Cluster, node: &str, prefix: &str, count: usize)
         cluster.want(&id, "first");
         cluster.ask_for(node, &format!("start {id} first"), "new")
     })
+}
+
+/// Released nodes can't be drained, but take over the children of a drained node, except the exclusive ones.
+fn drain_the_new_node(cluster: &mut Cluster) -> Result<(), String> {
+    cluster.ask_for("a", "too-old", "b c")?;
+    cluster.ask_for("a", "drain b", "too old")?;
+    let drained = format!("0 moving, {EXCLUSIVE} stuck");
+    cluster.wait_for("a is drained", |cluster| Ok(cluster.ask("a", "drain a")? == drained))?;
+    cluster.ask_for("a", "undrain a", "undrained")?;
+    cluster.converge("that node was drained and undrained")?;
+    check_exclusive_runs(cluster, 1, &["a"])
 }
 
 fn replace(cluster: &mut Cluster, name: &str) -> Result<(), String> {

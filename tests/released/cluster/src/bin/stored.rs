@@ -6,7 +6,8 @@ mod serving;
 use std::sync::OnceLock;
 use std::time::Duration;
 
-use haulout::{BoxError, Child, ChildContext, ChildSpec, ScopeBuilder, Started, Store, Supervisor};
+use haulout::admin::Report;
+use haulout::{AdminError, BoxError, Child, ChildContext, ChildSpec, ScopeBuilder, Started, Store, Supervisor};
 use serde::{Deserialize, Serialize};
 use serving::Version;
 
@@ -27,7 +28,8 @@ impl Child for Work {
 }
 
 impl Version for Work {
-    const NAME: &'static str = "2";
+    /// That of the released service. Each node is stopped before its replacement starts, which would otherwise wait for a place.
+    const NAME: &'static str = "1";
 
     fn child(id: &str, text: String, ballast: Vec<u8>) -> Result<ChildSpec, BoxError> {
         let spec = ChildSpec::new(id, &Work { text, ballast })?;
@@ -45,6 +47,17 @@ impl Version for Work {
     async fn serve(supervisor: &Supervisor, words: &[&str]) -> Result<String, BoxError> {
         match words {
             ["store"] => Ok(format!("{:?}", supervisor.store_status().await?)),
+            ["too-old"] => {
+                let members = supervisor.status().await?.members;
+                let too_old = members.iter().filter(|member| matches!(member.report, Report::TooOld));
+                Ok(too_old.map(|member| &*member.info.name).collect::<Vec<_>>().join(" "))
+            }
+            ["drain", node] => match supervisor.drain(node).await {
+                Ok(progress) => Ok(format!("{} moving, {} stuck", progress.moving, progress.stuck_count)),
+                Err(AdminError::TooOld { .. }) => Ok("too old".into()),
+                Err(error) => Err(error.into()),
+            },
+            ["undrain", node] => Ok(supervisor.undrain(node).await.map(|()| "undrained".into())?),
             _ => Err("no such request".into()),
         }
     }
