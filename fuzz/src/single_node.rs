@@ -148,7 +148,16 @@ impl SingleNode {
         };
         let kinds = vec![Kind::new("kind").expect("a kind")];
         let (name, version, children) = ("scope".into(), String::new(), vec![spec(0, 0)]);
-        let setup = ScopeSetup { name, kinds, weight: 100, labels: Vec::new(), version, children, on_demand_max: Vec::new(), members_min: 1 };
+        let setup = ScopeSetup {
+            name,
+            kinds,
+            weight: 100,
+            labels: Vec::new(),
+            version,
+            children,
+            on_demand_max: Vec::new(),
+            members_min: 1,
+        };
         harness.call(Command::JoinScope(setup));
         // The seeds resolve to no address, so the node does not wait for any.
         harness.take(Step::Seeds(0));
