@@ -80,11 +80,13 @@ impl Story<'_> {
             )?;
         }
         for id in (0..8).map(|number| format!("room-{number}")) {
+            self.cluster.want(&id, "first");
             self.cluster.ask_for(NAMES[0], &format!("demand {id}"), "read")?;
             // A released node takes the child for unplaced until it knows of its run.
             let running = format!("{id}:{}:running", NAMES[0]);
             self.cluster.wait_for(&running, |cluster| Ok(cluster.ask(NAMES[1], "list")?.contains(&running)))?;
             self.cluster.ask_for(NAMES[1], &format!("read {id}"), "0")?;
+            self.cluster.want_no_more(&id);
             self.cluster.ask(NAMES[1], &format!("terminate {id}"))?;
         }
         self.settle("on-demand children have come and gone")
