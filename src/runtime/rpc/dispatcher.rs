@@ -254,7 +254,7 @@ impl Dispatcher {
         self.command_by(command, timeout, None).await
     }
 
-    /// Like [`command`](Self::command), with the name of whoever has asked for it.
+    /// Like [`command`](Self::command), with the name of the requester.
     pub(in crate::runtime) async fn command_by(
         &self,
         command: Command,

@@ -91,7 +91,7 @@ fn packets_of_an_old_instance_create_no_member_when_nobody_remembers_it() {
     }
     let stats = cluster.stats(A);
     assert_eq!(stats.members_up, before.members_up);
-    // Reachability queries are answered whoever sends them.
+    // Reachability queries are answered for any sender.
     let answered = stats.examinations - before.examinations;
     assert_eq!(stats.refused_unproven + answered, 2 * old.len() as u64);
     assert!(stats.challenges_sent > 0);

@@ -49,7 +49,7 @@ impl Listing<'_> {
         Some(ChildSummary { info, condition, other_node: other.map(|it| self.0.roster.display_name(it)) })
     }
 
-    /// Whether a run stays on a member, whoever owns its child.
+    /// Whether a run stays on a member, even if another one owns its child.
     fn stays_on(self, member: InstanceId, spec: &Spec) -> bool {
         spec.restart == Restart::Temporary || spec.stays() && self.0.roster.is_eligible(member, spec)
     }
