@@ -51,7 +51,8 @@ async fn the_limit_is_16_mib() {
     assert!(run.load().await == Ok(Some(largest)));
 }
 
-/// Goal: a run that has lost its token is stopped, and its child starts again. Method: an operator deletes the state.
+/// Goal: a run that has lost its token has its stop signal by the time it sees the error, and its child starts again. Method: an operator
+/// deletes the state.
 #[tokio::test]
 async fn a_superseded_run_cannot_save_and_is_replaced() {
     let database = Database::new().await;
@@ -61,7 +62,6 @@ async fn a_superseded_run_cannot_save_and_is_replaced() {
     run.save(&1_u64).await.unwrap();
     assert!(database.store.saved_states(&Config::default().cluster, SCOPE).delete("a").await.unwrap());
     assert_eq!(run.save(&2_u64).await, Err(SaveError::Superseded { may_be_saved: false }));
-    soon(run.stopping()).await;
     assert_eq!(run.stop_reason(), Some(StopReason::Superseded { by: None }));
     assert_eq!(member.next_run().await.load::<u64>().await, Ok(None));
 }

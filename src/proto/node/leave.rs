@@ -156,6 +156,7 @@ impl Leave {
         if !cx.draining && !leaving.begin_drain(cx, scopes) {
             return None;
         }
+        leaving.discount_pause(cx);
         leaving.progress.report(cx, scopes);
         let holds_states = in_any_scope(cx, scopes, |scope, cx| scope.transfers().pass_states_on(cx));
         let must_be_up = leaving.stages.has_more();
@@ -243,6 +244,16 @@ impl Leaving {
         if self.stages.has_more() {
             self.stages.skip_rest();
             self.begin_next_stage(cx, scopes);
+        }
+    }
+
+    /// Gives stopping children back the time by which this check is late. If the process was paused, they could not end meanwhile.
+    fn discount_pause(&mut self, cx: &Context) {
+        let due = self.next_check.take_if(|due| *due <= cx.now);
+        if let Some(((since, _), due)) = self.stopped.as_mut().zip(due)
+            && !cx.rules.lacks(Rule::PausedChildrenAreNotStuck)
+        {
+            *since = *since + cx.now.since(due);
         }
     }
 

@@ -146,7 +146,10 @@ impl Durability<'_> {
             let findings = self.store.saves.handle(cx, self.table, ticket, result);
             self.store.lease.note_token(findings.highest_token);
             findings.over.iter().for_each(|key| self.store.journal.mark(key, None));
-            findings.superseded.iter().for_each(|key| self.runner().supersede(cx, key));
+            for (key, refusal) in findings.superseded {
+                self.runner().supersede(cx, &key);
+                cx.outputs.push_back(refusal);
+            }
         }
         self.report_status(cx);
     }

@@ -362,6 +362,10 @@ pub enum Rule {
     DrainedNodesAreNotAwaited,
     /// A child is not restarted on request if no member could start it again.
     RestartNeedsOwner,
+    /// A job that has returned `Ok` before its stop signal is complete, even if its token was outdated.
+    SupersededJobsComplete,
+    /// A pause of the process does not count towards the time after which a leave reports a child as stuck.
+    PausedChildrenAreNotStuck,
 }
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use haulout::proto::{Fanout, Rule, Rules};
+use haulout::proto::{Fanout, Reply, Rule, Rules};
 use haulout_sim::{Cluster, Link, Options, PacketClass, Plan, Range, Resume};
 
 use crate::support::*;
@@ -241,6 +241,28 @@ fn a_child_that_all_others_had_declined_stops_too() {
             let nodes: Vec<_> =
                 runs.iter().filter(|run| run.is_running() && run.signalled.is_none()).map(|run| run.node).collect();
             if nodes == [A] { Ok(()) } else { Err(format!("it runs on {nodes:?}")) }
+        })
+    });
+}
+
+/// Goal: a leave does not blame a child for the time in which its process was paused. Method: the pause begins while the child stops, and
+/// outlasts its shutdown timeout. The child then needs a moment to be aborted.
+#[test]
+fn a_pause_does_not_make_a_stopping_child_stuck() {
+    needs(Rule::PausedChildrenAreNotStuck, |rules| {
+        RESUMES.into_iter().try_for_each(|resume| {
+            let mut cluster = cluster_with(Options { resume, sabotage: rules, ..Options::default() }, &["a"]);
+            cluster.children().plan(Plan { abort_delay: millis(20), ..stopping_in(secs(600)) });
+            run_child(&mut cluster, A, spec("slow", ""));
+            let leave = cluster.leave(A);
+            cluster.run_for(SOON);
+            cluster.pause(A);
+            cluster.run_for(secs(20));
+            cluster.resume(A);
+            match cluster.wait(leave) {
+                Reply::Left(Ok(())) => Ok(()),
+                other => Err(format!("{other:?}")),
+            }
         })
     });
 }

@@ -4,7 +4,7 @@ use haulout::proto::Rule;
 use haulout_sim::{SAVES, Treatment};
 
 use super::support::{cluster, exclusive, holds, of_a, split_with};
-use crate::support::{A, B, SOON, needs, run_child, runs, secs, spec, stopping_in};
+use crate::support::{A, B, SOON, needs, run_child, runs, scenario_needs, secs, spec, stopping_in};
 
 /// Goal: one authorised run. Method: while the holder is slow to stop, the other side of a partition updates the child to an ordinary one
 /// that loads, and then to an exclusive one.
@@ -58,4 +58,10 @@ fn a_token_is_higher_than_those_that_its_node_has_seen() {
         cluster.expect(secs(20), "a second run", |cluster| runs(cluster, &of_a()).len() == 2);
         holds(&cluster, "tokens-rise")
     });
+}
+
+/// Goal: a completed job does not run again. Method: it returns `Ok` while its node is slow, and a save that it has not awaited is refused.
+#[test]
+fn a_job_that_has_finished_is_not_restarted_as_superseded() {
+    scenario_needs(Rule::SupersededJobsComplete, "store-job-ends-as-it-is-superseded");
 }

@@ -260,10 +260,13 @@ impl Runner<'_> {
                 cx.event(scope, Event::PermanentReturned { id: id.clone() });
             }
         }
+        // A run that returns after its stop signal reports `Stopped`.
+        let has_finished = is_done && outcome == Outcome::Success;
+        let may_restart = !has_finished || cx.rules.lacks(Rule::SupersededJobsComplete);
         match phase {
             Phase::Stopping if run.is_stopped_as_idle => self.end_idle(cx, key),
-            Phase::Stopping if self.restarts_after_superseded(cx, key) => self.back_off(cx, key),
-            Phase::Stopping if !(is_done && outcome == Outcome::Success) => self.end_run(cx, key),
+            Phase::Stopping if may_restart && self.restarts_after_superseded(cx, key) => self.back_off(cx, key),
+            Phase::Stopping if !has_finished => self.end_run(cx, key),
             Phase::Starting if restart != Restart::Temporary => self.retry_start(cx, key, has_dropped_state),
             Phase::Starting | Phase::Running | Phase::Stopping if is_done => self.complete(cx, key, outcome),
             Phase::Starting | Phase::Running | Phase::Stopping => self.restart(cx, key),
