@@ -6,14 +6,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use haulout::proto::{Epoch, InstanceId, Time};
+use haulout::proto::{ChildSet, Epoch, InstanceId, Time};
 use haulout::{ChildId, Event};
 
 use super::children::overlap::chains;
 use super::command_index::{Entry, What, by_child};
 use super::commands::desired_state::Knowledge;
+use super::commands::sets::applied;
 use super::facts::Facts;
-use crate::checker::history::Life;
+use crate::checker::history::{Call, Life};
 use crate::checker::journal::Run;
 
 /// What each node must have known about earlier runs.
@@ -53,6 +54,22 @@ impl<'a> Awareness<'a> {
         is_cut_off() && !self.has_heard(earlier, at, later)
             || self.knowledge.may_be_two_versions(entries, earlier, later)
             || self.may_be_delayed_twin(entries, earlier, later)
+            || self.may_be_applied_twice(earlier, later)
+    }
+
+    /// Whether two nodes that were apart applied a list with this child, and a list without it ended the earlier run. The version of the
+    /// other node may have the same logical clock.
+    fn may_be_applied_twice(&self, earlier: &Run, later: &Run) -> bool {
+        let lists = |set: &ChildSet| set.children().iter().any(|it| *it.id() == later.id && *it.spec() == *later.spec);
+        applied(self.facts.history).values().any(|applies| {
+            let before = || applies.iter().filter(|(_, call)| call.called <= later.began);
+            let makers = || before().filter(|(set, _)| lists(set)).map(|(_, call)| *call);
+            let were_apart = |one: &Call, other: &Call| {
+                one.node != other.node && self.facts.kept_apart([one.node, other.node], one.called, other.called)
+            };
+            before().any(|(set, call)| set.lacks(&later.id) && earlier.signalled.is_some_and(|at| call.called <= at))
+                && makers().any(|one| makers().any(|other| one.called <= other.called && were_apart(one, other)))
+        })
     }
 
     /// Whether two concurrent starts had the same spec, and a fault may have delayed one version until the other was ended or replaced.

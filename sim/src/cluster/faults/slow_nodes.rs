@@ -13,7 +13,9 @@ impl Cluster {
     pub fn slow(&mut self, node: NodeIdx, range: Option<Range>) {
         self.slots[node.0].slow = range;
         self.trace.show(self.now, node, "slow", &range);
-        self.history.end_faults(self.now, |kind| kind == FaultKind::Slow(node));
+        // The fault lasts until the last input that it has delayed.
+        let caught_up = self.slots[node.0].process.as_ref().map_or(self.now, |it| it.late_until.max(self.now));
+        self.history.end_faults(caught_up, |kind| kind == FaultKind::Slow(node));
         if range.is_some() || self.processor.slows(node) {
             self.history.begin_fault(FaultKind::Slow(node), self.now);
         }

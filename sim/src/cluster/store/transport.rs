@@ -137,6 +137,7 @@ impl Cluster {
         if !matches!(request.operation, Operation::Load { .. } | Operation::Save(_) | Operation::Forget(_)) {
             self.stores.log.requests.entry((request.scope, instance)).or_default().push(self.now);
         }
+        self.stores.log.note_start_requests((request.scope, instance), self.now, &request.operation);
         self.dispatch(Message { node, boot, sender: (instance, self.now), request: Rc::new(request), result: None });
     }
 

@@ -1,6 +1,7 @@
 //! Overlaps: a child never runs on two nodes that can communicate. The check uses the start and end of runs, the members that each node
 //! reported, and the injected faults. It never uses the internal state of a node.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use haulout::proto::{InstanceId, Time};
@@ -115,15 +116,18 @@ fn excuse(facts: &Facts<'_>, chains: &[Option<usize>], places: (usize, usize), f
     /// For a child that keeps failing, the latest runs suffice.
     const LINKS_MAX: usize = 50;
     let runs = facts.journal.runs();
-    let chain = |place| -> Vec<&Run> {
+    let chain = |place| -> Vec<Cow<'_, Run>> {
         let places = std::iter::successors(Some(place), |&place: &usize| chains[place]);
-        places.take(LINKS_MAX).map(|place| &runs[place]).collect()
+        // A run that has waited for the store was permitted when the wait began.
+        let as_permitted = |run: &Run| facts.waited_since(run).map(|began| Cow::Owned(Run { began, ..run.clone() }));
+        let runs = places.take(LINKS_MAX).map(|place| &runs[place]);
+        runs.flat_map(|run| [Some(Cow::Borrowed(run)), as_permitted(run)]).flatten().collect()
     };
     let (ones, others) = (chain(places.0), chain(places.1));
     if ones[0].instance == others[0].instance {
         return None;
     }
-    let pairs = ones.iter().flat_map(|one| others.iter().map(move |other| (*one, *other)));
+    let pairs = ones.iter().flat_map(|one| others.iter().map(move |other| (&**one, &**other)));
     let mut causes = pairs.filter_map(|(one, other)| Some((cause(facts, one, other)?, one.began.max(other.began))));
     let nodes = [ones[0].node, others[0].node];
     causes.find_map(|(cause, later)| {
@@ -131,7 +135,7 @@ fn excuse(facts: &Facts<'_>, chains: &[Option<usize>], places: (usize, usize), f
             // The nodes that could have introduced them may have been unreachable.
             Cause::Strangers => {
                 facts.excused(nodes, later, from)
-                    || [ones[0], others[0]].iter().any(|run| facts.is_still_alone(run.instance, later))
+                    || [&ones[0], &others[0]].iter().any(|run| facts.is_still_alone(run.instance, later))
                     || facts.were_founded_apart([ones[0].instance, others[0].instance], later)
             }
             Cause::DeclaredDown | Cause::Unconfirmed => facts.kept_apart(nodes, later, from),

@@ -89,8 +89,11 @@ pub(in crate::invariants) fn empty_slots_go(evidence: &Evidence<'_>) -> Checked 
     let stored = cluster.stored(view.scope);
     for issue in log.issues.iter().filter(|issue| issue.scope == view.scope) {
         let Some(life) = life_of(view, issue.instance) else { continue };
-        let is_disturbed =
-            log.faults_of(life.node, issue.sent, NEVER).next().is_some() || log.may_be_lost(issue.at, NEVER);
+        // A node discards the grants of the renewal that shows it a restore.
+        let session = issue.grant.and_then(|(_, session)| log.sessions.get(&session));
+        let renewed = session.and_then(|it| it.renewals.iter().copied().rfind(|at| *at < issue.at));
+        let is_disturbed = log.faults_of(life.node, issue.sent, NEVER).next().is_some()
+            || log.may_be_lost(renewed.unwrap_or(issue.at), NEVER);
         let is_paused =
             view.history.faults_between(issue.sent, NEVER).any(|it| it.kind == FaultKind::Paused(life.node));
         let is_left = stored.slots.iter().any(|(key, (slot, state))| {
