@@ -332,6 +332,8 @@ pub enum Rule {
     TokensHaveFloor,
     /// A node begins no cluster while the store shows a live one that it can't reach.
     LiveClusterIsAwaited,
+    /// A job that has returned `Ok` before its stop signal is complete, even if its token was outdated.
+    SupersededJobsComplete,
     /// A node whose store is not that of the other members runs nothing.
     OneStorePerScope,
     /// A call whose on-demand child has ended before it took the request starts the child again.
@@ -362,8 +364,6 @@ pub enum Rule {
     DrainedNodesAreNotAwaited,
     /// A child is not restarted on request if no member could start it again.
     RestartNeedsOwner,
-    /// A job that has returned `Ok` before its stop signal is complete, even if its token was outdated.
-    SupersededJobsComplete,
     /// A pause of the process does not count towards the time after which a leave reports a child as stuck.
     PausedChildrenAreNotStuck,
 }
