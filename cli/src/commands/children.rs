@@ -9,7 +9,7 @@ use haulout_console::json;
 use super::events::{note_missing, sentence};
 use crate::arguments::Children;
 use crate::context::Context;
-use crate::failure::{Exit, Result};
+use crate::failure::{Exit, Failure, Result};
 use crate::output::{Output, age, children, clock, row};
 
 pub(super) async fn list(
@@ -17,10 +17,19 @@ pub(super) async fn list(
     Children { text, kind, node, condition, limit, quiet }: Children,
 ) -> Result {
     let (mut filter, out) = (ChildFilter::default(), &context.out);
-    (filter.text, filter.kind, filter.node, filter.limit) = (text, kind, node, limit);
+    (filter.text, filter.kind, filter.node, filter.limit) = (text, kind, node.clone(), limit);
     filter.conditions =
         Condition::ALL.iter().copied().filter(|it| condition.iter().any(|name| name == it.as_str())).collect();
-    let found = context.client().await?.find_children(filter).await?;
+    let client = context.client().await?;
+    let found = client.find_children(filter).await?;
+    if let Some(node) = node.filter(|_| found.matched == 0)
+        && !client.members().await?.iter().any(|member| *member.name == *node)
+    {
+        return Err(Failure::new(
+            Exit::NotFound,
+            format_args!("no member is named {node}: `haulout status` lists them"),
+        ));
+    }
     if out.is_json {
         return Ok(out.json(&json::found(&found)).map(|()| Exit::Fine)?);
     } else if quiet {

@@ -16,6 +16,7 @@ async fn mistakes_get_an_exit_code_and_the_remedy() {
         ("haulout describe nobody", 3, "no child with this id"),
         ("haulout terminate nobody --json", 3, r#""exit_code":3"#),
         ("haulout drain node-x", 3, "the members are node-a"),
+        ("haulout children --node node-x", 3, "no member is named node-x"),
         ("haulout plan --with node-a", 5, "is a member already"),
         ("haulout status --scope job", 4, "only jobs"),
         (r#"haulout start new job '{"target": "x", "eror": "y"}'"#, 5, "unknown field `eror`"),
