@@ -2,7 +2,7 @@
 
 use haulout::{Config, LoadError, SaveError, StopReason};
 
-use crate::support::{Database, Member, SCOPE, config, soon, spec, until};
+use crate::support::{Database, Member, SCOPE, config, spec, until};
 
 /// Goal: state belongs to the id, and tokens rise. Method: a terminate and a full stop lie between the save and the load.
 #[tokio::test]
