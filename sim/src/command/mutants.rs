@@ -61,6 +61,8 @@ const HARMLESS: &[(Rule, &str)] = &[
     (Rule::StaleRunsRemoveNothing, "after a pause, a child that is in use restarts once, as it may after any fault"),
     (Rule::BacklogHoldsRequests, "replies pile up in memory"),
     (Rule::LeaveDrainsCalls, "calls in flight end as in doubt, which is true"),
+    (Rule::LeaveAwaitsWelcomedCallers, "as without LeaveDrainsCalls"),
+    (Rule::MovesAwaitReplies, "as without LeaveDrainsCalls"),
     (Rule::DownEndsCalls, "few runs have a member that replies within a second of being declared down"),
     (Rule::BusyAreAskedOnce, "a batch of starts takes longer under CPU contention"),
     (Rule::LateAnswersTeach, "a batch of starts takes longer under CPU contention"),

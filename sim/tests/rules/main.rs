@@ -9,6 +9,7 @@ mod support;
 /// Calls to children, and watches.
 mod calls {
     pub(crate) mod delivery;
+    pub(crate) mod moves;
     pub(crate) mod on_demand;
     pub(crate) mod watches;
 }

@@ -277,6 +277,7 @@ impl Node {
                 cx.stats.streams_refused += 1;
                 Some(refusal)
             }
+            Purpose::Calls => self.leave.refuses_callers(cx).then_some(Refusal::NotReady),
             Purpose::Watch if !cx.codec.is_keyed() => (!self.accept_watch(request.sender)).then_some(Refusal::Full),
             _ if request.wants_membership() => {
                 let holder = scopes::name_holder(cx, &self.scopes, &hello.name, request.sender)?;

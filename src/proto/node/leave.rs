@@ -15,6 +15,7 @@ use crate::error::LeaveError;
 use crate::logging::line;
 use crate::proto::context::{Context, Timer};
 use crate::proto::crdt::ChildKey;
+use crate::proto::rpc::LINGER;
 use crate::proto::scope::Scope;
 use crate::proto::wire::{Message, Roots, TableEntry, TableState};
 use crate::proto::{Epoch, Identity, InstanceId, Output, Reply, RequestId, Rule, ScopeId, Time, Wakeup};
@@ -51,6 +52,8 @@ pub(super) struct Leave {
 enum CallDrain {
     #[default]
     NotBegun,
+    /// New callers are refused. One that was welcomed may have sent requests behind the last frame of its handshake.
+    AwaitingHandshakes,
     Begun,
     Done,
 }
@@ -130,6 +133,11 @@ impl Leave {
 
     pub(super) fn note_calls_drained(&mut self) {
         self.calls = CallDrain::Done;
+    }
+
+    /// Whether it is too late to accept a connection for calls.
+    pub(super) fn refuses_callers(&self, cx: &Context) -> bool {
+        self.calls != CallDrain::NotBegun && !cx.rules.lacks(Rule::LeaveAwaitsWelcomedCallers)
     }
 
     /// Whether the last child of a leaving node has ended. Other exits wait for the timer, because a check visits every child.
@@ -335,11 +343,16 @@ impl CallDrain {
             return false;
         }
         if *self == CallDrain::NotBegun {
+            *self = CallDrain::AwaitingHandshakes;
+        }
+        let awaits_caller =
+            || cx.links.awaits_caller(cx.now, LINGER) && !cx.rules.lacks(Rule::LeaveAwaitsWelcomedCallers);
+        if *self == CallDrain::AwaitingHandshakes && !awaits_caller() {
             *self = CallDrain::Begun;
             cx.outputs.push_back(Output::DrainCalls);
         }
         scopes.values_mut().for_each(|scope| scope.api().refuse_lookups_of_waiting(cx));
-        *self == CallDrain::Begun
+        *self != CallDrain::Done
     }
 }
 

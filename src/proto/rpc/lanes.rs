@@ -48,6 +48,8 @@ enum Next {
 #[derive(Debug)]
 struct Lane {
     route: Route,
+    /// The node that the route last led to.
+    host: Option<InstanceId>,
     /// Calls that are unsent or were returned.
     waiting: BTreeSet<CallNo>,
     calls: usize,
@@ -71,6 +73,7 @@ impl Default for Lane {
         let (waiting, over) = (BTreeSet::new(), SmallVec::new());
         Lane {
             route: Route::Unknown,
+            host: None,
             waiting,
             calls: 0,
             handles: 0,

@@ -366,6 +366,10 @@ pub enum Rule {
     RestartNeedsOwner,
     /// A pause of the process does not count towards the time after which a leave reports a child as stuck.
     PausedChildrenAreNotStuck,
+    /// A leaving node welcomes no more callers, and waits for the handshakes of those that it has welcomed.
+    LeaveAwaitsWelcomedCallers,
+    /// Requests go to a child's next node only when the previous one has answered those in flight.
+    MovesAwaitReplies,
 }
 }
 

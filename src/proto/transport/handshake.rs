@@ -76,7 +76,8 @@ impl Request {
 
     /// Sends a refusal. The caller then closes the connection.
     pub(crate) fn refuse(&self, cx: &mut Context, refusal: Refusal, has_settled: bool) {
-        let is_routine = matches!(self.hello.purpose, Purpose::Watch | Purpose::Client(_));
+        let is_routine =
+            matches!(self.hello.purpose, Purpose::Watch | Purpose::Client(_)) || refusal == Refusal::NotReady;
         if !is_routine && cx.should_report(Notice::RefusedHost(self.from.ip())) {
             line!(
                 NET,

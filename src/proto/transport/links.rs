@@ -383,6 +383,12 @@ impl Links {
         }
     }
 
+    /// Whether a member or client that was welcomed for calls less than `within` ago has yet to complete its handshake.
+    pub(crate) fn awaits_caller(&self, now: Time, within: Duration) -> bool {
+        let mut recent = self.links.values().filter(|link| now.since(link.used) < within);
+        recent.any(|link| matches!(link.stage, Stage::Proving(purpose) if purpose.carries_calls()))
+    }
+
     /// Returns the nonces of the dialler and the acceptor.
     pub(crate) fn nonces(&self, conn: ConnId) -> Option<(StreamNonce, StreamNonce)> {
         self.links.get(&conn).map(|link| (link.session.dialler, link.session.acceptor))

@@ -38,7 +38,7 @@ impl Driver {
                 }
             }
             idle &= !self.perform_outputs(now);
-            if self.exit.drains_calls && self.dispatcher.with(|calls, _| calls.is_drained()) {
+            if self.exit.drains_calls && self.are_calls_drained() {
                 self.exit.drains_calls = false;
                 self.node.write().calls_drained(now);
             } else if idle {
@@ -47,6 +47,10 @@ impl Driver {
                 return self.tasks.wake_batches.end_turn(now);
             }
         }
+    }
+
+    fn are_calls_drained(&self) -> bool {
+        !self.upgrades.keys().any(|conn| conn.is_accepted()) && self.dispatcher.with(|calls, _| calls.is_drained())
     }
 
     /// Performs all pending outputs, and returns whether there were any.
@@ -84,6 +88,7 @@ impl Driver {
             Output::MemberDown { member, has_left } => self.dispatcher.member_down(member, has_left),
             Output::DrainCalls => {
                 self.exit.drains_calls = true;
+                self.upgrades.range_mut(ConnId::accepted(0)..).for_each(|(_, upgrade)| upgrade.close());
                 self.dispatcher.drain_all();
             }
             Output::CheckCalls { caller, token } => self.dispatcher.check(caller, token),

@@ -10,7 +10,7 @@ use haulout_sim::{Ask, Cluster, NodeIdx, Options, Plan, Range};
 use crate::support::*;
 
 /// Returns a cluster of a, b and optionally c whose children reply to calls, and a child that runs on b.
-fn with_child(rules: Rules, names: &[&str]) -> (Cluster, ChildId) {
+pub(super) fn with_child(rules: Rules, names: &[&str]) -> (Cluster, ChildId) {
     with_planned(rules, names, Plan::default())
 }
 
@@ -34,7 +34,7 @@ fn with_planned(rules: Rules, names: &[&str], on_b: Plan) -> (Cluster, ChildId) 
     (cluster, child(&id))
 }
 
-fn ask(cluster: &mut Cluster, on: NodeIdx, id: &ChildId, within: Duration) {
+pub(super) fn ask(cluster: &mut Cluster, on: NodeIdx, id: &ChildId, within: Duration) {
     let scope = cluster.scope();
     cluster.ask(on, scope, id, within);
 }
@@ -130,7 +130,7 @@ fn no_reply_is_older_than_the_one_before() {
 }
 
 /// Returns for each call the run that replied or the error, or `None` if it is still pending.
-fn results(cluster: &Cluster) -> Vec<Option<Result<usize, CallError>>> {
+pub(super) fn results(cluster: &Cluster) -> Vec<Option<Result<usize, CallError>>> {
     cluster.asks().iter().map(|ask| ask.ended.clone().map(|(_, result)| result)).collect()
 }
 

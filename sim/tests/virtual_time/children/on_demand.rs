@@ -6,8 +6,8 @@ use haulout_sim::{for_each_seed, on_demand};
 
 #[test]
 fn random_runs_hold_their_invariants() {
-    // The last ones have failed before.
-    for seeds in [1..=40, 118..=118, 125..=125, 133..=133, 198..=198, 248..=248] {
+    let failed_before = [118, 125, 133, 198, 248, 9_000_532, 126_037_234];
+    for seeds in [1..=40].into_iter().chain(failed_before.map(|seed| seed..=seed)) {
         for_each_seed(seeds, |seed| {
             let ran = on_demand::run(seed, Rules::default(), TraceText::Off);
             assert!(ran.violations.is_empty(), "haulout-sim on-demand --from {seed} --seeds 1: {:?}", ran.violations);

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::{Lanes, Route};
+use super::{Lane, Lanes, Route};
 use crate::error::Undelivered;
 use crate::proto::rpc::{CallNo, CallOutput, Connections, Outputs, Target};
 use crate::proto::{Epoch, InstanceId, Rule, Time};
@@ -13,6 +13,15 @@ use crate::spec::Spec;
 const PAUSE_MIN: Duration = Duration::from_millis(1);
 /// The longest such delay.
 const PAUSE_MAX: Duration = Duration::from_millis(64);
+/// After this many lookups without a reply, about 1 s, a lane stops waiting for the child's previous node.
+const PREVIOUS_HOST_TRIES: u32 = 21;
+
+impl Lane {
+    /// Whether replies from a node other than `host` may still be on their way. They would be rejected once a later run has replied.
+    fn awaits_other_than(&self, host: InstanceId) -> bool {
+        self.calls > self.waiting.len() && self.host != Some(host) && self.tries < PREVIOUS_HOST_TRIES
+    }
+}
 
 impl<C> Lanes<C> {
     /// Returns the spec with which a call starts its child.
@@ -56,8 +65,12 @@ impl<C> Lanes<C> {
             && !self.rules.lacks(Rule::EndedChildIsStartedAgain);
         let Some(lane) = self.lanes.get_mut(to) else { return };
         match found {
+            Ok(host) if lane.awaits_other_than(host) && !self.rules.lacks(Rule::MovesAwaitReplies) => {
+                (lane.route, lane.tries) = (Route::Unknown, lane.tries + 1);
+                self.advance(now, to, conns, out);
+            }
             Ok(host) => {
-                lane.route = Route::To(host);
+                (lane.route, lane.host) = (Route::To(host), Some(host));
                 self.advance(now, to, conns, out);
             }
             Err(_) if starts_again => {
