@@ -63,6 +63,7 @@ const HARMLESS: &[(Rule, &str)] = &[
     (Rule::LeaveDrainsCalls, "calls in flight end as in doubt, which is true"),
     (Rule::LeaveAwaitsWelcomedCallers, "as without LeaveDrainsCalls"),
     (Rule::MovesAwaitReplies, "as without LeaveDrainsCalls"),
+    (Rule::LargeWinnersAreSent, "the child starts after the next exchange"),
     (Rule::DownEndsCalls, "few runs have a member that replies within a second of being declared down"),
     (Rule::BusyAreAskedOnce, "a batch of starts takes longer under CPU contention"),
     (Rule::LateAnswersTeach, "a batch of starts takes longer under CPU contention"),

@@ -370,6 +370,8 @@ pub enum Rule {
     LeaveAwaitsWelcomedCallers,
     /// Requests go to a child's next node only when the previous one has answered those in flight.
     MovesAwaitReplies,
+    /// A node that is asked for a version sends the one of its own that has replaced it, even if that is large.
+    LargeWinnersAreSent,
 }
 }
 

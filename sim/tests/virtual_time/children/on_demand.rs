@@ -1,12 +1,12 @@
 //! Random runs with on-demand children and streams.
 
-use haulout::proto::Rules;
+use haulout::proto::{Rule, Rules};
 use haulout_sim::trace::TraceText;
 use haulout_sim::{for_each_seed, on_demand};
 
 #[test]
 fn random_runs_hold_their_invariants() {
-    let failed_before = [118, 125, 133, 198, 248, 9_000_532, 126_037_234];
+    let failed_before = [118, 125, 133, 198, 248, 9_000_532, 9_100_955, 9_103_402, 126_037_234];
     for seeds in [1..=40].into_iter().chain(failed_before.map(|seed| seed..=seed)) {
         for_each_seed(seeds, |seed| {
             let ran = on_demand::run(seed, Rules::default(), TraceText::Off);
@@ -14,6 +14,14 @@ fn random_runs_hold_their_invariants() {
             assert!(ran.cluster.total_stats().starts_on_demand > 0);
         });
     }
+}
+
+/// Goal: a first call does not wait for an exchange. Method: calls with large arguments race in a large cluster, just after a node has
+/// joined, so the winning version is sent to the previous owner.
+#[test]
+fn a_large_version_that_wins_reaches_the_owner() {
+    let holds = |rules| on_demand::run(9_100_763, rules, TraceText::Off).violations.is_empty();
+    assert!(holds(Rules::default()) && !holds(Rules::without(Rule::LargeWinnersAreSent)));
 }
 
 #[test]

@@ -7,7 +7,7 @@ use crate::proto::crdt::{ChildKey, Desired, Record};
 use crate::proto::scope::table::{Asker, Local, Phase};
 use crate::proto::transport::state_transfer::Receipt;
 use crate::proto::wire::{Answer, Ask, Fate, INLINE_SPEC_BYTES_MAX, ScopeMessage, Verdict};
-use crate::proto::{Epoch, InstanceId, Rule};
+use crate::proto::{Epoch, Identity, InstanceId, Rule};
 use crate::status::reasons::StopReason;
 
 impl Runner<'_> {
@@ -87,14 +87,30 @@ impl Runner<'_> {
             Verdict::Free => cx.stats.answers_free += 1,
             Verdict::Busy => cx.stats.answers_busy += 1,
         }
-        if let Some(other) = other.filter(|other| other.value.spec.payload_bytes() <= INLINE_SPEC_BYTES_MAX).cloned() {
-            self.delivery().reply(cx, to, asker.via, &[ScopeMessage::Put(key.clone(), other)]);
+        if let Some(other) = other.cloned() {
+            self.send_other_version(cx, to, asker, (key, other));
         }
         let Asker { round, attempt, asked, .. } = *asker;
         let answer = Answer { key: key.clone(), to: to.instance, round, attempt, verdict, asked, fate, run };
         match asker.via {
             None => cx.send_scoped(to, self.table.scope(), ScopeMessage::Answer(answer)),
             via => self.delivery().reply(cx, to, via, &[ScopeMessage::Answer(answer)]),
+        }
+    }
+
+    /// Sends an asker the version that has replaced the one it asked for. A large one comes only from its writer, which may have sent it
+    /// to another owner at first.
+    fn send_other_version(
+        &mut self,
+        cx: &mut Context,
+        to: Identity,
+        asker: &Asker,
+        (key, other): (&ChildKey, Record<Desired>),
+    ) {
+        if other.value.spec.payload_bytes() <= INLINE_SPEC_BYTES_MAX {
+            self.delivery().reply(cx, to, asker.via, &[ScopeMessage::Put(key.clone(), other)]);
+        } else if other.dot.writer == self.table.me() && !cx.rules.lacks(Rule::LargeWinnersAreSent) {
+            cx.send_scoped(to, self.table.scope(), ScopeMessage::Put(key.clone(), other));
         }
     }
 
