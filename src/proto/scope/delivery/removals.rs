@@ -56,6 +56,8 @@ pub(crate) struct Removal {
     dot: Dot,
     birth: u64,
     notices: Notices,
+    /// Whether the child was idle. This outlasts the notices, which are given early or passed on.
+    is_idle: bool,
     /// The version that the command removed first, and the highest logical clock known then. Other members use this version to look
     /// up what they had written when they first heard of the command.
     first: (Dot, u64),
@@ -70,7 +72,7 @@ impl Removal {
     }
 
     fn messages(&self, knows_idle: bool) -> impl Iterator<Item = ScopeMessage> {
-        let is_idle = knows_idle && is_idle(&self.notices);
+        let is_idle = knows_idle && self.is_idle;
         let first = Some(self.first).filter(|(dot, _)| *dot != self.dot);
         let del = move |(dot, birth)| match is_idle {
             true => ScopeMessage::DelIdle { key: self.key.clone(), dot, birth },
@@ -162,7 +164,11 @@ impl Delivery<'_> {
     /// Queues the removal of a version for every member.
     pub(crate) fn queue_removal(&mut self, cx: &mut Context, key: &ChildKey, dot: Dot, notices: Notices) {
         let birth = self.table.desired().top();
-        self.requeue_removal(cx, Removal { key: key.clone(), dot, birth, notices, first: (dot, birth), followed: 0 });
+        let is_idle = is_idle(&notices);
+        self.requeue_removal(
+            cx,
+            Removal { key: key.clone(), dot, birth, notices, is_idle, first: (dot, birth), followed: 0 },
+        );
     }
 
     /// Queues a removal that [`follow_removal`](Self::follow_removal) has returned.
@@ -218,9 +224,13 @@ impl Delivery<'_> {
         messages * (REMOVAL + id) + self.table.placeholder(&removal.key).map_or(0, |_| PLACEHOLDER + id)
     }
 
-    fn messages_of(&self, removals: &[Removal], knows_idle: bool) -> Vec<ScopeMessage> {
-        let placeholders = removals.iter().filter_map(|removal| self.placeholder(&removal.key));
-        removals.iter().flat_map(|removal| removal.messages(knows_idle)).chain(placeholders).collect()
+    fn messages_of<'a>(
+        &self,
+        removals: impl Iterator<Item = &'a Removal> + Clone,
+        knows_idle: bool,
+    ) -> Vec<ScopeMessage> {
+        let placeholders = removals.clone().filter_map(|removal| self.placeholder(&removal.key));
+        removals.flat_map(|removal| removal.messages(knows_idle)).chain(placeholders).collect()
     }
 
     fn send_group(&mut self, cx: &mut Context, removals: Vec<Removal>, is_large: bool) {
@@ -229,7 +239,13 @@ impl Delivery<'_> {
         if cx.is_small() {
             let unsettled = cx.membership.active().values().filter(|identity| !pending.contains(identity.instance));
             let unsettled: Vec<Identity> = unsettled.copied().collect();
-            cx.ask_all(unsettled.into_iter(), self.table.scope(), &self.messages_of(&removals, false));
+            // A member that has just rejoined may still run an idle child, and would take a plain removal for a terminate. It may also be
+            // too old for the other kind, so it is left to the next exchange.
+            let terminated = removals.iter().filter(|removal| !removal.is_idle);
+            let messages = self.messages_of(terminated, false);
+            if !messages.is_empty() {
+                cx.ask_all(unsettled.into_iter(), self.table.scope(), &messages);
+            }
         }
         self.state.removals.in_flight += removals.len();
         let group = Group { removals, acks: Acks::new(cx.now, pending), is_large };
@@ -252,13 +268,13 @@ impl Delivery<'_> {
         let to = group.acks.next_try(cx, &mut self.state.silence);
         let Group { removals, acks, is_large } = &self.state.removals.sent[&token];
         cx.stats.directs_retried += u64::from(acks.tries() > 1);
-        let has_idle = removals.iter().any(|removal| is_idle(&removal.notices));
+        let has_idle = removals.iter().any(|removal| removal.is_idle);
         let knows_idle = |to: &Identity| {
             has_idle && self.roster.get(to.instance).is_some_and(|it| it.capabilities.has(Capability::OnDemand))
         };
         let (knowing, others): (Vec<_>, Vec<_>) = to.into_iter().partition(knows_idle);
         for (to, knows_idle) in [(others, false), (knowing, true)].into_iter().filter(|(to, _)| !to.is_empty()) {
-            let mut messages = self.messages_of(removals, knows_idle);
+            let mut messages = self.messages_of(removals.iter(), knows_idle);
             messages.extend(removals.last().map(|last| ScopeMessage::Find(token, last.key.clone())));
             if acks.tries() >= RELAY_FROM_ATTEMPT && !is_large {
                 for target in &to {
