@@ -407,7 +407,12 @@ fn a_call_waits_for_all_draining_connections() {
     calls.found(at(0), &to, Ok(me(1)), &unsure);
     calls.handle_answer(at(0), old, Answer::Returned { call: 2, why: Returned::Closed(run(1, 1).epoch) });
     calls.handle_answer(at(0), old, Answer::Go { to: to.clone() });
-    calls.found(at(0), &to, Ok(me(2)), &unsure);
+    // Call 2 is sent once the lane has stopped waiting for the reply to call 1.
+    let lookups = (0..100).take_while(|_| {
+        calls.found(at(0), &to, Ok(me(2)), &unsure);
+        seeks(&mut calls) > 0
+    });
+    assert!((2..100).contains(&lookups.count()));
     calls.part(at(0), old);
     calls.part(at(0), new);
     calls.call((at(0), at(5_000)), &to, request("3"), 3, &unsure);
