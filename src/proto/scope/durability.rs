@@ -147,8 +147,8 @@ impl Durability<'_> {
             self.store.lease.note_token(findings.highest_token);
             findings.over.iter().for_each(|key| self.store.journal.mark(key, None));
             for (key, refusal) in findings.superseded {
-                self.runner().supersede(cx, &key);
                 cx.outputs.push_back(refusal);
+                self.runner().supersede(cx, &key);
             }
         }
         self.report_status(cx);

@@ -140,14 +140,17 @@ impl StoreUse {
         result.await.ok()
     }
 
-    pub(crate) fn complete(&self, completed: Completed) {
+    /// Settles the pending request, so that the end of the run no longer affects its result. The returned job wakes the requester.
+    pub(crate) fn complete(self: Arc<Self>, completed: Completed) -> impl FnOnce() + Send + use<> {
         if let Completed::Load(Ok((token, _))) = completed {
             self.token.store(token, Ordering::Release);
         }
         let pending = self.inner().pending.take();
-        if let Some(pending) = pending {
-            self.turn.add_permits(1);
-            let _ = pending.send(completed);
+        move || {
+            if let Some(pending) = pending {
+                self.turn.add_permits(1);
+                let _ = pending.send(completed);
+            }
         }
     }
 

@@ -20,6 +20,7 @@ use super::context::{ChildContext, NodeServices, Permission, StartInfo};
 use super::kinds::{Failure, Runner, panic_text};
 use super::stop_signal::{StopLevel, StopNotice};
 use super::store_use::{Completed, SharedLease, StoreUse};
+use crate::error::{LoadError, SaveError};
 use crate::logging::{Escaped, line, target};
 use crate::proto::rpc::RunMark;
 use crate::proto::{ChildEvent, RunId, RunTable, StartChild, Time};
@@ -255,8 +256,17 @@ impl Tasks {
 
     /// Passes the result of a load or save to its run.
     pub(crate) fn complete(&mut self, run: RunId, completed: Completed) {
-        if let Some(store) = self.runs.get(run).and_then(|run| run.ctx.store_use()).cloned() {
-            self.wake_batches.add(move |_| store.complete(completed));
+        let Some(store) = self.runs.get(run).and_then(|run| run.ctx.store_use()).cloned() else { return };
+        let is_superseded = matches!(
+            completed,
+            Completed::Load(Err(LoadError::Superseded)) | Completed::Save(Err(SaveError::Superseded { .. }))
+        );
+        let wake = store.complete(completed);
+        if is_superseded {
+            // The stop signal follows in this turn. Without it, a run that ignores the error and returns `Ok` would count as complete.
+            self.wake_batches.add_after_turn(move |_| wake());
+        } else {
+            self.wake_batches.add(move |_| wake());
         }
     }
 

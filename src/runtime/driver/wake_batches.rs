@@ -54,8 +54,13 @@ impl WakeBatches {
             self.done_at_once += 1;
             job(&self.user);
         } else {
-            self.gathered.push(Box::new(job));
+            self.add_after_turn(job);
         }
+    }
+
+    /// Runs a job soon after [`end_turn`](Self::end_turn).
+    pub(crate) fn add_after_turn(&mut self, job: impl FnOnce(&Handle) + Send + 'static) {
+        self.gathered.push(Box::new(job));
     }
 
     /// Submits the jobs of this turn as a batch.

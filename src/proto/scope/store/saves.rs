@@ -67,8 +67,8 @@ struct Lane {
 /// What the caller has to do after an answer.
 #[derive(Debug, Default)]
 pub(crate) struct Findings {
-    /// The children whose run has an outdated token, each with the refusal of its load or save. The caller emits that after the stop
-    /// signal, so a run that ignores the error and returns `Ok` does not count as complete.
+    /// The children whose run has an outdated token, each with the refusal of its load or save. The caller emits that together with
+    /// the stop signal.
     pub(crate) superseded: Vec<(ChildKey, Output)>,
     /// The children whose version the store regards as ended.
     pub(crate) over: Vec<ChildKey>,
