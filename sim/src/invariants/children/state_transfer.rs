@@ -61,13 +61,16 @@ fn what_is_wrong(
         return is_wrong.then(|| format!("began {} with a state older than that of {}", run.epoch, last.epoch));
     }
     let ended = last.ended.filter(|ended| journal.has_left(last_place) && *ended <= run.began)?;
-    // Nodes of 0.1.0 neither send nor receive state.
-    let is_first_release = [last, run].iter().any(|run| facts.is_first_release(run.instance));
+    // A start that fails takes the state to its node, or drops it if that is of 0.1.0: such nodes neither send nor receive state.
+    let between = (last_place + 1..place).map(|at| (at, &journal.runs()[at]));
+    let failed = between.filter(|(_, it)| (it.scope, &it.id, it.epoch.birth) == (run.scope, &run.id, run.epoch.birth));
+    let holder = failed.clone().rfind(|(at, _)| journal.inherited(*at) == Some(last_place)).map_or(last, |(_, it)| it);
+    let is_first_release = failed.map(|(_, it)| it).chain([last, run]).any(|it| facts.is_first_release(it.instance));
     let has_moved = matches!(run.reason, StartReason::Moved { .. }) && last.instance != run.instance;
     if is_first_release || !has_moved || !cases.judges(is_touched(ended)) {
         return None;
     }
-    if has_waited_for(facts, last, run) {
+    if has_waited_for(facts, holder, run) {
         return Some(format!("began {} without the state of {}", run.epoch, last.epoch));
     }
     let is_silent = journal.state_status(place) == StateStatus::NoState && !facts.disturbed(ended, run.began);
