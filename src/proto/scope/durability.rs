@@ -146,10 +146,7 @@ impl Durability<'_> {
             let findings = self.store.saves.handle(cx, self.table, ticket, result);
             self.store.lease.note_token(findings.highest_token);
             findings.over.iter().for_each(|key| self.store.journal.mark(key, None));
-            for (key, refusal) in findings.superseded {
-                cx.outputs.push_back(refusal);
-                self.runner().supersede(cx, &key);
-            }
+            findings.superseded.iter().for_each(|key| self.runner().supersede(cx, key));
         }
         self.report_status(cx);
     }

@@ -67,9 +67,8 @@ struct Lane {
 /// What the caller has to do after an answer.
 #[derive(Debug, Default)]
 pub(crate) struct Findings {
-    /// The children whose run has an outdated token, each with the refusal of its load or save. The caller emits that together with
-    /// the stop signal.
-    pub(crate) superseded: Vec<(ChildKey, Output)>,
+    /// The children whose run has an outdated token.
+    pub(crate) superseded: Vec<ChildKey>,
     /// The children whose version the store regards as ended.
     pub(crate) over: Vec<ChildKey>,
     pub(crate) highest_token: u64,
@@ -100,12 +99,12 @@ impl Pending {
         });
     }
 
-    fn refusal(&self) -> Output {
+    fn refuse(self, cx: &mut Context) {
         let (run, may_be_saved) = (self.run, self.is_in_doubt);
-        match self.action {
+        cx.outputs.push_back(match self.action {
             Action::Load => Output::Loaded { run, result: Err(LoadError::Superseded) },
             Action::Save(_) => Output::Saved { run, result: Err(SaveError::Superseded { may_be_saved }) },
-        }
+        });
     }
 
     fn state(&self) -> Option<&Bytes> {
@@ -291,8 +290,11 @@ impl Saves {
                 cx.stats.states_loaded += 1;
                 cx.outputs.push_back(Output::Loaded { run: pending.run, result: Ok((token, state)) });
             }
-            Loaded::Superseded => findings.superseded.push((pending.key.clone(), pending.refusal())),
-            Loaded::Over if table.is_stopping(&pending.key, pending.run) => cx.outputs.push_back(pending.refusal()),
+            Loaded::Superseded => {
+                findings.superseded.push(pending.key.clone());
+                pending.refuse(cx);
+            }
+            Loaded::Over if table.is_stopping(&pending.key, pending.run) => pending.refuse(cx),
             // The version may only have lost to a concurrent one with the same spec, which the run then adopts.
             Loaded::Over => {
                 findings.over.push(pending.key.clone());
@@ -316,7 +318,10 @@ impl Saves {
                 cx.stats.states_saved += 1;
                 cx.outputs.push_back(Output::Saved { run: pending.run, result: Ok(()) });
             }
-            Saved::Superseded => findings.superseded.push((pending.key.clone(), pending.refusal())),
+            Saved::Superseded => {
+                findings.superseded.push(pending.key.clone());
+                pending.refuse(cx);
+            }
             Saved::Busy => self.delayed.push_back((cx.now + BUSY_RETRY, pending)),
         }
     }
