@@ -231,7 +231,7 @@ impl Scope {
             durability: store.map(|store| Box::new(DurabilityState::new(store))),
         };
         if let Some(store) = store {
-            record.set_store(StoreLabel { id: store.id, has_lease: false });
+            record.set_store(StoreLabel { id: store.id, has_lease: false, is_backfilling: false });
             scope.table.log_changes();
         }
         scope.roster.write_me(cx, &mut scope.table, record);

@@ -12,13 +12,16 @@ use crate::error::StoreError;
 pub enum StoreStatus {
     /// The node has not settled in the scope yet, and nothing is wrong.
     Starting,
-    /// The store answers and every member uses it, so all of its guarantees hold.
+    /// The store answers, every member uses it and it has the children from before it was added, so all of its guarantees hold.
     Durable,
     /// Some members have no store, as during the deploy that adds it. Commands given to them are not durable when they return.
     Partial {
         /// The name of one such member.
         without: Arc<str>,
     },
+    /// Every member uses the store now, but it has not confirmed the changes of those that had none. This follows `Partial`, and
+    /// lasts for one comparison of all children.
+    Backfilling,
     /// Requests to the store have been failing for at least a second.
     Failing(StoreError),
     /// The store shows that a cluster is running, but this node cannot reach it. It runs nothing rather than begin a second one.
@@ -41,6 +44,7 @@ impl fmt::Display for StoreStatus {
             StoreStatus::Starting => f.write_str("the node is starting"),
             StoreStatus::Durable => f.write_str("every member uses the store"),
             StoreStatus::Partial { without } => write!(f, "{without} has no store, so changes are not durable yet"),
+            StoreStatus::Backfilling => f.write_str("the existing children are being copied into the store"),
             StoreStatus::Failing(error) => error.fmt(f),
             StoreStatus::ClusterUnreachable { node, addr } => write!(
                 f,

@@ -1,6 +1,7 @@
 //! The promises of a store. Only two things excuse a violation of the first three: a restore that has lost commits, and a member without
 //! the store.
 
+pub(super) mod backfill;
 pub(super) mod durability;
 pub(super) mod exclusive;
 pub(crate) mod liveness;

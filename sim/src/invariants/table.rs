@@ -6,7 +6,7 @@ use super::children::{
 };
 use super::commands::{desired_state, ordering, sets, startup_lists};
 use super::nodes::{admission, healing, membership, pauses, resources};
-use super::store::{durability, exclusive, liveness, saved_state};
+use super::store::{backfill, durability, exclusive, liveness, saved_state};
 use super::{Checked, Evidence, Invariant};
 use crate::checker::verdict::Class::{Liveness, Safety};
 
@@ -436,6 +436,13 @@ pub(super) const ROWS: &[Row] = &[
         "completions-are-durable",
         durability::completions_are_durable,
         "from the report of a completion on, the store does not hold the version that has completed",
+    ),
+    row!(
+        Safety,
+        "store",
+        "old-children-are-stored",
+        backfill::old_children_are_stored,
+        "the store has the children that were started without it when a node first reports Durable, and when the last node has left",
     ),
     row!(
         Safety,

@@ -47,6 +47,7 @@ mod replication {
 
 /// Durable children, saved state and exclusive children.
 mod store {
+    pub(crate) mod backfill;
     pub(crate) mod durable_children;
     pub(crate) mod leases;
     pub(crate) mod locks;

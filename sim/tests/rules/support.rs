@@ -117,7 +117,7 @@ pub(crate) fn ids_owned(names: &[&str], owner: &str, count: usize) -> Vec<String
 #[track_caller]
 pub(crate) fn accepted(cluster: &mut Cluster, request: Request) {
     match cluster.wait(request) {
-        Reply::Started(Ok(true)) | Reply::Updated(Ok(true)) | Reply::Terminated(Ok(())) => {}
+        Reply::Started(Ok(true)) | Reply::Updated(Ok(true)) | Reply::Terminated(Ok(())) | Reply::Left(Ok(())) => {}
         other => panic!("refused: {other:?}"),
     }
 }

@@ -111,6 +111,8 @@ pub struct StoreLabel {
     pub id: u64,
     /// Whether the member has a lease, and so may own exclusive children.
     pub has_lease: bool,
+    /// Whether it may hold changes from a member without the store, which the store has not confirmed.
+    pub is_backfilling: bool,
 }
 
 /// The labels and bytes that a record must have left for the capabilities and the store of a member.
@@ -118,11 +120,12 @@ pub(crate) const ROOM_FOR_STORE: (usize, usize) = (4, 192);
 
 impl MemberRecord {
     /// Publishes the member's store. Call after [`add_capabilities`](Self::add_capabilities), with [`ROOM_FOR_STORE`].
-    pub(crate) fn set_store(&mut self, StoreLabel { id, has_lease }: StoreLabel) {
+    pub(crate) fn set_store(&mut self, StoreLabel { id, has_lease, is_backfilling }: StoreLabel) {
         if let Some((_, value)) = self.labels.iter_mut().find(|(name, _)| name == FEATURES) {
             let bits = value.rsplit(',').next().unwrap_or_default();
             let drained = if value.starts_with(DRAINED) { DRAINED } else { "" };
-            *value = format!("{drained}store={id:016x}{},{bits:0>7}", if has_lease { '+' } else { '-' });
+            let (lease, backfill) = (if has_lease { '+' } else { '-' }, if is_backfilling { "b" } else { "" });
+            *value = format!("{drained}store={id:016x}{lease}{backfill},{bits:0>7}");
         }
     }
 
@@ -144,8 +147,9 @@ impl MemberRecord {
     /// Returns the member's store.
     pub fn store(&self) -> Option<StoreLabel> {
         let (_, features) = self.labels.iter().find(|(name, _)| name == FEATURES)?;
-        let (id, lease) = features.split(',').find_map(|part| part.strip_prefix("store="))?.split_at_checked(16)?;
-        Some(StoreLabel { id: u64::from_str_radix(id, 16).ok()?, has_lease: lease == "+" })
+        let (id, flags) = features.split(',').find_map(|part| part.strip_prefix("store="))?.split_at_checked(16)?;
+        let id = u64::from_str_radix(id, 16).ok()?;
+        Some(StoreLabel { id, has_lease: flags.contains('+'), is_backfilling: flags.contains('b') })
     }
 
     /// Adds a reserved label if the user's labels leave room for it. Returns whether it was added.

@@ -176,8 +176,9 @@ impl Leave {
         if ((is_late || has_all_moved) && !awaits_newcomer && !runs_anything(scopes))
             || cx.rules.lacks(Rule::LeaveWaitsForChildren)
         {
+            let deadline = leaving.deadline;
             let closes_session =
-                |scope: &mut Scope, cx: &mut Context| scope.durability().is_some_and(|mut it| it.finish(cx));
+                |scope: &mut Scope, cx: &mut Context| scope.durability().is_some_and(|mut it| it.finish(cx, deadline));
             if !is_late && self.calls.is_pending(cx, scopes) || in_any_scope(cx, scopes, closes_session) {
                 leaving.schedule_check(cx, scopes);
             } else if leaving.has_synced(cx, scopes) {

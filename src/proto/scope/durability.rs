@@ -2,8 +2,8 @@
 //! `docs/internals/store.md`.
 //!
 //! `commands` holds a command until the store has been read, and its reply until the change is committed. `merge` takes rows from the
-//! store, and `compare` does that for all children. `session` renews the lease and changes locks. `status` decides whether this node may
-//! use its store, and reports on it.
+//! store, and `compare` does that for all children. `backfill` stores what members without a store have changed. `session` renews the
+//! lease and changes locks, and `closing` ends it. `status` decides whether this node may use its store, and reports on it.
 
 use super::api::{Api, ApiState};
 use super::delivery::DeliveryState;
@@ -22,6 +22,8 @@ use crate::proto::store::{Answer, StoreSetup};
 use crate::proto::{Time, Wakeup};
 
 mod applies;
+mod backfill;
+mod closing;
 mod commands;
 mod compare;
 mod merge;
@@ -29,9 +31,10 @@ mod session;
 mod status;
 
 use applies::Applies;
+use backfill::Backfill;
+use closing::Closing;
 use commands::Commands;
 use compare::Comparisons;
-use session::Closing;
 use status::Status;
 
 /// See the module.
@@ -40,6 +43,7 @@ pub(crate) struct DurabilityState {
     commands: Commands,
     applies: Applies,
     comparisons: Comparisons,
+    backfill: Backfill,
     status: Status,
     closing: Option<Closing>,
     /// When the earliest timer fires.
@@ -52,6 +56,7 @@ impl DurabilityState {
             commands: Commands::default(),
             applies: Applies::default(),
             comparisons: Comparisons::default(),
+            backfill: Backfill::new(),
             status: Status::new(setup.id),
             closing: None,
             timer: None,
@@ -125,6 +130,7 @@ impl Durability<'_> {
         self.note_changes();
         self.take_commands(cx);
         self.advance_applies(cx);
+        self.advance_backfill(cx);
         self.collect_replies(cx);
         self.release_replies(cx);
         self.store.saves.expire(cx, self.state.status.refusal());

@@ -186,10 +186,13 @@ impl Roster {
         self.write_me(cx, table, record);
     }
 
-    /// Publishes whether this node has a lease, if that has changed.
-    pub(super) fn set_lease(&mut self, cx: &mut Context, table: &mut Table, has_lease: bool) {
-        if let Some(store) = self.get(self.me).and_then(|me| me.store).filter(|store| store.has_lease != has_lease) {
-            self.change_me(cx, table, |record| record.set_store(StoreLabel { has_lease, ..store }));
+    /// Changes what this node says about its store, and publishes it if it differs.
+    pub(super) fn change_store(&mut self, cx: &mut Context, table: &mut Table, change: impl FnOnce(&mut StoreLabel)) {
+        let Some(old) = self.get(self.me).and_then(|me| me.store) else { return };
+        let mut new = old;
+        change(&mut new);
+        if new != old {
+            self.change_me(cx, table, |record| record.set_store(new));
         }
     }
 

@@ -298,6 +298,10 @@ pub enum Rule {
     ColdStartLoads,
     /// One member compares its children with the store's when their checksums differ.
     StoreIsCompared,
+    /// A node that may hold changes from a member without the store reports `Durable` only after the store has confirmed them.
+    DurableAwaitsBackfill,
+    /// A leaving node compares its children with the store's and repairs it, unless another member with the store stays.
+    LastNodeRepairsStore,
     /// The store ignores a renewal whose number is not higher than the last one.
     RenewalsAreOrdered,
     /// A lease counts from when its renewal was sent, not from the answer.

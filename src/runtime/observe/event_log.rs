@@ -77,7 +77,7 @@ impl EventLog {
 
     fn store_status(&mut self, scope: &str, status: &StoreStatus) {
         match status {
-            StoreStatus::Starting | StoreStatus::Durable => {
+            StoreStatus::Starting | StoreStatus::Backfilling | StoreStatus::Durable => {
                 log_event!(self, [scope, status], info!(scope, %status, "the store works"))
             }
             StoreStatus::Partial { without } => log_event!(

@@ -101,8 +101,7 @@ impl Durability<'_> {
         let (comparisons, journal) = (&self.state.comparisons, &self.store.journal);
         let channel = match apply.step {
             Step::Read(..) | Step::Verify(_) => {
-                // A large snapshot takes long, so it counts as progress while the store answers renewals.
-                if comparisons.channel.failing(cx.now).is_none() && self.store.lease.is_fresh(cx.now) {
+                if self.is_comparison_alive(cx.now) {
                     apply.since = cx.now;
                 }
                 &comparisons.channel

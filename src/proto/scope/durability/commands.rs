@@ -281,6 +281,7 @@ impl Durability<'_> {
     /// Fails all commands, because the node has left. Call after the API has failed their subcommands.
     pub(crate) fn close(&mut self, cx: &mut Context) {
         self.advance(cx);
+        self.warn_of_unstored();
         let (commands, error) = (&mut self.state.commands, self.store.journal.channel.error(cx.now));
         for Uncommitted { request, .. } in std::mem::take(&mut commands.uncommitted) {
             commands.fail(cx, request, DurabilityError::NotDurable(error.clone()));

@@ -8,7 +8,7 @@ use super::merge::Merged;
 use crate::error::StoreError;
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, Seen};
-use crate::proto::scope::store::{Channel, unexpected};
+use crate::proto::scope::store::{Channel, Journal, unexpected};
 use crate::proto::store::{Answer, Operation, Row, Snapshot};
 use crate::proto::{Dot, Rule, Time};
 
@@ -72,8 +72,12 @@ impl Comparisons {
         self.finished >= comparison
     }
 
+    pub(super) fn is_running(&self) -> bool {
+        self.wanted > self.finished
+    }
+
     pub(super) fn deadline(&self) -> Option<Time> {
-        let next = || self.channel.deadline((self.wanted > self.finished).then_some(Time::ZERO));
+        let next = || self.channel.deadline(self.is_running().then_some(Time::ZERO));
         self.merging.as_ref().map(|merging| merging.due).or_else(next)
     }
 
@@ -96,13 +100,40 @@ impl Comparisons {
     }
 }
 
+/// Makes the store hold what this node holds when the repair begins.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Repair {
+    Due,
+    /// Waits for this comparison.
+    Comparing(u64),
+    /// Waits for the barrier behind what the comparison has found.
+    Writing(u64),
+    Done,
+}
+
+impl Repair {
+    /// Takes the steps that are possible now.
+    pub(super) fn advance(&mut self, comparisons: &mut Comparisons, journal: &Journal) {
+        loop {
+            *self = match *self {
+                Repair::Due => Repair::Comparing(comparisons.request()),
+                Repair::Comparing(number) if comparisons.has_finished(number) => Repair::Writing(journal.barrier()),
+                Repair::Writing(barrier) if journal.has_passed(barrier) => Repair::Done,
+                Repair::Comparing(_) | Repair::Writing(_) | Repair::Done => return,
+            };
+        }
+    }
+}
+
 impl Durability<'_> {
+    /// Whether a comparison counts as making progress. A large snapshot takes long, so it does while the store answers renewals.
+    pub(super) fn is_comparison_alive(&self, now: Time) -> bool {
+        self.state.comparisons.channel.failing(now).is_none() && self.store.lease.is_fresh(now)
+    }
+
     pub(super) fn send_snapshot(&mut self, cx: &mut Context) {
         let comparisons = &mut self.state.comparisons;
-        if comparisons.wanted > comparisons.finished
-            && comparisons.merging.is_none()
-            && comparisons.channel.is_ready(cx.now)
-        {
+        if comparisons.is_running() && comparisons.merging.is_none() && comparisons.channel.is_ready(cx.now) {
             comparisons.begun += 1;
             comparisons.named = (!comparisons.needs_rows).then(|| self.table.desired().checksum());
             let (timeout, unless) = (comparisons.channel.stretched(SNAPSHOT_TIMEOUT), comparisons.named);

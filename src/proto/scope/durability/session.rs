@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::Durability;
+use super::closing::CloseStep;
 use crate::error::StoreError;
 use crate::logging::{Escaped, line};
 use crate::proto::context::Context;
@@ -13,26 +14,8 @@ use crate::proto::scope::table::WaitingFor;
 use crate::proto::store::{Answer, Grant, LEASE_RANGE, Operation, Renewal, Renewed, Session, TOKEN_MAX};
 use crate::proto::{Output, Rule, Time};
 
-/// How long a leaving node waits for the store to take its last changes and delete its session.
-const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// After this wait for a lock, its holder is published. In a planned move the lock is free sooner.
 const HOLDER_DELAY: Duration = Duration::from_millis(50);
-
-/// The end of the session of a leaving node.
-#[derive(Debug)]
-pub(super) struct Closing {
-    until: Time,
-    step: CloseStep,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum CloseStep {
-    /// Changes are still being written.
-    Flush,
-    /// This session is being deleted.
-    Delete(u64),
-    Done,
-}
 
 fn are_valid(sessions: &[Session]) -> bool {
     sessions.iter().all(|session| session.id < TOKEN_MAX && LEASE_RANGE.contains(&session.lease))
@@ -43,7 +26,7 @@ impl Durability<'_> {
     pub(super) fn check_lease(&mut self, cx: &mut Context) {
         let is_ending = self.store.lease.begins_to_end(cx.now);
         let has_lease = self.store.lease.is_valid(cx.now) || cx.rules.lacks(Rule::OwnersNeedLease);
-        self.roster.set_lease(cx, self.table, has_lease);
+        self.roster.change_store(cx, self.table, |store| store.has_lease = has_lease);
         let voids = !cx.rules.lacks(Rule::LapsedGrantsAreVoid);
         if is_ending && self.state.closing.is_none() && voids {
             let (children, left) = (self.store.locks.children(), self.store.lease.until().since(cx.now));
@@ -196,7 +179,7 @@ impl Durability<'_> {
         self.publish_lease(cx);
     }
 
-    fn publish_lease(&mut self, cx: &mut Context) {
+    pub(super) fn publish_lease(&mut self, cx: &mut Context) {
         cx.outputs.push_back(Output::Lease { scope: self.table.scope(), until: self.store.lease.until() });
         self.check_lease(cx);
     }
@@ -248,22 +231,5 @@ impl Durability<'_> {
     pub(crate) fn settled(&mut self, cx: &mut Context) {
         self.store.lease.renew_soon();
         self.members_changed(cx);
-    }
-
-    /// L7: deletes the session of a node whose last run has ended. Returns whether the node should wait for that.
-    pub(crate) fn finish(&mut self, cx: &mut Context) -> bool {
-        self.note_changes();
-        let (store, state) = (&*self.store, &mut *self.state);
-        let is_flushed = store.journal.len() == 0 && store.saves.is_idle() && state.commands.is_idle();
-        let closing = state.closing.get_or_insert(Closing { until: cx.now + CLOSE_TIMEOUT, step: CloseStep::Flush });
-        // A release also deletes an empty slot. It may wait for a locked row, so it gets only a part of the time.
-        let is_released = store.locks.is_empty() || closing.until.since(cx.now) < CLOSE_TIMEOUT / 2;
-        if closing.step == CloseStep::Flush && is_flushed && is_released && !store.lease.channel.is_busy() {
-            closing.step = store.lease.id().map_or(CloseStep::Done, CloseStep::Delete);
-            self.store.lease.abandon(cx.now);
-            self.publish_lease(cx);
-        }
-        let is_open = |closing: &Closing| closing.step != CloseStep::Done && cx.now < closing.until;
-        self.state.closing.as_ref().is_some_and(is_open) && self.state.status.refusal().is_none()
     }
 }

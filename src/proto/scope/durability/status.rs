@@ -27,6 +27,8 @@ pub(super) struct Status {
     without: Option<Arc<str>>,
     /// Whether this is the member that compares its children with the store's.
     compares: bool,
+    /// Whether another member stays that could do so.
+    has_successor: bool,
     /// The comparison that a cold start waits for.
     loading: Option<u64>,
     reported: StoreStatus,
@@ -42,6 +44,7 @@ impl Status {
             is_final: false,
             without: None,
             compares: false,
+            has_successor: false,
             loading: None,
             reported,
             reported_at,
@@ -60,6 +63,10 @@ impl Status {
     pub(super) fn compares(&self) -> bool {
         self.compares
     }
+
+    pub(super) fn has_successor(&self) -> bool {
+        self.has_successor
+    }
 }
 
 impl DurabilityState {
@@ -76,6 +83,7 @@ impl DurabilityState {
 impl Durability<'_> {
     pub(crate) fn members_changed(&mut self, cx: &mut Context) {
         self.read_roster(cx);
+        self.state.backfill.note_members(cx, self.roster);
         self.state.comparisons.is_suspicious = true;
         self.report_status(cx);
     }
@@ -96,6 +104,7 @@ impl Durability<'_> {
         let without = present.filter(|(_, member)| member.store.is_none());
         status.without = without.map(|(_, member)| &member.record.name).min().cloned();
         let able = settled.filter(|(.., store)| store.id == status.id && store.has_lease);
+        status.has_successor = able.clone().any(|(it, member, _)| it != self.table.me() && !member.is_leaving());
         status.compares = able.map(|(instance, ..)| instance).min() == Some(self.table.me());
     }
 
@@ -135,6 +144,7 @@ impl Durability<'_> {
                 Some((_, false)) | None => StoreStatus::Starting,
             },
             (.., Some(without)) => StoreStatus::Partial { without: without.clone() },
+            (.., None) if self.state.backfill.is_pending() => StoreStatus::Backfilling,
             (.., None) => StoreStatus::Durable,
         }
     }

@@ -1,0 +1,68 @@
+//! A store that is added to a running cluster gets the children that nodes without it have started.
+
+use haulout::proto::{Command, Reply, Time};
+use haulout::{ChildId, Event, Restart, StoreStatus};
+
+use super::has_outsider;
+use crate::checker::history::{Call, Life, LifeEnd};
+use crate::checker::journal::Run;
+use crate::checker::scope_view::View;
+use crate::checker::store_log::NEVER;
+use crate::checker::verdict::Violation;
+use crate::invariants::{Cases, Checked, Evidence};
+
+/// Whether a node without the store has started a child before `at`, and no command until then could have ended or replaced it.
+fn is_old(view: &View<'_>, id: &ChildId, at: Time) -> bool {
+    let concerns = |call: &&Call| match &call.command {
+        Command::Start { spec, .. } | Command::Update { spec, .. } => spec.id() == id,
+        Command::Terminate { id: other, .. } => other == id,
+        command => matches!(command, Command::Apply { .. }),
+    };
+    let is_old_start = |call: &Call| {
+        let is_done = matches!(call.answer, Some((_, Reply::Started(Ok(_)))));
+        is_done && call.instance.is_some_and(|instance| view.cluster.lease_of(instance).is_none())
+    };
+    let mut calls = view.history.calls.iter().filter(|call| call.called <= at).filter(concerns).peekable();
+    calls.peek().is_some() && calls.all(is_old_start)
+}
+
+/// Returns the moments at which an instance promises that the store is complete: what it does then, when, and since when the children
+/// that it knows must have been running.
+fn promises(view: &View<'_>, life: &Life) -> Vec<(&'static str, Time, Time)> {
+    let events = view.events(life.node).skip_while(|(before, ..)| *before < life.told_before);
+    let mut events = events.take_while(|(_, at, _)| *at <= life.to.unwrap_or(NEVER));
+    let durable = events.find(|(.., event)| matches!(event, Event::Store(StoreStatus::Durable)));
+    let is_leave = |call: &&Call| call.instance == Some(life.instance) && matches!(call.command, Command::Leave { .. });
+    let is_last = |to: &Time| !view.history.lives.iter().any(|it| it.from <= *to && *to < it.to.unwrap_or(NEVER));
+    let left = life.to.filter(|_| life.end == Some(LifeEnd::Left)).filter(is_last);
+    let left = left.zip(view.history.calls.iter().find(is_leave));
+    let durable = durable.map(|(_, at, _)| ("reports Durable", at, at));
+    durable.into_iter().chain(left.map(|(at, call)| ("has left as the last one", at, call.called))).collect()
+}
+
+pub(in crate::invariants) fn old_children_are_stored(evidence: &Evidence<'_>) -> Checked {
+    let (view, mut cases) = (evidence.view, Cases::default());
+    let log = view.cluster.store_log();
+    for life in view.history.lives.iter().filter(|life| view.cluster.lease_of(life.instance).is_some()) {
+        for (what, at, running_at) in promises(view, life) {
+            let has_left = life.to == Some(at);
+            let is_excused = log.may_be_lost(Time::ZERO, at)
+                || has_outsider(view, at, at)
+                || view.history.faults_between(at - evidence.bounds.reach, at).next().is_some()
+                || has_left && log.faults_of(life.node, running_at, at).next().is_some();
+            let is_running = |run: &&Run| {
+                let is_known = !has_left || run.instance == life.instance;
+                is_known && run.began <= running_at && running_at <= run.ended.unwrap_or(NEVER)
+            };
+            let runs = view.journal.runs().iter().filter(is_running);
+            for run in runs.filter(|run| run.spec.restart == Restart::Permanent && is_old(view, &run.id, at)) {
+                let first_row = log.rows.get(&(view.scope, run.id.clone())).and_then(|changes| changes.first());
+                if cases.judges(is_excused) && first_row.is_none_or(|row| row.at > at) {
+                    let detail = format!("the node {what}, but the store does not have the child");
+                    return Err(Violation::safety("old-children-are-stored", at, detail).of(&run.id).on(life.node));
+                }
+            }
+        }
+    }
+    Ok(cases)
+}

@@ -1,0 +1,61 @@
+//! Copies into the store the changes that are in no journal, because a member without the store has made them (D6).
+
+use std::collections::BTreeSet;
+
+use super::Durability;
+use super::compare::Repair;
+use crate::proto::context::Context;
+use crate::proto::scope::roster::Roster;
+use crate::proto::{InstanceId, Rule};
+
+/// Whether this node may hold changes that are in no journal.
+#[derive(Debug)]
+pub(super) struct Backfill {
+    repair: Repair,
+    /// The members that it may have such changes from. Each counts once, or two members would restart each other's backfill forever.
+    sources: BTreeSet<InstanceId>,
+}
+
+impl Backfill {
+    pub(super) fn new() -> Self {
+        Backfill { repair: Repair::Done, sources: BTreeSet::new() }
+    }
+
+    pub(super) fn is_pending(&self) -> bool {
+        self.repair != Repair::Done
+    }
+
+    /// Whether it waits only for the store.
+    pub(super) fn is_under_way(&self) -> bool {
+        matches!(self.repair, Repair::Comparing(_) | Repair::Writing(_))
+    }
+
+    /// Begins again if a member appears that has no store, or whose own backfill is pending.
+    pub(super) fn note_members(&mut self, cx: &Context, roster: &Roster) {
+        self.sources.retain(|source| roster.get(*source).is_some());
+        for (instance, member) in roster.others() {
+            let is_source = member.store.is_none_or(|store| store.is_backfilling);
+            if is_source && self.sources.insert(instance) && !cx.rules.lacks(Rule::DurableAwaitsBackfill) {
+                self.repair = Repair::Due;
+            }
+        }
+    }
+}
+
+impl Durability<'_> {
+    /// Advances the backfill once no member can add to it, and publishes whether it is pending.
+    pub(super) fn advance_backfill(&mut self, cx: &mut Context) {
+        let state = &mut *self.state;
+        if !state.backfill.is_pending() {
+            return;
+        }
+        if !state.status.is_shared_by_all() {
+            state.backfill.repair = Repair::Due;
+        } else if self.sync.is_settled() {
+            state.backfill.repair.advance(&mut state.comparisons, &self.store.journal);
+        }
+        let is_backfilling = state.backfill.is_pending();
+        self.roster.change_store(cx, self.table, |store| store.is_backfilling = is_backfilling);
+        self.report_status(cx);
+    }
+}

@@ -1,0 +1,93 @@
+//! What a leaving node does after its last run has ended: it writes its last changes, repairs the store if no other member stays to do
+//! that (D7), and deletes its session (L7).
+
+use std::time::Duration;
+
+use super::Durability;
+use super::compare::Repair;
+use crate::logging::line;
+use crate::proto::context::Context;
+use crate::proto::{Rule, Time};
+
+/// How long a leaving node waits for a store that makes no progress.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// See the module.
+#[derive(Debug)]
+pub(super) struct Closing {
+    began: Time,
+    until: Time,
+    pub(super) step: CloseStep,
+    /// `None` while another member with the store stays.
+    repair: Option<Repair>,
+}
+
+/// How far the end of the session has come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum CloseStep {
+    /// Changes are still being written.
+    Flush,
+    /// This session is being deleted.
+    Delete(u64),
+    Done,
+}
+
+impl Closing {
+    fn is_repairing(&self) -> bool {
+        self.repair.is_some_and(|repair| repair != Repair::Done)
+    }
+}
+
+impl Durability<'_> {
+    /// Takes the next steps, and returns whether the node should wait for more. Progress extends the wait up to `deadline`.
+    pub(crate) fn finish(&mut self, cx: &mut Context, deadline: Time) -> bool {
+        self.note_changes();
+        let progress = self.last_progress(cx.now);
+        let (store, state) = (&*self.store, &mut *self.state);
+        let new = Closing { began: cx.now, until: cx.now + CLOSE_TIMEOUT, step: CloseStep::Flush, repair: None };
+        let closing = state.closing.get_or_insert(new);
+        closing.until = closing.until.max((progress + CLOSE_TIMEOUT).min(deadline));
+        // Members that leave together may learn of each other only after they have deleted their sessions.
+        if self.sync.is_settled() && !state.status.has_successor() && !cx.rules.lacks(Rule::LastNodeRepairsStore) {
+            closing.repair.get_or_insert(Repair::Due);
+        }
+        let is_written = store.journal.len() == 0 && store.saves.is_idle() && state.commands.is_idle();
+        // With a change in flight the checksums would differ, and all rows would be read.
+        if let Some(repair) = closing.repair.as_mut().filter(|_| store.journal.len() == 0) {
+            repair.advance(&mut state.comparisons, &store.journal);
+        }
+        let is_repairing = closing.is_repairing() || closing.repair.is_some() && state.backfill.is_under_way();
+        // A release also deletes an empty slot. It may wait for a locked row, so it gets only a part of the time.
+        let is_released = store.locks.is_empty() || cx.now.since(closing.began) > CLOSE_TIMEOUT / 2;
+        let may_delete = is_written && !is_repairing && is_released && !store.lease.channel.is_busy();
+        if closing.step == CloseStep::Flush && may_delete {
+            closing.step = store.lease.id().map_or(CloseStep::Done, CloseStep::Delete);
+            self.store.lease.abandon(cx.now);
+            self.publish_lease(cx);
+        }
+        let is_open = |closing: &Closing| (closing.step != CloseStep::Done || is_repairing) && cx.now < closing.until;
+        self.state.closing.as_ref().is_some_and(is_open) && self.state.status.refusal().is_none()
+    }
+
+    /// Returns when the store last took a write, or now if a comparison is making progress.
+    fn last_progress(&self, now: Time) -> Time {
+        let is_comparing = self.state.comparisons.is_running() && self.is_comparison_alive(now);
+        if is_comparing { now } else { self.store.journal.channel.succeeded() }
+    }
+
+    /// Warns if the last node of the scope goes while the store may lack changes that are in no journal.
+    pub(super) fn warn_of_unstored(&self) {
+        let is_unstored =
+            self.state.backfill.is_pending() && self.state.closing.as_ref().is_some_and(Closing::is_repairing);
+        if is_unstored && self.roster.settled_others().next().is_none() {
+            line!(
+                SCOPE,
+                [scope = self.table.scope_name()],
+                warn!(
+                    scope = &*scope,
+                    "the last node leaves before the store has confirmed the older children; check them after the next start"
+                )
+            );
+        }
+    }
+}
