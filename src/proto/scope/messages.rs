@@ -33,8 +33,11 @@ impl Scope {
             }
             ScopeMessage::Put(key, record) => drop(self.writer().merge(cx, &key, record)),
             ScopeMessage::PutDirect(key, record) => {
-                let dot = record.dot;
+                let (dot, is_on_demand) = (record.dot, record.value.spec.is_on_demand());
                 if self.writer().merge(cx, &key, record) && !self.declarations.sets().withholds_ack(&key) {
+                    if is_on_demand {
+                        self.delivery().repeat_removal(cx, from, &key, dot);
+                    }
                     self.delivery().reply(cx, from, via, &[ScopeMessage::Ack(key, dot)]);
                 }
             }

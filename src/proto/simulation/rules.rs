@@ -376,6 +376,8 @@ pub enum Rule {
     MovesAwaitReplies,
     /// A node that is asked for a version sends the one of its own that has replaced it, even if that is large.
     LargeWinnersAreSent,
+    /// A node whose call has waited long sends its version of an on-demand child to the owner, which answers if it has been removed.
+    CallersCheckTheirVersion,
 }
 }
 

@@ -21,7 +21,17 @@ fn random_runs_hold_their_invariants() {
 #[test]
 fn a_large_version_that_wins_reaches_the_owner() {
     let holds = |rules| on_demand::run(9_100_763, rules, TraceText::Off).violations.is_empty();
-    assert!(holds(Rules::default()) && !holds(Rules::without(Rule::LargeWinnersAreSent)));
+    // The caller's check would deliver it too, but only after 0.4 s.
+    let unchecked = Rules::without(Rule::CallersCheckTheirVersion);
+    assert!(holds(Rules::default()) && holds(unchecked) && !holds(unchecked.and(Rule::LargeWinnersAreSent)));
+}
+
+/// Goal: a call does not wait for a version that is over. Method: a seed in which a member of a large cluster gets a version after the
+/// child's idle end.
+#[test]
+fn a_caller_learns_of_an_idle_end_that_it_has_missed() {
+    let holds = |rules| on_demand::run(9_104_552, rules, TraceText::Off).violations.is_empty();
+    assert!(holds(Rules::default()) && !holds(Rules::without(Rule::CallersCheckTheirVersion)));
 }
 
 #[test]

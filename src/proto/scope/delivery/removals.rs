@@ -294,6 +294,16 @@ impl Delivery<'_> {
         group.removals.into_iter().for_each(|removal| self.notify(cx, removal.notices));
     }
 
+    /// Tells a member that has sent a version of an on-demand child that it is over, if this node has seen it and has no record now.
+    pub(crate) fn repeat_removal(&mut self, cx: &mut Context, to: Identity, key: &ChildKey, dot: Dot) {
+        let knows_idle = self.roster.get(to.instance).is_some_and(|it| it.capabilities.has(Capability::OnDemand));
+        let is_over = self.table.record(key).is_none() && self.table.has_seen(dot);
+        if knows_idle && is_over && !cx.rules.lacks(Rule::CallersCheckTheirVersion) {
+            let removal = ScopeMessage::DelIdle { key: key.clone(), dot, birth: self.table.desired().top() };
+            self.reply(cx, to, cx.via, &[removal]);
+        }
+    }
+
     /// Whether a `Found` with this token is the answer to a group of removals that a member still owes.
     pub(crate) fn awaits_removal_ack(&self, from: InstanceId, token: u64) -> bool {
         self.state.removals.sent.get(&token).is_some_and(|group| group.acks.is_pending(from))

@@ -14,7 +14,7 @@ use super::Waiters;
 use crate::proto::base::instance_set::InstanceSet;
 use crate::proto::base::start_budget::{LEVELS, SLOW_START};
 use crate::proto::context::{Context, ScopeTimer};
-use crate::proto::crdt::{Capability, ChildKey};
+use crate::proto::crdt::{Capability, ChildKey, ClaimState};
 use crate::proto::scope::roster::Roster;
 use crate::proto::scope::table::{Phase, Slot, Table};
 use crate::proto::wire::ScopeMessage;
@@ -24,6 +24,8 @@ use crate::proto::{InstanceId, Rule, Time, Wakeup};
 const REMINDER_PAUSE_MIN: Duration = Duration::from_millis(5);
 /// Each pause is four times the one before, up to this.
 const REMINDER_PAUSE_MAX: Duration = Duration::from_secs(1);
+/// From the reminder after this pause on, about 0.4 s into a call, the caller's version of an on-demand child may be outdated.
+const DOUBT_PAUSE: Duration = Duration::from_millis(320);
 /// How long a reminder counts: the next two may be lost.
 const WANTED_FOR: Duration = Duration::from_millis(3_500);
 /// How many children that an `init` has called are remembered. Further ones are at level 1.
@@ -181,6 +183,9 @@ impl Waiters {
                 cx.send_scoped(to, table.scope(), ScopeMessage::Wanted(key.clone(), level));
             }
         }
+        if reminder.pause >= DOUBT_PAUSE && !cx.rules.lacks(Rule::CallersCheckTheirVersion) {
+            send_version(cx, table, key);
+        }
         self.remind_after(cx, table, key, (reminder.pause * 4).min(REMINDER_PAUSE_MAX));
     }
 
@@ -200,5 +205,16 @@ impl Waiters {
         if let Some((level, since)) = self.demand.needs_reserve(cx.now, table, key) {
             self.demand.blocked.insert((Reverse(level), since, key.clone()));
         }
+    }
+}
+
+/// Sends the owner the version of an on-demand child that a call waits for, unless it is known to be starting. The owner either lacks it
+/// and starts it, or has removed it and says so.
+fn send_version(cx: &mut Context, table: &Table, key: &ChildKey) {
+    let record = table.live(key).filter(|record| record.value.spec.is_on_demand());
+    let owner = table.owner(key).filter(|owner| *owner != table.me()).and_then(|it| cx.membership.identity_of(it));
+    let is_starting = table.claims(key).any(|(_, claim)| claim.state == ClaimState::Starting);
+    if let Some((record, owner)) = record.zip(owner).filter(|_| !is_starting) {
+        cx.send_scoped(owner, table.scope(), ScopeMessage::PutDirect(key.clone(), record.clone()));
     }
 }
