@@ -90,6 +90,8 @@ pub(crate) struct Issue {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct StartRequest {
     pub(crate) sent: Time,
+    /// The same or, if it had to wait for the end of a renewal, when that one was sent.
+    pub(crate) since: Time,
     /// The version that is to start; `None` if the node gives the lock up.
     pub(crate) version: Option<Dot>,
 }
@@ -162,6 +164,8 @@ pub struct StoreLog {
     pub(crate) requests: BTreeMap<(ScopeId, InstanceId), Vec<Time>>,
     /// When each instance asked for what a run needs before it starts: a lock, or the record of a temporary run.
     pub(crate) start_requests: BTreeMap<(ScopeId, InstanceId, ChildId), Vec<StartRequest>>,
+    /// When each instance's last renewal was sent, and when it succeeded.
+    pub(crate) last_renewals: BTreeMap<(ScopeId, InstanceId), (Time, Time)>,
     pub(crate) foundings: Vec<Founding>,
     pub(crate) faults: Vec<StoreFault>,
     pub(crate) restores: Vec<Restore>,
@@ -177,10 +181,13 @@ impl StoreLog {
 
     /// Records the requests of an operation that starts wait for.
     pub(crate) fn note_start_requests(&mut self, by: (ScopeId, InstanceId), sent: Time, operation: &Operation) {
+        let is_renewal = matches!(operation, Operation::Renew(_));
+        let previous = is_renewal.then(|| self.last_renewals.insert(by, (sent, NEVER))).flatten();
+        let since = previous.filter(|(_, succeeded)| *succeeded >= sent).map_or(sent, |(sent, _)| sent);
         let mut note = |key: &ChildKey, version| {
             let requests = self.start_requests.entry((by.0, by.1, key.id().clone())).or_default();
             if requests.last().is_none_or(|last| last.version != version) {
-                requests.push(StartRequest { sent, version });
+                requests.push(StartRequest { sent, since, version });
             }
         };
         match operation {
@@ -196,11 +203,18 @@ impl StoreLog {
         }
     }
 
+    /// Records that the successful answer to the request that was sent at `sent` has arrived.
+    pub(crate) fn note_renewed(&mut self, by: (ScopeId, InstanceId), sent: Time, now: Time) {
+        if let Some((_, succeeded)) = self.last_renewals.get_mut(&by).filter(|(last, _)| *last == sent) {
+            *succeeded = now.min(*succeeded);
+        }
+    }
+
     /// Returns since when a run had waited for the store, if it is of a kind that does.
     pub(crate) fn waited_since(&self, run: &Run) -> Option<Time> {
         let waits = run.spec.is_exclusive() || run.spec.restart == Restart::Temporary;
         let requests = self.start_requests.get(&(run.scope, run.instance, run.id.clone())).filter(|_| waits)?;
-        requests.iter().rfind(|it| it.sent < run.began).filter(|it| it.version.is_some()).map(|it| it.sent)
+        requests.iter().rfind(|it| it.sent < run.began).filter(|it| it.version.is_some()).map(|it| it.since)
     }
 
     /// Returns the faults that affected a node at any time from `from` to `to`.

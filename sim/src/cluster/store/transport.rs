@@ -188,6 +188,9 @@ impl Cluster {
         let Message { node, boot, sender, request, result } = message;
         match result {
             Some(result) => {
+                if result.is_ok() && matches!(request.operation, Operation::Renew(_)) {
+                    self.stores.log.note_renewed((request.scope, sender.0), sender.1, self.now);
+                }
                 self.store_event(StoreEvent::Input(
                     node,
                     boot,

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use haulout::proto::{Command, InstanceId, Time};
-use haulout::{ChildId, Outcome, Shutdown, Spec, StartReason};
+use haulout::{ChildId, Event, Outcome, Shutdown, Spec, StartReason};
 
 use super::placement::is_never_moved;
 use crate::NodeIdx;
@@ -14,7 +14,7 @@ use crate::checker::journal::{Ending, Run};
 use crate::checker::verdict::Violation;
 use crate::invariants::awareness::Awareness;
 use crate::invariants::command_index::{What, by_child};
-use crate::invariants::facts::{Facts, paused_within};
+use crate::invariants::facts::{Facts, Report, paused_within};
 use crate::invariants::{Cases, Checked, Evidence};
 
 pub(in crate::invariants) fn restart_intensity(evidence: &Evidence<'_>) -> Checked {
@@ -88,7 +88,7 @@ fn restarts_are_rare_or_late(facts: &Facts<'_>, drift_ppm: impl Fn(NodeIdx) -> i
         {
             intensity = counted;
             let gap = by_clock(run.began.since(ended), drift_ppm(run.node));
-            let gap_min = intensity.gap_min(before, ended, backoff, drift_ppm(run.node));
+            let gap_min = intensity.gap_min(before, noticed(facts, before, ended), backoff, drift_ppm(run.node));
             let counted_since = intensity.at_once.front().map_or(before.began, |first| before.began.min(*first));
             // A node that lost a child in backoff to another node, even briefly, and got it back has reset its count.
             let may_have_moved =
@@ -128,6 +128,17 @@ fn restarts_are_rare_or_late(facts: &Facts<'_>, drift_ppm: impl Fn(NodeIdx) -> i
         last.insert(key, (run, intensity));
     }
     Ok(cases)
+}
+
+/// Returns when a node handled the end of a run. It measures its windows up to then, which is later if it is overloaded.
+fn noticed(facts: &Facts<'_>, run: &Run, ended: Time) -> Time {
+    let is_exit = |report: &&Report<'_>| {
+        let is_of_run =
+            matches!(report.event, Event::ChildExited { id, epoch, .. } if *id == run.id && *epoch == run.epoch);
+        is_of_run && report.by == run.instance && report.at >= ended
+    };
+    let is_slow = facts.history.faults_between(ended, ended).any(|fault| fault.kind == FaultKind::Slow(run.node));
+    is_slow.then(|| facts.reports.iter().find(is_exit)).flatten().map_or(ended, |report| report.at)
 }
 
 /// Converts a duration to a clock with this drift, rounding up to the nanosecond.
