@@ -195,6 +195,8 @@ const RARE: &[(Rule, &str)] = &[
     (Rule::LoadRespectsLock, include_str!("../../regressions/store-ordinary-version-loads.toml")),
     (Rule::OwnersNeedLease, include_str!("../../regressions/store-owner-without-a-lease.toml")),
     (Rule::OneStorePerScope, include_str!("../../regressions/store-of-another-cluster.toml")),
+    (Rule::DurableAwaitsBackfill, include_str!("../../regressions/store-is-added-before-a-full-stop.toml")),
+    (Rule::LastNodeRepairsStore, include_str!("../../regressions/store-is-added-during-a-full-stop.toml")),
     (Rule::SupersededJobsComplete, include_str!("../../regressions/store-job-ends-as-it-is-superseded.toml")),
     (Rule::PausedChildrenAreNotStuck, include_str!("../../regressions/pause-during-a-leave.toml")),
 ];
