@@ -35,7 +35,7 @@ const HEARD_WITHIN: Duration = Duration::from_secs(3);
 const ROUND_MAX: Duration = Duration::from_millis(500);
 /// How long a seed has to reply over TCP.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(5);
-/// How long a node waits for a seed that accepted it and is now silent. Under heavy packet loss, connections break too.
+/// How long a node waits for a seed that has replied and is now silent. Under heavy packet loss, connections break too.
 const MISSED_FOR: Duration = Duration::from_secs(10);
 /// After this many failed joins, a seed is no longer waited for.
 const JOINS_MAX: u32 = 3;
@@ -168,8 +168,8 @@ pub(crate) struct Admission {
     found: Option<Time>,
     /// When an address was last visited for the first time, or another node last answered.
     last_progress: Time,
-    /// When a seed last accepted this node.
-    accepted_at: Option<Time>,
+    /// When a seed last accepted this node, or a connection broke to one that refuses it.
+    missed_from: Option<Time>,
     settle_timeout: Option<Duration>,
     /// Whether the cluster is confined to this machine, where names do not appear late.
     is_on_loopback: bool,
@@ -190,7 +190,7 @@ impl Admission {
             began: now,
             found: None,
             last_progress: now,
-            accepted_at: None,
+            missed_from: None,
             settle_timeout: config.settle_timeout,
             is_on_loopback: config.bind.ip().is_loopback(),
             is_unknown: config.seeds.is_empty() && has_any_port,
@@ -354,7 +354,7 @@ impl Admission {
             SeedReply::Accepts { .. } if visit.failed_joins >= JOINS_MAX => return visit.note(reply),
             SeedReply::Accepts { .. } => {
                 visit.unheard_since.get_or_insert(now);
-                self.accepted_at = Some(now);
+                self.missed_from = Some(now);
             }
             SeedReply::Nothing | SeedReply::Myself | SeedReply::Refuses { .. } => visit.unheard_since = None,
         }
@@ -362,6 +362,14 @@ impl Admission {
             self.last_progress = now;
         }
         visit.note(reply)
+    }
+
+    /// Notes that a connection has broken. Unlike a closed port, that does not show that a seed which refuses this node is gone.
+    pub(crate) fn note_broken(&mut self, now: Time, conn: ConnId, rules: Rules) {
+        let refuses = |visit: &Visit| visit.conn == Some(conn) && matches!(visit.reply, SeedReply::Refuses { .. });
+        if !self.has_settled && self.visits.values().any(refuses) && !rules.lacks(Rule::RefusalOutlastsResets) {
+            self.missed_from = Some(now);
+        }
     }
 
     /// Notes that a join through this seed has succeeded.
@@ -550,7 +558,7 @@ impl Admission {
             return Standing::Unheard { seed };
         }
         let has_waited = self.settle_timeout.is_some_and(|timeout| now.since(self.last_progress) >= timeout);
-        let is_missed = self.accepted_at.is_some_and(|at| now.since(at) < MISSED_FOR);
+        let is_missed = self.missed_from.is_some_and(|at| now.since(at) < MISSED_FOR);
         let is_hearing = is_missed || self.visits.values().any(|visit| visit.unheard_since.is_some());
         if has_waited && !is_hearing && self.has_tried_all(now) { Standing::Alone } else { Standing::Looking }
     }

@@ -198,6 +198,7 @@ const RARE: &[(Rule, &str)] = &[
     (Rule::DurableAwaitsBackfill, include_str!("../../regressions/store-is-added-before-a-full-stop.toml")),
     (Rule::LastNodeRepairsStore, include_str!("../../regressions/store-is-added-during-a-full-stop.toml")),
     (Rule::SupersededJobsComplete, include_str!("../../regressions/store-job-ends-as-it-is-superseded.toml")),
+    (Rule::RefusalOutlastsResets, include_str!("../../regressions/resets-hide-a-refusal.toml")),
     (Rule::PausedChildrenAreNotStuck, include_str!("../../regressions/pause-during-a-leave.toml")),
 ];
 

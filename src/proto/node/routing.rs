@@ -115,6 +115,9 @@ impl Node {
             }
             StreamEvent::Frame(bytes) => self.route_frame(conn, bytes),
             StreamEvent::Refused | StreamEvent::Closed => {
+                if matches!(event, StreamEvent::Closed) {
+                    cx.admission.note_broken(now, conn, cx.rules);
+                }
                 self.joiner.handle_closed(cx, conn);
                 if let Some(ended) = cx.links.closed(conn) {
                     cx.outputs.extend(ended.dial_failure());

@@ -378,6 +378,8 @@ pub enum Rule {
     LargeWinnersAreSent,
     /// A node whose call has waited long sends its version of an on-demand child to the owner, which answers if it has been removed.
     CallersCheckTheirVersion,
+    /// A node does not form its own cluster right after a connection has broken to a seed that refuses it.
+    RefusalOutlastsResets,
 }
 }
 

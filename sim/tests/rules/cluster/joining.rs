@@ -25,6 +25,12 @@ fn a_refused_node_does_not_form_its_own_cluster() {
     });
 }
 
+/// Goal: nor does it when its later visits are cut off before the reply.
+#[test]
+fn a_broken_connection_does_not_end_a_refusal() {
+    scenario_needs(Rule::RefusalOutlastsResets, "resets-hide-a-refusal");
+}
+
 /// Goal: a node whose datagrams are lost never becomes a member, because all members would wait for its answers. Method: a new node is
 /// behind a firewall that passes only TCP, while a child starts on a healthy member.
 #[test]
