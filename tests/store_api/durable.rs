@@ -71,6 +71,22 @@ async fn a_deploy_makes_existing_children_durable() {
     assert_eq!(database.member().await.ids().await, ["early"]);
 }
 
+/// Goal: an orderly stop in the middle of that deploy loses no child. Method: both nodes leave without waiting for the status.
+#[tokio::test]
+async fn the_last_node_stores_existing_children_before_it_leaves() {
+    const CHILDREN: usize = 300;
+    let database = Database::new().await;
+    let old = Member::start(config(), |scope| scope).await.ready().await;
+    for number in 0..CHILDREN {
+        old.supervisor.start_child(spec(&format!("early-{number}"))).await.unwrap();
+    }
+    let seeds = vec![old.supervisor.node().addr().to_string()];
+    let new =
+        Member::start(Config { seeds, ..config() }, |scope| scope.store(database.store.clone())).await.ready().await;
+    tokio::join!(old.leave(), new.leave());
+    assert_eq!(database.member().await.ids().await.len(), CHILDREN);
+}
+
 /// Goal: a node with the wrong database runs nothing and says why. Method: it is given a member as its seed.
 #[tokio::test]
 async fn a_node_with_another_store_does_not_settle() {
