@@ -283,10 +283,13 @@ impl Scope {
             self.members_changed(cx, &changed);
         }
         self.runner().recheck_broken_kinds(cx);
+        let mut visits = 0_usize;
         loop {
             self.placement.place_groups(&mut self.table, &self.roster);
             self.table.order_dirty();
             while let Some(key) = self.table.pop_dirty() {
+                visits += 1;
+                debug_assert!(visits / 1_000 <= self.table.records_len() + 1_000, "{key:?} is reconciled without end");
                 self.runner().reconcile(cx, &key);
                 self.api().child_changed(cx, &key);
             }
@@ -306,6 +309,7 @@ impl Scope {
         self.placement.mark_held_for_node(&mut self.table);
         if !changed.is_empty() {
             self.placement.place_all(&mut self.table, &self.roster, changed, self.runner.has_deferred(&self.roster));
+            self.runner().mark_declined_without_owner();
         }
         cx.outputs.push_back(Output::Members { scope: self.id() });
         // A claim may have arrived before the record of its member.

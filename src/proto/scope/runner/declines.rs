@@ -461,10 +461,21 @@ impl Runner<'_> {
     /// Not while it runs elsewhere, because then its preparation has failed here and would fail again and again.
     pub(super) fn withdraw_last_decline(&mut self, cx: &mut Context, key: &ChildKey) {
         let has_declined = self.state.declines.kinds.values().any(|health| health.declined.contains(key));
-        if has_declined && self.table.up_elsewhere(key).is_none() && !cx.rules.lacks(Rule::LastTakesBack) {
+        // The opposite of the condition for declining, or the two would alternate forever within one input. A missing owner is not
+        // enough: a child in a group has none until a reserve has taken a place.
+        let is_last =
+            || self.table.record(key).is_none_or(|it| !self.owners().has_other_owner(key, &it.value.spec, it.dot));
+        if has_declined && is_last() && self.table.up_elsewhere(key).is_none() && !cx.rules.lacks(Rule::LastTakesBack) {
             self.state.declines.forget(key);
             self.withdraw_decline(cx, key);
         }
+    }
+
+    /// Marks the children without an owner that this node has declined, because the member that could have taken them may be gone.
+    pub(crate) fn mark_declined_without_owner(&mut self) {
+        let declined = self.state.declines.kinds.values().flat_map(|health| &health.declined);
+        let unplaced: Vec<ChildKey> = declined.filter(|key| self.table.owner(key).is_none()).cloned().collect();
+        self.table.mark_all(unplaced);
     }
 
     /// Withdraws this node's decline if it is for another version than the current one.
