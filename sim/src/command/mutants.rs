@@ -62,6 +62,7 @@ const HARMLESS: &[(Rule, &str)] = &[
     (Rule::BacklogHoldsRequests, "replies pile up in memory"),
     (Rule::LeaveDrainsCalls, "calls in flight end as in doubt, which is true"),
     (Rule::LeaveAwaitsWelcomedCallers, "as without LeaveDrainsCalls"),
+    (Rule::HandshakesKeepTheirKeys, "as without LeaveDrainsCalls"),
     (Rule::MovesAwaitReplies, "as without LeaveDrainsCalls"),
     (Rule::LargeWinnersAreSent, "the child starts 0.4 s later"),
     (Rule::CallersCheckTheirVersion, "a call waits for the next exchange, and may fail as undelivered"),

@@ -16,7 +16,7 @@ use crate::proto::transport::auth::{self, Trust};
 use crate::proto::transport::handshake::{self, Handshake, Request, Response};
 use crate::proto::transport::links::Expect;
 use crate::proto::transport::packer;
-use crate::proto::transport::packet::{Binding, Packet, Refused};
+use crate::proto::transport::packet::{Binding, Codec, Packet, Refused};
 use crate::proto::wire::delta::DELTA_TAG;
 use crate::proto::wire::{FRAME_BYTES_TARGET, Members, Message, Purpose, Refusal, Roots};
 use crate::proto::{ConnId, Identity, Output, Rule, ScopeId, StreamEvent, Time, Wakeup};
@@ -131,7 +131,13 @@ impl Node {
         let cx = &mut self.cx;
         cx.stats.frames_received += 1;
         cx.stats.frame_bytes_received += bytes.len() as u64;
-        let Some(from) = cx.links.addr(conn) else { return };
+        let Some(from) = cx.links.addr(conn) else {
+            // It may be a connection for calls that is drained because its key was removed. The driver ignores any other.
+            if cx.codec.is_keyed() {
+                cx.outputs.push_back(Output::CallFrame { conn, bytes: bytes.to_vec() });
+            }
+            return;
+        };
         let expected = cx.links.expect(cx.now, conn);
         let mut handshake = Handshake { cx, auth: &mut self.auth, conn, from };
         match expected {
@@ -147,8 +153,11 @@ impl Node {
             Expect::Calls => cx.outputs.push_back(Output::CallFrame { conn, bytes: bytes.to_vec() }),
             _ => {
                 let mut plaintext = std::mem::take(&mut self.plaintext);
-                let packet = cx.codec.open(bytes, cx.links.binding(conn), &mut plaintext);
-                if let Err(refused) = packet.and_then(|packet| self.route_later_frame(conn, from, &packet, expected)) {
+                let binding = cx.links.binding(conn);
+                let kept = matches!(expected, Expect::Proof { .. }).then(|| cx.links.take_kept_keys(conn)).flatten();
+                let removed = kept.as_deref().filter(|_| cx.codec.open(bytes, binding, &mut plaintext).is_err());
+                let packet = removed.unwrap_or(&cx.codec).open(bytes, binding, &mut plaintext);
+                if let Err(refused) = packet.and_then(|it| self.route_later_frame(conn, from, &it, expected, removed)) {
                     self.auth.refuse(&mut self.cx, from, refused);
                     if self.cx.links.is_watch(conn) {
                         self.watchers.abandon(&mut self.cx, conn);
@@ -200,13 +209,14 @@ impl Node {
         if purpose == Purpose::Watch { self.watchers.abandon(cx, conn) } else { self.close(conn) }
     }
 
-    /// Routes a frame that follows the Hello and the Welcome.
+    /// Routes a frame that follows the Hello and the Welcome. For `removed`, see [`Handshake::accept_caller`].
     fn route_later_frame(
         &mut self,
         conn: ConnId,
         from: SocketAddr,
         packet: &Packet<'_>,
         expected: Expect,
+        removed: Option<&Codec>,
     ) -> Result<(), Refused> {
         if !self.cx.links.note_next_frame(conn, packet.stamp) {
             return Err(Refused::Forged);
@@ -215,7 +225,7 @@ impl Node {
             Expect::Proof { purpose } if purpose.carries_calls() => {
                 let sender = packet.from.ok_or(Refused::Malformed)?;
                 let mut handshake = Handshake { cx: &mut self.cx, auth: &mut self.auth, conn, from };
-                if !handshake.accept_caller(sender, packet, purpose) {
+                if !handshake.accept_caller(sender, packet, purpose, removed) {
                     self.close(conn);
                 }
             }

@@ -380,6 +380,8 @@ pub enum Rule {
     CallersCheckTheirVersion,
     /// A node does not form its own cluster right after a connection has broken to a seed that refuses it.
     RefusalOutlastsResets,
+    /// A caller that was welcomed may finish its handshake with a key that has been removed since. Its connection is drained at once.
+    HandshakesKeepTheirKeys,
 }
 }
 

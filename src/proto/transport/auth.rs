@@ -160,7 +160,10 @@ pub(crate) fn set_keyring(cx: &mut Context, keys: &[Key]) -> Result<(), SetKeyri
     if !(1..=KEYS_MAX).contains(&count) {
         return Err(SetKeyringError::KeyCount { count });
     }
-    cx.codec.set_keys(keys);
+    let previous = cx.codec.set_keys(keys);
+    if !cx.rules.lacks(Rule::HandshakesKeepTheirKeys) {
+        cx.links.keep_for_callers(&previous);
+    }
     cx.links.close_unkeyed(&cx.codec, &mut cx.outputs);
     line!(NET, [count], info!(count, "the keyring was replaced"));
     Ok(())

@@ -9,7 +9,7 @@ use rand_core::Rng;
 
 use super::auth::Auth;
 use super::links;
-use super::packet::{Binding, Packet, Refused, Stamp, StreamNonce};
+use super::packet::{Binding, Codec, Packet, Refused, Stamp, StreamNonce};
 use crate::logging::line;
 use crate::proto::context::{Context, Notice};
 use crate::proto::crdt::Capabilities;
@@ -245,7 +245,7 @@ impl Handshake<'_> {
             cx.links.prove(conn, welcome.nonce, proof, &mut cx.codec, &mut cx.outputs);
         }
         if purpose == Purpose::Calls {
-            self.begin_calls(sender.instance, Message::capabilities(extra), purpose, 0);
+            self.begin_calls(sender.instance, Message::capabilities(extra), purpose, (None, 0));
         } else if sender.addr == cx.me().addr {
             return Response::Useless;
         } else if purpose == Purpose::Join {
@@ -258,10 +258,19 @@ impl Handshake<'_> {
     }
 
     /// Handles the third frame of a connection for calls. Returns `false` if there is no room: the caller then closes the connection.
-    pub(crate) fn accept_caller(&mut self, sender: Identity, packet: &Packet<'_>, purpose: Purpose) -> bool {
+    ///
+    /// `removed` is the former keyring, if only that could decrypt the frame. The connection is then drained at once, so that its requests
+    /// are returned as not processed.
+    pub(crate) fn accept_caller(
+        &mut self,
+        sender: Identity,
+        packet: &Packet<'_>,
+        purpose: Purpose,
+        removed: Option<&Codec>,
+    ) -> bool {
         let (cx, conn) = (&mut *self.cx, self.conn);
         // Clients are not remembered: they come and go, and send no datagrams.
-        if let Some(stamp) = packet.stamp.filter(|_| purpose == Purpose::Calls) {
+        if let Some(stamp) = packet.stamp.filter(|_| purpose == Purpose::Calls && removed.is_none()) {
             self.auth.trust(cx, stamp);
         }
         if !cx.links.has_room_for_caller(purpose) {
@@ -270,14 +279,23 @@ impl Handshake<'_> {
         }
         cx.links.greeted_for(conn, sender.instance, purpose, &mut cx.stats);
         let capabilities = Message::capabilities(postcard::from_bytes(packet.messages).ok());
-        self.begin_calls(sender.instance, capabilities, purpose, packet.key);
+        self.begin_calls(sender.instance, capabilities, purpose, (removed, packet.key));
+        if removed.is_some() {
+            self.cx.links.close_unkeyed(&self.cx.codec, &mut self.cx.outputs);
+        }
         true
     }
 
-    /// Passes a connection to the [`rpc`](crate::proto::rpc) layer, with keys derived from entry `key` of the keyring.
-    fn begin_calls(&mut self, peer: InstanceId, capabilities: Capabilities, purpose: Purpose, key: usize) {
+    /// Passes a connection to the [`rpc`](crate::proto::rpc) layer, with keys derived from entry `key` of the keyring, or of `ring`.
+    fn begin_calls(
+        &mut self,
+        peer: InstanceId,
+        capabilities: Capabilities,
+        purpose: Purpose,
+        (ring, key): (Option<&Codec>, usize),
+    ) {
         let (cx, conn) = (&mut *self.cx, self.conn);
-        let keys = cx.links.nonces(conn).and_then(|nonces| cx.codec.call_keys(key, nonces));
+        let keys = cx.links.nonces(conn).and_then(|nonces| ring.unwrap_or(&cx.codec).call_keys(key, nonces));
         cx.links.note_key(conn, keys.as_ref().map(|(mark, _)| *mark));
         let ciphers = Ciphers::new(keys.map(|(_, keys)| keys), !conn.is_accepted());
         let client_of = if let Purpose::Client(scope) = purpose { Some(scope) } else { None };

@@ -9,6 +9,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::half_open::HalfOpen;
@@ -61,12 +62,26 @@ struct Link {
     session: Session,
     /// For a connection for calls, the keyring key from which its keys are derived.
     key: Option<KeyMark>,
+    /// The keyring under which a caller was welcomed, if it has been replaced and the proof is still to come.
+    welcomed_with: Option<Arc<Codec>>,
 }
 
 impl Link {
     fn new(stage: Stage, addr: SocketAddr, peer: Option<InstanceId>, purpose: Purpose, now: Time) -> Self {
         let (took, queue, session) = (Duration::ZERO, VecDeque::new(), Session::default());
-        Link { stage, addr, peer, purpose, used: now, took, queue, queued_bytes: 0, session, key: None }
+        Link {
+            stage,
+            addr,
+            peer,
+            purpose,
+            used: now,
+            took,
+            queue,
+            queued_bytes: 0,
+            session,
+            key: None,
+            welcomed_with: None,
+        }
     }
 
     /// Whether frames can be sent: the Hello has been sent and, with encryption, the peer's nonce is known.
@@ -399,6 +414,20 @@ impl Links {
         if let Some(link) = self.links.get_mut(&conn) {
             link.key = key;
         }
+    }
+
+    /// Keeps a replaced keyring for the callers whose proof is still to come. They may have sent requests behind it.
+    pub(crate) fn keep_for_callers(&mut self, previous: &Arc<Codec>) {
+        for link in self.links.values_mut() {
+            if matches!(link.stage, Stage::Proving(purpose) if purpose.carries_calls()) {
+                link.welcomed_with.get_or_insert_with(|| previous.clone());
+            }
+        }
+    }
+
+    /// Takes the keyring that was kept for a connection.
+    pub(crate) fn take_kept_keys(&mut self, conn: ConnId) -> Option<Arc<Codec>> {
+        self.links.get_mut(&conn)?.welcomed_with.take()
     }
 
     /// Closes the connections for calls whose key was removed from the keyring.

@@ -23,6 +23,7 @@
 mod encryption;
 
 use std::fmt;
+use std::sync::Arc;
 
 use twox_hash::XxHash3_64;
 
@@ -216,8 +217,11 @@ impl Codec {
     }
 
     /// Replaces the keyring. The counter continues, so no nonce is reused if an earlier key returns.
-    pub fn set_keys(&mut self, keys: &[Key]) {
-        self.keys = keys.iter().map(RingKey::new).collect();
+    ///
+    /// Returns a codec with the previous keyring. It is shared so that it can only decrypt.
+    pub fn set_keys(&mut self, keys: &[Key]) -> Arc<Codec> {
+        let keys = std::mem::replace(&mut self.keys, keys.iter().map(RingKey::new).collect());
+        Arc::new(Codec { keys, ..*self })
     }
 
     /// Whether packets are encrypted.

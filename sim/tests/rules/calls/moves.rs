@@ -1,7 +1,8 @@
 //! Rules for calls that are delayed on their connection while their child moves.
 
 use haulout::proto::{Command, Rule, Rules};
-use haulout_sim::{Cluster, NodeIdx, Treatment};
+use haulout::{Config, Key, Security};
+use haulout_sim::{Cluster, NodeIdx, Options, Treatment};
 
 use super::delivery::{ask, results, with_child};
 use crate::support::*;
@@ -39,6 +40,39 @@ fn a_node_that_leaves_waits_for_a_caller_that_it_has_welcomed() {
         let _ = cluster.leave(B);
         cluster.run_for(millis(400));
         release(&mut cluster);
+        all_succeed(&mut cluster)
+    });
+}
+
+/// Goal: nor does a key rotation, and the request is not processed under the old key. Method: as above, while all nodes replace their key.
+#[test]
+fn a_key_that_is_removed_during_a_handshake_loses_no_request() {
+    needs(Rule::HandshakesKeepTheirKeys, |rules| {
+        let [old, new] = [1, 2].map(|byte| Key::new([byte; 32]));
+        let config = Config {
+            security: Security::Keyring { keys: vec![old.clone()], file: None, env: None },
+            ..Config::default()
+        };
+        let mut cluster = Cluster::new(Options { sabotage: rules, config, ..Options::default() });
+        cluster.let_children_reply();
+        let names = ["a", "b"];
+        names.iter().for_each(|name| _ = cluster.add_node(name));
+        cluster.converge(RECOVERY);
+        let id = ids_owned(&names, "b", 1).remove(0);
+        run_child(&mut cluster, A, spec(&id, ""));
+        cluster.run_for(SOON);
+        hold_frames(&mut cluster, A, B, 1);
+        ask(&mut cluster, A, &child(&id), secs(5));
+        cluster.run_for(millis(20));
+        for ring in [vec![old.clone(), new.clone()], vec![new.clone(), old], vec![new]] {
+            for node in [A, B] {
+                let set = cluster.set_keyring(node, &ring);
+                cluster.wait(set);
+            }
+        }
+        release(&mut cluster);
+        cluster.run_for(millis(1));
+        assert!(cluster.asks()[0].taken.is_empty());
         all_succeed(&mut cluster)
     });
 }
