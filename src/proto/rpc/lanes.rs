@@ -613,15 +613,19 @@ impl<C> Lanes<C> {
                 (Next::Seek(None), Undelivered::NotReached)
             }
         };
-        if matches!(lane.route, Route::To(_)) {
+        let is_first = matches!(lane.route, Route::To(_));
+        if is_first {
             lane.route = Route::Halted(conn, next);
             lane.tries += u32::from(matches!(why, Returned::NoInbox | Returned::Behind));
             lane.why = reason;
+        }
+        let reason = lane.why.clone();
+        if is_first {
             let to = self.calls.get(&no).map(|call| call.to.clone());
             to.into_iter().for_each(|to| conns.ask(conn, Question::Again { to }));
         }
         if self.calls.get(&no).is_some_and(|call| call.is_withdrawn) {
-            self.end(no, Err(Undelivered::NotTaken.into()), out);
+            self.end(no, Err(reason.into()), out);
         } else {
             self.wait_again(no, out);
         }

@@ -259,6 +259,21 @@ fn a_request_that_is_withdrawn_is_not_handed_out() {
     assert_eq!(pair.ended[&1], Err(InDoubt::TimeUp.into()));
 }
 
+/// Goal: a call that times out while it is being returned reports why it was returned. Method: the child has no inbox.
+#[test]
+fn a_withdrawn_request_that_is_returned_keeps_its_reason() {
+    let mut pair = Pair::new();
+    let call = pair.call(1, "1");
+    pair.found(1);
+    let frame = pair.nodes[0].next_frame(at(0), CONN, || "sender").unwrap();
+    let mut questions = Vec::new();
+    Incoming::default().read(&frame, |question| questions.push(question)).unwrap();
+    questions.into_iter().for_each(|it| pair.nodes[1].handle_question(at(0), CONN, it, &unsure));
+    pair.nodes[0].withdraw(at(1), call);
+    pair.deliver();
+    assert_eq!(pair.ended, [(1, Err(Undelivered::NoInbox.into()))].into());
+}
+
 /// Goal: when a connection ends, sent requests are in doubt, and unsent ones are routed again. Method: one of each.
 #[test]
 fn a_lost_connection_leaves_only_sent_requests_in_doubt() {
