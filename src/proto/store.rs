@@ -16,6 +16,7 @@ use smallvec::SmallVec;
 
 use super::crdt::{ChildKey, Desired, Record, Seen};
 use super::{Dot, InstanceId, RunId, ScopeId};
+use crate::spec::Kind;
 
 /// The largest saved state, in bytes.
 pub const SAVED_BYTES_MAX: usize = 16 << 20;
@@ -35,10 +36,16 @@ pub const LEASE_RANGE: std::ops::RangeInclusive<Duration> = Duration::from_secs(
 /// Tokens stay below this number, so that they fit into a double.
 pub const TOKEN_MAX: u64 = 1 << 53;
 
+/// The id of a store that has not been reached yet. No store has it.
+pub const ID_UNKNOWN: u64 = 0;
+
+/// How often a back end reports that a request is [making progress](StoreRequest::timeout).
+pub const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
+
 /// How a node uses a store in one scope.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StoreSetup {
-    /// The random number that the store got when its tables were created (M3).
+    /// The random number that the store got when its tables were created (M3), or [`ID_UNKNOWN`].
     pub id: u64,
     /// The length of this node's lease, within [`LEASE_RANGE`].
     pub lease: Duration,
@@ -51,7 +58,8 @@ pub struct StoreRequest {
     pub scope: ScopeId,
     /// Identifies the request within the node.
     pub ticket: u64,
-    /// The node ignores a later answer, so the connection may be given up then.
+    /// How long the request may go without progress. The node ignores a later answer. Progress is a transfer or a login under way, or a
+    /// wait behind other requests that make progress.
     pub timeout: Duration,
     /// What to do.
     pub operation: Operation,
@@ -60,6 +68,8 @@ pub struct StoreRequest {
 /// One transaction. No child appears twice in one of its lists.
 #[derive(Clone, Debug)]
 pub enum Operation {
+    /// M3: asks for the id of the store.
+    Identify,
     /// L1: opens a session. Its id and number are ignored.
     Open {
         /// The session.
@@ -73,6 +83,8 @@ pub enum Operation {
     Close(u64),
     /// D2: compares the versions that the node holds with the rows of these children.
     Read(Vec<(ChildKey, Option<Dot>)>),
+    /// S6: like `Read`, and also returns the kinds of the saved states of these children.
+    Inspect(Vec<(ChildKey, Option<Dot>)>),
     /// D3: stores changes of children.
     Write {
         /// The node.
@@ -100,6 +112,15 @@ pub enum Operation {
     Save(Vec<Save>),
     /// S4: deletes the slots of these children if they still have this token, and neither a state nor a lock.
     Forget(Vec<(ChildKey, u64)>),
+    /// Needs the connection, the tables, the locks and the commit that loads and saves need, and changes nothing.
+    Probe,
+    /// S7: deletes the states of these children if they still have this token, and makes that token outdated.
+    Erase {
+        /// As for `Open`.
+        floor: u64,
+        /// The children, each with its token as far as it is known, or else 0.
+        slots: Vec<(ChildKey, u64)>,
+    },
     /// Reads the saved state of one child, for an operator. It supersedes no run.
     Get(ChildKey),
     /// Reads the saved states with ids after this one, in the order of their ids' bytes.
@@ -118,6 +139,8 @@ impl Operation {
 /// The answer to an [`Operation`].
 #[derive(Clone, Debug)]
 pub enum Answer {
+    /// To `Identify`.
+    Identity(u64),
     /// To `Open`.
     Opened {
         /// The id of the new session.
@@ -138,17 +161,28 @@ pub enum Answer {
         /// The children whose row is not the version that the node named, or whose [`Change::runs_here`] was refused.
         differences: Vec<Difference>,
     },
+    /// To `Inspect`.
+    Inspected {
+        /// As in `Compared`.
+        top: u64,
+        /// As in `Compared`.
+        differences: Vec<Difference>,
+        /// For each child in order, the kind that has saved its state. `None` if there is no state, or its kind is not known.
+        kinds: Vec<Option<Kind>>,
+    },
     /// To `Snapshot`.
     Snapshot(Snapshot),
     /// To `Load`, in the order of the loads.
     Loaded(Vec<Loaded>),
     /// To `Save`, in the order of the saves.
     Saved(Vec<Saved>),
+    /// To `Erase`, in the order of the children.
+    Erased(Vec<Erased>),
     /// To `Get` and `List`. An empty list is the last page.
     States(Vec<(ChildKey, Bytes)>),
     /// To `Scopes`.
     Scopes(Vec<String>),
-    /// To `Close` and `Forget`.
+    /// To `Close`, `Forget` and `Probe`.
     Done,
 }
 
@@ -269,6 +303,8 @@ pub struct Load {
     pub key: ChildKey,
     /// On what authority it loads.
     pub basis: Basis,
+    /// S6: the load is refused if one of these kinds has saved the state. Usually empty.
+    pub other_kinds: Arc<[Kind]>,
 }
 
 /// On what authority a run loads.
@@ -301,6 +337,8 @@ pub enum Loaded {
     Over,
     /// A session holds the child's lock.
     Locked,
+    /// The state belongs to one of the load's [other kinds](Load::other_kinds). Nothing was changed.
+    OtherKind,
     /// Another transaction has locked the row, or the answer is full. The load may have taken its token.
     Busy,
 }
@@ -316,6 +354,8 @@ pub struct Save {
     pub number: u64,
     /// The state, or `None` to delete it.
     pub state: Option<Bytes>,
+    /// S6: the kind to record with the token, if there is a state. A run names it until one such save is confirmed.
+    pub kind: Option<Kind>,
 }
 
 /// The result of a save.
@@ -325,6 +365,17 @@ pub enum Saved {
     Done,
     /// The token or the number is outdated. Nothing was changed.
     Superseded,
+    /// Another transaction has locked the row. Nothing was changed.
+    Busy,
+}
+
+/// The result of erasing a state.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Erased {
+    /// There is no state, and no token that was given out before can save one.
+    Done,
+    /// The slot has this other token. Nothing was changed.
+    Token(u64),
     /// Another transaction has locked the row. Nothing was changed.
     Busy,
 }

@@ -50,8 +50,12 @@ pub(crate) struct ScopeName {
 pub(crate) struct Job {
     pub(crate) scope: Arc<ScopeName>,
     pub(crate) operation: Operation,
-    /// Counted from when the job is submitted. The job then fails with [`StoreError::Timeout`].
+    /// How long the job may go without [progress](crate::proto::store::StoreRequest::timeout). It then fails with
+    /// [`StoreError::Timeout`].
     pub(crate) timeout: Duration,
+    /// Called at most every [`PROGRESS_INTERVAL`](crate::proto::store::PROGRESS_INTERVAL) while the job makes progress, on a thread of the
+    /// store. It does not block.
+    pub(crate) progress: Box<dyn Fn() + Send + Sync>,
     /// Called once, on a thread of the store. It does not block.
     pub(crate) done: Box<dyn FnOnce(Result<Answer, StoreError>) + Send>,
 }
@@ -173,7 +177,7 @@ impl Store {
     async fn run(&self, scope: &Arc<ScopeName>, operation: Operation, timeout: Duration) -> Result<Answer, StoreError> {
         let (sender, answer) = oneshot::channel();
         let done = Box::new(|result| _ = sender.send(result));
-        self.submit(Job { scope: scope.clone(), operation, timeout, done });
+        self.submit(Job { scope: scope.clone(), operation, timeout, progress: Box::new(|| {}), done });
         answer.await.map_err(|_| thread_ended())?
     }
 }

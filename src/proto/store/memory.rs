@@ -8,10 +8,13 @@ use super::transactions::{self, Header, Result, Slot, Tables};
 use super::{ANSWER_BYTES_TARGET, Answer, LISTED_MAX, Operation, Row, Session};
 use crate::proto::crdt::{ChildKey, Seen};
 use crate::proto::{Dot, Rules, ScopeId};
+use crate::spec::Kind;
 
 /// A store with any number of scopes.
 #[derive(Clone, Debug, Default)]
 pub struct MemoryStore {
+    /// The answer to [`Operation::Identify`].
+    pub id: u64,
     /// The last token or session id.
     counter: u64,
     scopes: BTreeMap<ScopeId, MemoryScope>,
@@ -30,6 +33,8 @@ pub struct MemoryScope {
     pub sessions: BTreeMap<u64, Session>,
     /// The slots, with their saved states.
     pub slots: BTreeMap<ChildKey, (Slot, Option<Bytes>)>,
+    /// The kinds of the saved states, each with its token.
+    pub kinds: BTreeMap<ChildKey, (u64, Kind)>,
     /// The slots that a user's transaction has locked.
     pub busy: BTreeSet<ChildKey>,
 }
@@ -43,12 +48,13 @@ impl MemoryStore {
     /// Carries out an operation while the store's clock shows `clock` microseconds.
     pub fn execute(&mut self, scope: ScopeId, (clock, rules): (u64, Rules), operation: &Operation) -> Answer {
         let scope = self.scopes.entry(scope).or_default();
-        let mut tables = Transaction { scope, counter: &mut self.counter, clock };
+        let mut tables = Transaction { id: self.id, scope, counter: &mut self.counter, clock };
         transactions::execute(&mut tables, rules, operation).expect("tables in memory never fail")
     }
 }
 
 struct Transaction<'a> {
+    id: u64,
     scope: &'a mut MemoryScope,
     counter: &'a mut u64,
     clock: u64,
@@ -63,6 +69,10 @@ fn set<K: Ord, V: Clone>(map: &mut BTreeMap<K, V>, key: K, value: Option<&V>) ->
 }
 
 impl Tables for Transaction<'_> {
+    fn id(&mut self) -> Result<u64> {
+        Ok(self.id)
+    }
+
     fn header(&mut self) -> Result<Header> {
         Ok(self.scope.header)
     }
@@ -133,6 +143,14 @@ impl Tables for Transaction<'_> {
     fn set_state(&mut self, key: &ChildKey, state: Option<&Bytes>) -> Result<()> {
         self.scope.slots.entry(key.clone()).and_modify(|(_, saved)| *saved = state.cloned());
         Ok(())
+    }
+
+    fn kind(&mut self, key: &ChildKey) -> Result<Option<(u64, Kind)>> {
+        Ok(self.scope.kinds.get(key).cloned())
+    }
+
+    fn set_kind(&mut self, key: &ChildKey, kind: Option<(u64, &Kind)>) -> Result<()> {
+        set(&mut self.scope.kinds, key.clone(), kind.map(|(token, kind)| (token, kind.clone())).as_ref())
     }
 
     fn states_after(&mut self, after: Option<&ChildKey>) -> Result<Vec<(ChildKey, Bytes)>> {

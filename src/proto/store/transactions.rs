@@ -4,13 +4,14 @@
 use bytes::Bytes;
 
 use super::{
-    ANSWER_BYTES_TARGET, Answer, Basis, Change, Difference, Grant, Load, Loaded, Operation, Renewal, Renewed, Row,
-    Save, Saved, Session, Snapshot,
+    ANSWER_BYTES_TARGET, Answer, Basis, Change, Difference, Erased, Grant, Load, Loaded, Operation, Renewal, Renewed,
+    Row, Save, Saved, Session, Snapshot,
 };
 use crate::error::StoreError;
 use crate::proto::crdt::replica::record_hash;
 use crate::proto::crdt::{ChildKey, Seen};
 use crate::proto::{Dot, InstanceId, Rule, Rules, RunId};
+use crate::spec::Kind;
 
 /// The result of an access to the tables. An error rolls the transaction back.
 pub type Result<T> = std::result::Result<T, StoreError>;
@@ -40,6 +41,8 @@ pub struct Slot {
 /// The tables of one scope, within one transaction.
 #[allow(clippy::missing_errors_doc, reason = "every method fails only if the database does")]
 pub trait Tables {
+    /// Returns the id of the store.
+    fn id(&mut self) -> Result<u64>;
     /// Returns the header.
     fn header(&mut self) -> Result<Header>;
     /// Replaces the header.
@@ -72,6 +75,14 @@ pub trait Tables {
     fn state(&mut self, key: &ChildKey) -> Result<Option<Bytes>>;
     /// Replaces or deletes the state of a child that has a slot.
     fn set_state(&mut self, key: &ChildKey, state: Option<&Bytes>) -> Result<()>;
+    /// Returns the kind that was recorded for the state of a child, with the token for which that holds.
+    fn kind(&mut self, key: &ChildKey) -> Result<Option<(u64, Kind)>>;
+    /// Replaces or deletes that record.
+    fn set_kind(&mut self, key: &ChildKey, kind: Option<(u64, &Kind)>) -> Result<()>;
+    /// Whether a child has a saved state.
+    fn has_state(&mut self, key: &ChildKey) -> Result<bool> {
+        Ok(self.state(key)?.is_some())
+    }
     /// Returns one page for [`Operation::List`].
     fn states_after(&mut self, after: Option<&ChildKey>) -> Result<Vec<(ChildKey, Bytes)>>;
     /// Returns the names of the scopes of the same cluster.
@@ -91,10 +102,16 @@ pub trait Tables {
 pub fn execute(tables: &mut impl Tables, rules: Rules, operation: &Operation) -> Result<Answer> {
     let mut transaction = Transaction { tables, rules };
     match operation {
+        Operation::Identify => tables.id().map(Answer::Identity),
         Operation::Open { session, floor } => transaction.open(session, *floor),
         Operation::Renew(renewal) => transaction.renew(renewal),
         Operation::Close(id) => tables.set_session(*id, None).map(|()| Answer::Done),
-        Operation::Read(held) => transaction.read(held),
+        Operation::Read(held) => transaction.read(held).map(|(top, differences)| Answer::Compared { top, differences }),
+        Operation::Inspect(held) => {
+            let (top, differences) = transaction.read(held)?;
+            let kinds = held.iter().map(|(key, _)| transaction.saved_kind(key)).collect::<Result<_>>()?;
+            Ok(Answer::Inspected { top, differences, kinds })
+        }
         Operation::Write { instance, top, changes } => transaction.write(*instance, *top, changes),
         Operation::Snapshot { unless } => {
             let Header { top, checksum } = tables.header()?;
@@ -104,6 +121,11 @@ pub fn execute(tables: &mut impl Tables, rules: Rules, operation: &Operation) ->
         Operation::Load { instance, floor, loads } => transaction.load_all(*instance, *floor, loads),
         Operation::Save(saves) => saves.iter().map(|it| transaction.save(it)).collect::<Result<_>>().map(Answer::Saved),
         Operation::Forget(slots) => transaction.forget(slots),
+        Operation::Probe => Ok(Answer::Done),
+        Operation::Erase { floor, slots } => {
+            let erased = slots.iter().map(|(key, token)| transaction.erase(key, *token, *floor));
+            erased.collect::<Result<_>>().map(Answer::Erased)
+        }
         Operation::Get(key) => Ok(Answer::States(Vec::from_iter(tables.state(key)?.map(|state| (key.clone(), state))))),
         Operation::List(after) => tables.states_after(after.as_ref()).map(Answer::States),
         Operation::Scopes => tables.scope_names().map(Answer::Scopes),
@@ -126,7 +148,7 @@ impl<T: Tables> Transaction<'_, T> {
         Ok(Difference { key: key.clone(), row, is_over })
     }
 
-    fn read(&mut self, held: &[(ChildKey, Option<Dot>)]) -> Result<Answer> {
+    fn read(&mut self, held: &[(ChildKey, Option<Dot>)]) -> Result<(u64, Vec<Difference>)> {
         let mut differences = Vec::new();
         for (key, held) in held {
             let row = self.tables.row(key)?;
@@ -134,7 +156,7 @@ impl<T: Tables> Transaction<'_, T> {
                 differences.push(self.difference(key, *held, row)?);
             }
         }
-        Ok(Answer::Compared { top: self.tables.header()?.top, differences })
+        Ok((self.tables.header()?.top, differences))
     }
 
     /// The store decides no conflict. It keeps its row and reports it, and the node removes the loser with its next write.
@@ -237,7 +259,7 @@ impl<T: Tables> Transaction<'_, T> {
         if self.tables.is_busy(key) {
             return Ok(Grant::Busy);
         }
-        let token = self.next_token(renewal.floor)?;
+        let token = self.replace_token(key, renewal.floor)?;
         self.tables.set_slot(key, Slot { token, number: 0, session: Some(renewal.session), loader: None })?;
         Ok(Grant::Token(token))
     }
@@ -265,10 +287,13 @@ impl<T: Tables> Transaction<'_, T> {
         &mut self,
         sessions: &[Session],
         (instance, floor): (InstanceId, u64),
-        Load { key, basis }: &Load,
+        Load { key, basis, other_kinds }: &Load,
     ) -> Result<std::result::Result<u64, Loaded>> {
         if self.tables.is_busy(key) {
             return Ok(Err(Loaded::Busy));
+        }
+        if !other_kinds.is_empty() && self.saved_kind(key)?.is_some_and(|kind| other_kinds.contains(&kind)) {
+            return Ok(Err(Loaded::OtherKind));
         }
         let slot = self.tables.slot(key)?;
         let slot = match *basis {
@@ -285,7 +310,8 @@ impl<T: Tables> Transaction<'_, T> {
                     _ if is_locked && !self.rules.lacks(Rule::LoadRespectsLock) => return Ok(Err(Loaded::Locked)),
                     _ if version.map_or(Ok(false), |it| self.is_over(key, it))? => return Ok(Err(Loaded::Over)),
                     _ => {
-                        Slot { token: self.next_token(floor)?, number: 0, session: None, loader: Some((instance, run)) }
+                        let token = self.replace_token(key, floor)?;
+                        Slot { token, number: 0, session: None, loader: Some((instance, run)) }
                     }
                 }
             }
@@ -294,7 +320,23 @@ impl<T: Tables> Transaction<'_, T> {
         Ok(Ok(slot.token))
     }
 
-    fn save(&mut self, Save { key, token, number, state }: &Save) -> Result<Saved> {
+    /// S6: returns the kind that has saved the state of a child. It is not known if a node that records no kinds has taken a token since.
+    fn saved_kind(&mut self, key: &ChildKey) -> Result<Option<Kind>> {
+        let Some((token, kind)) = self.tables.kind(key)? else { return Ok(None) };
+        let is_current = self.tables.slot(key)?.is_some_and(|slot| slot.token == token);
+        Ok((is_current && self.tables.has_state(key)?).then_some(kind))
+    }
+
+    /// Returns a new token for the slot of a child, and carries the kind of its state over to it.
+    fn replace_token(&mut self, key: &ChildKey, floor: u64) -> Result<u64> {
+        let token = self.next_token(floor)?;
+        if let Some(kind) = self.saved_kind(key)? {
+            self.tables.set_kind(key, Some((token, &kind)))?;
+        }
+        Ok(token)
+    }
+
+    fn save(&mut self, Save { key, token, number, state, kind }: &Save) -> Result<Saved> {
         let is_current = |slot: &Slot| {
             (slot.token == *token || self.rules.lacks(Rule::SavesAreFenced))
                 && (slot.number <= *number || self.rules.lacks(Rule::SavesAreOrdered))
@@ -305,7 +347,31 @@ impl<T: Tables> Transaction<'_, T> {
         }
         self.tables.set_slot(key, Slot { number: *number, ..slot })?;
         self.tables.set_state(key, state.as_ref())?;
+        match (state, kind) {
+            (None, _) => self.tables.set_kind(key, None)?,
+            (Some(_), Some(kind)) => self.tables.set_kind(key, Some((*token, kind)))?,
+            (Some(_), None) => {}
+        }
         Ok(Saved::Done)
+    }
+
+    /// A lock stays with its session, because its run may not have ended yet.
+    fn erase(&mut self, key: &ChildKey, token: u64, floor: u64) -> Result<Erased> {
+        let Some(slot) = self.tables.slot(key)? else { return Ok(Erased::Done) };
+        if slot.token != token {
+            return Ok(Erased::Token(slot.token));
+        } else if self.tables.is_busy(key) {
+            return Ok(Erased::Busy);
+        }
+        self.tables.set_state(key, None)?;
+        self.tables.set_kind(key, None)?;
+        if self.tables.sessions()?.iter().any(|session| Some(session.id) == slot.session) {
+            let token = self.next_token(floor)?;
+            self.tables.set_slot(key, Slot { token, number: 0, session: slot.session, loader: None })?;
+        } else {
+            self.tables.delete_empty_slot(key)?;
+        }
+        Ok(Erased::Done)
     }
 
     fn forget(&mut self, slots: &[(ChildKey, u64)]) -> Result<Answer> {

@@ -68,6 +68,6 @@ impl Stores {
             // Fails only if the node is gone.
             drop(sender.send((scope, ticket, result)));
         });
-        store.submit(Job { scope: name.clone(), operation, timeout, done });
+        store.submit(Job { scope: name.clone(), operation, timeout, progress: Box::new(|| {}), done });
     }
 }

@@ -8,6 +8,7 @@ mod children;
 mod connect;
 mod errors;
 mod install;
+mod operations;
 mod sessions;
 mod settings;
 mod statement;
@@ -30,6 +31,8 @@ use crate::error::StoreError;
 use crate::proto::store::transactions::Result;
 use crate::proto::store::{Answer, Operation};
 use connect::{Connection, Connector};
+use install::Installed;
+use operations::execute;
 use settings::Settings;
 use statement::Caller;
 
@@ -61,7 +64,7 @@ async fn serve(settings: Settings, mut opened: Opened, mut jobs: Jobs) {
         pool = Pool::open(settings) => pool,
         () = opened.closed() => return,
     };
-    let _ = opened.send(pool.as_ref().map(|pool| pool.id.cast_unsigned()).map_err(Clone::clone));
+    let _ = opened.send(pool.as_ref().map(|pool| pool.installed.id.cast_unsigned()).map_err(Clone::clone));
     let Ok(pool) = pool.map(Arc::new) else { return };
     let mut running = JoinSet::new();
     while let Some((job, deadline)) = jobs.recv().await {
@@ -75,8 +78,7 @@ async fn serve(settings: Settings, mut opened: Opened, mut jobs: Jobs) {
 struct Pool {
     connector: Connector,
     schema: String,
-    /// The id of the store.
-    id: i64,
+    installed: Installed,
     for_sessions: Lane,
     shared: Lane,
 }
@@ -107,10 +109,10 @@ impl Pool {
         let schema = settings.schema.clone();
         let connector = Connector::new(settings)?;
         let connection = connector.connect().await?;
-        let id = timeout(INSTALL_TIMEOUT, install::install(&connection.client, &schema)).await;
-        let id = id.unwrap_or(Err(StoreError::Timeout))?;
+        let installed = timeout(INSTALL_TIMEOUT, install::install(&connection.client, &schema)).await;
+        let installed = installed.unwrap_or(Err(StoreError::Timeout))?;
         let (for_sessions, shared) = (Lane::new(1, vec![connection]), Lane::new(SHARED_CONNECTIONS_MAX, Vec::new()));
-        Ok(Pool { connector, schema, id, for_sessions, shared })
+        Ok(Pool { connector, schema, installed, for_sessions, shared })
     }
 
     async fn run(self: Arc<Self>, Job { scope, operation, done, .. }: Job, deadline: Instant) {
@@ -159,7 +161,7 @@ impl Pool {
             lane.idle().push(connection);
             return Err(StoreError::Timeout);
         }
-        let caller = Caller { client: &connection.client, schema: &self.schema, store: self.id, scope };
+        let caller = Caller { client: &connection.client, schema: &self.schema, installed: &self.installed, scope };
         let result = timeout_at(deadline, execute(&caller, operation)).await.unwrap_or(Err(StoreError::Timeout));
         match result {
             // The idle connections lead to the same server, and each would cost another job.
@@ -175,22 +177,5 @@ impl Pool {
         for connection in idle {
             connection.close().await;
         }
-    }
-}
-
-async fn execute(caller: &Caller<'_>, operation: &Operation) -> Result<Answer> {
-    match operation {
-        Operation::Open { session, floor } => sessions::open(caller, session, *floor).await,
-        Operation::Renew(renewal) => sessions::renew(caller, renewal).await,
-        Operation::Close(id) => sessions::close(caller, *id).await,
-        Operation::Read(held) => children::read(caller, held).await,
-        Operation::Write { instance, top, changes } => children::write(caller, *instance, *top, changes).await,
-        Operation::Snapshot { unless } => children::snapshot(caller, *unless).await,
-        Operation::Load { instance, floor, loads } => states::load(caller, *instance, *floor, loads).await,
-        Operation::Save(saves) => states::save(caller, saves).await,
-        Operation::Forget(slots) => states::forget(caller, slots).await,
-        Operation::Get(key) => states::get(caller, key).await,
-        Operation::List(after) => states::list(caller, after.as_ref()).await,
-        Operation::Scopes => children::scopes(caller).await,
     }
 }

@@ -136,7 +136,7 @@ impl SavedStates {
         let random = getrandom::u64().map_err(|error| StoreError::Unreachable(error.to_string().into()))?;
         for attempt in 1..=DELETE_ATTEMPTS {
             let Some(token) = self.take_token(&key, InstanceId::new(random), RunId(attempt)).await? else { continue };
-            let save = Save { key: key.clone(), token, number: 1, state: state.clone() };
+            let save = Save { key: key.clone(), token, number: 1, state: state.clone(), kind: None };
             if matches!(self.run(Operation::Save(vec![save])).await?, Answer::Saved(saved) if saved == [Saved::Done]) {
                 if state.is_none() {
                     // The state is gone, and an empty row that stays behind does no harm.
@@ -155,7 +155,7 @@ impl SavedStates {
         instance: InstanceId,
         run: RunId,
     ) -> Result<Option<u64>, DeleteStateError> {
-        let loads = vec![Load { key: key.clone(), basis: Basis::First { run, version: None } }];
+        let loads = vec![Load { key: key.clone(), basis: Basis::First { run, version: None }, other_kinds: [].into() }];
         let Answer::Loaded(loaded) = self.run(Operation::Load { instance, floor: 0, loads }).await? else {
             return Err(unexpected_answer().into());
         };

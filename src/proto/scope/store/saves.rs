@@ -218,7 +218,7 @@ impl Saves {
                 Some(token) => Basis::Token { token, number: pending.number },
                 None => Basis::First { run: pending.run, version: Some(run.version) },
             };
-            loads.push(Load { key: pending.key.clone(), basis });
+            loads.push(Load { key: pending.key.clone(), basis, other_kinds: Default::default() });
             self.lanes[lane].batch.push(pending);
         }
         (!loads.is_empty()).then(|| Operation::Load { instance: table.me(), floor, loads })
@@ -234,7 +234,7 @@ impl Saves {
             let (Some(token), state) = (user.token, pending.state().cloned()) else { continue };
             user.has_state &= state.is_some();
             bytes += state.as_ref().map_or(0, Bytes::len);
-            saves.push(Save { key: pending.key.clone(), token, number: pending.number, state });
+            saves.push(Save { key: pending.key.clone(), token, number: pending.number, state, kind: None });
             self.lanes[lane].batch.push(pending);
         }
         (!saves.is_empty()).then_some(Operation::Save(saves))
@@ -290,7 +290,7 @@ impl Saves {
                 cx.stats.states_loaded += 1;
                 cx.outputs.push_back(Output::Loaded { run: pending.run, result: Ok((token, state)) });
             }
-            Loaded::Superseded => {
+            Loaded::Superseded | Loaded::OtherKind => {
                 findings.superseded.push(pending.key.clone());
                 pending.refuse(cx);
             }

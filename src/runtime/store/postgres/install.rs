@@ -10,8 +10,14 @@ use crate::error::StoreError;
 use crate::proto::store::transactions::Result;
 use crate::runtime::store::{columns, invalid, schema};
 
-/// Returns the id of the store. If the schema is up to date, this needs no right to create anything.
-pub(super) async fn install(client: &Client, name: &str) -> Result<i64> {
+/// What a schema holds.
+pub(super) struct Installed {
+    /// The id of the store.
+    pub(super) id: i64,
+}
+
+/// If the schema is up to date, this needs no right to create anything.
+pub(super) async fn install(client: &Client, name: &str) -> Result<Installed> {
     let mut found = read_store(client, name).await?;
     if found.is_none_or(|(_, version)| version < schema::VERSION.into()) {
         let migrated = client.batch_execute(&schema::postgres_sql(name)?).await;
@@ -23,7 +29,7 @@ pub(super) async fn install(client: &Client, name: &str) -> Result<i64> {
         }
     }
     let (id, version) = found.ok_or(StoreError::Replaced)?;
-    columns::check_version(version).map(|()| id)
+    columns::check_version(version).map(|()| Installed { id })
 }
 
 /// Returns the id and the version, or `None` if the table does not exist.

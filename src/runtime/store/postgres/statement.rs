@@ -7,6 +7,7 @@ use tokio_postgres::types::{FromSql, ToSql, Type};
 use tokio_postgres::{Client, Row};
 
 use super::errors::classify;
+use super::install::Installed;
 use crate::error::StoreError;
 use crate::proto::Dot;
 use crate::proto::crdt::ChildKey;
@@ -49,14 +50,14 @@ parameters! {
 pub(super) struct Caller<'a> {
     pub(super) client: &'a Client,
     pub(super) schema: &'a str,
-    pub(super) store: i64,
+    pub(super) installed: &'a Installed,
     pub(super) scope: &'a ScopeName,
 }
 
 impl Caller<'_> {
     pub(super) async fn call(&self, function: &str, arguments: &[&dyn Parameter]) -> Result<Vec<Row>> {
         let (cluster, scope) = (self.scope.cluster.as_bytes(), self.scope.scope.as_bytes());
-        let common: [&dyn Parameter; 4] = [&self.store, &schema::VERSION.cast_signed(), &cluster, &scope];
+        let common: [&dyn Parameter; 4] = [&self.installed.id, &schema::VERSION.cast_signed(), &cluster, &scope];
         let arguments: Vec<_> = common.iter().chain(arguments).map(|argument| argument.typed()).collect();
         let mut sql = format!("SELECT * FROM \"{}\".{function}($1", self.schema);
         (2..=arguments.len()).for_each(|n| _ = write!(sql, ",${n}"));

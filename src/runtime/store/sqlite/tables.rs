@@ -13,6 +13,7 @@ use crate::proto::{Dot, RunId};
 use crate::runtime::clock::wall_ms;
 use crate::runtime::store::ScopeName;
 use crate::runtime::store::columns::{self, ChildColumns, RowDecoder, SessionColumns, ordered};
+use crate::spec::Kind;
 
 /// The beginning of 2020 in milliseconds since 1970. The counter of tokens is never behind the microseconds since then.
 const TOKEN_EPOCH_MS: u64 = 1_577_836_800_000;
@@ -115,6 +116,19 @@ fn child(decoder: &mut RowDecoder, key: &ChildKey, row: &rusqlite::Row<'_>) -> R
 }
 
 impl Tables for ScopeTables<'_> {
+    fn id(&mut self) -> Result<u64> {
+        let id = self.one("SELECT id FROM haulout_store", [], |row| get::<i64>(row, 0))?;
+        id.map(i64::cast_unsigned).ok_or(StoreError::Replaced)
+    }
+
+    fn kind(&mut self, _: &ChildKey) -> Result<Option<(u64, Kind)>> {
+        Ok(None)
+    }
+
+    fn set_kind(&mut self, _: &ChildKey, _: Option<(u64, &Kind)>) -> Result<()> {
+        Ok(())
+    }
+
     fn header(&mut self) -> Result<Header> {
         let header = self.one("SELECT top, checksum FROM haulout_scopes WHERE id = ?", [self.scope], |row| {
             let top = columns::counter(get(row, 0)?, "the logical clock of the scope")?;

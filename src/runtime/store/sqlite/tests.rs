@@ -83,6 +83,7 @@ async fn a_stream_of_saves_lets_other_processes_renew() {
         let saved = saved.clone();
         let done = Box::new(move |_| _ = saved.fetch_add(1, Ordering::Relaxed));
         saver.store.submit(crate::runtime::store::Job {
+            progress: Box::new(|| {}),
             scope: saver.name.clone(),
             operation,
             timeout: PATIENCE,

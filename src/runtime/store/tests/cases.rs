@@ -55,7 +55,7 @@ async fn full_batches_are_stored_and_listed_in_pages(place: Place) {
     let loaded = scope.load_all(ids.iter().map(|id| first_load(id, 1)).collect()).await;
     let saves = ids.iter().zip(loaded).map(|(id, loaded)| {
         let Loaded::State(token, None) = loaded else { panic!("{loaded:?}") };
-        Save { key: key(id), token, number: 1, state: Some(id.clone().into()) }
+        Save { key: key(id), token, number: 1, state: Some(id.clone().into()), kind: None }
     });
     scope.run(Operation::Save(saves.collect())).await.unwrap();
     let (states, mut listed) = (scope.store.saved_states("shop", "bank"), Vec::new());
@@ -235,7 +235,13 @@ async fn queued_jobs_finish_after_the_last_clone_is_dropped(place: Place) {
         ON_EXIT.set(Some(exit_sender));
         let _ = sender.send(result);
     });
-    store.submit(crate::runtime::store::Job { scope: name, operation: Operation::Close(1), timeout: PATIENCE, done });
+    store.submit(crate::runtime::store::Job {
+        scope: name,
+        operation: Operation::Close(1),
+        timeout: PATIENCE,
+        progress: Box::new(|| {}),
+        done,
+    });
     drop(store);
     assert!(matches!(answer.await, Ok(Ok(Answer::Done))));
     assert!(tokio::time::timeout(PATIENCE, exited).await.is_ok(), "the thread did not end");

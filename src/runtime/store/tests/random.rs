@@ -144,13 +144,13 @@ impl Generator {
             0 | 1 => Basis::Token { token: self.token(scope, &key), number: self.below(5) },
             kind => Basis::First { run: RunId(self.below(3)), version: (kind > 2).then(|| self.version(scope, &key)) },
         };
-        Load { key, basis }
+        Load { key, basis, other_kinds: [].into() }
     }
 
     fn save(&mut self, scope: &MemoryScope, key: ChildKey) -> Save {
         // The largest is too large for PostgreSQL to return with its token.
         let len = [None, Some(0), Some(9), Some(9), Some(33_000)][self.below(5) as usize];
         let state = len.map(|len| Bytes::from(vec![b'a' + self.below(26) as u8; len]));
-        Save { token: self.token(scope, &key), number: self.below(6), state, key }
+        Save { token: self.token(scope, &key), number: self.below(6), state, key, kind: None }
     }
 }

@@ -208,11 +208,11 @@ pub(crate) fn renewal(session: u64, number: u64) -> Renewal {
 }
 
 pub(crate) fn first_load(id: &str, run: u64) -> Load {
-    Load { key: key(id), basis: Basis::First { run: RunId(run), version: None } }
+    Load { key: key(id), basis: Basis::First { run: RunId(run), version: None }, other_kinds: [].into() }
 }
 
 pub(crate) fn save(id: &str, token: u64, number: u64, state: &[u8]) -> Operation {
-    Operation::Save(vec![Save { key: key(id), token, number, state: Some(Bytes::copy_from_slice(state)) }])
+    Operation::Save(vec![Save { key: key(id), token, number, state: Some(Bytes::copy_from_slice(state)), kind: None }])
 }
 
 pub(crate) fn one_of_each_operation() -> [Operation; 11] {
