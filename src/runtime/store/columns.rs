@@ -17,7 +17,7 @@ use crate::proto::crdt::{ChildKey, Desired, Ranges, Record, Seen};
 use crate::proto::store::transactions::Result;
 use crate::proto::store::{LEASE_RANGE, Row, SAVED_BYTES_MAX, Session, TOKEN_MAX};
 use crate::proto::{Dot, InstanceId};
-use crate::spec::{ChildId, NAME_BYTES_MAX, Spec};
+use crate::spec::{ChildId, Kind, NAME_BYTES_MAX, Spec};
 
 pub(super) fn corrupt(what: impl Display) -> StoreError {
     StoreError::Corrupt(what.to_string().into())
@@ -65,6 +65,11 @@ pub(super) fn state(key: &ChildKey, state: &[u8]) -> Result<Bytes> {
         return Err(corrupt_child(key, "a state of more than 16 MiB"));
     }
     Ok(Bytes::copy_from_slice(state))
+}
+
+pub(super) fn kind(key: &ChildKey, kind: &[u8]) -> Result<Kind> {
+    let kind = std::str::from_utf8(kind).ok().and_then(|kind| Kind::new(kind).ok());
+    kind.ok_or_else(|| corrupt_child(key, "a state with an invalid kind"))
 }
 
 pub(super) fn spec_column(spec: &Spec) -> Result<Vec<u8>> {

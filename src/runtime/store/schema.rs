@@ -1,10 +1,22 @@
-//! The version of the schema, and the SQL that creates it in PostgreSQL.
+//! The version of the schema, its additions, and the SQL that creates them in PostgreSQL.
 //!
-//! To change the schema, add a migration to both back ends, and a dump of the new version to `tests/store`. Released migrations and dumps
-//! never change.
+//! [`VERSION`] stays 1. Released nodes compare it in every transaction, so a higher one would fail their saves and renewals during a
+//! rolling update, and prevent a rollback. The schema grows by numbered additions instead:
+//!
+//! - An addition creates tables and functions. It alters no table and replaces no function, so it takes no lock that stalls a node.
+//! - Nodes that do not know it keep writing the other tables, and what it records must stay correct when they do.
+//! - A node works without it, because a service may lack the right to create it. A node accepts additions that it does not know.
+//!
+//! Add it to both back ends, and add dumps to `tests/store`. Released SQL and dumps never change.
 
 use super::invalid;
 use crate::error::StoreError;
+
+/// The version that every release creates and uses.
+pub(super) const VERSION: u32 = 1;
+
+/// The number of the last addition that this release knows.
+pub(super) const ADDITIONS: u32 = 1;
 
 /// The migration at index `n` leads from version `n` to the next. Version 0 has no tables.
 const POSTGRES_MIGRATIONS: [&str; VERSION as usize] = [concat!(
@@ -14,29 +26,45 @@ const POSTGRES_MIGRATIONS: [&str; VERSION as usize] = [concat!(
     include_str!("postgres/sql/1-states.sql"),
 )];
 
-/// The version that this release creates and uses.
-pub(super) const VERSION: u32 = 1;
+/// The addition at index `n` has the number `n + 1`.
+const POSTGRES_ADDITIONS: [&str; ADDITIONS as usize] = [include_str!("postgres/sql/addition-1.sql")];
+
+/// The body of the function `probe`. It needs only version 1, so a node without the additions sends it as a block.
+pub(super) const PROBE_BLOCK: &str = include_str!("postgres/sql/addition-1-probe.sql");
+
+/// The same for the function `erase_states`.
+pub(super) const ERASE_BLOCK: &str = include_str!("postgres/sql/addition-1-erase.sql");
 
 /// The settings of each function that a node calls.
 ///
 /// A connection keeps the plans that it made while the tables were empty, so they must use the indexes whatever the statistics say. The
 /// lock timeout ends statements whose client has given up.
-const FUNCTION_SETTINGS: &str = "SET plan_cache_mode = force_generic_plan SET enable_seqscan = off \
-                                 SET enable_bitmapscan = off SET jit = off SET lock_timeout = '5s'";
+pub(super) const FUNCTION_SETTINGS: [&str; 5] = [
+    "plan_cache_mode = force_generic_plan",
+    "enable_seqscan = off",
+    "enable_bitmapscan = off",
+    "jit = off",
+    "lock_timeout = '5s'",
+];
 
-/// Returns one statement that brings a schema to [`VERSION`].
+/// Returns one statement that brings a schema to [`VERSION`] and [`ADDITIONS`].
 pub(super) fn postgres_sql(name: &str) -> Result<String, StoreError> {
     check_name(name)?;
-    let step = |(from, sql): (usize, &str)| {
-        let to = from + 1;
-        format!("IF installed < {to} THEN\n\n{sql}\nUPDATE {{schema}}.store SET version = {to};\nEND IF;\n")
+    let steps = |all: &[&str], found: &str, counter: &str| -> String {
+        let step =
+            |(to, sql)| format!("IF {found} < {to} THEN\n\n{sql}\nUPDATE {{schema}}.{counter} = {to};\nEND IF;\n");
+        (1..).zip(all).map(step).collect()
     };
-    let migrations: String = POSTGRES_MIGRATIONS.into_iter().enumerate().map(step).collect();
-    let sql = include_str!("postgres/sql/migrate.sql").replace("{migrations}", &migrations);
-    Ok(sql.replace("{settings}", FUNCTION_SETTINGS).replace("{schema}", "\"{name}\"").replace("{name}", name))
+    let sql = include_str!("postgres/sql/migrate.sql")
+        .replace("{migrations}", &steps(&POSTGRES_MIGRATIONS, "installed", "store SET version"))
+        .replace("{additions}", &steps(&POSTGRES_ADDITIONS, "added", "schema_additions SET last_addition"))
+        .replace("{probe}", PROBE_BLOCK.trim_end())
+        .replace("{erase}", ERASE_BLOCK.trim_end())
+        .replace("{settings}", &FUNCTION_SETTINGS.map(|setting| format!("SET {setting}")).join(" "));
+    Ok(sql.replace("{schema}", "\"{name}\"").replace("{name}", name))
 }
 
-/// The name of the schema is the only text that reaches SQL other than as a parameter.
+/// The name of the schema is the only text that reaches SQL other than as a parameter or in hexadecimal.
 pub(super) fn check_name(name: &str) -> Result<(), StoreError> {
     let is_plain = name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'_'));
     if is_plain && (1..=63).contains(&name.len()) && !name.starts_with("pg_") {

@@ -79,5 +79,7 @@ fn only_plain_names_of_schemas_reach_sql() {
     }
     let sql = Store::schema_sql("user").unwrap();
     assert!(sql.contains("CREATE TABLE \"user\".slots"));
-    assert!(["{schema}", "{name}", "{settings}", "{migrations}"].iter().all(|it| !sql.contains(it)));
+    assert!(sql.contains("CREATE TABLE \"user\".state_kinds"));
+    let placeholders = ["{schema}", "{name}", "{settings}", "{migrations}", "{additions}", "{probe}", "{erase}"];
+    assert!(placeholders.iter().all(|it| !sql.contains(it)));
 }

@@ -1,6 +1,6 @@
-//! The operations on durable children. Their SQL is in `sql/1-children.sql`.
+//! The operations on durable children. Their SQL is in `sql/1-children.sql` and `sql/addition-1.sql`.
 
-use super::statement::{Caller, Parameter, dots, get, ids, malformed};
+use super::statement::{Caller, Parameter, array, dots, get, ids, malformed};
 use crate::proto::crdt::replica::record_hash;
 use crate::proto::crdt::{ChildKey, Desired, Record};
 use crate::proto::store::transactions::Result;
@@ -11,6 +11,7 @@ use crate::runtime::store::columns::{self, ChildColumns, RowDecoder, ordered};
 // Reads and snapshots return a row about the scope, and then rows that begin with the columns of a child. These columns follow.
 const TOP: usize = 10;
 const IS_OVER: usize = 11;
+const KINDS: usize = 12;
 const CHECKSUM: usize = 11;
 const SEEN: usize = 12;
 
@@ -18,10 +19,28 @@ pub(super) async fn read(caller: &Caller<'_>, held: &[(ChildKey, Option<Dot>)]) 
     compare(caller, held, false).await.map(|(top, differences)| Answer::Compared { top, differences })
 }
 
+pub(super) async fn inspect(caller: &Caller<'_>, held: &[(ChildKey, Option<Dot>)]) -> Result<Answer> {
+    let with_kinds = async {
+        let (writers, serials) = dots(held.iter().map(|(_, dot)| *dot));
+        let rows =
+            caller.call("inspect_children", &[&ids(held.iter().map(|(key, _)| key)), &writers, &serials]).await?;
+        let kinds = array::<Option<&[u8]>>(rows.first().ok_or_else(malformed)?, KINDS, held.len())?;
+        let kinds = held.iter().zip(kinds).map(|((key, _), kind)| kind.map(|it| columns::kind(key, it)).transpose());
+        Ok((compared(&rows)?, kinds.collect::<Result<_>>()?))
+    };
+    let without_kinds = async { Ok((compare(caller, held, false).await?, vec![None; held.len()])) };
+    let ((top, differences), kinds) = caller.by_additions(with_kinds, without_kinds).await?;
+    Ok(Answer::Inspected { top, differences, kinds })
+}
+
 /// With `all`, this also returns the children that do not differ.
 async fn compare(caller: &Caller<'_>, held: &[(ChildKey, Option<Dot>)], all: bool) -> Result<(u64, Vec<Difference>)> {
     let (writers, serials) = dots(held.iter().map(|(_, dot)| *dot));
     let rows = caller.call("read_children", &[&ids(held.iter().map(|(key, _)| key)), &writers, &serials, &all]).await?;
+    compared(&rows)
+}
+
+fn compared(rows: &[tokio_postgres::Row]) -> Result<(u64, Vec<Difference>)> {
     let ((scope, rows), mut decoder) = (rows.split_first().ok_or_else(malformed)?, RowDecoder::default());
     let differences = rows.iter().map(|columns| {
         let (key, row) = child(&mut decoder, columns)?;

@@ -1,4 +1,6 @@
-//! Creates, migrates or checks the schema when a store connects.
+//! Creates or checks the schema and its additions when a store connects.
+
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use tokio_postgres::Client;
 use tokio_postgres::error::SqlState;
@@ -7,6 +9,7 @@ use tokio_postgres::types::Type;
 use super::errors::classify;
 use super::statement::get;
 use crate::error::StoreError;
+use crate::logging::line;
 use crate::proto::store::transactions::Result;
 use crate::runtime::store::{columns, invalid, schema};
 
@@ -14,7 +17,47 @@ use crate::runtime::store::{columns, invalid, schema};
 pub(super) struct Installed {
     /// The id of the store.
     pub(super) id: i64,
+    /// Whether the additions exist, and this user may use them.
+    has_additions: AtomicBool,
 }
+
+impl Installed {
+    pub(super) fn has_additions(&self) -> bool {
+        self.has_additions.load(Ordering::Relaxed)
+    }
+
+    /// Goes on without the additions, and logs that once.
+    pub(super) fn forgo_additions(&self, schema: &str, error: &StoreError) {
+        if self.has_additions.swap(false, Ordering::Relaxed) {
+            let reason = match error {
+                StoreError::Replaced => "a table or a function is missing".to_owned(),
+                error => error.to_string(),
+            };
+            line!(
+                NODE,
+                [schema, reason],
+                warn!(
+                    %schema,
+                    %reason,
+                    "the store's newer tables can't be used, so the kinds of saved states are unknown; run the SQL of \
+                     Store::schema_sql, GRANT the rights on all tables and functions again, and restart"
+                )
+            );
+        }
+    }
+}
+
+/// The functions of the additions.
+const ADDED_FUNCTIONS: [&str; 8] = [
+    "carry_kinds",
+    "delete_kinds",
+    "erase_states",
+    "inspect_children",
+    "load_states_with_kinds",
+    "probe",
+    "renew_and_acquire",
+    "save_states_with_kinds",
+];
 
 /// If the schema is up to date, this needs no right to create anything.
 pub(super) async fn install(client: &Client, name: &str) -> Result<Installed> {
@@ -29,15 +72,58 @@ pub(super) async fn install(client: &Client, name: &str) -> Result<Installed> {
         }
     }
     let (id, version) = found.ok_or(StoreError::Replaced)?;
-    columns::check_version(version).map(|()| Installed { id })
+    columns::check_version(version)?;
+    let installed = Installed { id, has_additions: AtomicBool::new(true) };
+    match add(client, name).await {
+        Ok(()) => {}
+        // The next attempt may succeed.
+        Err(error @ (StoreError::Unreachable(_) | StoreError::Timeout | StoreError::ReadOnly(_))) => return Err(error),
+        Err(error) => installed.forgo_additions(name, &error),
+    }
+    Ok(installed)
+}
+
+/// Creates the additions if they are missing, and checks the rights on them.
+async fn add(client: &Client, name: &str) -> Result<()> {
+    if !has_additions(client, name).await? {
+        let added = client.batch_execute(&schema::postgres_sql(name)?).await;
+        // As for the other tables, another node may have been first.
+        if !has_additions(client, name).await? {
+            return Err(added.map_or_else(|error| classify(&error), |()| StoreError::Replaced));
+        }
+    }
+    let may_use = "SELECT (SELECT bool_and(has_table_privilege(format('%I.state_kinds', $1), r)) \
+                   FROM unnest('{SELECT,INSERT,UPDATE,DELETE}'::text[]) r) AND bool_and(has_function_privilege(p.oid, 'EXECUTE')) \
+                   FROM pg_catalog.pg_proc p JOIN pg_catalog.pg_namespace n ON n.oid = p.pronamespace \
+                   WHERE n.nspname = $1 AND p.proname = ANY ($2)";
+    let rows = client.query_typed(may_use, &[(&name, Type::TEXT), (&&ADDED_FUNCTIONS[..], Type::TEXT_ARRAY)]).await;
+    match rows.map_err(|error| classify(&error))?.first().map(|row| get(row, 0)).transpose()?.flatten() {
+        Some(true) => Ok(()),
+        Some(false) => Err(StoreError::Permission("for the table state_kinds or its functions".into())),
+        None => Err(StoreError::Replaced),
+    }
+}
+
+/// Whether the schema has the additions of this release. It may have later ones too.
+async fn has_additions(client: &Client, name: &str) -> Result<bool> {
+    if !has_table(client, name, "schema_additions").await? {
+        return Ok(false);
+    }
+    let sql = format!("SELECT FROM \"{name}\".schema_additions WHERE last_addition >= {}", schema::ADDITIONS);
+    Ok(!client.query_typed(&sql, &[]).await.map_err(|error| classify(&error))?.is_empty())
+}
+
+/// Asking before a table is read keeps errors out of the server's log.
+async fn has_table(client: &Client, name: &str, table: &str) -> Result<bool> {
+    let exists = "SELECT FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace \
+                  WHERE n.nspname = $1 AND c.relname = $2";
+    let rows = client.query_typed(exists, &[(&name, Type::TEXT), (&table, Type::TEXT)]).await;
+    Ok(!rows.map_err(|error| classify(&error))?.is_empty())
 }
 
 /// Returns the id and the version, or `None` if the table does not exist.
 async fn read_store(client: &Client, name: &str) -> Result<Option<(i64, i64)>> {
-    // Asking first keeps errors out of the server's log.
-    let exists = "SELECT FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace \
-                  WHERE n.nspname = $1 AND c.relname = 'store'";
-    if client.query_typed(exists, &[(&name, Type::TEXT)]).await.map_err(|error| classify(&error))?.is_empty() {
+    if !has_table(client, name, "store").await? {
         return Ok(None);
     }
     let rows = client.query_typed(&format!("SELECT id, version::bigint FROM \"{name}\".store WHERE one"), &[]).await;

@@ -2,25 +2,24 @@
 
 use super::statement::Caller;
 use super::{children, sessions, states};
-use crate::error::StoreError;
 use crate::proto::store::transactions::Result;
 use crate::proto::store::{Answer, Operation};
 
 pub(super) async fn execute(caller: &Caller<'_>, operation: &Operation) -> Result<Answer> {
     match operation {
         Operation::Identify => Ok(Answer::Identity(caller.installed.id.cast_unsigned())),
-        Operation::Inspect(_) | Operation::Probe | Operation::Erase { .. } => {
-            Err(StoreError::Database("this back end lacks the operation".into()))
-        }
         Operation::Open { session, floor } => sessions::open(caller, session, *floor).await,
         Operation::Renew(renewal) => sessions::renew(caller, renewal).await,
         Operation::Close(id) => sessions::close(caller, *id).await,
         Operation::Read(held) => children::read(caller, held).await,
+        Operation::Inspect(held) => children::inspect(caller, held).await,
         Operation::Write { instance, top, changes } => children::write(caller, *instance, *top, changes).await,
         Operation::Snapshot { unless } => children::snapshot(caller, *unless).await,
         Operation::Load { instance, floor, loads } => states::load(caller, *instance, *floor, loads).await,
         Operation::Save(saves) => states::save(caller, saves).await,
         Operation::Forget(slots) => states::forget(caller, slots).await,
+        Operation::Probe => states::probe(caller).await,
+        Operation::Erase { floor, slots } => states::erase(caller, *floor, slots).await,
         Operation::Get(key) => states::get(caller, key).await,
         Operation::List(after) => states::list(caller, after.as_ref()).await,
         Operation::Scopes => children::scopes(caller).await,

@@ -1,4 +1,4 @@
-//! The operations on sessions and locks. Their SQL is in `sql/1-sessions.sql`.
+//! The operations on sessions and locks. Their SQL is in `sql/1-sessions.sql` and `sql/addition-1.sql`.
 
 use tokio_postgres::Row;
 
@@ -26,7 +26,13 @@ pub(super) async fn renew(caller: &Caller<'_>, renewal: &Renewal) -> Result<Answ
     let (writers, serials) = dots(acquire.iter().map(|(_, version)| Some(*version)));
     let own: [&dyn Parameter; 4] = [&ordered(*session), &ordered(*number), is_settled, &ordered(*floor)];
     let changes: [&dyn Parameter; 6] = [&expired.0, &expired.1, &released, &acquired, &writers, &serials];
-    let result = caller.call_one("renew_session", &[&own[..], &changes].concat()).await?;
+    let arguments = [&own[..], &changes].concat();
+    let plain = caller.call_one("renew_session", &arguments);
+    let result = if acquire.is_empty() {
+        plain.await?
+    } else {
+        caller.by_additions(caller.call_one("renew_and_acquire", &arguments), plain).await?
+    };
     let Some(previous) = get(&result, 3)? else { return Ok(Answer::SessionGone) };
     if previous >= ordered(*number) {
         return Ok(Answer::Ignored);

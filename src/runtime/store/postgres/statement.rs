@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::{FromSql, ToSql, Type};
-use tokio_postgres::{Client, Row};
+use tokio_postgres::{Client, Row, SimpleQueryMessage};
 
 use super::errors::classify;
 use super::install::Installed;
@@ -15,11 +15,12 @@ use crate::proto::store::transactions::Result;
 use crate::runtime::store::columns::{corrupt, dot_columns};
 use crate::runtime::store::{ScopeName, schema};
 
-// The verdicts that are not tokens. See `sql/1-sessions.sql`.
+// The verdicts that are not tokens. See `sql/1-sessions.sql` and `sql/addition-1.sql`.
 pub(super) const BUSY: i64 = -1;
 pub(super) const OVER: i64 = -2;
 pub(super) const SUPERSEDED: i64 = -3;
 pub(super) const LOCKED: i64 = -4;
+pub(super) const OTHER_KIND: i64 = -5;
 
 /// A value with a fixed SQL type. Naming the types saves the round trip in which the server would infer them.
 pub(super) trait Parameter: ToSql + Sync {
@@ -62,19 +63,76 @@ impl Caller<'_> {
         let mut sql = format!("SELECT * FROM \"{}\".{function}($1", self.schema);
         (2..=arguments.len()).for_each(|n| _ = write!(sql, ",${n}"));
         sql.push(')');
-        loop {
-            match self.client.query_typed(&sql, &arguments).await {
-                // The database's default isolation is above READ COMMITTED. Nothing was done, and the job's timeout ends the loop.
-                Err(error) if error.code() == Some(&SqlState::T_R_SERIALIZATION_FAILURE) => {}
-                result => return result.map_err(|error| classify(&error)),
-            }
-        }
+        until_serialized(|| self.client.query_typed(&sql, &arguments)).await
     }
 
     /// Calls a function that returns one row.
     pub(super) async fn call_one(&self, function: &str, arguments: &[&dyn Parameter]) -> Result<Row> {
         self.call(function, arguments).await?.pop().ok_or_else(malformed)
     }
+
+    /// Awaits `with` if the schema has the additions, and otherwise `without`.
+    ///
+    /// They can also disappear, when an older backup is restored or a right is revoked. That is the cause if only `with` fails.
+    pub(super) async fn by_additions<T>(
+        &self,
+        with: impl Future<Output = Result<T>>,
+        without: impl Future<Output = Result<T>>,
+    ) -> Result<T> {
+        if !self.installed.has_additions() {
+            return without.await;
+        }
+        match with.await {
+            Err(error @ (StoreError::Replaced | StoreError::Permission(_))) => {
+                without.await.inspect(|_| self.installed.forgo_additions(self.schema, &error))
+            }
+            result => result,
+        }
+    }
+
+    /// Runs the body of a function that the schema lacks, in one round trip, and returns its `_verdicts`.
+    ///
+    /// A block takes no parameters, so `variables` declares the arguments that follow the common ones.
+    pub(super) async fn run_block(&self, block: &str, variables: &str) -> Result<Vec<i64>> {
+        let (cluster, scope) = (literal(self.scope.cluster.as_bytes()), literal(self.scope.scope.as_bytes()));
+        let settings = schema::FUNCTION_SETTINGS.map(|setting| format!("SET LOCAL {setting};")).concat();
+        let sql = format!(
+            "DO $block$ DECLARE _store bigint := '{}'; _version integer := {}; _cluster bytea := {cluster}; _name bytea := {scope}; \
+             _verdicts bigint[] := '{{}}'; {variables} BEGIN {settings}\n{}\
+             PERFORM set_config('haulout.verdicts', array_to_string(_verdicts, ' '), true); END $block$; \
+             SELECT current_setting('haulout.verdicts')",
+            self.installed.id,
+            schema::VERSION,
+            block.replace("{schema}", &format!("\"{}\"", self.schema)),
+        );
+        let messages = until_serialized(|| self.client.simple_query(&sql)).await?;
+        let verdicts = messages.iter().find_map(|message| match message {
+            SimpleQueryMessage::Row(row) => row.try_get(0).ok()?,
+            _ => None,
+        });
+        verdicts.ok_or_else(malformed)?.split_whitespace().map(|it| it.parse().map_err(|_| malformed())).collect()
+    }
+}
+
+/// Sends a statement again after a conflict with another transaction, which is frequent if the database's default isolation is above READ
+/// COMMITTED. Nothing was done then, and the job's timeout ends the loop.
+async fn until_serialized<T, F>(send: impl Fn() -> F) -> Result<T>
+where
+    F: Future<Output = std::result::Result<T, tokio_postgres::Error>>,
+{
+    loop {
+        match send().await {
+            Err(error) if error.code() == Some(&SqlState::T_R_SERIALIZATION_FAILURE) => {}
+            result => return result.map_err(|error| classify(&error)),
+        }
+    }
+}
+
+/// Returns an expression for these bytes. Hexadecimal digits need no escaping.
+pub(super) fn literal(bytes: &[u8]) -> String {
+    let mut sql = String::from("decode('");
+    bytes.iter().for_each(|byte| _ = write!(sql, "{byte:02x}"));
+    sql + "', 'hex')"
 }
 
 pub(super) fn get<'a, T: FromSql<'a>>(row: &'a Row, column: usize) -> Result<T> {

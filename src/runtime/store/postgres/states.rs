@@ -1,13 +1,17 @@
-//! The operations on saved state. Their SQL is in `sql/1-states.sql`.
+//! The operations on saved state. Their SQL is in `sql/1-states.sql` and `sql/addition-1*.sql`.
 
 use bytes::Bytes;
 
-use super::statement::{self, BUSY, Caller, LOCKED, OVER, Parameter, SUPERSEDED, array, dots, ids, malformed};
+use super::statement::{
+    self, BUSY, Caller, LOCKED, OTHER_KIND, OVER, Parameter, SUPERSEDED, array, dots, ids, literal, malformed,
+};
 use crate::proto::InstanceId;
 use crate::proto::crdt::ChildKey;
 use crate::proto::store::transactions::Result;
-use crate::proto::store::{ANSWER_BYTES_TARGET, Answer, Basis, LISTED_MAX, Load, Loaded, Save, Saved};
+use crate::proto::store::{ANSWER_BYTES_TARGET, Answer, Basis, Erased, LISTED_MAX, Load, Loaded, Save, Saved};
 use crate::runtime::store::columns::{self, ordered};
+use crate::runtime::store::schema;
+use crate::spec::Kind;
 
 pub(super) async fn load(caller: &Caller<'_>, instance: InstanceId, floor: u64, loads: &[Load]) -> Result<Answer> {
     let result = take_tokens(caller, instance, floor, loads).await?;
@@ -19,6 +23,7 @@ pub(super) async fn load(caller: &Caller<'_>, instance: InstanceId, floor: u64, 
             OVER => Loaded::Over,
             SUPERSEDED => Loaded::Superseded,
             LOCKED => Loaded::Locked,
+            OTHER_KIND => Loaded::OtherKind,
             _ if verdict == BUSY || total > ANSWER_BYTES_TARGET => Loaded::Busy,
             token => {
                 let state = states.as_ref().and_then(|states| *states.get(at)?);
@@ -59,7 +64,27 @@ async fn take_tokens(
     }
     let (ids, (writers, serials)) = (ids(loads.iter().map(|load| &load.key)), dots(versions.into_iter()));
     let (instance, floor) = (columns::instance_column(instance), ordered(floor));
-    caller.call_one("load_states", &[&instance, &floor, &ids, &tokens, &numbers, &runs, &writers, &serials]).await
+    let (lists, (other_lists, other_kinds)) = other_kinds(loads);
+    let arguments: [&dyn Parameter; 11] =
+        [&instance, &floor, &ids, &tokens, &numbers, &runs, &writers, &serials, &lists, &other_lists, &other_kinds];
+    let with_kinds = caller.call_one("load_states_with_kinds", &arguments);
+    caller.by_additions(with_kinds, caller.call_one("load_states", &arguments[..8])).await
+}
+
+/// Lists of kinds as two columns: the number of a list, and a kind in it.
+type KindLists<'a> = (Vec<i64>, Vec<&'a [u8]>);
+
+/// Returns for each load the number of its list of other kinds, and those lists. Loads of one kind share theirs.
+fn other_kinds(loads: &[Load]) -> (Vec<Option<i64>>, KindLists<'_>) {
+    let (mut numbers, mut lists) = (Vec::with_capacity(loads.len()), Vec::<&[Kind]>::new());
+    for kinds in loads.iter().map(|load| &*load.other_kinds) {
+        if !kinds.is_empty() && !lists.contains(&kinds) {
+            lists.push(kinds);
+        }
+        numbers.push(lists.iter().position(|list| *list == kinds).map(|at| at as i64));
+    }
+    let pairs = (0..).zip(lists).flat_map(|(at, list)| list.iter().map(move |kind| (at, kind.as_str().as_bytes())));
+    (numbers, pairs.unzip())
 }
 
 /// Returns the token and the state of each child, without taking a lock.
@@ -82,7 +107,17 @@ pub(super) async fn save(caller: &Caller<'_>, saves: &[Save]) -> Result<Answer> 
     let (tokens, numbers): (Vec<_>, Vec<_>) = saves.iter().map(|it| (ordered(it.token), ordered(it.number))).unzip();
     let states: Vec<Option<&[u8]>> = saves.iter().map(|save| save.state.as_deref()).collect();
     let ids = ids(saves.iter().map(|save| &save.key));
-    let result = caller.call_one("save_states", &[&ids, &tokens, &numbers, &states]).await?;
+    let arguments: [&dyn Parameter; 4] = [&ids, &tokens, &numbers, &states];
+    let plain = caller.call_one("save_states", &arguments);
+    let result = if saves.iter().all(|save| save.state.is_some() && save.kind.is_none()) {
+        plain.await?
+    } else {
+        let kinds = saves.iter().map(|save| save.state.as_ref().and(save.kind.as_ref()));
+        let kinds: Vec<Option<&[u8]>> = kinds.map(|kind| Some(kind?.as_str().as_bytes())).collect();
+        let deletes: Vec<i64> = saves.iter().map(|save| save.state.is_none().into()).collect();
+        let arguments = [&arguments[..], &[&kinds, &deletes]].concat();
+        caller.by_additions(caller.call_one("save_states_with_kinds", &arguments), plain).await?
+    };
     let saved = array(&result, 0, saves.len())?.into_iter().map(|verdict: i64| match verdict {
         1 => Ok(Saved::Done),
         BUSY => Ok(Saved::Busy),
@@ -95,6 +130,35 @@ pub(super) async fn save(caller: &Caller<'_>, saves: &[Save]) -> Result<Answer> 
 pub(super) async fn forget(caller: &Caller<'_>, slots: &[(ChildKey, u64)]) -> Result<Answer> {
     let tokens: Vec<i64> = slots.iter().map(|(_, token)| ordered(*token)).collect();
     caller.call("forget_slots", &[&ids(slots.iter().map(|(key, _)| key)), &tokens]).await.map(|_| Answer::Done)
+}
+
+pub(super) async fn probe(caller: &Caller<'_>) -> Result<Answer> {
+    let function = async { caller.call("probe", &[]).await.map(|_| Answer::Done) };
+    let block = async { caller.run_block(schema::PROBE_BLOCK, "").await.map(|_| Answer::Done) };
+    caller.by_additions(function, block).await
+}
+
+pub(super) async fn erase(caller: &Caller<'_>, floor: u64, slots: &[(ChildKey, u64)]) -> Result<Answer> {
+    let (floor, ids) = (ordered(floor), ids(slots.iter().map(|(key, _)| key)));
+    let tokens: Vec<i64> = slots.iter().map(|(_, token)| ordered(*token)).collect();
+    let function = async { statement::get(&caller.call_one("erase_states", &[&floor, &ids, &tokens]).await?, 0) };
+    let block = async {
+        let ids = Vec::from_iter(ids.iter().map(|id| literal(id))).join(", ");
+        let variables = format!(
+            "_floor bigint := {floor}; _ids bytea[] := ARRAY[{ids}]::bytea[]; _tokens bigint[] := ARRAY{tokens:?}::bigint[];"
+        );
+        caller.run_block(schema::ERASE_BLOCK, &variables).await
+    };
+    let verdicts = caller.by_additions(function, block).await?;
+    if verdicts.len() != slots.len() {
+        return Err(malformed());
+    }
+    let erased = verdicts.into_iter().map(|verdict| match verdict {
+        0 => Ok(Erased::Done),
+        BUSY => Ok(Erased::Busy),
+        token => columns::token(token).map(Erased::Token),
+    });
+    erased.collect::<Result<_>>().map(Answer::Erased)
 }
 
 pub(super) async fn get(caller: &Caller<'_>, key: &ChildKey) -> Result<Answer> {

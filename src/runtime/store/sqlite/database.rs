@@ -16,6 +16,9 @@ use crate::runtime::store::{ScopeName, columns, invalid, schema};
 /// The migration at index `n` leads from version `n` to the next.
 const MIGRATIONS: [&str; schema::VERSION as usize] = [include_str!("1.sql")];
 
+/// The addition at index `n` has the number `n + 1`.
+const ADDITIONS: [&str; schema::ADDITIONS as usize] = [include_str!("addition-1.sql")];
+
 /// `fullfsync` makes a commit durable on macOS. The size limit shrinks the log again after a large save.
 const SETTINGS: &str = "PRAGMA synchronous = FULL; PRAGMA fullfsync = ON; PRAGMA journal_size_limit = 33554432";
 
@@ -76,7 +79,11 @@ impl Database {
         if version(&connection)? < MIGRATIONS.len() {
             migrate(&mut connection)?;
         }
-        Ok(Database { id: checked_id(&connection)?, connection, file })
+        let id = checked_id(&connection)?;
+        if last_addition(&connection)? < ADDITIONS.len() {
+            add(&mut connection)?;
+        }
+        Ok(Database { id, connection, file })
     }
 
     pub(super) fn id(&self) -> u64 {
@@ -130,8 +137,8 @@ impl Database {
 
 /// Whether the operation needs no write lock.
 pub(super) fn is_read(operation: &Operation) -> bool {
-    use Operation::{Get, List, Read, Scopes, Snapshot};
-    matches!(operation, Read(_) | Snapshot { .. } | Get(_) | List(_) | Scopes)
+    use Operation::{Get, Identify, Inspect, List, Read, Scopes, Snapshot};
+    matches!(operation, Identify | Read(_) | Inspect(_) | Snapshot { .. } | Get(_) | List(_) | Scopes)
 }
 
 /// Returns the id of the store, if this release supports its schema.
@@ -159,6 +166,25 @@ fn migrate(connection: &mut Connection) -> Result<()> {
     for (to, sql) in (1u32..).zip(MIGRATIONS).skip(version(&transaction)?) {
         transaction.execute_batch(sql).map_err(classify)?;
         transaction.execute("UPDATE haulout_store SET version = ?", [to]).map_err(classify)?;
+    }
+    transaction.commit().map_err(classify)
+}
+
+/// Returns the number of the last addition, which may be one of a later release, or 0.
+fn last_addition(connection: &Connection) -> Result<usize> {
+    let sql = "SELECT coalesce(max(last_addition), 0) FROM haulout_schema_additions";
+    match connection.query_row(sql, [], |row| row.get::<_, u32>(0)).map_err(classify) {
+        Err(StoreError::Replaced) => Ok(0),
+        result => result.map(|last| last as usize),
+    }
+}
+
+fn add(connection: &mut Connection) -> Result<()> {
+    let transaction = connection.transaction_with_behavior(TransactionBehavior::Immediate).map_err(classify)?;
+    // Another process may have added them since the first check.
+    for (number, sql) in (1u32..).zip(ADDITIONS).skip(last_addition(&transaction)?) {
+        transaction.execute_batch(sql).map_err(classify)?;
+        transaction.execute("UPDATE haulout_schema_additions SET last_addition = ?", [number]).map_err(classify)?;
     }
     transaction.commit().map_err(classify)
 }

@@ -11,6 +11,7 @@ use crate::proto::crdt::ChildKey;
 use crate::proto::store::memory::{MemoryScope, MemoryStore};
 use crate::proto::store::{Answer, Basis, Change, Load, Operation, Renewal, Save};
 use crate::proto::{Dot, InstanceId, Rules, RunId, ScopeId};
+use crate::spec::Kind;
 
 super::for_each_back_end!(answers_equal_those_of_the_store_in_memory);
 
@@ -19,13 +20,15 @@ const FLOOR: u64 = 1 << 52;
 
 const IDS: [&[u8]; 7] = [b"a", b"a\0", b"\0", b"'; DROP TABLE slots; --", b"\"{,}\\", b"\xff\xfe", &[b'z'; 255]];
 
+const KINDS: [&str; 3] = ["cart", "cart\0", "'{é,\"}"];
+
 /// Goal: the SQL means what `transactions` does. Method: each seed runs operations in two new scopes, with few ids and versions so that
 /// they collide. Every kind of answer must occur.
 async fn answers_equal_those_of_the_store_in_memory(place: Place) {
     let (store, mut memory, mut answers) = (place.connect().await.store, MemoryStore::default(), String::new());
     for seed in 0..12 {
         let mut generator = Generator { rng: ChaCha8Rng::seed_from_u64(seed), serial: 0 };
-        for step in 0..250 {
+        for step in 0..330 {
             let (cluster, name) = (if generator.below(5) == 0 { "other\0" } else { "shop" }, format!("seed '{seed}"));
             let id = ScopeId::of(&format!("{cluster}/{name}"));
             let operation = generator.operation(memory.scope(id));
@@ -38,7 +41,8 @@ async fn answers_equal_those_of_the_store_in_memory(place: Place) {
     let kinds =
         ["SessionGone", "Ignored", "HeldBy", "Token(", "grants: [Over", "Loaded([Over", "Locked", "is_over: true"];
     let more = ["Loaded([Superseded", "Saved([Superseded", "Saved([Done", "runner: Some", "States([(", "rows None"];
-    kinds.iter().chain(&more).for_each(|kind| assert!(answers.contains(kind), "no answer had {kind}"));
+    let added = ["OtherKind", "kinds: [Some", "Erased([Done", "Erased([Token"];
+    kinds.iter().chain(&more).chain(&added).for_each(|kind| assert!(answers.contains(kind), "no answer had {kind}"));
 }
 
 fn describe(answer: Answer) -> String {
@@ -93,13 +97,11 @@ impl Generator {
 
     fn operation(&mut self, scope: &MemoryScope) -> Operation {
         let floor = FLOOR + self.below(2) * self.serial * 3;
-        match self.below(24) {
+        match self.below(32) {
             0 | 1 => Operation::Open { session: session(self.instance().get()), floor },
             2 => Operation::Close(self.session(scope).0),
             3..8 => Operation::Renew(self.renewal(scope, floor)),
-            8 => {
-                Operation::Read(self.each(|it, key| (key.clone(), (it.below(3) > 0).then(|| it.version(scope, &key)))))
-            }
+            8 => Operation::Read(self.held(scope)),
             9..14 => Operation::Write { instance: self.instance(), top: self.below(999), changes: self.changes(scope) },
             14 => Operation::Snapshot { unless: (self.below(3) == 0).then_some(scope.header.checksum) },
             15..18 => {
@@ -108,8 +110,20 @@ impl Generator {
             18..21 => Operation::Save(self.each(|it, key| it.save(scope, key))),
             21 => Operation::Forget(self.each(|it, key| (key.clone(), it.token(scope, &key)))),
             22 => Operation::Get(key(IDS[self.below(7) as usize])),
+            23..26 => Operation::Inspect(self.held(scope)),
+            26 => Operation::Probe,
+            27 => Operation::Erase { floor, slots: self.each(|it, key| (key.clone(), it.token(scope, &key))) },
+            28..31 => Operation::Save(self.each(|it, key| it.save(scope, key))),
             _ => Operation::List(self.keys().pop().filter(|_| self.below(2) == 0)),
         }
+    }
+
+    fn held(&mut self, scope: &MemoryScope) -> Vec<(ChildKey, Option<Dot>)> {
+        self.each(|it, key| (key.clone(), (it.below(3) > 0).then(|| it.version(scope, &key))))
+    }
+
+    fn kind(&mut self) -> Kind {
+        Kind::new(KINDS[self.below(3) as usize]).unwrap()
     }
 
     fn renewal(&mut self, scope: &MemoryScope, floor: u64) -> Renewal {
@@ -144,13 +158,19 @@ impl Generator {
             0 | 1 => Basis::Token { token: self.token(scope, &key), number: self.below(5) },
             kind => Basis::First { run: RunId(self.below(3)), version: (kind > 2).then(|| self.version(scope, &key)) },
         };
-        Load { key, basis, other_kinds: [].into() }
+        Load { key, basis, other_kinds: (0..self.below(3)).map(|_| self.kind()).collect() }
     }
 
     fn save(&mut self, scope: &MemoryScope, key: ChildKey) -> Save {
         // The largest is too large for PostgreSQL to return with its token.
         let len = [None, Some(0), Some(9), Some(9), Some(33_000)][self.below(5) as usize];
         let state = len.map(|len| Bytes::from(vec![b'a' + self.below(26) as u8; len]));
-        Save { token: self.token(scope, &key), number: self.below(6), state, key, kind: None }
+        Save {
+            token: self.token(scope, &key),
+            number: self.below(6),
+            state,
+            key,
+            kind: (self.below(3) > 0).then(|| self.kind()),
+        }
     }
 }

@@ -215,7 +215,7 @@ pub(crate) fn save(id: &str, token: u64, number: u64, state: &[u8]) -> Operation
     Operation::Save(vec![Save { key: key(id), token, number, state: Some(Bytes::copy_from_slice(state)), kind: None }])
 }
 
-pub(crate) fn one_of_each_operation() -> [Operation; 11] {
+pub(crate) fn one_of_each_operation() -> [Operation; 14] {
     [
         Operation::Open { session: session(1), floor: 0 },
         Operation::Renew(renewal(1, 1)),
@@ -226,6 +226,9 @@ pub(crate) fn one_of_each_operation() -> [Operation; 11] {
         Operation::Load { instance: InstanceId::new(1), floor: 0, loads: vec![first_load("a", 1)] },
         save("a", 1, 1, b""),
         Operation::Forget(vec![(key("a"), 1)]),
+        Operation::Inspect(vec![(key("a"), None)]),
+        Operation::Probe,
+        Operation::Erase { floor: 0, slots: vec![(key("a"), 1)] },
         Operation::Get(key("a")),
         Operation::List(None),
     ]

@@ -2,6 +2,7 @@
 DO $migrate$
 DECLARE
   installed integer := 0;
+  added integer := 0;
 BEGIN
 PERFORM set_config('lock_timeout', '20s', true);
 PERFORM pg_advisory_xact_lock(hashtextextended('haulout schema {name}', 0));
@@ -16,5 +17,12 @@ IF EXISTS (
 END IF;
 
 {migrations}
+IF EXISTS (
+  SELECT FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace WHERE n.nspname = '{name}' AND c.relname = 'schema_additions'
+) THEN
+  SELECT last_addition INTO added FROM {schema}.schema_additions;
+END IF;
+
+{additions}
 END
 $migrate$;

@@ -1,0 +1,201 @@
+-- The kinds of saved states, and the functions that keep them. A verdict of -5 means that another kind has saved the state.
+
+-- The number of the last addition. Unlike store.version, no node refuses a number that it does not know.
+CREATE TABLE {schema}.schema_additions (
+  one boolean PRIMARY KEY DEFAULT true CHECK (one),
+  last_addition integer NOT NULL
+);
+INSERT INTO {schema}.schema_additions (last_addition) VALUES (0);
+
+-- A row counts only while its slot has this token and a state. Only a transaction that has locked the slot may change it.
+CREATE TABLE {schema}.state_kinds (
+  scope integer NOT NULL,
+  id bytea NOT NULL,
+  token bigint NOT NULL,
+  kind bytea NOT NULL,
+  PRIMARY KEY (scope, id)
+) WITH (fillfactor = 70);
+
+-- Moves kinds from the previous tokens of their slots to the new ones. The caller has locked those slots in an earlier statement.
+CREATE FUNCTION {schema}.carry_kinds(_scope integer, _ids bytea[], _previous bigint[], _verdicts bigint[])
+RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+  UPDATE {schema}.state_kinds t SET token = u.verdict FROM unnest(_ids, _previous, _verdicts) u (id, previous, verdict)
+  WHERE u.verdict > u.previous AND (SELECT state IS NOT NULL FROM {schema}.slots WHERE scope = _scope AND id = u.id)
+    AND t.ctid = (SELECT ctid FROM {schema}.state_kinds WHERE scope = _scope AND id = u.id AND token = u.previous);
+END $$;
+
+CREATE FUNCTION {schema}.delete_kinds(_scope integer, _ids bytea[]) RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+  DELETE FROM {schema}.state_kinds WHERE ctid = ANY (ARRAY(
+    SELECT k.ctid FROM unnest(_ids) u (id),
+    LATERAL (SELECT ctid FROM {schema}.state_kinds WHERE scope = _scope AND id = u.id LIMIT 1) k));
+END $$;
+
+-- As read_children. The row about the scope also has the kind of each child's state.
+CREATE FUNCTION {schema}.inspect_children(
+  _store bigint, _version integer, _cluster bytea, _name bytea, _ids bytea[], _writers bigint[], _serials bigint[]
+) RETURNS TABLE (
+  id bytea, writer bigint, serial bigint, birth bigint, over_writer bigint, over_serial bigint, run bigint, runner bigint, hash bigint,
+  spec bytea, top bigint, is_over boolean, kinds bytea[]
+) LANGUAGE plpgsql STABLE {settings} AS $$
+DECLARE
+  _scope integer := {schema}.enter(_store, _version, _cluster, _name);
+BEGIN
+  RETURN QUERY SELECT r.*, CASE WHEN r.id IS NULL THEN ARRAY(
+    SELECT (
+      SELECT k.kind FROM {schema}.state_kinds k WHERE k.scope = _scope AND k.id = u.id
+      AND k.token = (SELECT s.token FROM {schema}.slots s WHERE s.scope = _scope AND s.id = u.id AND s.state IS NOT NULL)
+    ) FROM unnest(_ids) WITH ORDINALITY u (id, n) ORDER BY u.n) END
+  FROM {schema}.read_children(_store, _version, _cluster, _name, _ids, _writers, _serials, false) r;
+END $$;
+
+-- As load_states. _lists has for each load the number of its list of other kinds, or NULL. The two arrays after it hold those lists.
+CREATE FUNCTION {schema}.load_states_with_kinds(
+  _store bigint, _version integer, _cluster bytea, _name bytea, _instance bigint, _floor bigint,
+  _ids bytea[], _tokens bigint[], _numbers bigint[], _runs bigint[], _writers bigint[], _serials bigint[],
+  _lists bigint[], _other_lists bigint[], _other_kinds bytea[],
+  OUT _verdicts bigint[], OUT _sizes integer[], OUT _states bytea[]
+) LANGUAGE plpgsql {settings} AS $$
+DECLARE
+  _scope integer := coalesce({schema}.enter(_store, _version, _cluster, _name), {schema}.create_scope(_cluster, _name));
+  _last bigint;
+  _previous bigint[];
+  _total bigint;
+BEGIN
+  IF array_position(_tokens, NULL) IS NOT NULL THEN
+    _last := {schema}.lock_counter(_floor);
+  END IF;
+  SELECT coalesce(array_agg(verdict), '{}'), array_agg(previous) INTO _verdicts, _previous FROM (
+    SELECT s.token AS previous, CASE
+      WHEN u.list IS NOT NULL AND s.has_state AND (
+        SELECT kind FROM {schema}.state_kinds WHERE scope = _scope AND id = u.id AND token = s.token
+      ) IN (SELECT o.kind FROM unnest(_other_lists, _other_kinds) o (list, kind) WHERE o.list = u.list) THEN -5
+      WHEN u.token IS NOT NULL AND u.token IS DISTINCT FROM s.token THEN -3
+      WHEN u.token IS NOT NULL OR (s.loader = _instance AND s.loader_run = u.run) THEN coalesce((
+        SELECT token FROM {schema}.slots WHERE scope = _scope AND id = u.id AND token = s.token FOR NO KEY UPDATE SKIP LOCKED), -1)
+      WHEN s.loader = _instance AND s.loader_run > u.run THEN -3
+      WHEN s.session IS NOT NULL AND (SELECT true FROM {schema}.sessions WHERE scope = _scope AND id = s.session) THEN -4
+      WHEN (SELECT o.yes FROM {schema}.is_over(_scope, u.id, u.writer, u.serial) o) THEN -2
+      WHEN s.token IS NULL THEN 0
+      ELSE coalesce((SELECT 0 FROM {schema}.slots WHERE scope = _scope AND id = u.id FOR UPDATE SKIP LOCKED), -1)
+    END AS verdict
+    FROM unnest(_ids, _tokens, _runs, _writers, _serials, _lists) WITH ORDINALITY u (id, token, run, writer, serial, list, n)
+    LEFT JOIN LATERAL (
+      SELECT token, session, loader, loader_run, state IS NOT NULL AS has_state FROM {schema}.slots
+      WHERE scope = _scope AND id = u.id LIMIT 1
+    ) s ON true ORDER BY u.n
+  ) v;
+  -- A repeated load writes too, so that its commit waits for a synchronous standby.
+  IF 0 < ANY (_verdicts) THEN
+    UPDATE {schema}.slots t SET number = greatest(t.number, u.number) FROM unnest(_ids, _numbers, _verdicts) u (id, number, verdict)
+    WHERE u.verdict > 0 AND t.ctid = (SELECT ctid FROM {schema}.slots WHERE scope = _scope AND id = u.id);
+  END IF;
+  _verdicts := {schema}.give_tokens(_scope, _last, _ids, _verdicts, NULL, _instance, _runs);
+  _sizes := ARRAY(
+    SELECT (SELECT octet_length(state) FROM {schema}.slots WHERE scope = _scope AND id = u.id AND u.verdict > 0)
+    FROM unnest(_ids, _verdicts) WITH ORDINALITY u (id, verdict, n) ORDER BY u.n);
+  SELECT sum(size) INTO _total FROM unnest(_sizes) size;
+  IF _total IS NULL THEN
+    RETURN;
+  END IF;
+  -- A save may have committed between the snapshot that showed no other kind and the lock of its slot. The node then calls again.
+  IF cardinality(_other_kinds) > 0 THEN
+    PERFORM FROM unnest(_ids, _previous, _lists, _sizes) u (id, previous, list, size) WHERE u.size IS NOT NULL AND (
+      SELECT kind FROM {schema}.state_kinds WHERE scope = _scope AND id = u.id AND token = u.previous
+    ) IN (SELECT o.kind FROM unnest(_other_lists, _other_kinds) o (list, kind) WHERE o.list = u.list);
+    IF FOUND THEN
+      RAISE 'another kind has just saved the state' USING ERRCODE = 'serialization_failure';
+    END IF;
+  END IF;
+  PERFORM {schema}.carry_kinds(_scope, _ids, _previous, _verdicts);
+  IF _total <= 32768 THEN
+    _states := ARRAY(
+      SELECT (SELECT state FROM {schema}.slots WHERE scope = _scope AND id = u.id AND u.verdict > 0)
+      FROM unnest(_ids, _verdicts) WITH ORDINALITY u (id, verdict, n) ORDER BY u.n);
+  END IF;
+END $$;
+
+-- As save_states. _kinds has for each save the kind to record, or NULL. _deletes has 1 for each save without a state.
+CREATE FUNCTION {schema}.save_states_with_kinds(
+  _store bigint, _version integer, _cluster bytea, _name bytea, _ids bytea[], _tokens bigint[], _numbers bigint[], _states bytea[],
+  _kinds bytea[], _deletes bigint[]
+) RETURNS bigint[] LANGUAGE plpgsql {settings} AS $$
+DECLARE
+  _scope integer := {schema}.enter(_store, _version, _cluster, _name);
+  _verdicts bigint[] := {schema}.save_states(_store, _version, _cluster, _name, _ids, _tokens, _numbers, _states);
+BEGIN
+  INSERT INTO {schema}.state_kinds AS t
+  SELECT _scope, u.id, u.token, u.kind FROM unnest(_ids, _tokens, _kinds, _verdicts) u (id, token, kind, verdict)
+  WHERE u.verdict = 1 AND u.kind IS NOT NULL
+  ON CONFLICT (scope, id) DO UPDATE SET token = excluded.token, kind = excluded.kind
+  WHERE (t.token, t.kind) <> (excluded.token, excluded.kind);
+  IF 1 = ANY (_deletes) THEN
+    PERFORM {schema}.delete_kinds(_scope, ARRAY(
+      SELECT u.id FROM unnest(_ids, _deletes, _verdicts) u (id, deletes, verdict) WHERE u.verdict = 1 AND u.deletes = 1));
+  END IF;
+  RETURN _verdicts;
+END $$;
+
+-- As renew_session, for a renewal that acquires locks. It waits for the counter without holding its session, so that a later renewal of
+-- that session gets through meanwhile.
+--
+-- It never waits for either row while it holds the other. renew_session takes them in the opposite order when it expires this session
+-- and then acquires its locks, and that would be a deadlock. Raising HL000 rolls a block back, which releases its locks.
+CREATE FUNCTION {schema}.renew_and_acquire(
+  _store bigint, _version integer, _cluster bytea, _name bytea, _session bigint, _number bigint, _is_settled boolean, _floor bigint,
+  _expired_ids bigint[], _expired_numbers bigint[], _release bytea[], _acquire bytea[], _writers bigint[], _serials bigint[],
+  OUT _numbers bigint[], OUT _names bytea[], OUT _addrs text[], OUT _previous bigint, OUT _checksum bigint,
+  OUT _released boolean[], OUT _verdicts bigint[], OUT _holders bigint[]
+) LANGUAGE plpgsql {settings} AS $$
+DECLARE
+  _scope integer := {schema}.enter(_store, _version, _cluster, _name);
+  _tokens bigint[];
+BEGIN
+  LOOP
+    BEGIN
+      PERFORM {schema}.lock_counter(_floor);
+      PERFORM FROM {schema}.sessions WHERE scope = _scope AND id = _session AND number < _number FOR NO KEY UPDATE SKIP LOCKED;
+      IF NOT FOUND THEN
+        RAISE SQLSTATE 'HL000';
+      END IF;
+      _tokens := ARRAY(
+        SELECT (SELECT token FROM {schema}.slots WHERE scope = _scope AND id = u.id)
+        FROM unnest(_acquire) WITH ORDINALITY u (id, n) ORDER BY u.n);
+      SELECT * INTO _numbers, _names, _addrs, _previous, _checksum, _released, _verdicts, _holders FROM {schema}.renew_session(
+        _store, _version, _cluster, _name, _session, _number, _is_settled, _floor,
+        _expired_ids, _expired_numbers, _release, _acquire, _writers, _serials);
+      IF 0 < ANY (_tokens) THEN
+        PERFORM {schema}.carry_kinds(_scope, _acquire, _tokens, _verdicts);
+      END IF;
+      RETURN;
+    EXCEPTION WHEN SQLSTATE 'HL000' THEN
+    END;
+    BEGIN
+      SELECT number INTO _previous FROM {schema}.sessions WHERE scope = _scope AND id = _session FOR NO KEY UPDATE;
+      IF NOT FOUND OR _previous >= _number THEN
+        RETURN;
+      END IF;
+      RAISE SQLSTATE 'HL000';
+    EXCEPTION WHEN SQLSTATE 'HL000' THEN
+    END;
+  END LOOP;
+END $$;
+
+CREATE FUNCTION {schema}.probe(_store bigint, _version integer, _cluster bytea, _name bytea)
+RETURNS void LANGUAGE plpgsql {settings} AS $$
+BEGIN
+{probe}
+-- Loads and saves need this table too.
+UPDATE {schema}.state_kinds SET token = token WHERE scope = 0;
+INSERT INTO {schema}.state_kinds SELECT * FROM {schema}.state_kinds WHERE scope = 0;
+END $$;
+
+CREATE FUNCTION {schema}.erase_states(
+  _store bigint, _version integer, _cluster bytea, _name bytea, _floor bigint, _ids bytea[], _tokens bigint[], OUT _verdicts bigint[]
+) LANGUAGE plpgsql {settings} AS $$
+BEGIN
+{erase}
+PERFORM {schema}.delete_kinds({schema}.enter(_store, _version, _cluster, _name), ARRAY(
+  SELECT u.id FROM unnest(_ids, _verdicts) u (id, verdict) WHERE u.verdict = 0));
+END $$;
