@@ -211,8 +211,8 @@ pub use runtime::doctor;
 pub use runtime::{
     Apply, BoxError, CallChild, CallEach, Child, ChildContext, ChildRef, ChildWatch, Client, DeleteStateError,
     Imported, Inbox, Node, NodeBuilder, Received, Replies, ReplyTo, Request, SavedState, SavedStates, ScopeBuilder,
-    SendToChild, StartChild, StartOrUpdate, Started, StartedOrUpdated, Store, StoredChild, StreamSender, Subscribe,
-    Subscription, Supervisor, TerminateChild, UpdateChild,
+    SendToChild, StartChild, StartOrUpdate, Started, StartedOrUpdated, Store, StoreBuilder, StoredChild, StreamSender,
+    Subscribe, Subscription, Supervisor, TerminateChild, UpdateChild,
 };
 pub use spec::{
     ARGS_BYTES_MAX, Applied, ChildId, ChildSpec, GROUP_CHILDREN_MAX, Kind, NAME_BYTES_MAX, NODE_SELECTOR_MAX,

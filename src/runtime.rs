@@ -25,4 +25,4 @@ pub use rpc::{
     CallChild, CallEach, ChildRef, ChildWatch, Inbox, Received, Replies, ReplyTo, Request, SendToChild, StreamSender,
     Subscribe, Subscription,
 };
-pub use store::{DeleteStateError, Imported, SavedState, SavedStates, Store, StoredChild};
+pub use store::{DeleteStateError, Imported, SavedState, SavedStates, Store, StoreBuilder, StoredChild};

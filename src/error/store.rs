@@ -59,6 +59,17 @@ pub enum StoreError {
     /// Any other error of the database.
     #[error("the database reported an error ({0}): see its log")]
     Database(Arc<str>),
+    /// The database or its pooler refused a login, because it has reached a limit on connections.
+    #[error(
+        "the database has too many connections ({0}): raise the limit or close other clients; each Store needs up to 8"
+    )]
+    TooManyConnections(Arc<str>),
+    /// The function that was passed to `StoreBuilder::password` returned an error, panicked or timed out. No login was tried.
+    #[error("cannot get the password for the database ({0}): check the function passed to StoreBuilder::password")]
+    Password(Arc<str>),
+    /// The wait for a synchronous standby was cancelled. The primary has committed the request, but a failover may lose it.
+    #[error("the wait for a synchronous standby was cancelled, so a failover may lose the commit: check the standbys")]
+    NotReplicated,
 }
 
 /// The error of a start, update, terminate or apply whose store has failed. The variant tells whether the command took effect.

@@ -2,9 +2,11 @@
 //!
 //! A [`Store`] is the sending end of a queue of [jobs](Job). A back end works through that queue on a thread of its own.
 
+mod builder;
 #[cfg(any(feature = "postgres", feature = "sqlite"))]
 mod columns;
 mod export;
+mod password;
 #[cfg(feature = "postgres")]
 mod postgres;
 mod saved_states;
@@ -23,8 +25,9 @@ use std::time::{Duration, Instant};
 use tokio::sync::{mpsc, oneshot};
 
 use crate::error::StoreError;
-use crate::proto::store::{Answer, LEASE_DEFAULT, Operation, StoreSetup};
+use crate::proto::store::{Answer, Operation, StoreSetup};
 
+pub use builder::StoreBuilder;
 pub use export::{Imported, StoredChild};
 pub use saved_states::{DeleteStateError, SavedState, SavedStates};
 
@@ -70,7 +73,8 @@ impl Store {
     /// Connects to the database at `url`, and creates haulout's tables if they do not exist.
     ///
     /// The URL is `postgres://...`, `postgresql://...` or a libpq `key=value` string with the feature `postgres`, and `sqlite:PATH`
-    /// with the feature `sqlite`. This makes one attempt, so retry if the database may start later than the service.
+    /// with the feature `sqlite`. This makes one attempt. Use [`StoreBuilder::connect_lazy`] if the database may be down when the
+    /// service starts.
     ///
     /// # Errors
     /// [`StoreError::Config`] if the URL is invalid or its feature is off. Otherwise the variant names what the database refused.
@@ -82,15 +86,7 @@ impl Store {
     /// # Ok(()) }
     /// ```
     pub async fn connect(url: impl AsRef<str>) -> Result<Store, StoreError> {
-        let url = url.as_ref().trim();
-        let (id, jobs) = if let Some(path) = url.strip_prefix("sqlite:") {
-            start_sqlite(path).await?
-        } else if is_postgres(url) {
-            start_postgres(url).await?
-        } else {
-            return Err(invalid("the URL must begin with postgres://, postgresql:// or sqlite:"));
-        };
-        Ok(Store { setup: StoreSetup { id, lease: LEASE_DEFAULT }, jobs })
+        Store::builder(url).connect().await
     }
 
     /// Connects to the URL in `HAULOUT_STORE`, or else in `DATABASE_URL`, or else to the database that the `PG*` variables describe.
@@ -108,7 +104,33 @@ impl Store {
     /// # Ok(()) }
     /// ```
     pub async fn from_env() -> Result<Store, StoreError> {
-        Store::connect(url_from(variable)?).await
+        Store::builder_from_env().connect().await
+    }
+
+    /// Returns a builder for the database at `url`, which can fetch the password for each login, or connect later.
+    ///
+    /// The URL is as for [`Store::connect`].
+    ///
+    /// # Example
+    /// ```no_run
+    /// # fn example() -> Result<(), haulout::StoreError> {
+    /// let store = haulout::Store::builder("postgres://app@db/app").connect_lazy()?;
+    /// # Ok(()) }
+    /// ```
+    pub fn builder(url: impl AsRef<str>) -> StoreBuilder {
+        StoreBuilder::new(Ok(url.as_ref().to_owned()))
+    }
+
+    /// Returns a builder for the database that the environment names, as for [`Store::from_env`]. If it names none, connecting fails.
+    ///
+    /// # Example
+    /// ```no_run
+    /// # fn example() -> Result<(), haulout::StoreError> {
+    /// let store = haulout::Store::builder_from_env().connect_lazy()?;
+    /// # Ok(()) }
+    /// ```
+    pub fn builder_from_env() -> StoreBuilder {
+        StoreBuilder::new(url_from(variable))
     }
 
     /// Sets the lease of the scopes that are joined with the returned store: from 1 s to 1 h, and 10 s by default.
@@ -191,30 +213,6 @@ impl fmt::Debug for Store {
 
 /// The id of a store, and the queue of its thread.
 type Started = (u64, mpsc::UnboundedSender<Queued>);
-
-#[cfg(feature = "sqlite")]
-use sqlite::start as start_sqlite;
-
-#[cfg(not(feature = "sqlite"))]
-async fn start_sqlite(_: &str) -> Result<Started, StoreError> {
-    Err(invalid("an SQLite store needs haulout's feature \"sqlite\": add it in Cargo.toml"))
-}
-
-#[cfg(feature = "postgres")]
-use postgres::start as start_postgres;
-
-#[cfg(not(feature = "postgres"))]
-async fn start_postgres(_: &str) -> Result<Started, StoreError> {
-    Err(invalid("a PostgreSQL store needs haulout's feature \"postgres\": add it in Cargo.toml"))
-}
-
-/// Whether the text is a PostgreSQL URL, or begins like a `key=value` string.
-fn is_postgres(url: &str) -> bool {
-    let is_key = |key: &str| key.trim_end().bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'_');
-    url.starts_with("postgres://")
-        || url.starts_with("postgresql://")
-        || url.split_once('=').is_some_and(|(key, _)| is_key(key))
-}
 
 /// Returns the URL that the environment names. An empty PostgreSQL URL takes everything from the `PG*` variables.
 fn url_from(variable: impl Fn(&str) -> Option<String>) -> Result<String, StoreError> {

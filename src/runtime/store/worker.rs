@@ -12,10 +12,30 @@ pub(super) type Opened = oneshot::Sender<Result<u64, StoreError>>;
 pub(super) type Jobs = mpsc::UnboundedReceiver<Queued>;
 
 /// Runs `serve` on a new thread, and waits until it has opened the store.
-#[allow(clippy::disallowed_methods, reason = "a store must keep working while the user's runtime is blocked")]
 pub(super) async fn spawn(serve: impl FnOnce(Opened, Jobs) + Send + 'static) -> Result<Started, StoreError> {
-    let ((opened, id), (sender, jobs)) = (oneshot::channel(), mpsc::unbounded_channel());
-    let thread = std::thread::Builder::new().name("haulout-store".into()).spawn(|| serve(opened, jobs));
-    thread.map_err(|error| StoreError::Unreachable(format!("cannot start a thread: {error}").into()))?;
+    let (opened, id) = oneshot::channel();
+    let sender = spawn_lazy(|jobs| serve(opened, jobs))?;
     Ok((id.await.map_err(|_| thread_ended())??, sender))
+}
+
+/// Runs `serve` on a new thread, and returns its queue.
+#[allow(clippy::disallowed_methods, reason = "a store must keep working while the user's runtime is blocked")]
+pub(super) fn spawn_lazy(
+    serve: impl FnOnce(Jobs) + Send + 'static,
+) -> Result<mpsc::UnboundedSender<Queued>, StoreError> {
+    let (sender, jobs) = mpsc::unbounded_channel();
+    let thread = std::thread::Builder::new().name("haulout-store".into()).spawn(|| serve(jobs));
+    thread.map_err(|error| StoreError::Unreachable(format!("cannot start a thread: {error}").into()))?;
+    Ok(sender)
+}
+
+/// Runs a future on this thread, in a new runtime.
+pub(super) fn block_on<T>(future: impl Future<Output = T>) -> Result<T, StoreError> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let runtime =
+        runtime.map_err(|error| StoreError::Unreachable(format!("cannot start a runtime: {error}").into()))?;
+    let output = runtime.block_on(future);
+    // Neither a name lookup nor a password function that blocks can be cancelled.
+    runtime.shutdown_background();
+    Ok(output)
 }

@@ -9,6 +9,8 @@ use tokio_postgres::error::DbError;
 use crate::error::StoreError;
 use crate::runtime::store::columns::{check_version, corrupt};
 
+const LOGIN_RETRY_ADVICE: &str = "PgBouncer waits server_login_retry before it tries again, so set that to 1";
+
 pub(super) fn classify(error: &Error) -> StoreError {
     if let Some(error) = error.as_db_error() {
         return classify_reply(error);
@@ -53,14 +55,22 @@ fn classify_reply(error: &DbError) -> StoreError {
         }
         "08P01" if text.contains("SSL required") => StoreError::Tls(text),
         "08P01" if text.contains("unsupported startup parameter") => StoreError::Config(text),
+        "08P01" if text.contains("no more connections allowed") || text.contains("too many") => {
+            StoreError::TooManyConnections(text)
+        }
+        // PgBouncer has failed to log in, and rejects all clients for `server_login_retry`. Its text depends on the version.
+        "08P01" if text.contains("server login has been failing") || text.contains("cannot connect to server") => {
+            StoreError::Unreachable(format!("{text}; {LOGIN_RETRY_ADVICE}").into())
+        }
+        "53300" => StoreError::TooManyConnections(text),
         _ if code.starts_with("28") => StoreError::Authentication(text),
-        // The connection failed, the server is starting or stopping, or it has too many connections.
-        _ if code.starts_with("08") || code.starts_with("57P") || code == "53300" => StoreError::Unreachable(text),
+        // The connection failed, or the server is starting or stopping.
+        _ if code.starts_with("08") || code.starts_with("57P") => StoreError::Unreachable(text),
         _ => StoreError::Database(printable(&format!("{code}: {text}"))),
     }
 }
 
 /// Bounds a message from the network, and keeps it on one line.
-fn printable(text: &str) -> Arc<str> {
+pub(super) fn printable(text: &str) -> Arc<str> {
     text.chars().take(500).map(|it| if it.is_control() { ' ' } else { it }).collect::<String>().into()
 }

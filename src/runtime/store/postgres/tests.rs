@@ -2,12 +2,30 @@
 
 mod connections;
 mod locks;
+mod outages;
+mod progress;
+mod proxy;
+mod renewals;
+mod standby;
 mod urls;
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use tokio::sync::oneshot;
 use tokio_postgres::{Client, NoTls};
 
 use super::settings::Settings;
-use crate::runtime::store::variable;
+use crate::error::StoreError;
+use crate::proto::store::{Answer, Operation};
+use crate::runtime::store::tests::support::{PATIENCE, Scope, unique_name};
+use crate::runtime::store::{Job, Store, variable};
+
+const PRIMARY: &str = "HAULOUT_TEST_POSTGRES";
+const PGBOUNCER: &str = "HAULOUT_TEST_PGBOUNCER";
+const STANDBY: &str = "HAULOUT_TEST_STANDBY";
+const NO_STANDBY: &str = "HAULOUT_TEST_NO_STANDBY";
 
 pub(crate) fn required(name: &str) -> String {
     variable(name).unwrap_or_else(|| panic!("{name} is not set: run this test through .ci/postgres"))
@@ -42,7 +60,135 @@ async fn await_value(client: &Client, sql: &str, expected: &str) {
         if value(client, sql).await == expected {
             return;
         }
-        tokio::time::sleep(std::time::Duration::from_millis(10)).await;
+        tokio::time::sleep(Duration::from_millis(10)).await;
     }
     panic!("{sql} did not become {expected}");
+}
+
+fn port(server: &str) -> u16 {
+    Settings::read(&required(server), |_| None).unwrap().hosts[0].port
+}
+
+/// Returns a connection string for the primary and a new schema, with these parameters on top. `DIR` is the servers' directory.
+fn with(parameters: &str) -> String {
+    let (port, schema) = (port(PRIMARY), unique_name());
+    let parameters = parameters.replace("DIR", &required("HAULOUT_TEST_POSTGRES_DIR"));
+    format!(
+        "host=127.0.0.1 port={port} user=haulout password=test-password dbname=haulout schema={schema} {parameters}"
+    )
+}
+
+async fn create_role(name: &str, options: &str) {
+    let sql = format!(
+        "DO $$ BEGIN CREATE ROLE {name} LOGIN PASSWORD 'test-password' {options}; EXCEPTION WHEN duplicate_object THEN END $$"
+    );
+    admin().await.batch_execute(&sql).await.unwrap();
+}
+
+/// A store whose schema and application have a name of their own, and a direct connection to its server.
+struct Watched {
+    name: String,
+    scope: Scope,
+    admin: Client,
+}
+
+impl Watched {
+    /// `NAME` in the parameters is the store's name.
+    async fn connect(server: &str, name: String, parameters: &str) -> Watched {
+        let url = with(&format!("schema=NAME application_name=NAME {parameters}").replace("NAME", &name));
+        let scope = Scope::of(&Store::connect(url).await.unwrap(), "shop", "bank");
+        Watched { name, scope, admin: client(&required(server)).await }
+    }
+
+    /// Connects to the primary.
+    async fn new(parameters: &str) -> Watched {
+        Watched::connect(PRIMARY, unique_name(), parameters).await
+    }
+
+    /// Connects as an ordinary role of the same name.
+    async fn with_role(parameters: &str) -> Watched {
+        let name = unique_name();
+        create_role(&name, "").await;
+        admin().await.batch_execute(&format!("CREATE SCHEMA AUTHORIZATION {name}")).await.unwrap();
+        Watched::connect(PRIMARY, name, &format!("user=NAME {parameters}")).await
+    }
+
+    /// Runs SQL in which `@` is the store's name, and returns the first value of its last row.
+    async fn value(&self, sql: &str) -> String {
+        value(&self.admin, &sql.replace('@', &self.name)).await
+    }
+
+    async fn sql(&self, sql: &str) {
+        self.admin.batch_execute(&sql.replace('@', &self.name)).await.unwrap();
+    }
+
+    /// Runs SQL in a transaction that lasts until the result is dropped.
+    async fn hold(&self, sql: &str) -> Client {
+        let blocker = admin().await;
+        blocker.batch_execute(&format!("BEGIN; {}", sql.replace('@', &self.name))).await.unwrap();
+        blocker
+    }
+
+    fn count_sql(&self, condition: &str) -> String {
+        format!("SELECT count(*) FROM pg_stat_activity WHERE application_name = '{}' AND {condition}", self.name)
+    }
+
+    async fn backends(&self) -> usize {
+        value(&self.admin, &self.count_sql("true")).await.parse().unwrap()
+    }
+
+    async fn await_backends(&self, condition: &str, count: usize) {
+        await_value(&self.admin, &self.count_sql(condition), &count.to_string()).await;
+    }
+
+    /// Opens three connections for data.
+    async fn warm_up(&self) {
+        let blocker = self.hold("LOCK @.slots").await;
+        let jobs = [(); 3].map(|()| submit(&self.scope, Operation::List(None), PATIENCE));
+        self.await_backends("wait_event_type = 'Lock'", 3).await;
+        drop(blocker);
+        for job in jobs {
+            job.result().await.unwrap();
+        }
+    }
+}
+
+/// A job that has been submitted.
+struct Submitted {
+    answer: oneshot::Receiver<Result<Answer, StoreError>>,
+    reports: Arc<AtomicUsize>,
+}
+
+impl Submitted {
+    async fn result(self) -> Result<Answer, StoreError> {
+        self.outcome().await.0
+    }
+
+    /// Also returns how often the job has reported progress.
+    async fn outcome(self) -> (Result<Answer, StoreError>, usize) {
+        let result = tokio::time::timeout(PATIENCE * 2, self.answer).await.expect("the job has no result");
+        (result.unwrap(), self.reports.load(Ordering::Relaxed))
+    }
+}
+
+fn submit(scope: &Scope, operation: Operation, timeout: Duration) -> Submitted {
+    let ((sender, answer), reports) = (oneshot::channel(), Arc::new(AtomicUsize::new(0)));
+    let counter = reports.clone();
+    let progress = Box::new(move || _ = counter.fetch_add(1, Ordering::Relaxed));
+    let done = Box::new(|result| _ = sender.send(result));
+    scope.store.submit(Job { scope: scope.name.clone(), operation, timeout, progress, done });
+    Submitted { answer, reports }
+}
+
+/// Repeats an operation, as a node does, until it succeeds.
+async fn until_it_works(scope: &Scope, mut operation: impl FnMut() -> Operation) -> Answer {
+    let mut last = None;
+    for _ in 0..100 {
+        match submit(scope, operation(), Duration::from_millis(500)).result().await {
+            Ok(answer) => return answer,
+            Err(error) => last = Some(error),
+        }
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    panic!("it still fails: {last:?}");
 }

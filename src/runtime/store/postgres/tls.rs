@@ -17,6 +17,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio_postgres::tls::{ChannelBinding, TlsConnect, TlsStream};
 
 use super::certificate;
+use super::connect::Traffic;
 use super::settings::{Roots, Settings, SslMode};
 use crate::error::StoreError;
 use crate::runtime::store::invalid;
@@ -128,6 +129,7 @@ impl ServerCertVerifier for Verifier {
 pub(super) struct Handshake {
     pub(super) config: Arc<ClientConfig>,
     pub(super) host: String,
+    pub(super) traffic: Arc<Traffic>,
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> TlsConnect<S> for Handshake {
@@ -139,12 +141,14 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> TlsConnect<S> for Hands
         Box::pin(async move {
             let unnamed = |_| io::Error::other(rustls::Error::General("the host's name is not valid in TLS".into()));
             let name = ServerName::try_from(self.host).map_err(unnamed)?;
-            tokio_rustls::TlsConnector::from(self.config).connect(name, socket).await.map(Encrypted)
+            self.traffic.note_encryption();
+            let stream = tokio_rustls::TlsConnector::from(self.config).connect(name, socket).await;
+            Ok(Encrypted(stream?, self.traffic))
         })
     }
 }
 
-pub(super) struct Encrypted<S>(tokio_rustls::client::TlsStream<S>);
+pub(super) struct Encrypted<S>(tokio_rustls::client::TlsStream<S>, Arc<Traffic>);
 
 impl<S: AsyncRead + AsyncWrite + Unpin> TlsStream for Encrypted<S> {
     fn channel_binding(&self) -> ChannelBinding {
@@ -156,7 +160,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> TlsStream for Encrypted<S> {
 
 impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for Encrypted<S> {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.0).poll_read(cx, buf)
+        let before = buf.filled().len();
+        let poll = Pin::new(&mut self.0).poll_read(cx, buf);
+        self.1.note_decrypted(&buf.filled()[before..]);
+        poll
     }
 }
 

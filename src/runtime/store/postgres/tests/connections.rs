@@ -1,6 +1,4 @@
-//! Logins, rights, TLS, several hosts, and the pool.
-
-use std::time::Duration;
+//! Logins, rights, TLS, and several hosts.
 
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
@@ -10,22 +8,6 @@ use crate::error::StoreError;
 use crate::proto::store::Operation;
 use crate::runtime::store::Store;
 use crate::runtime::store::tests::support::*;
-
-const PRIMARY: &str = "HAULOUT_TEST_POSTGRES";
-const STANDBY: &str = "HAULOUT_TEST_STANDBY";
-
-fn port(server: &str) -> u16 {
-    Settings::read(&required(server), |_| None).unwrap().hosts[0].port
-}
-
-/// Returns a connection string for the primary and a new schema, with these parameters on top. `DIR` is the servers' directory.
-fn with(parameters: &str) -> String {
-    let (port, schema) = (port(PRIMARY), unique_name());
-    let parameters = parameters.replace("DIR", &required("HAULOUT_TEST_POSTGRES_DIR"));
-    format!(
-        "host=127.0.0.1 port={port} user=haulout password=test-password dbname=haulout schema={schema} {parameters}"
-    )
-}
 
 async fn connect(parameters: &str) -> Scope {
     Scope::of(&Store::connect(with(parameters)).await.unwrap(), "shop", "bank")
@@ -45,13 +27,6 @@ async fn check(parameters: &str, expected: &str) {
     };
     assert!(found.starts_with(expected), "{parameters}: {found}");
     assert!(!format!("{result:?}").contains("-password"), "{result:?}");
-}
-
-async fn create_role(name: &str, options: &str) {
-    let sql = format!(
-        "DO $$ BEGIN CREATE ROLE {name} LOGIN PASSWORD 'test-password' {options}; EXCEPTION WHEN duplicate_object THEN END $$"
-    );
-    admin().await.batch_execute(&sql).await.unwrap();
 }
 
 #[tokio::test]
@@ -165,30 +140,6 @@ async fn errors_of_an_open_connection_are_handled() {
     // The second write finds its connection read-only, as after a failover, and succeeds on a new one.
     on_write("SET default_transaction_read_only = on").await.unwrap();
     on_write("NULL").await.unwrap();
-}
-
-/// Goal: blocked jobs open three connections and no more, do not delay a renewal, and lose their connections when they time out.
-#[tokio::test]
-#[ignore = "needs .ci/postgres"]
-async fn renewals_have_a_connection_of_their_own() {
-    let (name, blocker, observer) = (unique_name(), admin().await, admin().await);
-    let scope = connect(&format!("schema={name} application_name={name}")).await;
-    let (session, count) =
-        (scope.open().await, format!("SELECT count(*) FROM pg_stat_activity WHERE application_name = '{name}'"));
-    assert_eq!(value(&observer, &count).await, "1");
-    blocker.batch_execute(&format!("BEGIN; SELECT FROM {name}.scopes FOR UPDATE")).await.unwrap();
-    let blocked =
-        |Scope { store, name }| async move { store.run(&name, write(Vec::new()), Duration::from_secs(4)).await };
-    let writes = JoinSet::from_iter(std::iter::repeat_n(scope.clone(), 3).map(blocked));
-    await_value(&observer, &format!("{count} AND wait_event_type = 'Lock'"), "3").await;
-    let queued = scope.store.run(&scope.name, Operation::List(None), Duration::from_millis(50)).await;
-    assert_eq!(queued.unwrap_err(), StoreError::Timeout);
-    scope.renew(renewal(session, 1)).await;
-    assert_eq!(value(&observer, &count).await, "4");
-    assert!(writes.join_all().await.iter().all(|result| matches!(result, Err(StoreError::Timeout))));
-    await_value(&observer, &count, "1").await;
-    drop(scope);
-    await_value(&observer, &count, "0").await;
 }
 
 #[tokio::test]

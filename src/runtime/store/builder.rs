@@ -1,0 +1,179 @@
+//! Opens a store: chooses the back end, and passes the options to it.
+
+use std::fmt;
+
+use tokio::runtime::Handle;
+
+use super::password::Password;
+use super::{Started, Store, invalid};
+use crate::error::StoreError;
+use crate::proto::store::{LEASE_DEFAULT, StoreSetup};
+use crate::runtime::BoxError;
+
+/// Opens a [`Store`] with a password that changes, or without waiting for the database.
+///
+/// [`Store::builder`] and [`Store::builder_from_env`] return one.
+///
+/// # Example
+/// ```no_run
+/// # fn example() -> Result<(), haulout::StoreError> {
+/// let store = haulout::Store::builder("postgres://app@db/app")
+///     .password(|| tokio::fs::read_to_string("/run/secrets/database-token"))
+///     .connect_lazy()?;
+/// # Ok(()) }
+/// ```
+#[derive(Clone)]
+#[must_use = "a builder does nothing until it connects"]
+pub struct StoreBuilder {
+    url: Result<String, StoreError>,
+    password: Option<Password>,
+}
+
+impl StoreBuilder {
+    pub(super) fn new(url: Result<String, StoreError>) -> StoreBuilder {
+        StoreBuilder { url, password: None }
+    }
+
+    /// Calls `fetch` before each login to PostgreSQL, and uses its result as the password. By default the password is that of the URL,
+    /// or `PGPASSWORD`. SQLite ignores it.
+    ///
+    /// Use it for IAM tokens, Vault, or a file that is rotated. The future is polled on a thread of its own, in the context of the tokio
+    /// runtime in which the store was opened, so it may use that runtime's timers, sockets and tasks. Open connections keep working
+    /// meanwhile. Cache a token that is slow to get, because a lease may depend on the login.
+    ///
+    /// If `fetch` fails, panics or takes longer than `connect_timeout`, the login fails with [`StoreError::Password`], and the next
+    /// login calls it again. The text of its error is logged, so it must not contain a secret.
+    ///
+    /// # Example
+    /// ```no_run
+    /// # async fn sign_token() -> Result<String, haulout::BoxError> { Ok(String::new()) }
+    /// # async fn example() -> Result<(), haulout::StoreError> {
+    /// let store = haulout::Store::builder_from_env().password(|| async { sign_token().await }).connect().await?;
+    /// # Ok(()) }
+    /// ```
+    #[doc(alias("credentials", "token", "iam"))]
+    pub fn password<F, E>(mut self, fetch: impl Fn() -> F + Send + Sync + 'static) -> StoreBuilder
+    where
+        F: Future<Output = Result<String, E>> + 'static,
+        E: Into<BoxError>,
+    {
+        self.password = Some(Password::new(fetch));
+        self
+    }
+
+    /// Connects, and creates haulout's tables if they do not exist. It makes one attempt.
+    ///
+    /// # Errors
+    /// Those of [`Store::connect`], and [`StoreError::Password`].
+    ///
+    /// # Example
+    /// ```no_run
+    /// # async fn example() -> Result<(), haulout::StoreError> {
+    /// let store = haulout::Store::builder("postgres://app@db/app").connect().await?;
+    /// # Ok(()) }
+    /// ```
+    pub async fn connect(self) -> Result<Store, StoreError> {
+        let (url, password) = self.into_parts()?;
+        let started = match sqlite_path(&url)? {
+            Some(path) => sqlite::start(path).await,
+            None => postgres::start(&url, password).await,
+        };
+        started.map(store)
+    }
+
+    /// Returns a store at once, so that a service can start while its database is down.
+    ///
+    /// The store connects and creates the tables when it is first used, and tries again until that works. Until then, its requests fail
+    /// with the reason, as they do in any outage. A wrong password or host name therefore shows only in the log and in the store's
+    /// status. An SQLite file is opened by this call, which blocks meanwhile.
+    ///
+    /// # Errors
+    /// [`StoreError::Config`] if the URL or a certificate file is invalid, or the URL's feature is off. For SQLite, those of
+    /// [`Store::connect`].
+    ///
+    /// # Example
+    /// ```no_run
+    /// # fn example() -> Result<(), haulout::StoreError> {
+    /// let store = haulout::Store::builder_from_env().connect_lazy()?;
+    /// # Ok(()) }
+    /// ```
+    pub fn connect_lazy(self) -> Result<Store, StoreError> {
+        let (url, password) = self.into_parts()?;
+        let started = match sqlite_path(&url)? {
+            Some(path) => sqlite::start_blocking(path),
+            None => postgres::start_lazy(&url, password),
+        };
+        started.map(store)
+    }
+
+    fn into_parts(mut self) -> Result<(String, Option<Password>), StoreError> {
+        if let Some(password) = &mut self.password {
+            password.runtime = Handle::try_current().ok();
+        }
+        Ok((self.url?.trim().to_owned(), self.password))
+    }
+}
+
+/// Leaves out the URL, which may contain a password.
+impl fmt::Debug for StoreBuilder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("StoreBuilder").finish_non_exhaustive()
+    }
+}
+
+fn store((id, jobs): Started) -> Store {
+    Store { setup: StoreSetup { id, lease: LEASE_DEFAULT }, jobs }
+}
+
+/// Returns what follows `sqlite:`, or `None` if the text is a PostgreSQL URL or begins like a `key=value` string.
+fn sqlite_path(url: &str) -> Result<Option<&str>, StoreError> {
+    let is_key = |key: &str| key.trim_end().bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'_');
+    let is_postgres = url.starts_with("postgres://")
+        || url.starts_with("postgresql://")
+        || url.split_once('=').is_some_and(|(key, _)| is_key(key));
+    match url.strip_prefix("sqlite:") {
+        None if !is_postgres => Err(invalid("the URL must begin with postgres://, postgresql:// or sqlite:")),
+        path => Ok(path),
+    }
+}
+
+#[cfg(feature = "sqlite")]
+mod sqlite {
+    pub(super) use super::super::sqlite::start;
+    use super::super::{thread_ended, worker};
+    use super::{Started, StoreError};
+
+    /// Waits on another thread, because the caller's may be driving a runtime.
+    pub(super) fn start_blocking(path: &str) -> Result<Started, StoreError> {
+        std::thread::scope(|scope| scope.spawn(|| worker::block_on(start(path))?).join().map_err(|_| thread_ended())?)
+    }
+}
+
+#[cfg(not(feature = "sqlite"))]
+mod sqlite {
+    use super::{Started, StoreError, invalid};
+
+    pub(super) async fn start(path: &str) -> Result<Started, StoreError> {
+        start_blocking(path)
+    }
+
+    pub(super) fn start_blocking(_: &str) -> Result<Started, StoreError> {
+        Err(invalid("an SQLite store needs haulout's feature \"sqlite\": add it in Cargo.toml"))
+    }
+}
+
+#[cfg(feature = "postgres")]
+use super::postgres;
+
+#[cfg(not(feature = "postgres"))]
+mod postgres {
+    use super::{Password, Started, StoreError, invalid};
+
+    pub(super) async fn start(url: &str, password: Option<Password>) -> Result<Started, StoreError> {
+        start_lazy(url, password)
+    }
+
+    pub(super) fn start_lazy(_: &str, _: Option<Password>) -> Result<Started, StoreError> {
+        Err(invalid("a PostgreSQL store needs haulout's feature \"postgres\": add it in Cargo.toml"))
+    }
+}

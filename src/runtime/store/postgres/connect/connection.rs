@@ -1,0 +1,155 @@
+//! An open connection, and what is checked right after its login.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::task::JoinHandle;
+use tokio::time::timeout;
+use tokio_postgres::error::{DbError, Severity};
+use tokio_postgres::{AsyncMessage, Client};
+
+use super::Traffic;
+use crate::error::StoreError;
+use crate::proto::store::transactions::Result;
+use crate::runtime::store::invalid;
+use crate::runtime::store::postgres::errors::classify;
+use crate::runtime::store::postgres::statement::{get, malformed};
+
+/// Begins a query that Pgpool must not send to a standby.
+pub(crate) const ON_PRIMARY: &str = "/*NO LOAD BALANCE*/";
+
+/// The oldest supported version of PostgreSQL.
+const VERSION_MIN: i32 = 13;
+
+/// How long a connection may take to send its last message.
+const CLOSE_TIMEOUT: Duration = Duration::from_millis(200);
+
+/// An open connection. Dropping it closes the socket at once.
+pub(crate) struct Connection {
+    pub(crate) client: Client,
+    pub(crate) traffic: Arc<Traffic>,
+    /// `None` behind a pooler, which may choose another backend for each transaction.
+    pub(crate) backend: Option<Backend>,
+    /// Why the connection has fallen back to plain text.
+    pub(super) handshake_error: Option<StoreError>,
+    /// Whether the server sends no warnings, and haulout can't change that.
+    pub(super) hides_warnings: bool,
+    is_unreplicated: Arc<AtomicBool>,
+    task: Task,
+}
+
+/// Identifies a process of a server, although process ids are reused. Times are microseconds on the server's clock.
+#[derive(Clone, Copy)]
+pub(crate) struct Backend {
+    pub(crate) pid: i32,
+    pub(crate) server_started_at: i64,
+    /// A time at which the process existed.
+    pub(crate) seen_at: i64,
+}
+
+/// The task that reads and writes a socket. It would otherwise wait for the answer to a statement that was given up.
+struct Task(JoinHandle<()>);
+
+impl Drop for Task {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
+}
+
+impl Connection {
+    /// Starts the task of a connection that has logged in, and checks that its server is suitable.
+    pub(super) async fn open<S, T>(
+        client: Client,
+        mut io: tokio_postgres::Connection<S, T>,
+        traffic: Arc<Traffic>,
+        host: &str,
+    ) -> Result<Connection>
+    where
+        S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
+        T: AsyncRead + AsyncWrite + Unpin + Send + 'static,
+    {
+        let is_unreplicated = Arc::new(AtomicBool::new(false));
+        let flag = is_unreplicated.clone();
+        let task = Task(tokio::spawn(async move {
+            while let Some(Ok(message)) = std::future::poll_fn(|cx| io.poll_message(cx)).await {
+                if matches!(message, AsyncMessage::Notice(notice) if is_cancelled_wait(&notice)) {
+                    flag.store(true, Ordering::Relaxed);
+                }
+            }
+        }));
+        let mut connection = Connection {
+            client,
+            traffic,
+            backend: None,
+            handshake_error: None,
+            hides_warnings: false,
+            is_unreplicated,
+            task,
+        };
+        match connection.check(host).await {
+            Ok(()) => Ok(connection),
+            Err(error) => {
+                connection.close().await;
+                Err(error)
+            }
+        }
+    }
+
+    async fn check(&mut self, host: &str) -> Result<()> {
+        // A pooler announces a process id of its own. A setting would then stay behind for the backend's other clients.
+        let pid = self.traffic.take_announced_pid().unwrap_or(0);
+        let sql = format!(
+            "{ON_PRIMARY} SELECT current_setting('server_version_num')::integer, current_setting('transaction_read_only') = 'off', \
+             pg_backend_pid() = {pid}, {}, {}, CASE WHEN pg_backend_pid() = {pid} \
+             THEN set_config('client_min_messages', 'warning', false) ELSE current_setting('client_min_messages') END = 'error'",
+            micros("pg_postmaster_start_time()"),
+            micros("clock_timestamp()"),
+        );
+        let row =
+            self.client.query_typed(&sql, &[]).await.map_err(|error| classify(&error))?.pop().ok_or_else(malformed)?;
+        check_version(get(&row, 0)?)?;
+        if !get::<bool>(&row, 1)? {
+            return Err(StoreError::ReadOnly(format!("{host} accepts no writes").into()));
+        }
+        let backend = Backend { pid, server_started_at: get(&row, 3)?, seen_at: get(&row, 4)? };
+        self.backend = get::<bool>(&row, 2)?.then_some(backend);
+        self.hides_warnings = get(&row, 5)?;
+        Ok(())
+    }
+
+    /// Turns a success into an error if the server has stopped waiting for its standbys since the last call.
+    pub(crate) fn confirm<T>(&self, result: Result<T>) -> Result<T> {
+        let is_unreplicated = self.is_unreplicated.swap(false, Ordering::Relaxed);
+        result.and_then(|value| if is_unreplicated { Err(StoreError::NotReplicated) } else { Ok(value) })
+    }
+
+    /// Sends the Terminate message, so that the server logs no error.
+    pub(crate) async fn close(self) {
+        let Connection { client, mut task, .. } = self;
+        drop(client);
+        let _ = timeout(CLOSE_TIMEOUT, &mut task.0).await;
+    }
+}
+
+/// The warning has no code of its own, and its text is translated. The name of the function that raises it is not.
+fn is_cancelled_wait(notice: &DbError) -> bool {
+    notice.parsed_severity() == Some(Severity::Warning)
+        && (notice.routine() == Some("SyncRepWaitForLSN")
+            || notice.message().contains("wait for synchronous replication"))
+}
+
+fn check_version(number: i32) -> Result<()> {
+    match number / 10_000 {
+        VERSION_MIN.. => Ok(()),
+        major => Err(invalid(format!(
+            "the server is PostgreSQL {major}, which is too old: upgrade to {VERSION_MIN} or later"
+        ))),
+    }
+}
+
+/// Returns the SQL that converts a time or an interval to microseconds.
+pub(crate) fn micros(time: &str) -> String {
+    format!("(extract(epoch FROM {time}) * 1000000)::bigint")
+}

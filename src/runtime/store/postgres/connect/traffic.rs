@@ -1,0 +1,154 @@
+//! Watches the bytes of a socket, to tell a slow transfer from a silent connection.
+
+use std::io;
+use std::pin::Pin;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::sync::Notify;
+use tokio::time::Instant;
+
+/// The end of an upload is still in the buffers of proxies and of the server when its last byte is written. It counts as moving for as
+/// long again as it has taken, up to this limit.
+const DRAIN_TIME_MAX: Duration = Duration::from_secs(5);
+
+/// A server's messages during a login take about 1 kB.
+const GREETING_BYTES_MAX: usize = 16 << 10;
+
+/// The type and the length of BackendKeyData. The process id follows.
+const KEY_DATA: &[u8] = b"K\0\0\0\x0c";
+
+/// When bytes last moved on a socket.
+pub(crate) struct Traffic {
+    state: Mutex<State>,
+    /// Notified when the first byte arrives.
+    answered: Arc<Notify>,
+}
+
+#[derive(Default)]
+struct State {
+    heard_at: Option<Instant>,
+    /// The first and the last write since then.
+    writes: Option<(Instant, Instant)>,
+    /// What the server has sent during the login. `None` afterwards.
+    greeting: Option<Vec<u8>>,
+    is_encrypted: bool,
+}
+
+impl State {
+    fn record(&mut self, bytes: &[u8]) {
+        if let Some(greeting) = self.greeting.as_mut().filter(|it| it.len() < GREETING_BYTES_MAX) {
+            greeting.extend(bytes);
+        }
+    }
+}
+
+impl Traffic {
+    pub(super) fn new(answered: Arc<Notify>) -> Traffic {
+        Traffic { state: Mutex::default(), answered }
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// When the last byte arrived.
+    pub(crate) fn heard_at(&self) -> Option<Instant> {
+        self.state().heard_at
+    }
+
+    /// When the last byte moved in either direction. After an upload this may be in the future.
+    pub(crate) fn moved_at(&self) -> Option<Instant> {
+        let state = self.state();
+        state.writes.map(|(first, last)| last + (last - first).min(DRAIN_TIME_MAX)).or(state.heard_at)
+    }
+
+    pub(crate) fn note_encryption(&self) {
+        self.state().is_encrypted = true;
+    }
+
+    pub(crate) fn note_decrypted(&self, bytes: &[u8]) {
+        self.state().record(bytes);
+    }
+
+    /// Returns the process id that the server named in the login, which tokio-postgres keeps to itself.
+    pub(super) fn take_announced_pid(&self) -> Option<i32> {
+        let greeting = self.state().greeting.take()?;
+        let pid = greeting.windows(KEY_DATA.len() + 4).find_map(|window| window.strip_prefix(KEY_DATA))?;
+        pid.try_into().ok().map(i32::from_be_bytes)
+    }
+
+    fn note_read(&self, bytes: &[u8]) {
+        let mut state = self.state();
+        state.writes = None;
+        if state.heard_at.replace(Instant::now()).is_none() {
+            self.answered.notify_one();
+        }
+        if !state.is_encrypted {
+            state.record(bytes);
+        }
+    }
+
+    fn note_write(&self) {
+        let (mut state, now) = (self.state(), Instant::now());
+        state.writes = Some((state.writes.map_or(now, |(first, _)| first), now));
+    }
+}
+
+/// A socket that reports its traffic.
+pub(super) struct Metered<S>(S, Arc<Traffic>);
+
+impl<S> Metered<S> {
+    pub(super) fn new(socket: S, traffic: Arc<Traffic>) -> Metered<S> {
+        let heard_at = traffic.heard_at();
+        *traffic.state() = State { heard_at, greeting: Some(Vec::new()), ..State::default() };
+        Metered(socket, traffic)
+    }
+}
+
+impl<S: AsyncRead + Unpin> AsyncRead for Metered<S> {
+    fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        let before = buf.filled().len();
+        let poll = Pin::new(&mut self.0).poll_read(cx, buf);
+        if buf.filled().len() > before {
+            self.1.note_read(&buf.filled()[before..]);
+        }
+        poll
+    }
+}
+
+impl<S: AsyncWrite + Unpin> AsyncWrite for Metered<S> {
+    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
+        let poll = Pin::new(&mut self.0).poll_write(cx, buf);
+        if let Poll::Ready(Ok(1..)) = poll {
+            self.1.note_write();
+        }
+        poll
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bufs: &[io::IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        let poll = Pin::new(&mut self.0).poll_write_vectored(cx, bufs);
+        if let Poll::Ready(Ok(1..)) = poll {
+            self.1.note_write();
+        }
+        poll
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        self.0.is_write_vectored()
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.0).poll_flush(cx)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.0).poll_shutdown(cx)
+    }
+}

@@ -1,0 +1,361 @@
+//! The pool: one task that owns the queues and the connections, and starts a task for each transaction.
+//!
+//! A lock, a wait for a standby and a dead link all look the same from here: the connection is silent. Closing it would not end a
+//! waiting backend, and a new login may be impossible. So a silent connection is kept, and later jobs go to a spare. When the spares run
+//! out, the pool asks the server which of the silent connections are dead.
+//!
+//! | module | decides |
+//! |---|---|
+//! | [`queues`] | which jobs go next |
+//! | [`waiter`] | when a job reports progress or times out |
+//! | [`connections`] | whether there is room for them, and on which connection |
+//! | [`logins`] | when a login may begin |
+//! | [`inspection`] | which backends are waiting, unused or gone |
+//! | [`renewals`] | how several renewals share a statement |
+
+mod connections;
+mod inspection;
+mod logins;
+mod queues;
+mod renewals;
+mod waiter;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::task::{Id, JoinError, JoinSet};
+use tokio::time::{Instant, sleep};
+
+use super::connect::{Connection, Connector};
+use super::errors::classify;
+use super::install::Installed;
+use super::operations::execute;
+use super::statement::Caller;
+use crate::error::StoreError;
+use crate::proto::store::transactions::Result;
+use crate::proto::store::{Answer, Operation, PROGRESS_INTERVAL};
+use crate::runtime::store::worker::Jobs;
+use crate::runtime::store::{Queued, thread_ended};
+use connections::{Connections, Purpose};
+use inspection::Finding;
+use logins::Logins;
+use queues::{Lane, Queues};
+use waiter::{Request, Waiter};
+
+/// The server is asked about silent connections at most this often.
+const INSPECTION_INTERVAL: Duration = Duration::from_secs(1);
+
+pub(super) struct Pool {
+    /// `None` until the first login has created or checked the tables.
+    schema: Option<Arc<Schema>>,
+    queues: Queues,
+    connections: Connections,
+    logins: Logins,
+    tasks: JoinSet<Outcome>,
+    inspect_at: Instant,
+}
+
+/// The schema that holds the store.
+struct Schema {
+    name: String,
+    installed: Installed,
+}
+
+/// How a task of the pool has ended.
+enum Outcome {
+    LoggedIn(Result<(Box<Connection>, Arc<Schema>)>),
+    /// One answer for each job.
+    Executed(Result<Vec<Answer>>),
+    /// A ping finds nothing.
+    Checked(Result<Vec<Finding>>),
+}
+
+/// What keeps the first jobs of a lane waiting.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Need {
+    Nothing,
+    Connection,
+    /// The lane or the store has as many backends as it may.
+    Room,
+}
+
+impl Pool {
+    pub(super) fn new(connector: Connector) -> Pool {
+        let now = Instant::now();
+        let (queues, connections, logins) = (Queues::new(now), Connections::new(now), Logins::new(connector, now));
+        Pool { schema: None, queues, connections, logins, tasks: JoinSet::new(), inspect_at: now }
+    }
+
+    /// Makes one attempt to log in and to install the schema. Returns the id of the store.
+    pub(super) async fn open(&mut self) -> Result<u64> {
+        let (connection, schema) = self.logins.once().await?;
+        self.connections.put_back(Arc::from(connection));
+        Ok(self.schema.insert(schema).id())
+    }
+
+    /// Returns when the queue is closed, and each job has its result.
+    pub(super) async fn serve(mut self, mut jobs: Jobs) {
+        // One timer serves all jobs, and is set again only when it fires. So a fast job costs no timer.
+        let mut timer = std::pin::pin!(sleep(Duration::ZERO));
+        let (mut is_open, mut is_timing, mut tick_at) = (true, false, Instant::now());
+        while is_open || self.has_jobs() {
+            tokio::select! {
+                Some(ended) = self.tasks.join_next_with_id() => self.handle_end(ended),
+                job = jobs.recv(), if is_open => {
+                    is_open = job.is_some();
+                    job.into_iter().chain(std::iter::from_fn(|| jobs.try_recv().ok())).for_each(|job| self.accept(job));
+                }
+                () = &mut timer, if is_timing => is_timing = false,
+            }
+            let now = Instant::now();
+            if now >= tick_at {
+                self.watch_jobs(now);
+                tick_at = now + PROGRESS_INTERVAL;
+            }
+            self.dispatch(now);
+            let wake_at = self.queues.lingers_until(now).map_or(tick_at, |until| until.min(tick_at));
+            let is_needed = || self.has_jobs() || self.connections.has_suspects();
+            if if is_timing { wake_at < timer.deadline() } else { is_needed() } {
+                timer.as_mut().reset(wake_at);
+                is_timing = true;
+            }
+        }
+        self.tasks.shutdown().await;
+        self.connections.close().await;
+    }
+
+    fn has_jobs(&self) -> bool {
+        !self.queues.is_empty() || self.connections.busy().iter().any(|busy| busy.is_awaited())
+    }
+
+    fn accept(&mut self, job: Queued) {
+        let mut waiter = Waiter::new(job);
+        match (&self.schema, &waiter.request.operation) {
+            (Some(schema), Operation::Identify) => waiter.finish(Ok(Answer::Identity(schema.id()))),
+            _ => self.queues.push(waiter),
+        }
+    }
+
+    /// Reports progress, and ends the jobs that have timed out.
+    fn watch_jobs(&mut self, now: Instant) {
+        self.connections.watch_jobs(now);
+        let progress = self.queue_progress(now);
+        self.queues.retain(|waiter, class| waiter.watch(progress[class as usize], now));
+    }
+
+    /// When the jobs that wait in each class last had progress ahead of them.
+    fn queue_progress(&self, now: Instant) -> [Instant; 3] {
+        queues::CLASSES.map(|class| {
+            let is_logging_in = self.logins.is_answered(self.schema.as_ref().map(|_| class.lane()));
+            if is_logging_in { now } else { self.connections.moved_at(class) }
+        })
+    }
+
+    fn dispatch(&mut self, now: Instant) {
+        self.connections.retire(now);
+        if !self.queues.is_empty() {
+            for connection in self.connections.take_unproven(now) {
+                self.check(connection, Purpose::Ping, Vec::new(), now);
+            }
+        }
+        let sessions = self.dispatch_lane(Lane::Sessions, now);
+        let is_starved = sessions == Need::Room || self.next_need(Lane::Data, now) == Need::Room;
+        let wants_inspector = self.inspect(is_starved, sessions == Need::Room, now);
+        let data = self.dispatch_lane(Lane::Data, now);
+        for (lane, need) in [(Lane::Sessions, sessions), (Lane::Data, data)] {
+            if need == Need::Connection {
+                self.log_in(lane, now);
+            }
+        }
+        if wants_inspector && self.logins.count() == 0 && !self.connections.expects_one(now) && self.logins.is_due(now)
+        {
+            self.connections.make_room_for_inspector(now);
+            self.logins.start(&mut self.tasks, None, self.schema.clone());
+        }
+    }
+
+    fn next_need(&self, lane: Lane, now: Instant) -> Need {
+        let groups = self.queues.ready(lane, self.connections.busy(), now);
+        match groups.iter().any(|group| self.connections.has_room(group.class(), now)) {
+            true => Need::Connection,
+            false if groups.is_empty() => Need::Nothing,
+            false => Need::Room,
+        }
+    }
+
+    fn dispatch_lane(&mut self, lane: Lane, now: Instant) -> Need {
+        loop {
+            let groups = self.queues.ready(lane, self.connections.busy(), now);
+            let Some(&group) = groups.iter().find(|group| self.connections.has_room(group.class(), now)) else {
+                return if groups.is_empty() { Need::Nothing } else { Need::Room };
+            };
+            let keeps_one = lane == Lane::Data && self.sessions_need_one(now);
+            let Some(schema) = self.schema.clone() else { return Need::Connection };
+            let Some(connection) = self.connections.take_idle(keeps_one) else { return Need::Connection };
+            let progress = self.queue_progress(now)[group.class() as usize];
+            let mut waiters = self.queues.take(group, self.connections.busy());
+            waiters.retain_mut(|waiter| waiter.is_in_time(progress, now));
+            if waiters.is_empty() {
+                self.connections.put_back(connection);
+                continue;
+            }
+            let requests = waiters.iter().map(|waiter| waiter.request.clone()).collect();
+            let task = self.tasks.spawn(run(connection.clone(), schema, requests));
+            self.connections.note_busy(connection, task, Purpose::Jobs(group), waiters, now);
+        }
+    }
+
+    /// Whether the last idle connection is kept for sessions, whose lease must not depend on a login.
+    fn sessions_need_one(&self, now: Instant) -> bool {
+        self.queues.lingers_until(now).is_some()
+            || !self.connections.busy().iter().any(|busy| busy.is_in(Lane::Sessions))
+    }
+
+    fn log_in(&mut self, lane: Lane, now: Instant) {
+        let is_under_way = self.logins.is_under_way(self.schema.as_ref().map(|_| lane));
+        if is_under_way || self.connections.expects_one(now) || !self.connections.may_log_in(self.logins.count()) {
+            return;
+        }
+        match self.logins.pause(now) {
+            None => self.logins.start(&mut self.tasks, Some(lane), self.schema.clone()),
+            // The cause is more useful than a timeout.
+            Some((until, error)) => self.fail_queued(lane, &error, now, |waiter| !waiter.can_wait(until, now)),
+        }
+    }
+
+    /// Fails jobs that need a new connection, unless one of the lane's open ones may still serve them.
+    fn fail_queued(&mut self, lane: Lane, error: &StoreError, now: Instant, is_due: impl Fn(&Waiter) -> bool) {
+        if self.connections.may_serve(lane, now) {
+            return;
+        }
+        self.queues.retain(|waiter, class| {
+            let fails = class.lane() == lane && is_due(waiter);
+            if fails {
+                waiter.finish(Err(error.clone()));
+            }
+            !fails
+        });
+    }
+
+    /// Asks the server about lost and silent connections. Returns whether that is urgent, and needs a login.
+    fn inspect(&mut self, is_starved: bool, is_for_sessions: bool, now: Instant) -> bool {
+        if now < self.inspect_at || self.connections.is_inspecting(now) {
+            return false;
+        }
+        let suspects = self.connections.suspects(is_starved, now);
+        if suspects.is_empty() {
+            return false;
+        }
+        let keeps_one = !is_for_sessions
+            && self.sessions_need_one(now)
+            && self.connections.is_far()
+            && self.connections.may_log_in(self.logins.count());
+        for connection in self.connections.take_unproven(now) {
+            self.check(connection, Purpose::Ping, Vec::new(), now);
+        }
+        let Some(connection) = self.connections.take_idle(keeps_one) else { return is_starved };
+        self.inspect_at = now + INSPECTION_INTERVAL;
+        self.check(connection, Purpose::Inspection, suspects, now);
+        false
+    }
+
+    fn check(
+        &mut self,
+        connection: Arc<Connection>,
+        purpose: Purpose,
+        suspects: Vec<inspection::Suspect>,
+        now: Instant,
+    ) {
+        let (own, schema) = (connection.clone(), self.schema.clone());
+        let task = self.tasks.spawn(async move {
+            Outcome::Checked(match schema.filter(|_| !suspects.is_empty()) {
+                Some(schema) => inspection::inspect(&own.client, &schema.name, &suspects).await,
+                None => own.client.batch_execute("SELECT 1").await.map(|()| Vec::new()).map_err(|it| classify(&it)),
+            })
+        });
+        self.connections.note_busy(connection, task, purpose, Vec::new(), now);
+    }
+
+    fn handle_end(&mut self, ended: std::result::Result<(Id, Outcome), JoinError>) {
+        let now = Instant::now();
+        match ended {
+            Ok((task, Outcome::LoggedIn(result))) => self.handle_login(task, result, now),
+            Ok((task, Outcome::Executed(result))) => self.handle_answers(task, result, now),
+            Ok((task, Outcome::Checked(result))) => {
+                let Some(busy) = self.connections.note_end(task, result.as_ref().err(), now) else { return };
+                if self.connections.apply(&result.unwrap_or_default(), busy.began) {
+                    self.inspect_at = now + PROGRESS_INTERVAL / 2;
+                }
+            }
+            // The task has panicked, or the pool has aborted and forgotten it.
+            Err(error) => {
+                self.handle_login(error.id(), Err(thread_ended()), now);
+                self.handle_answers(error.id(), Err(thread_ended()), now);
+            }
+        }
+    }
+
+    fn handle_login(&mut self, task: Id, result: Result<(Box<Connection>, Arc<Schema>)>, now: Instant) {
+        let Some(lane) = self.logins.note_end(task, result.as_ref().err(), now) else { return };
+        match result {
+            Ok((connection, schema)) => {
+                self.connections.put_back(Arc::from(connection));
+                self.connections.note_login(lane.filter(|_| self.schema.is_some()), now);
+                self.queues.retain(|waiter, _| {
+                    let is_answered = matches!(waiter.request.operation, Operation::Identify);
+                    if is_answered {
+                        waiter.finish(Ok(Answer::Identity(schema.id())));
+                    }
+                    !is_answered
+                });
+                self.schema = Some(schema);
+            }
+            Err(error) => {
+                for lane in [Lane::Sessions, Lane::Data] {
+                    if !self.logins.is_under_way(Some(lane)) && self.next_need(lane, now) != Need::Nothing {
+                        self.fail_queued(lane, &error, now, |_| true);
+                    }
+                }
+            }
+        }
+    }
+
+    fn handle_answers(&mut self, task: Id, result: Result<Vec<Answer>>, now: Instant) {
+        let Some(mut busy) = self.connections.note_end(task, result.as_ref().err(), now) else { return };
+        if busy.is_in(Lane::Sessions) {
+            self.queues.linger_after(now - busy.began, now);
+        }
+        match result {
+            Ok(answers) => busy.waiters.iter_mut().zip(answers).for_each(|(waiter, answer)| waiter.finish(Ok(answer))),
+            Err(error) => {
+                for mut waiter in busy.waiters.into_iter().rev() {
+                    // The server was demoted and has done nothing. Another host may be the primary now.
+                    if matches!(error, StoreError::ReadOnly(_)) && waiter.take_retry() {
+                        self.queues.push_front(waiter);
+                    } else {
+                        waiter.finish(Err(error.clone()));
+                    }
+                }
+            }
+        }
+    }
+}
+
+impl Schema {
+    fn id(&self) -> u64 {
+        self.installed.id.cast_unsigned()
+    }
+}
+
+/// Carries out one job, or several renewals.
+async fn run(connection: Arc<Connection>, schema: Arc<Schema>, requests: Vec<Arc<Request>>) -> Outcome {
+    let client = &connection.client;
+    let result = match &requests[..] {
+        [request] => {
+            let caller = Caller { client, schema: &schema.name, installed: &schema.installed, scope: &request.scope };
+            execute(&caller, &request.operation).await.map(|answer| vec![answer])
+        }
+        requests => renewals::renew_all(client, &schema, requests).await,
+    };
+    Outcome::Executed(connection.confirm(result))
+}

@@ -1,0 +1,360 @@
+//! The connections of a store, and the budget of backends that they share.
+//!
+//! A connection is idle, busy or lost. A lost one is closed, but its backend may still exist, and so it counts until the server shows
+//! that the backend is gone.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::task::{AbortHandle, Id};
+use tokio::time::Instant;
+
+use super::inspection::{Finding, Suspect, Verdict};
+use super::queues::{CLASSES, Class, Group, Lane};
+use super::waiter::Waiter;
+use crate::error::StoreError;
+use crate::runtime::store::postgres::connect::{Backend, Connection};
+
+/// The most backends of one store. Jobs leave the last one free, so that it can ask the server about the others.
+const BACKENDS_MAX: usize = 8;
+
+/// The most backends of one lane. So each lane has three that the other can't take.
+const LANE_MAX: usize = 4;
+
+/// The most data connections that are not silent. One each for a save, a load and a command keeps them from waiting for each other.
+const DATA_ACTIVE_MAX: usize = 3;
+
+/// The most backends that may wait for the counter. So plain renewals always have one.
+const COUNTER_MAX: usize = 2;
+
+/// Spares beyond this many connections are closed when they have been idle for [`SPARE_IDLE_MAX`].
+const KEPT_MAX: usize = 4;
+const SPARE_IDLE_MAX: Duration = Duration::from_secs(30);
+
+/// A busy connection is silent after two round trips without a byte, within these limits.
+const SILENCE_MIN: Duration = Duration::from_secs(1);
+const SILENCE_MAX: Duration = Duration::from_secs(6);
+
+/// A connection that has been silent for this long is inspected even if no job needs its place, because its backend may hold locks.
+const SUSPECT_AFTER: Duration = Duration::from_secs(15);
+
+/// A ping or an inspection usually ends within this time, which is not worth a login.
+const CHECK_TIME: Duration = Duration::from_millis(250);
+
+/// The most lost connections that are remembered, in case every inspection breaks too.
+const LOST_MAX: usize = 4 * BACKENDS_MAX;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Purpose {
+    Jobs(Group),
+    Ping,
+    Inspection,
+}
+
+/// A connection that waits for an answer. It stays busy after its jobs have timed out.
+pub(super) struct Busy {
+    serial: u64,
+    connection: Arc<Connection>,
+    task: AbortHandle,
+    purpose: Purpose,
+    pub(super) began: Instant,
+    pub(super) waiters: Vec<Waiter>,
+}
+
+impl Busy {
+    pub(super) fn group(&self) -> Option<Group> {
+        match self.purpose {
+            Purpose::Jobs(group) => Some(group),
+            Purpose::Ping | Purpose::Inspection => None,
+        }
+    }
+
+    pub(super) fn class(&self) -> Option<Class> {
+        self.group().map(Group::class)
+    }
+
+    pub(super) fn is_in(&self, lane: Lane) -> bool {
+        self.class().map(Class::lane) == Some(lane)
+    }
+
+    pub(super) fn is_awaited(&self) -> bool {
+        self.waiters.iter().any(Waiter::is_waiting)
+    }
+
+    pub(super) fn renews(&self, session: u64) -> bool {
+        self.waiters.iter().any(|waiter| waiter.request.renewal().is_some_and(|renewal| renewal.session == session))
+    }
+
+    fn moved_at(&self) -> Instant {
+        self.connection.traffic.moved_at().map_or(self.began, |at| at.max(self.began))
+    }
+}
+
+struct Lost {
+    serial: u64,
+    backend: Option<Backend>,
+    /// That of the jobs which it carried.
+    class: Option<Class>,
+    began: Instant,
+    moved_at: Instant,
+    /// Whether the server has shown that the backend only waits for this client.
+    is_unused: bool,
+    was_terminated: bool,
+}
+
+pub(super) struct Connections {
+    /// The one that was used last is at the end.
+    idle: Vec<Arc<Connection>>,
+    busy: Vec<Busy>,
+    lost: Vec<Lost>,
+    serial: u64,
+    /// When a connection last broke.
+    broke_at: Option<Instant>,
+    /// When each class last had an answer or a new connection.
+    served_at: [Instant; 3],
+    /// The time of the last check, or of a faster job since.
+    round_trip: Duration,
+}
+
+impl Connections {
+    pub(super) fn new(now: Instant) -> Connections {
+        let (idle, busy, lost) = Default::default();
+        Connections { idle, busy, lost, serial: 0, broke_at: None, served_at: [now; 3], round_trip: Duration::ZERO }
+    }
+
+    pub(super) fn busy(&self) -> &[Busy] {
+        &self.busy
+    }
+
+    fn is_silent(&self, busy: &Busy, now: Instant) -> bool {
+        now >= busy.moved_at() + (self.round_trip * 2).clamp(SILENCE_MIN, SILENCE_MAX)
+    }
+
+    /// Whether even a check takes long enough to delay a renewal.
+    pub(super) fn is_far(&self) -> bool {
+        self.round_trip > CHECK_TIME
+    }
+
+    /// Whether a transaction of this class may begin.
+    pub(super) fn has_room(&self, class: Class, now: Instant) -> bool {
+        let classes = || self.busy.iter().map(Busy::class).chain(self.lost.iter().map(|lost| lost.class)).flatten();
+        let is_active = |busy: &&Busy| busy.is_in(Lane::Data) && !self.is_silent(busy, now);
+        let has_own = match class {
+            Class::Plain => true,
+            Class::Counter => classes().filter(|it| *it == class).count() < COUNTER_MAX,
+            Class::Data => self.busy.iter().filter(is_active).count() < DATA_ACTIVE_MAX,
+        };
+        has_own
+            && classes().filter(|it| it.lane() == class.lane()).count() < LANE_MAX
+            && self.busy.len() + self.lost.len() < BACKENDS_MAX - 1
+    }
+
+    pub(super) fn may_log_in(&self, logins: usize) -> bool {
+        self.idle.len() + self.busy.len() + self.lost.len() + logins < BACKENDS_MAX
+    }
+
+    /// Whether a connection is about to return from a check.
+    pub(super) fn expects_one(&self, now: Instant) -> bool {
+        self.busy.iter().any(|busy| busy.group().is_none() && now < busy.began + CHECK_TIME)
+    }
+
+    /// Whether the lane has a connection that has not been given up on.
+    pub(super) fn may_serve(&self, lane: Lane, now: Instant) -> bool {
+        let may_return = |busy: &Busy| busy.is_in(lane) && (busy.is_awaited() || !self.is_silent(busy, now));
+        self.expects_one(now) || self.busy.iter().any(may_return)
+    }
+
+    /// When the jobs of a class last had an answer, or moved a byte.
+    pub(super) fn moved_at(&self, class: Class) -> Instant {
+        let own = self.busy.iter().filter(|busy| busy.class() == Some(class));
+        own.map(Busy::moved_at).fold(self.served_at[class as usize], Instant::max)
+    }
+
+    pub(super) fn watch_jobs(&mut self, now: Instant) {
+        for busy in &mut self.busy {
+            let moved_at = busy.moved_at();
+            busy.waiters.iter_mut().for_each(|waiter| _ = waiter.watch(moved_at, now));
+        }
+    }
+
+    pub(super) fn take_idle(&mut self, keeps_one: bool) -> Option<Arc<Connection>> {
+        if self.idle.len() > usize::from(keeps_one) { self.idle.pop() } else { None }
+    }
+
+    pub(super) fn put_back(&mut self, connection: Arc<Connection>) {
+        self.idle.push(connection);
+    }
+
+    /// Removes the idle connections that have not been heard since another one broke or fell silent. The same cause may have killed
+    /// them, and to find that out one job at a time would outlast a lease.
+    pub(super) fn take_unproven(&mut self, now: Instant) -> Vec<Arc<Connection>> {
+        let silences = self.busy.iter().filter(|busy| self.is_silent(busy, now)).map(Busy::moved_at);
+        let Some(since) = silences.chain(self.broke_at).max() else { return Vec::new() };
+        self.idle.extract_if(.., |connection| connection.traffic.heard_at() < Some(since)).collect()
+    }
+
+    /// Gives up the idle connections that the server has closed, and a spare that is no longer needed.
+    pub(super) fn retire(&mut self, now: Instant) {
+        while let Some(at) = self.idle.iter().position(|connection| connection.client.is_closed()) {
+            self.close_idle(at, now);
+        }
+        let is_stale = |it: &Arc<Connection>| it.traffic.heard_at().is_some_and(|at| now >= at + SPARE_IDLE_MAX);
+        if self.idle.len() > KEPT_MAX && is_stale(&self.idle[0]) {
+            self.close_idle(0, now);
+        }
+    }
+
+    fn close_idle(&mut self, at: usize, now: Instant) {
+        let connection = self.idle.remove(at);
+        self.serial += 1;
+        let (serial, backend) = (self.serial, connection.backend);
+        self.remember(Lost {
+            serial,
+            backend,
+            class: None,
+            began: now,
+            moved_at: now,
+            is_unused: false,
+            was_terminated: false,
+        });
+        if let Some(connection) = Arc::into_inner(connection) {
+            tokio::spawn(connection.close());
+        }
+    }
+
+    fn lose(&mut self, busy: &Busy, is_unused: bool) {
+        let (serial, backend, class) = (busy.serial, busy.connection.backend, busy.class());
+        self.remember(Lost {
+            serial,
+            backend,
+            class,
+            began: busy.began,
+            moved_at: busy.moved_at(),
+            is_unused,
+            was_terminated: false,
+        });
+    }
+
+    fn remember(&mut self, lost: Lost) {
+        // Behind a pooler, only a job can have left a backend behind.
+        if (lost.backend.is_some() && self.lost.len() < LOST_MAX) || lost.class.is_some() {
+            self.lost.push(lost);
+        }
+    }
+
+    pub(super) fn note_busy(
+        &mut self,
+        connection: Arc<Connection>,
+        task: AbortHandle,
+        purpose: Purpose,
+        waiters: Vec<Waiter>,
+        now: Instant,
+    ) {
+        self.serial += 1;
+        self.busy.push(Busy { serial: self.serial, connection, task, purpose, began: now, waiters });
+    }
+
+    /// Notes a new connection for this lane, or for all.
+    pub(super) fn note_login(&mut self, lane: Option<Lane>, now: Instant) {
+        for class in CLASSES.into_iter().filter(|class| lane.is_none_or(|lane| class.lane() == lane)) {
+            self.served_at[class as usize] = now;
+        }
+    }
+
+    /// Makes the connection of a task that has ended idle or lost.
+    pub(super) fn note_end(&mut self, task: Id, error: Option<&StoreError>, now: Instant) -> Option<Busy> {
+        let busy = self.busy.remove(self.busy.iter().position(|busy| busy.task.id() == task)?);
+        match error {
+            Some(StoreError::Unreachable(_)) => self.broke_at = Some(now),
+            // The idle connections lead to the same server.
+            Some(StoreError::ReadOnly(_)) => (0..self.idle.len()).for_each(|_| self.close_idle(0, now)),
+            _ if busy.connection.client.is_closed() => self.broke_at = Some(now),
+            _ => {
+                let duration = now - busy.began;
+                self.round_trip = if busy.group().is_some() { self.round_trip.min(duration) } else { duration };
+                if let Some(class) = busy.class() {
+                    self.served_at[class as usize] = now;
+                }
+                self.idle.push(busy.connection.clone());
+                return Some(busy);
+            }
+        }
+        self.lose(&busy, false);
+        Some(busy)
+    }
+
+    /// Whether an inspection is or may become necessary.
+    pub(super) fn has_suspects(&self) -> bool {
+        !self.busy.is_empty() || (!self.lost.is_empty() && !self.idle.is_empty())
+    }
+
+    pub(super) fn is_inspecting(&self, now: Instant) -> bool {
+        self.busy.iter().any(|busy| busy.purpose == Purpose::Inspection && !self.is_silent(busy, now))
+    }
+
+    /// Returns the connections to ask the server about. A silent one may yet recover, so it is left alone until jobs need its place.
+    pub(super) fn suspects(&self, is_starved: bool, now: Instant) -> Vec<Suspect> {
+        let suspect = |serial, backend, class: Option<Class>, began, moved_at, ends| Suspect {
+            serial,
+            backend,
+            has_jobs: class.is_some(),
+            age: now - began,
+            silence: now - moved_at,
+            ends,
+        };
+        // A data job that still waits may be a large one in a proxy's buffer. A renewal is small, and has been sent again.
+        let silent = self.busy.iter().filter(|busy| {
+            self.is_silent(busy, now)
+                && (is_starved || now >= busy.moved_at() + SUSPECT_AFTER)
+                && !(busy.is_in(Lane::Data) && busy.is_awaited())
+        });
+        let silent =
+            silent.map(|it| suspect(it.serial, it.connection.backend, it.class(), it.began, it.moved_at(), false));
+        let lost =
+            self.lost.iter().map(|it| suspect(it.serial, it.backend, it.class, it.began, it.moved_at, it.is_unused));
+        silent.chain(lost).collect()
+    }
+
+    /// Closes a silent check if the budget is used up, so that a new connection can take its place.
+    pub(super) fn make_room_for_inspector(&mut self, now: Instant) {
+        let check = self.busy.iter().rposition(|busy| busy.group().is_none() && self.is_silent(busy, now));
+        if let Some(at) = check.filter(|_| !self.may_log_in(0)) {
+            let busy = self.abort(at);
+            self.lose(&busy, false);
+        }
+    }
+
+    fn abort(&mut self, at: usize) -> Busy {
+        let mut busy = self.busy.remove(at);
+        busy.task.abort();
+        let error = StoreError::Unreachable("a connection has stopped carrying data".into());
+        busy.waiters.iter_mut().for_each(|waiter| waiter.finish(Err(error.clone())));
+        busy
+    }
+
+    /// Acts on an inspection that began at `began`. Returns whether another one should follow soon, to see a backend end.
+    pub(super) fn apply(&mut self, findings: &[Finding], began: Instant) -> bool {
+        let mut is_ending = false;
+        for &Finding { serial, verdict } in findings.iter().filter(|finding| finding.verdict != Verdict::Waiting) {
+            if let Some(at) = self.busy.iter().position(|busy| busy.serial == serial && busy.moved_at() < began) {
+                let busy = self.abort(at);
+                if verdict == Verdict::Unused {
+                    self.lose(&busy, true);
+                    is_ending = true;
+                }
+            } else if verdict == Verdict::Gone {
+                self.lost.retain(|lost| lost.serial != serial);
+            } else if let Some(lost) = self.lost.iter_mut().find(|lost| lost.serial == serial) {
+                is_ending |= !lost.was_terminated;
+                lost.was_terminated = std::mem::replace(&mut lost.is_unused, true);
+            }
+        }
+        is_ending
+    }
+
+    pub(super) async fn close(self) {
+        for connection in self.idle.into_iter().filter_map(Arc::into_inner) {
+            connection.close().await;
+        }
+    }
+}

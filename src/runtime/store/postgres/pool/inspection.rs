@@ -1,0 +1,142 @@
+//! Asks the server what has become of the backends of silent and lost connections, and ends those that nobody uses.
+//!
+//! Every role may see and terminate its own backends. A backend that waits for a lock or a standby is left alone: ending it would
+//! release locks on rows that no standby has yet.
+
+use std::time::Duration;
+
+use tokio_postgres::types::Type;
+use tokio_postgres::{Client, Row};
+
+use crate::error::StoreError;
+use crate::proto::store::transactions::Result;
+use crate::runtime::store::postgres::connect::{Backend, ON_PRIMARY, micros};
+use crate::runtime::store::postgres::errors::classify;
+use crate::runtime::store::postgres::statement::get;
+
+/// If the server hides its backends, a connection is taken for dead after this long. Otherwise it would keep its place for ever.
+const HIDDEN_SILENCE_MAX: Duration = Duration::from_secs(60);
+
+/// Allows for the time that an inspection takes to reach the server.
+const AGE_SLACK: Duration = Duration::from_secs(5);
+
+pub(super) struct Suspect {
+    pub(super) serial: u64,
+    pub(super) backend: Option<Backend>,
+    pub(super) has_jobs: bool,
+    /// The time since its last request began, and since its last byte moved.
+    pub(super) age: Duration,
+    pub(super) silence: Duration,
+    /// Whether the backend is to be terminated.
+    pub(super) ends: bool,
+}
+
+pub(super) struct Finding {
+    pub(super) serial: u64,
+    pub(super) verdict: Verdict,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Verdict {
+    /// The backend is working, or waits for a lock or a standby.
+    Waiting,
+    /// It waits for its client, so the request or the answer was lost.
+    Unused,
+    Gone,
+}
+
+/// A row of `pg_stat_activity`. The options are `None` if the server hides the column.
+struct Activity {
+    pid: i32,
+    server_started_at: i64,
+    started_at: Option<i64>,
+    is_unused: bool,
+    waits_for_standby: bool,
+    /// For how long it has been running a statement of this store.
+    running: Option<Duration>,
+}
+
+pub(super) async fn inspect(client: &Client, schema: &str, suspects: &[Suspect]) -> Result<Vec<Finding>> {
+    let mut survivors = Vec::new();
+    for (serial, backend) in suspects.iter().filter(|it| it.ends).filter_map(|it| Some((it.serial, it.backend?))) {
+        survivors.extend(unless_refused(terminate(client, backend).await)?.is_none().then_some(serial));
+    }
+    let activities = unless_refused(read_activities(client, schema, suspects).await)?;
+    let finding = |suspect: &Suspect| {
+        let verdict = match (&activities, suspect.backend) {
+            _ if survivors.contains(&suspect.serial) => None,
+            (None, _) => None,
+            (Some(activities), Some(backend)) => judge_direct(backend, activities),
+            (Some(activities), None) => Some(judge_pooled(suspect, activities)),
+        };
+        let unknown = if suspect.silence < HIDDEN_SILENCE_MAX { Verdict::Waiting } else { Verdict::Gone };
+        Finding { serial: suspect.serial, verdict: verdict.unwrap_or(unknown) }
+    };
+    Ok(suspects.iter().map(finding).collect())
+}
+
+/// Returns `None` if the server has rejected the statement, for example because a right was revoked.
+fn unless_refused<T>(result: Result<T>) -> Result<Option<T>> {
+    match result {
+        Err(error @ StoreError::Unreachable(_)) => Err(error),
+        result => Ok(result.ok()),
+    }
+}
+
+fn judge_direct(backend: Backend, activities: &[Activity]) -> Option<Verdict> {
+    let is_same = |it: &&Activity| it.pid == backend.pid && it.server_started_at == backend.server_started_at;
+    let Some(activity) = activities.iter().find(is_same) else { return Some(Verdict::Gone) };
+    Some(match activity.started_at? {
+        started_at if started_at > backend.seen_at => Verdict::Gone,
+        _ if activity.is_unused => Verdict::Unused,
+        _ => Verdict::Waiting,
+    })
+}
+
+/// Behind a pooler the backend is not known. The request is over if no backend could be running it.
+fn judge_pooled(suspect: &Suspect, activities: &[Activity]) -> Verdict {
+    let ages = suspect.silence / 2..=suspect.age + AGE_SLACK;
+    let may_run_it = |it: &Activity| it.waits_for_standby || it.running.is_some_and(|age| ages.contains(&age));
+    if suspect.has_jobs && activities.iter().any(may_run_it) { Verdict::Waiting } else { Verdict::Gone }
+}
+
+/// Pgpool recognises this call only with a literal process id in a simple query. It would otherwise take the backend's end for a crash.
+async fn terminate(client: &Client, Backend { pid, server_started_at, seen_at }: Backend) -> Result<()> {
+    let sql = format!(
+        "{ON_PRIMARY} SELECT pg_terminate_backend({pid}) FROM pg_catalog.pg_stat_activity \
+         WHERE pid = {pid} AND wait_event_type = 'Client' AND {} <= {seen_at} AND {} = {server_started_at}",
+        micros("backend_start"),
+        micros("pg_postmaster_start_time()"),
+    );
+    client.batch_execute(&sql).await.map_err(|error| classify(&error))
+}
+
+async fn read_activities(client: &Client, schema: &str, suspects: &[Suspect]) -> Result<Vec<Activity>> {
+    // The answer of a backend that has only just become idle may still be on its way.
+    let sql = format!(
+        "{ON_PRIMARY} SELECT pid, {}, {}, \
+         (wait_event_type = 'Client' AND (state_change > clock_timestamp() - interval '0.5s') IS NOT TRUE) IS TRUE, \
+         (wait_event = 'SyncRep') IS TRUE, \
+         CASE WHEN (state = 'active' OR state_change > clock_timestamp() - interval '0.5s') AND strpos(query, $2) > 0 THEN {} END \
+         FROM pg_catalog.pg_stat_activity WHERE usename = session_user AND datname = current_database() \
+         AND pid <> pg_backend_pid() AND (pid = ANY ($1) OR wait_event = 'SyncRep' OR strpos(query, $2) > 0)",
+        micros("pg_postmaster_start_time()"),
+        micros("backend_start"),
+        micros("clock_timestamp() - query_start"),
+    );
+    let pids = Vec::from_iter(suspects.iter().filter_map(|suspect| Some(suspect.backend?.pid)));
+    let prefix = format!("\"{schema}\".");
+    let rows = client.query_typed(&sql, &[(&pids, Type::INT4_ARRAY), (&prefix, Type::TEXT)]).await;
+    rows.map_err(|error| classify(&error))?.iter().map(activity).collect()
+}
+
+fn activity(row: &Row) -> Result<Activity> {
+    Ok(Activity {
+        pid: get(row, 0)?,
+        server_started_at: get(row, 1)?,
+        started_at: get(row, 2)?,
+        is_unused: get(row, 3)?,
+        waits_for_standby: get(row, 4)?,
+        running: get::<Option<i64>>(row, 5)?.map(|micros| Duration::from_micros(micros.try_into().unwrap_or(0))),
+    })
+}

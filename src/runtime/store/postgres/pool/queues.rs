@@ -1,0 +1,157 @@
+//! The jobs that wait for a connection, and which of them go together.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use smallvec::SmallVec;
+use tokio::time::Instant;
+
+use super::connections::Busy;
+use super::waiter::Waiter;
+
+/// Session jobs wait this long behind a transaction of their group, and then take another connection.
+const GATHER_TIME: Duration = Duration::from_millis(200);
+
+/// After a session transaction that took this long, its scopes renew again at once.
+const SLOW: Duration = Duration::from_millis(500);
+
+/// The next transaction waits this long for those renewals. If they just missed it, they would wait for two commits.
+const LINGER: Duration = Duration::from_millis(20);
+
+/// The most renewals in one statement.
+const RENEWALS_MAX: usize = 128;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Lane {
+    Sessions,
+    Data,
+}
+
+/// Jobs that the same things can hold up.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Class {
+    /// Renewals that wait only for the row of their session.
+    Plain,
+    /// The other session jobs, which may wait for the counter.
+    Counter,
+    Data,
+}
+
+pub(super) const CLASSES: [Class; 3] = [Class::Plain, Class::Counter, Class::Data];
+
+impl Class {
+    pub(super) fn lane(self) -> Lane {
+        if self == Class::Data { Lane::Data } else { Lane::Sessions }
+    }
+}
+
+/// Jobs that wait in line, in the order of priority.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Group {
+    /// These share a transaction. A repeat may wait for the row lock of its session's earlier renewal, so it must not join the others.
+    Renewals {
+        class: Class,
+        is_repeat: bool,
+    },
+    OpenOrClose,
+    Data,
+}
+
+impl Group {
+    pub(super) fn class(self) -> Class {
+        match self {
+            Group::Renewals { class, .. } => class,
+            Group::OpenOrClose => Class::Counter,
+            Group::Data => Class::Data,
+        }
+    }
+
+    fn of_session_job(waiter: &Waiter, busy: &[Busy]) -> Group {
+        let Some(renewal) = waiter.request.renewal() else { return Group::OpenOrClose };
+        let earlier = busy.iter().filter(|busy| busy.renews(renewal.session)).filter_map(Busy::class).max();
+        let own = if renewal.acquire.is_empty() { Class::Plain } else { Class::Counter };
+        Group::Renewals { class: earlier.map_or(own, |class| class.max(own)), is_repeat: earlier.is_some() }
+    }
+}
+
+pub(super) struct Queues {
+    sessions: VecDeque<Waiter>,
+    data: VecDeque<Waiter>,
+    linger_until: Instant,
+}
+
+impl Queues {
+    pub(super) fn new(now: Instant) -> Queues {
+        Queues { sessions: VecDeque::new(), data: VecDeque::new(), linger_until: now }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.sessions.is_empty() && self.data.is_empty()
+    }
+
+    fn queue_of(&mut self, waiter: &Waiter) -> &mut VecDeque<Waiter> {
+        if waiter.request.operation.is_for_session() { &mut self.sessions } else { &mut self.data }
+    }
+
+    pub(super) fn push(&mut self, waiter: Waiter) {
+        self.queue_of(&waiter).push_back(waiter);
+    }
+
+    pub(super) fn push_front(&mut self, waiter: Waiter) {
+        self.queue_of(&waiter).push_front(waiter);
+    }
+
+    pub(super) fn retain(&mut self, mut keep: impl FnMut(&mut Waiter, Class) -> bool) {
+        self.sessions.retain_mut(|waiter| {
+            let class = Group::of_session_job(waiter, &[]).class();
+            keep(waiter, class)
+        });
+        self.data.retain_mut(|waiter| keep(waiter, Class::Data));
+    }
+
+    /// Notes how long a session transaction took.
+    pub(super) fn linger_after(&mut self, duration: Duration, now: Instant) {
+        if duration >= SLOW {
+            self.linger_until = now + LINGER;
+        }
+    }
+
+    pub(super) fn lingers_until(&self, now: Instant) -> Option<Instant> {
+        Some(self.linger_until).filter(|until| *until > now)
+    }
+
+    /// Returns the groups of a lane that should go out now, the most urgent first.
+    pub(super) fn ready(&self, lane: Lane, busy: &[Busy], now: Instant) -> SmallVec<[Group; 5]> {
+        let mut groups = SmallVec::new();
+        if lane == Lane::Data {
+            groups.extend(self.data.front().map(|_| Group::Data));
+        } else if self.lingers_until(now).is_none() {
+            for group in self.sessions.iter().map(|waiter| Group::of_session_job(waiter, busy)) {
+                let gathers = busy.iter().any(|busy| busy.group() == Some(group) && now < busy.began + GATHER_TIME);
+                groups.extend((!gathers && !groups.contains(&group)).then_some(group));
+            }
+            groups.sort_unstable();
+        }
+        groups
+    }
+
+    /// Removes the jobs of a group's next transaction.
+    pub(super) fn take(&mut self, group: Group, busy: &[Busy]) -> Vec<Waiter> {
+        let count_max = match group {
+            Group::Data => return Vec::from_iter(self.data.pop_front()),
+            Group::OpenOrClose => 1,
+            Group::Renewals { .. } => RENEWALS_MAX,
+        };
+        let mut taken = Vec::new();
+        for waiter in std::mem::take(&mut self.sessions) {
+            if taken.len() < count_max && Group::of_session_job(&waiter, busy) == group {
+                taken.push(waiter);
+            } else {
+                self.sessions.push_back(waiter);
+            }
+        }
+        // All transactions lock sessions in this order, so they can't deadlock.
+        taken.sort_by_key(|waiter| waiter.request.renewal().map(|renewal| (renewal.session, renewal.number)));
+        taken
+    }
+}

@@ -1,0 +1,101 @@
+//! A TCP proxy on loopback that makes the link to the database slow or unreliable.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::time::Duration;
+
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::tcp::{ReadHalf, WriteHalf};
+use tokio::net::{TcpSocket, TcpStream};
+use tokio::time::sleep;
+
+/// The proxy ends with the runtime of its test.
+#[derive(Default)]
+pub(super) struct Proxy {
+    pub(super) port: u16,
+    /// How many connections it has accepted, which is the number of the next one.
+    pub(super) accepted: AtomicU64,
+    /// Connections with a lower number carry nothing, and neither side learns that the other has closed.
+    dead_below: AtomicU64,
+    /// Connections with a lower number are closed.
+    closed_below: AtomicU64,
+    /// New connections are closed at once.
+    pub(super) refuses: AtomicBool,
+    /// A pause before it forwards each piece of up to 16 kB.
+    pub(super) pause_ms: AtomicU64,
+    /// A pause before it connects to the server.
+    pub(super) accept_ms: AtomicU64,
+}
+
+impl Proxy {
+    pub(super) fn to(server: &str) -> Arc<Proxy> {
+        let (socket, server) = (TcpSocket::new_v4().unwrap(), super::port(server));
+        socket.set_recv_buffer_size(64 << 10).unwrap();
+        socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        let listener = socket.listen(64).unwrap();
+        let proxy = Arc::new(Proxy { port: listener.local_addr().unwrap().port(), ..Proxy::default() });
+        let own = proxy.clone();
+        tokio::spawn(async move {
+            while let Ok((near, _)) = listener.accept().await {
+                tokio::spawn(own.clone().serve(own.accepted.fetch_add(1, Relaxed), near, server));
+            }
+        });
+        proxy
+    }
+
+    /// Kills all connections, also those that are opened before [`Proxy::end_outage`].
+    pub(super) fn begin_outage(&self) {
+        self.dead_below.store(u64::MAX, Relaxed);
+    }
+
+    /// Only new connections work after this.
+    pub(super) fn end_outage(&self) {
+        self.dead_below.store(self.accepted.load(Relaxed), Relaxed);
+    }
+
+    pub(super) fn close_all(&self) {
+        self.closed_below.store(self.accepted.load(Relaxed), Relaxed);
+    }
+
+    async fn serve(self: Arc<Self>, number: u64, mut near: TcpStream, server: u16) {
+        if self.refuses.load(Relaxed) {
+            return;
+        }
+        sleep(Duration::from_millis(self.accept_ms.load(Relaxed))).await;
+        self.hang_if_dead(number).await;
+        let mut far = TcpStream::connect(("127.0.0.1", server)).await.unwrap();
+        let _ = (near.set_nodelay(true), far.set_nodelay(true));
+        let (near, far) = (near.split(), far.split());
+        let closed = async {
+            while number >= self.closed_below.load(Relaxed) {
+                sleep(Duration::from_millis(10)).await;
+            }
+        };
+        tokio::select! {
+            () = closed => {}
+            () = self.forward(number, near.0, far.1) => {}
+            () = self.forward(number, far.0, near.1) => {}
+        }
+    }
+
+    async fn hang_if_dead(&self, number: u64) {
+        if number < self.dead_below.load(Relaxed) {
+            std::future::pending::<()>().await;
+        }
+    }
+
+    async fn forward(&self, number: u64, mut from: ReadHalf<'_>, mut to: WriteHalf<'_>) {
+        let mut buffer = vec![0; 16 << 10];
+        loop {
+            let len = from.read(&mut buffer).await.unwrap_or(0);
+            if let pause @ 1.. = self.pause_ms.load(Relaxed) {
+                sleep(Duration::from_millis(pause)).await;
+            }
+            self.hang_if_dead(number).await;
+            if len == 0 || to.write_all(&buffer[..len]).await.is_err() {
+                return;
+            }
+        }
+    }
+}

@@ -1,0 +1,84 @@
+//! Commits that wait for a synchronous standby which is away.
+
+use std::sync::atomic::Ordering::Relaxed;
+
+use tokio::time::sleep;
+
+use super::proxy::Proxy;
+use super::*;
+use crate::runtime::store::tests::support::*;
+
+const WAITING: &str = "wait_event = 'SyncRep'";
+
+/// Makes the store's renewals and saves wait for the standby, or no longer.
+async fn set_waiting(store: &Watched, waits: bool) {
+    let value = if waits { "on" } else { "local" };
+    let body =
+        format!("BEGIN PERFORM set_config('synchronous_commit', '{value}', true), txid_current(); RETURN NULL; END");
+    store.sql(&format!("CREATE OR REPLACE FUNCTION @.wait() RETURNS trigger LANGUAGE plpgsql AS $$ {body} $$")).await;
+    for table in ["sessions", "slots"].into_iter().filter(|_| waits) {
+        store.sql(&format!("CREATE TRIGGER wait AFTER UPDATE ON @.{table} EXECUTE FUNCTION @.wait()")).await;
+    }
+}
+
+async fn cancel_waits(store: &Watched) {
+    store
+        .sql(&format!("SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE application_name = '@' AND {WAITING}"))
+        .await;
+}
+
+#[tokio::test]
+#[ignore = "needs .ci/postgres"]
+async fn a_cancelled_wait_is_not_an_acknowledgement() {
+    let direct = format!("port={} options='-c client_min_messages=error'", port(NO_STANDBY));
+    for parameters in [direct, format!("port={} dbname=no_standby", port(PGBOUNCER))] {
+        let store = Watched::connect(NO_STANDBY, unique_name(), &parameters).await;
+        let (session, (token, _)) = (store.scope.open().await, store.scope.load("a", 1).await);
+        set_waiting(&store, true).await;
+        let jobs = [save("a", token, 1, b""), Operation::Renew(renewal(session, 1))];
+        let jobs = jobs.map(|operation| submit(&store.scope, operation, PATIENCE));
+        store.await_backends(WAITING, 2).await;
+        cancel_waits(&store).await;
+        for job in jobs {
+            assert_eq!(job.result().await.unwrap_err(), StoreError::NotReplicated);
+        }
+        set_waiting(&store, false).await;
+        store.scope.save("a", token, 1, b"").await;
+        store.scope.renew(renewal(session, 2)).await;
+    }
+}
+
+/// Method: requests keep coming, each for a row of its own. The proxy closes all connections now and then, which ends no backend.
+async fn check_waiting_backends_are_limited(server: &str, parameters: &str) {
+    let proxy = Proxy::to(server);
+    let store = Watched::connect(NO_STANDBY, unique_name(), &format!("port={} {parameters}", proxy.port)).await;
+    let mut requests = Vec::new();
+    for n in 0..24 {
+        let (id, session) = (n.to_string(), store.scope.open().await);
+        requests.push([save(&id, store.scope.load(&id, 1).await.0, 1, b""), Operation::Renew(renewal(session, 1))]);
+    }
+    set_waiting(&store, true).await;
+    for (n, operations) in requests.into_iter().enumerate() {
+        for job in operations.map(|operation| submit(&store.scope, operation, Duration::from_millis(200))) {
+            job.result().await.unwrap_err();
+        }
+        if n % 6 == 2 {
+            proxy.close_all();
+            sleep(Duration::from_millis(50)).await;
+        }
+        let waiting: usize = value(&store.admin, &store.count_sql(WAITING)).await.parse().unwrap();
+        assert!(waiting <= 7, "{waiting} backends wait");
+    }
+    assert!(proxy.accepted.load(Relaxed) < 30);
+    set_waiting(&store, false).await;
+    cancel_waits(&store).await;
+    until_it_works(&store.scope, || Operation::Open { session: session(1), floor: 0 }).await;
+    until_it_works(&store.scope, || Operation::Scopes).await;
+}
+
+#[tokio::test]
+#[ignore = "needs .ci/postgres"]
+async fn abandoned_backends_count_until_they_are_gone() {
+    check_waiting_backends_are_limited(NO_STANDBY, "").await;
+    check_waiting_backends_are_limited(PGBOUNCER, "dbname=no_standby").await;
+}
