@@ -82,6 +82,7 @@ impl Trio {
                 labels: Vec::new(),
                 version: String::new(),
                 children: Vec::new(),
+                types: Vec::new(),
                 on_demand_max: Vec::new(),
                 members_min: 1,
             };

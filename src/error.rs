@@ -577,4 +577,24 @@ pub enum LeaveError {
         /// The ids of the children, across all scopes.
         children: Vec<ChildId>,
     },
+    /// These children ended before the store had committed their last save, usually because `leave_timeout` expired. The node has left,
+    /// and their next runs load an older state unless the save was committed after all. Check the store, or raise `leave_timeout` to the
+    /// time that it needs for all of a node's state. If handed-over states were lost too, only the log says so.
+    #[error(
+        "the node has left, but {} children ended before their last save was committed: check the store, or raise \
+         leave_timeout",
+        children.len()
+    )]
+    SavesUnfinished {
+        /// The ids of the children, across all scopes.
+        children: Vec<ChildId>,
+    },
+}
+
+impl LeaveError {
+    /// Whether the leave has ended with this error, and the node is gone.
+    #[cfg_attr(not(feature = "runtime"), allow(dead_code, reason = "only the runtime asks"))]
+    pub(crate) fn has_left(&self) -> bool {
+        matches!(self, LeaveError::StatesLost { .. } | LeaveError::SavesUnfinished { .. })
+    }
 }

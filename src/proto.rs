@@ -36,6 +36,7 @@ pub use base::time::Time;
 pub use context::NodeParams;
 pub use io::*;
 pub use node::{Node, Size, Unknown};
+pub use scope::OtherKinds;
 #[cfg(feature = "simulation")]
 pub use simulation::nearest;
 pub use simulation::{FaultSites, Rule, Rules, Site};

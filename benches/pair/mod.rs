@@ -58,6 +58,7 @@ impl Pair {
                 labels: Vec::new(),
                 version: String::new(),
                 children: Vec::new(),
+                types: Vec::new(),
                 on_demand_max: Vec::new(),
                 members_min: 1,
             };

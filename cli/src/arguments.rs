@@ -63,8 +63,10 @@ pub(crate) enum Command {
     Plan(Plan),
     /// Starts a child
     Start(Start),
-    /// Removes a child for good
+    /// Removes a child for good, and keeps its saved state
     Terminate { id: String },
+    /// Removes a child together with its saved state
+    Delete { id: String },
     /// Restarts a child without changing its spec
     Restart { id: String },
     /// Sends a child a request and prints the reply

@@ -25,6 +25,7 @@ pub(crate) async fn run(command: Command, context: &Context) -> Result {
         Command::Plan(plan) => members::plan(context, plan).await,
         Command::Start(start) => changes::start(context, start).await,
         Command::Terminate { id } => changes::terminate(context, context.id(&id)?).await,
+        Command::Delete { id } => changes::delete(context, context.id(&id)?).await,
         Command::Restart { id } => changes::restart(context, context.id(&id)?).await,
         Command::Call(call) => changes::call(context, call).await,
         Command::Drain { node, timeout } => members::drain(context, &node, timeout).await,

@@ -155,6 +155,7 @@ impl SingleNode {
             labels: Vec::new(),
             version,
             children,
+            types: Vec::new(),
             on_demand_max: Vec::new(),
             members_min: 1,
         };

@@ -83,7 +83,8 @@ pub enum Undelivered {
     /// No child with this id is known. Start it first.
     #[error("there is no such child")]
     NotFound,
-    /// The child is not running. Either no node can run it, or it did not start before the call timed out.
+    /// The child is not running. No node can run it, it did not start before the call timed out, or the store has kept it from taking the
+    /// request until then.
     #[error("the child is not running: {0}")]
     NotRunning(NotRunning),
     /// The call timed out before it reached the child, because the child is moving or its node is unreachable. Retry the call.
@@ -139,7 +140,7 @@ pub enum Undelivered {
     /// No node accepted this client before the call timed out. The message lists each seed and its error.
     #[error("no node accepts this client: {0}")]
     NoNode(Arc<str>),
-    /// There is no such child, and the call could not start it on demand.
+    /// There is no such child and the call could not start it on demand, or its id belongs to a child or a saved state of another kind.
     #[error("the child could not be started: {reason}")]
     NotStarted {
         /// The cause, such as a failing store.
@@ -157,6 +158,13 @@ pub enum Undelivered {
 }
 
 impl Undelivered {
+    /// Returns the error for an on-demand call whose id belongs to `what` of another kind.
+    pub(crate) fn other_kind(what: &str, kind: &crate::spec::Kind) -> Self {
+        let reason =
+            format!("its id belongs to {what} of the kind {kind}; give each kind its own ids, such as {kind}/7");
+        Undelivered::NotStarted { reason: reason.into(), is_temporary: false }
+    }
+
     fn is_temporary(&self) -> bool {
         use Undelivered::*;
         match self {

@@ -66,6 +66,9 @@ impl ClientError {
             CallError::Undelivered(Undelivered::Unreadable(why)) | CallError::InDoubt(InDoubt::Unreadable(why)) => {
                 ClientError::Refused(format!("it runs a different version of haulout than this client ({why})").into())
             }
+            CallError::Undelivered(Undelivered::UnknownRequest) => {
+                ClientError::Refused("it runs an older version of haulout, which lacks this command".into())
+            }
             CallError::InDoubt(InDoubt::Unsent(why)) => {
                 why.strip_prefix(NOT_DURABLE).map_or(ClientError::Unanswered, |why| ClientError::NotDurable(why.into()))
             }

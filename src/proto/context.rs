@@ -149,6 +149,8 @@ pub(crate) enum ScopeTimer {
     Apply,
     /// A kind was at its limit of on-demand children.
     Limit(crate::spec::Kind),
+    /// Check the stops of runs that may save.
+    Stops,
     /// Something is due in the store.
     Store,
 }

@@ -153,6 +153,13 @@ pub enum Command {
         /// As for `Start`.
         replicated: usize,
     },
+    /// Terminate a child, and delete its saved state. The reply is that to `Terminate`, and `NotFound` is a success too.
+    Delete {
+        /// The scope.
+        scope: ScopeId,
+        /// The child.
+        id: ChildId,
+    },
     /// Make the children of a set match this list exactly.
     Apply {
         /// The scope.
@@ -256,6 +263,8 @@ pub struct ScopeSetup {
     pub name: String,
     /// The kinds of children that this node can run.
     pub kinds: Vec<Kind>,
+    /// The same kinds, grouped by the type that runs them. If it is empty, nothing is known about their types.
+    pub types: Vec<Vec<Kind>>,
     /// This node's share of children relative to others, 1 to 65,535.
     pub weight: u16,
     /// Up to 16 labels, for operators and placement constraints.
@@ -279,7 +288,7 @@ pub enum Reply {
     Started(Result<bool, StartError>),
     /// To `Update`: whether the spec was replaced (`true`) or was already current (`false`).
     Updated(Result<bool, UpdateError>),
-    /// To `Terminate`.
+    /// To `Terminate` and `Delete`.
     Terminated(Result<(), TerminateError>),
     /// To `Apply`.
     Applied(Result<Applied, ApplyError>),
@@ -372,6 +381,13 @@ pub enum Output {
         shutdown: Shutdown,
         /// Why the run is stopped.
         reason: StopReason,
+    },
+    /// Replace the shutdown timeout of a run that is stopping.
+    SetShutdownTimeout {
+        /// The run. It may have ended, or have been aborted.
+        run: RunId,
+        /// Counted from now. `None` while the run saves.
+        timeout: Option<Duration>,
     },
     /// Call [`Calls::close_if_idle`](super::rpc::Calls::close_if_idle).
     CloseIfIdle {

@@ -20,7 +20,7 @@ use super::detector::death_reports::DeathVerifier;
 use super::detector::silence::SilenceDetector;
 use super::detector::watchers::Watchers;
 use super::rpc::{MarkState, RunMark};
-use super::scope::Scope;
+use super::scope::{OtherKinds, Scope};
 use super::store;
 use super::transport::auth::{self, Auth};
 use super::transport::packer::Packer;
@@ -254,6 +254,7 @@ impl Node {
             Command::Start { scope, .. }
             | Command::Update { scope, .. }
             | Command::Terminate { scope, .. }
+            | Command::Delete { scope, .. }
             | Command::Apply { scope, .. }
             | Command::WhichChildren { scope, .. }
             | Command::Whereis { scope, .. }
@@ -299,15 +300,20 @@ impl Node {
         self.after_input();
     }
 
-    /// Notes that the `init` of a run calls a child or waits for it. If that child needs a start slot, it goes ahead of its callers.
+    /// Notes that a request to the store of a scope is [making progress](store::StoreRequest::timeout).
+    pub fn handle_store_progress(&mut self, now: Time, scope: ScopeId, ticket: u64) {
+        self.before_input(now);
+        self.in_scope(scope, |scope, cx| {
+            scope.durability().into_iter().for_each(|mut it| it.note_progress(cx, ticket))
+        });
+        self.after_input();
+    }
+
+    /// Notes that a run calls a child or waits for it. If that child needs a start slot or room, it goes ahead of its callers.
     pub fn note_dependency(&mut self, now: Time, run: RunId, scope: ScopeId, id: &ChildId) {
         self.before_input(now);
-        if let Some(level) = self
-            .scopes
-            .values()
-            .find_map(|scope| Some(scope.waiters().demand().level_below(scope.runner_state().child_of(run)?)))
-        {
-            self.in_scope(scope, |scope, cx| scope.add_dependency(cx, &ChildKey::new(id.clone()), level));
+        if let Some(call) = self.scopes.values().find_map(|scope| scope.level_of_call(run)) {
+            self.in_scope(scope, |scope, cx| scope.add_dependency(cx, &ChildKey::new(id.clone()), call));
         }
         self.after_input();
     }
@@ -510,6 +516,21 @@ impl Node {
             return Err(Unknown::Child);
         }
         Ok(scope.why_not_running(&self.cx, &key))
+    }
+
+    /// Returns the node of a child that uses the store, if the loads and saves of that node fail.
+    pub fn store_fails_for(&self, scope: ScopeId, id: &ChildId) -> Option<Arc<str>> {
+        self.settled_scope(scope)?.listing().store_fails_for(&ChildKey::new(id.clone()))
+    }
+
+    /// Returns which kinds of a scope are different types. It may change with [`Output::Members`].
+    pub fn other_kinds(&self, scope: ScopeId) -> Arc<OtherKinds> {
+        self.scopes.get(&scope).map(|scope| scope.roster().kinds().others().clone()).unwrap_or_default()
+    }
+
+    /// Returns the kind of a child's run on this node.
+    pub fn own_kind(&self, scope: ScopeId, id: &ChildId) -> Option<Kind> {
+        Some(self.scopes.get(&scope)?.table().run(&ChildKey::new(id.clone()))?.spec.kind.clone())
     }
 
     /// Returns the status of a scope's store, or `None` if it has none.

@@ -29,9 +29,9 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::crdt::Capabilities;
-use super::{ConnId, Epoch, InstanceId, Rules, Stats, Time};
+use super::{ConnId, Epoch, InstanceId, OtherKinds, Rules, RunId, ScopeId, Stats, Time};
 use crate::error::{CallError, Unavailable, Undelivered};
-use crate::spec::Spec;
+use crate::spec::{Kind, Spec};
 use connections::{Connection, Connections, LocalMessage};
 pub use draining::LINGER;
 pub use encryption::{Ciphers, Decryptor, Encryptor};
@@ -70,6 +70,15 @@ pub enum CallOutput<C, W> {
         pause: Duration,
         /// The spec with which to start the child if there is none.
         start: Option<Arc<Spec>>,
+        /// A run on this node that waits for the child. If the lookup has to wait, treat it like `Awaited`.
+        by: Option<RunId>,
+    },
+    /// A run on this node waits for a lookup: call [`Node::note_dependency`](super::Node::note_dependency).
+    Awaited {
+        /// The child.
+        to: Target,
+        /// The run.
+        by: RunId,
     },
     /// Open a connection to a node, and report the result with [`Calls::opened`] or [`Calls::unreachable`].
     Dial(InstanceId),
@@ -386,6 +395,19 @@ impl<C, W> Calls<C, W> {
     /// Whether a connection is registered as open.
     pub fn is_open(&self, conn: ConnId) -> bool {
         self.conns.is_open(conn)
+    }
+
+    /// Records the kind of the run whose inbox was just opened, which then refuses on-demand calls for a kind of another type.
+    pub fn set_kind(&mut self, to: &Target, kind: &Kind) {
+        self.inboxes.set_kind(to, kind);
+    }
+
+    /// Sets which kinds of a scope are different types, from [`Node::other_kinds`](super::Node::other_kinds).
+    pub fn set_other_kinds(&mut self, scope: ScopeId, kinds: Arc<OtherKinds>) {
+        match kinds.is_empty() {
+            true => self.inboxes.other_kinds.remove(&scope),
+            false => self.inboxes.other_kinds.insert(scope, kinds),
+        };
     }
 
     /// Opens the inbox of a run. If it is already open, wakes the task that waits on it.

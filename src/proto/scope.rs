@@ -64,13 +64,14 @@ use delivery::{Delivery, DeliveryState};
 use desired::{Declarations, Writer};
 use durability::{Durability, DurabilityState};
 use placement::Placement;
+pub use roster::OtherKinds;
 use roster::Roster;
 use runner::{Runner, RunnerState};
 use state::{States, Transfers};
 use store::StoreState;
 use sync::{SyncState, Syncer};
 pub(crate) use table::Activity;
-use table::Table;
+use table::{Phase, Table};
 use waiters::Waiters;
 
 /// See the module.
@@ -214,6 +215,7 @@ impl Scope {
                 )
             );
         }
+        record.set_types(&setup.types);
         record.set_drained(cx.is_drained);
         let mut scope = Scope {
             table: Table::new(id, setup.name.into(), me, cx.rules),
@@ -231,7 +233,7 @@ impl Scope {
             durability: store.map(|store| Box::new(DurabilityState::new(store))),
         };
         if let Some(store) = store {
-            record.set_store(StoreLabel { id: store.id, has_lease: false, is_backfilling: false });
+            record.set_store(StoreLabel { id: store.id, has_lease: false, is_backfilling: false, is_failing: false });
             scope.table.log_changes();
         }
         scope.roster.write_me(cx, &mut scope.table, record);
@@ -398,9 +400,16 @@ impl Scope {
         self.syncer().resync(cx);
     }
 
-    /// Records that an `init` on this node calls a child.
-    pub(crate) fn add_dependency(&mut self, cx: &mut Context, key: &ChildKey, level: u8) {
-        self.waiters.add_dependency(cx, &self.table, key, level);
+    /// Returns the level of the children that a run of this scope calls, and whether it is in its `init`.
+    pub(crate) fn level_of_call(&self, run: RunId) -> Option<(u8, bool)> {
+        let key = self.runner.child_of(run)?;
+        let in_init = self.table.run(key).is_none_or(|run| run.phase() == Phase::Starting);
+        Some((self.waiters.demand().level_below(&self.table, key), in_init))
+    }
+
+    /// Records that a child on this node calls another: at this level, and whether from its `init`.
+    pub(crate) fn add_dependency(&mut self, cx: &mut Context, key: &ChildKey, call: (u8, bool)) {
+        self.waiters.add_dependency(cx, &self.table, key, call);
     }
 
     /// Returns the child that an unanswered command is about.
@@ -412,7 +421,7 @@ impl Scope {
     pub(crate) fn why_not_running(&self, cx: &Context, key: &ChildKey) -> Option<NotRunning> {
         match self.store_status().filter(|status| **status != StoreStatus::Starting) {
             _ if self.is_settled() => self.listing().explain(cx.now, key),
-            Some(status) => Some(NotRunning::StoreBlocks(status.to_string().into())),
+            Some(status) => Some(NotRunning::StoreBlocks(format!("the queried node has not settled: {status}").into())),
             None => Some(NotRunning::NotSettled(cx.standing.clone())),
         }
     }
@@ -497,7 +506,7 @@ impl Scope {
         left
     }
 
-    /// Stops all children. Returns how long the slowest may take.
+    /// See [`Runner::stop_all`].
     pub(crate) fn stop_all(&mut self, cx: &mut Context) -> Duration {
         let longest = self.runner().stop_all(cx);
         self.reconcile_dirty(cx);

@@ -236,6 +236,8 @@ metrics_table! {
     starts_without_room,
     /// Runs that were stopped as idle, after their idle timeout or to make room.
     stops_idle,
+    /// Runs that were stopped as idle, for a move or for a leave, and ended before their last save was committed.
+    stops_unsaved,
     /// On-demand children that were removed because they kept failing.
     removed_failing,
     /// Requests to the store. One request may carry many commands, loads or saves.

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use super::admin::Admin;
 use super::api::node::unexpected;
 use super::api::supervisor::Started;
-use super::rpc::{Access, CALL_TIMEOUT, CallEach, Change, ChangeBy, Changed, ChildRef, Gateway, List, Request};
+use super::rpc::{Access, CALL_TIMEOUT, CallEach, Change, ChangeBy, Changed, ChildRef, Delete, Gateway, List, Request};
 use crate::config::Config;
 use crate::config::key::Key;
 use crate::error::{AdminError, ClientError, ConnectError, SetKeyringError, SpecError};
@@ -198,6 +198,29 @@ impl Client {
         let id = id.try_into().map_err(SpecError::from);
         tokio::task::coop::consume_budget().await;
         self.change(Change::Terminate(id?)).await.map(drop)
+    }
+
+    /// Terminates a child and deletes its saved state, like [`Supervisor::delete_child`](crate::Supervisor::delete_child).
+    ///
+    /// # Errors
+    /// [`ClientError::Refused`] if nothing was changed, for example because the connected node runs haulout 0.1.2 or earlier. After any
+    /// other [`ClientError`] the state may still be there, so call this again. Errors are returned within 20 s.
+    ///
+    /// # Example
+    /// ```no_run
+    /// # async fn example(client: haulout::Client) -> Result<(), haulout::ClientError> {
+    /// client.delete_child("cart/42").await?;
+    /// # Ok(()) }
+    /// ```
+    pub async fn delete_child<I>(&self, id: I) -> Result<(), ClientError>
+    where
+        I: TryInto<ChildId>,
+        SpecError: From<I::Error>,
+    {
+        let id = id.try_into().map_err(SpecError::from);
+        tokio::task::coop::consume_budget().await;
+        // Each of its steps has the time of a command.
+        self.gateway.ask(Delete { id: id?, by: self.operator.clone() }, 4 * CALL_TIMEOUT).await.map(drop)
     }
 
     /// Lists all children of the scope as known to the connected node, sorted by id. Costs one round trip per 512 children.

@@ -238,7 +238,7 @@ impl Driver {
             }
             Wakeup::Report(run, event) => self.on_report(now, run, event),
             Wakeup::Inbound(inbound) => self.on_inbound(now, inbound),
-            Wakeup::Store((scope, ticket, result)) => self.node.write().handle_store(now, scope, ticket, result),
+            Wakeup::Store(result) => result.pass_to(&mut self.node.write(), now),
             Wakeup::RuntimeGone => {
                 self.exit.runtime_gone = true;
                 line!(

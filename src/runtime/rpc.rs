@@ -28,7 +28,7 @@ mod watch;
 pub use call_each::{CallEach, Replies};
 pub(super) use child_ref::{Access, CALL_TIMEOUT};
 pub use child_ref::{CallChild, ChildRef, SendToChild};
-pub(super) use client_requests::{Change, ChangeBy, Changed, List};
+pub(super) use client_requests::{Change, ChangeBy, Changed, Delete, List};
 pub(super) use connection_task::Upgrade;
 pub(super) use dispatcher::Dispatcher;
 pub(super) use gateway::Gateway;

@@ -1,4 +1,4 @@
-//! The commands that act on one child: `start`, `terminate`, `restart` and `call`.
+//! The commands that act on one child: `start`, `terminate`, `delete`, `restart` and `call`.
 
 use base64ct::{Base64, Encoding};
 use haulout::{ChildId, ChildSpec, Client, ClientError, Restart, Spec, SpecError, Started};
@@ -90,6 +90,11 @@ pub(super) async fn start(context: &Context, start: Start) -> Result {
 pub(super) async fn terminate(context: &Context, id: ChildId) -> Result {
     context.client().await?.terminate_child(&id).await?;
     report(context, &id, "terminated", "is terminated")
+}
+
+pub(super) async fn delete(context: &Context, id: ChildId) -> Result {
+    context.client().await?.delete_child(&id).await?;
+    report(context, &id, "deleted", "and its saved state are gone")
 }
 
 pub(super) async fn restart(context: &Context, id: ChildId) -> Result {

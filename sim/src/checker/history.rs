@@ -195,6 +195,7 @@ pub(crate) fn scope_of(command: &Command) -> Option<ScopeId> {
         Command::Start { scope, .. }
         | Command::Update { scope, .. }
         | Command::Terminate { scope, .. }
+        | Command::Delete { scope, .. }
         | Command::Apply { scope, .. }
         | Command::WhichChildren { scope, .. }
         | Command::Whereis { scope, .. }

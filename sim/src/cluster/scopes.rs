@@ -55,6 +55,7 @@ impl Cluster {
                 labels: options.labels.clone().into_iter().collect(),
                 version: self.version.clone(),
                 children: options.children.clone(),
+                types: Vec::new(),
                 on_demand_max: self.on_demand_max(&kinds),
                 members_min: 1,
             };

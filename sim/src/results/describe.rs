@@ -143,6 +143,7 @@ pub(crate) fn child_called(command: &Command) -> Option<&ChildId> {
     match command {
         Command::Start { spec, .. } | Command::Update { spec, .. } => Some(spec.id()),
         Command::Terminate { id, .. }
+        | Command::Delete { id, .. }
         | Command::Whereis { id, .. }
         | Command::Seek { id, .. }
         | Command::SeekOrStart { id, .. }
@@ -189,6 +190,7 @@ pub(crate) fn command(command: &Command) -> String {
             format!("update {} ({}){}", spec.id(), self::spec(spec.spec()), replicated(*others))
         }
         Command::Terminate { id, replicated: others, .. } => format!("terminate {id}{}", replicated(*others)),
+        Command::Delete { id, .. } => format!("delete {id}"),
         Command::Apply { set, .. } => format!("apply {set}"),
         Command::WhichChildren { which, .. } => format!("list its children ({which:?})"),
         Command::Whereis { id, .. } => format!("locate {id}"),

@@ -67,6 +67,7 @@ impl SingleNode {
             labels: Vec::new(),
             version: String::new(),
             children: vec![spec(CHILD)],
+            types: Vec::new(),
             on_demand_max: Vec::new(),
             members_min: 1,
         };

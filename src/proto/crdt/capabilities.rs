@@ -5,16 +5,24 @@
 use serde::{Deserialize, Serialize};
 
 use super::records::{LABELS_MAX, MemberRecord, RECORD_BYTES_MAX, record_bytes};
-use crate::spec::{EXCLUSIVE, KEEP_STATE, ON_DEMAND, Spec};
+use crate::spec::{EXCLUSIVE, KEEP_STATE, Kind, ON_DEMAND, Spec};
 
 /// The prefix of reserved labels. Users can neither see them nor select by them.
 const RESERVED: &str = "haulout:";
 /// One label with this name for each capability that 0.1.1 knows.
 const CAN: &str = "haulout:can";
-/// All later capabilities, as a hexadecimal bit set with bit 0 for the first of them. Unknown bits are ignored. A member with
-/// a store puts a [`StoreLabel`] and a comma in front, and a drained one [`DRAINED`] in front of all.
+/// All later capabilities, as a hexadecimal bit set with bit 0 for the first of them. Unknown bits are ignored. In front of it are
+/// parts like `name=value,`, of which unknown ones are ignored too, and in front of all [`DRAINED`] if the member is drained.
 const FEATURES: &str = "haulout:features";
 const DRAINED: &str = "drained,";
+/// The part with the member's [`StoreLabel`].
+const STORE: &str = "store=";
+/// The part with one hexadecimal digit for every four of the member's kinds, whose bits say which of them use the store.
+const LOADS: &str = "loads=";
+/// The part that says that the member's kinds are different types, except for pairs of positions like `3:1;4:1`.
+const TYPES: &str = "types=";
+/// The bytes that other parts leave for those that must fit.
+const SPARE_BYTES: usize = 64;
 /// A hash of the member's list of start-up children, if it has any.
 const LIST: &str = "haulout:list";
 
@@ -48,11 +56,13 @@ pub enum Capability {
     Streams,
     /// Answers the requests of operators, and passes the metadata of a request to its child.
     Admin,
+    /// Refuses an on-demand call that is for another kind than its child.
+    KindChecks,
 }
 
 impl Capability {
     /// The newest capability.
-    const LAST: Capability = Capability::Admin;
+    const LAST: Capability = Capability::KindChecks;
     /// The capabilities of 0.1.1 with their label values, which must never change.
     const LABELLED: [(Capability, &str); 2] =
         [(Capability::NamedArguments, "named-arguments"), (Capability::FollowedLists, "followed-lists")];
@@ -107,12 +117,14 @@ impl Capabilities {
 /// What a member publishes about its store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StoreLabel {
-    /// The id of the store.
+    /// The id of the store, or [`ID_UNKNOWN`](crate::proto::store::ID_UNKNOWN).
     pub id: u64,
     /// Whether the member has a lease, and so may own exclusive children.
     pub has_lease: bool,
     /// Whether it may hold changes from a member without the store, which the store has not confirmed.
     pub is_backfilling: bool,
+    /// Whether its loads and saves fail, or have not worked again for long enough. 0.1.2 never says so.
+    pub is_failing: bool,
 }
 
 /// The labels and bytes that a record must have left for the capabilities and the store of a member.
@@ -120,13 +132,11 @@ pub(crate) const ROOM_FOR_STORE: (usize, usize) = (4, 192);
 
 impl MemberRecord {
     /// Publishes the member's store. Call after [`add_capabilities`](Self::add_capabilities), with [`ROOM_FOR_STORE`].
-    pub(crate) fn set_store(&mut self, StoreLabel { id, has_lease, is_backfilling }: StoreLabel) {
-        if let Some((_, value)) = self.labels.iter_mut().find(|(name, _)| name == FEATURES) {
-            let bits = value.rsplit(',').next().unwrap_or_default();
-            let drained = if value.starts_with(DRAINED) { DRAINED } else { "" };
-            let (lease, backfill) = (if has_lease { '+' } else { '-' }, if is_backfilling { "b" } else { "" });
-            *value = format!("{drained}store={id:016x}{lease}{backfill},{bits:0>7}");
-        }
+    pub(crate) fn set_store(&mut self, StoreLabel { id, has_lease, is_backfilling, is_failing }: StoreLabel) {
+        let flag = |is_set, flag| if is_set { flag } else { "" };
+        let (lease, backfill, failing) =
+            (if has_lease { '+' } else { '-' }, flag(is_backfilling, "b"), flag(is_failing, "f"));
+        self.set_part(STORE, &format!("{id:016x}{lease}{backfill}{failing}"));
     }
 
     /// Publishes whether the member is draining on request, and not because it leaves. Without room for that, it looks like one that
@@ -146,10 +156,64 @@ impl MemberRecord {
 
     /// Returns the member's store.
     pub fn store(&self) -> Option<StoreLabel> {
-        let (_, features) = self.labels.iter().find(|(name, _)| name == FEATURES)?;
-        let (id, flags) = features.split(',').find_map(|part| part.strip_prefix("store="))?.split_at_checked(16)?;
-        let id = u64::from_str_radix(id, 16).ok()?;
-        Some(StoreLabel { id, has_lease: flags.contains('+'), is_backfilling: flags.contains('b') })
+        let (id, flags) = self.part(STORE)?.split_at_checked(16)?;
+        let [has_lease, is_backfilling, is_failing] = ['+', 'b', 'f'].map(|flag| flags.contains(flag));
+        Some(StoreLabel { id: u64::from_str_radix(id, 16).ok()?, has_lease, is_backfilling, is_failing })
+    }
+
+    /// Publishes which of the member's kinds use the store, if there is room for that.
+    pub(crate) fn set_loading_kinds(&mut self, loads: impl Fn(&Kind) -> bool) {
+        let digit = |kinds: &[Kind]| kinds.iter().rev().fold(0, |bits, kind| bits << 1 | u32::from(loads(kind)));
+        let digits: String = self.kinds.chunks(4).filter_map(|kinds| char::from_digit(digit(kinds), 16)).collect();
+        self.set_part_if_room(LOADS, &digits);
+    }
+
+    /// Returns the kinds that the member has seen to use the store.
+    pub(crate) fn loading_kinds(&self) -> impl Iterator<Item = &Kind> {
+        let digits = self.part(LOADS).unwrap_or_default().chars().map(|digit| digit.to_digit(16).unwrap_or(0));
+        let bits = digits.flat_map(|digit| (0..4).map(move |bit| digit >> bit & 1 == 1));
+        self.kinds.iter().zip(bits).filter_map(|(kind, loads)| loads.then_some(kind))
+    }
+
+    /// Publishes which of the member's kinds are names of one type, if it has several types and there is room for that.
+    pub(crate) fn set_types(&mut self, types: &[Vec<Kind>]) {
+        let pairs_of = |names: &Vec<Kind>| {
+            let positions: Vec<_> = names.iter().filter_map(|kind| self.kinds.binary_search(kind).ok()).collect();
+            positions.iter().skip(1).map(|at| format!("{at}:{}", positions[0])).collect::<Vec<_>>()
+        };
+        if types.len() > 1 {
+            self.set_part_if_room(TYPES, &types.iter().flat_map(pairs_of).collect::<Vec<_>>().join(";"));
+        }
+    }
+
+    /// Returns a number for each of the member's kinds, which is the same for the names of one type. `None` if it has not said.
+    pub(crate) fn types(&self) -> Option<Vec<usize>> {
+        let (pairs, mut types) = (self.part(TYPES)?, Vec::from_iter(0..self.kinds.len()));
+        for pair in pairs.split_terminator(';') {
+            let (at, first) = pair.split_once(':')?;
+            *types.get_mut(at.parse::<usize>().ok()?)? = first.parse().ok()?;
+        }
+        Some(types)
+    }
+
+    fn part(&self, name: &str) -> Option<&str> {
+        let (_, features) = self.labels.iter().find(|(label, _)| label == FEATURES)?;
+        features.split(',').find_map(|part| part.strip_prefix(name))
+    }
+
+    fn set_part(&mut self, name: &str, value: &str) {
+        if let Some((_, features)) = self.labels.iter_mut().find(|(label, _)| label == FEATURES) {
+            let (parts, bits) = features.rsplit_once(',').unwrap_or(("", features));
+            let others = parts.split_terminator(',').filter(|part| !part.starts_with(name));
+            *features = format!("{}{name}{value},{bits:0>7}", String::from_iter(others.flat_map(|part| [part, ","])));
+        }
+    }
+
+    fn set_part_if_room(&mut self, name: &str, value: &str) {
+        let needed = self.part(name).map_or(name.len() + value.len() + SPARE_BYTES, |_| 0);
+        if record_bytes(&self.version, &self.kinds, &self.labels) + needed <= RECORD_BYTES_MAX {
+            self.set_part(name, value);
+        }
     }
 
     /// Adds a reserved label if the user's labels leave room for it. Returns whether it was added.
@@ -239,6 +303,11 @@ impl MemberRecord {
         found.and_then(|(_, value)| u64::from_str_radix(value, 16).ok())
     }
 
+    /// Iterates over all labels but the one with the later capabilities, the store and the other parts.
+    pub(crate) fn labels_but_features(&self) -> impl Iterator<Item = &(String, String)> {
+        self.labels.iter().filter(|(name, _)| name != FEATURES)
+    }
+
     /// Iterates over the labels that the user has set.
     pub fn labels_of_user(&self) -> impl Iterator<Item = &(String, String)> {
         self.labels.iter().filter(|(name, _)| !name.starts_with(RESERVED))
@@ -273,6 +342,25 @@ mod tests {
         record.labels.pop();
         record.add_capabilities(Capabilities::ALL.without(Capability::NamedArguments), 7);
         assert_eq!((record.capabilities(), record.list()), (Capabilities::default(), 7));
+    }
+
+    /// Goal: the parts of the label do not disturb each other, whatever their order. Method: all of them are set twice and read back.
+    #[test]
+    fn the_parts_of_the_features_label_are_independent() {
+        let kinds = ["a", "b", "c", "d", "e"].map(|name| Kind::new(name).unwrap());
+        let mut record = MemberRecord { kinds: kinds.to_vec(), draining: true, ..member_record() };
+        record.add_capabilities(Capabilities::ALL, 0);
+        assert_eq!((record.types(), record.loading_kinds().count()), (None, 0));
+        for is_set in [true, false] {
+            let store = StoreLabel { id: 0xbf, has_lease: is_set, is_backfilling: !is_set, is_failing: is_set };
+            record.set_store(store);
+            record.set_drained(is_set);
+            record.set_loading_kinds(|kind| kinds[..2].contains(kind) || is_set && *kind == kinds[4]);
+            record.set_types(&[vec![kinds[3].clone(), kinds[0].clone()], vec![kinds[1].clone()]]);
+            assert_eq!((record.store(), record.is_drained()), (Some(store), is_set));
+            assert_eq!(record.loading_kinds().count(), 2 + usize::from(is_set));
+            assert_eq!((record.types(), record.capabilities()), (Some(vec![3, 1, 2, 3, 4]), Capabilities::ALL));
+        }
     }
 
     /// Goal: capabilities after 0.1.1 share one label, and a later version can add more. Method: room for all but that label; then a value

@@ -251,6 +251,8 @@ const LOCK_HELD_BY: &str = "waiting for its lock, which is held by ";
 impl Claim {
     /// The text of a start that waits for room on its node.
     pub(crate) const WAITING_FOR_ROOM: &str = "waiting for room";
+    /// The text of a run that is stopping, and whose save the store has not committed for a while.
+    pub(crate) const WAITING_FOR_SAVE: &str = "waiting for the store to commit its last save";
 
     /// Returns the text that names the holder of a child's lock.
     pub(crate) fn lock_held_by(holder: &str) -> String {

@@ -71,6 +71,8 @@ struct Leaving {
     new_owners: NewOwners,
     /// When the remaining children were told to stop, and the longest time that any of them may take.
     stopped: Option<(Time, Duration)>,
+    /// Whether stops no longer wait for the store.
+    is_forced: bool,
     /// Since when nothing runs here, and the members that have confirmed the last writes.
     done: Option<(Time, BTreeSet<InstanceId>)>,
     next_check: Option<Time>,
@@ -97,6 +99,7 @@ struct NewOwners {
 pub(super) struct Farewell {
     requests: Vec<RequestId>,
     lost_states: Vec<ChildId>,
+    unsaved: Vec<ChildId>,
 }
 
 impl Leave {
@@ -114,6 +117,7 @@ impl Leave {
                 progress: Progress::default(),
                 new_owners: NewOwners::from(cx.now),
                 stopped: None,
+                is_forced: false,
                 done: None,
                 next_check: None,
             }
@@ -194,6 +198,7 @@ impl Leave {
             || !awaits_newcomer
                 && !leaving.stages.has_more()
                 && scopes.values().all(|scope| scope.table().runs_len() == 0 || !scope.roster().has_staying_other());
+        leaving.pace_stops(cx, scopes, is_late);
         match leaving.stopped {
             None if cannot_drain_more => leaving.stop_all(cx, scopes),
             Some((since, longest))
@@ -253,6 +258,23 @@ impl Leaving {
         if self.stages.has_more() {
             self.stages.skip_rest();
             self.begin_next_stage(cx, scopes);
+        }
+    }
+
+    /// Lets stops wait for the store until the deadline. The time in which children count as stuck begins when none waits any more.
+    fn pace_stops(&mut self, cx: &mut Context, scopes: &mut Scopes, is_late: bool) {
+        if self.is_forced {
+            return;
+        }
+        let was_waiting = self.stopped.is_some() && in_any_scope(cx, scopes, |it, _| it.runner().has_waiting_stops());
+        if is_late {
+            self.is_forced = true;
+            scopes.values_mut().for_each(|scope| scope.runner().force_stops(cx));
+        }
+        match &mut self.stopped {
+            Some(_) if was_waiting && is_late => self.stop_all(cx, scopes),
+            Some((since, _)) if was_waiting => *since = cx.now,
+            _ => {}
         }
     }
 
@@ -360,9 +382,10 @@ impl CallDrain {
 impl Farewell {
     /// Leaves every scope, and queues the announcement for all members.
     fn announce(cx: &mut Context, scopes: &mut Scopes, requests: Vec<RequestId>) -> Self {
-        let mut lost_states = Vec::new();
+        let (mut lost_states, mut unsaved) = (Vec::new(), Vec::new());
         for scope in scopes.values_mut() {
             lost_states.extend(scope.transfers().abandon_states(cx));
+            unsaved.extend(scope.runner().take_unsaved());
             let children = scope.last_copies();
             if children > 0 {
                 line!(
@@ -382,14 +405,19 @@ impl Farewell {
         for &member in cx.membership.active().values() {
             cx.outbox.push(member, &gone);
         }
-        Farewell { requests, lost_states }
+        Farewell { requests, lost_states, unsaved }
     }
 
     /// Leaves the cluster and answers the commands. Call it after the last packets are flushed.
     pub(super) fn finish(self, cx: &mut Context) {
         cx.membership.leave(cx.now, &mut cx.stats);
-        let children = self.lost_states;
-        let result = if children.is_empty() { Ok(()) } else { Err(LeaveError::StatesLost { children }) };
+        let result = if !self.unsaved.is_empty() {
+            Err(LeaveError::SavesUnfinished { children: self.unsaved })
+        } else if !self.lost_states.is_empty() {
+            Err(LeaveError::StatesLost { children: self.lost_states })
+        } else {
+            Ok(())
+        };
         for request in self.requests {
             cx.reply(request, Reply::Left(result.clone()));
         }

@@ -156,6 +156,7 @@ impl Nodes {
             labels,
             version: String::new(),
             children,
+            types: Vec::new(),
             on_demand_max: Vec::new(),
             members_min: 1,
         };
@@ -322,6 +323,7 @@ impl Nodes {
             Output::Calls { .. } | Output::CallFrame { .. } | Output::NoCalls { .. } => {}
             Output::MemberDown { .. }
             | Output::CloseIfIdle { .. }
+            | Output::SetShutdownTimeout { .. }
             | Output::Evict { .. }
             | Output::DrainCalls
             | Output::CheckCalls { .. }

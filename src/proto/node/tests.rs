@@ -44,6 +44,7 @@ fn a_node_of_another_cluster_learns_why_it_is_refused() {
             version,
             children,
             members_min: 1,
+            types: Vec::new(),
             on_demand_max: Vec::new(),
         }),
     );

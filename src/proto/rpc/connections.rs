@@ -102,6 +102,10 @@ impl<W> Connections<W> {
                     request.options.metadata = Metadata::default();
                 }
                 self.open.entry(conn).and_modify(|connection| connection.usage.note_request(to));
+                let names_kind =
+                    request.options.start.is_some() && !self.is_client && self.can(conn, Capability::KindChecks);
+                (request.options.kind, request.options.by) =
+                    (names_kind.then(|| request.options.kind()).flatten(), None);
                 request.options.start.take_if(|_| !self.is_client || !self.can(conn, Capability::OnDemand));
                 self.adapt(conn, &mut request.body);
             }

@@ -76,6 +76,7 @@ impl<C, W> Calls<C, W> {
     /// Opens the inbox of an on-demand run as it starts, so that the first request need not be sent twice.
     pub fn open_on_demand(&mut self, now: Time, to: &Target, run: RunMark, kind: &Kind) {
         self.open_inbox(now, to.clone(), run);
+        self.set_kind(to, kind);
         if let Some((usage, candidates)) = self.inboxes.usage(to) {
             (usage.last, usage.expects_until) = (now, now + FIRST_REQUEST_WAIT);
             candidates.insert(to, usage, kind);

@@ -6,13 +6,16 @@
 //! Requests from a choked connection are held. They stay in the inbox, and requests from other connections pass them.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::idle::{Candidates, Usage};
-use super::messages::{Answer, CallNo, Ended, MarkState, Question, Request, Returned, RunMark, Target};
+use super::messages::{Answer, CallNo, Ended, MarkState, Question, Request, Returned, RunMark, Target, kind_hash};
 use super::{CheckMark, Connections, Effect, REQUESTS_MAX, WAITING_BYTES_MAX};
+use crate::error::Undelivered;
 use crate::proto::crdt::BucketMap;
-use crate::proto::{ConnId, Rule, Rules, Time};
+use crate::proto::{ConnId, OtherKinds, Rule, Rules, ScopeId, Time};
+use crate::spec::Kind;
 
 /// The most children for which one connection's requests are being returned. This bounds a peer that never acknowledges returns.
 pub(super) const RETURNING_MAX: usize = 1 << 20;
@@ -43,12 +46,16 @@ pub(super) struct Inboxes<W> {
     /// Children whose runs are waiting although their inboxes contain requests.
     held: BTreeSet<Target>,
     pub(super) candidates: Candidates,
+    /// The kinds that are different types, in the scopes that have any.
+    pub(super) other_kinds: BTreeMap<ScopeId, Arc<OtherKinds>>,
     rules: Rules,
 }
 
 #[derive(Debug)]
 struct Inbox<W> {
     run: RunMark,
+    /// The kind of the run; `None` in the inbox of a node.
+    kind: Option<Kind>,
     waiting: VecDeque<Waiting>,
     bytes: usize,
     /// The connections to notify when there is room.
@@ -115,6 +122,7 @@ impl<W> Inboxes<W> {
             returning: BTreeMap::new(),
             held: BTreeSet::new(),
             candidates: Candidates::default(),
+            other_kinds: BTreeMap::new(),
             rules,
         }
     }
@@ -126,6 +134,7 @@ impl<W> Inboxes<W> {
         }
         let inbox = Inbox {
             run,
+            kind: None,
             waiting: VecDeque::new(),
             bytes: 0,
             blocked: VecDeque::new(),
@@ -137,6 +146,11 @@ impl<W> Inboxes<W> {
             self.return_all(&to, earlier, conns);
         }
         None
+    }
+
+    /// Records the kind of the run whose inbox is open.
+    pub(super) fn set_kind(&mut self, to: &Target, kind: &Kind) {
+        self.open.get_mut(to).into_iter().for_each(|inbox| inbox.kind = Some(kind.clone()));
     }
 
     /// Closes the inbox of a run.
@@ -211,7 +225,7 @@ impl<W> Inboxes<W> {
                 }
             }
             Question::Anew | Question::GiveUp { .. } | Question::Ping => {}
-            Question::AskWith { .. } | Question::Credit { .. } => {}
+            Question::AskWith { .. } | Question::AskKind { .. } | Question::Credit { .. } => {}
             Question::Again { to } => {
                 if let Some(returning) = self.returning.get_mut(&conn) {
                     returning.remove(&to);
@@ -255,6 +269,14 @@ impl<W> Inboxes<W> {
                 self.return_request(conn, call, &to, Returned::Behind, conns);
                 return is_older.then_some(Effect::Outrun { to, epoch: seen.epoch });
             }
+        }
+        if let Some(kind) = inbox.kind.as_ref().filter(|_| !self.rules.lacks(Rule::KindsDoNotMix))
+            && let Some(kinds) = self.other_kinds.get(&to.scope())
+            && let Some(asked) = waiting.request.options.kind().filter(|asked| *asked != kind_hash(kind))
+            && kinds.get(kind).is_some_and(|others| others.iter().any(|other| kind_hash(other) == asked))
+        {
+            conns.answer(conn, Answer::Failed { call, error: Undelivered::other_kind("a child", kind).into() });
+            return None;
         }
         if inbox.is_full() {
             self.return_request(conn, call, &to, Returned::Full, conns);

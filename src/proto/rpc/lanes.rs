@@ -27,8 +27,8 @@ const UNKNOWN_MARK_TRIES: u32 = 32;
 enum Route {
     /// Not looked up yet.
     Unknown,
-    /// A lookup is in progress, which may start the child.
-    LookingUp { may_start: bool },
+    /// A lookup is in progress, which may start a child of the kind with this hash.
+    LookingUp { starts: Option<u32> },
     /// To this node.
     To(InstanceId),
     /// The host has returned requests on this connection. Nothing is sent until it confirms that it has seen all that were in flight.
@@ -248,6 +248,9 @@ impl<C> Lanes<C> {
             conns.ask(conn, call.ask(no, seen, now));
             self.calls.insert(no, call);
             return no;
+        }
+        if let Some(by) = call.request.options.by.filter(|_| matches!(route, Route::LookingUp { .. })) {
+            out.push_back(CallOutput::Awaited { to: to.clone(), by });
         }
         self.calls.insert(no, call);
         if let Some(lane) = self.lanes.get_mut(to) {

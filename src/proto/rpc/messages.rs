@@ -10,8 +10,8 @@ use serde::{Deserialize, Serialize};
 use super::{METADATA_BYTES_MAX, Metadata};
 use crate::error::{CallError, InDoubt, StreamError, Undelivered};
 use crate::proto::crdt::{ChildKey, Key};
-use crate::proto::{Dot, Epoch, InstanceId, ScopeId};
-use crate::spec::{ChildId, NAME_BYTES_MAX, Spec};
+use crate::proto::{Dot, Epoch, InstanceId, RunId, ScopeId};
+use crate::spec::{ChildId, Kind, NAME_BYTES_MAX, Spec};
 
 /// The address of a child: its scope and id. Targets are ordered by the hash of the id first.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -133,6 +133,24 @@ pub struct RequestOptions {
     pub start: Option<Arc<Spec>>,
     /// What the caller has attached for the child.
     pub metadata: Metadata,
+    /// The [hash](kind_hash) of the kind in `start`, on its way to the child's node. It travels in [`Question::AskKind`].
+    #[serde(skip)]
+    pub kind: Option<u32>,
+    /// The run on this node that makes the call, if the call may start its child.
+    #[serde(skip)]
+    pub by: Option<RunId>,
+}
+
+/// Returns the short form in which a call names the kind that it is for.
+pub(super) fn kind_hash(kind: &Kind) -> u32 {
+    twox_hash::XxHash3_64::oneshot(kind.as_str().as_bytes()) as u32
+}
+
+impl RequestOptions {
+    /// Returns the hash of the kind that an on-demand call is for.
+    pub(super) fn kind(&self) -> Option<u32> {
+        self.kind.or_else(|| self.start.as_ref().map(|spec| kind_hash(&spec.kind)))
+    }
 }
 
 /// The number of a call. Each node numbers its calls in increasing order.
@@ -206,6 +224,23 @@ pub enum Question {
         /// The cost of those items.
         bytes: u32,
     },
+    /// Like `AskWith`, for an on-demand call. Only to peers with `Capability::KindChecks`.
+    AskKind {
+        /// The number of the call.
+        call: CallNo,
+        /// The child.
+        to: Target,
+        /// The remaining timeout, in milliseconds.
+        left_ms: u32,
+        /// The latest run that has replied to the caller's node.
+        seen: Option<RunMark>,
+        /// The request.
+        request: Request,
+        /// Its options.
+        options: RequestOptions,
+        /// See [`RequestOptions::kind`].
+        kind: u32,
+    },
 }
 
 impl Question {
@@ -214,7 +249,10 @@ impl Question {
         match self {
             Question::Ask { call, to, left_ms, seen, mut request } if request.options != RequestOptions::default() => {
                 let options = std::mem::take(&mut request.options);
-                Question::AskWith { call, to, left_ms, seen, request, options }
+                match options.kind {
+                    Some(kind) => Question::AskKind { call, to, left_ms, seen, request, options, kind },
+                    None => Question::AskWith { call, to, left_ms, seen, request, options },
+                }
             }
             other => other,
         }
@@ -223,6 +261,10 @@ impl Question {
     /// Reverses [`into_wire`](Self::into_wire).
     pub(super) fn into_received(self) -> Self {
         match self {
+            Question::AskKind { call, to, left_ms, seen, request, options, kind } => {
+                let options = RequestOptions { kind: Some(kind), ..options };
+                Question::AskWith { call, to, left_ms, seen, request, options }.into_received()
+            }
             Question::AskWith { call, to, left_ms, seen, request, mut options } => {
                 // No correct peer sends more, and inboxes do not count it.
                 if options.metadata.len() > METADATA_BYTES_MAX {
@@ -239,6 +281,7 @@ impl Question {
         match self {
             Question::Ask { to, .. }
             | Question::AskWith { to, .. }
+            | Question::AskKind { to, .. }
             | Question::Withdraw { to, .. }
             | Question::Again { to }
             | Question::GiveUp { to, .. }

@@ -246,7 +246,7 @@ impl<C, W> Calls<C, W> {
                 client.returning.remove(&to);
                 client.invite(conn, to, conns);
             }
-            Question::Anew | Question::Ping | Question::AskWith { .. } => {}
+            Question::Anew | Question::Ping | Question::AskWith { .. } | Question::AskKind { .. } => {}
         }
     }
 

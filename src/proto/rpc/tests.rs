@@ -83,7 +83,7 @@ impl Pair {
                 }
                 CallOutput::Outrun { epoch, .. } => self.outrun.push(epoch),
                 CallOutput::Failed { .. } => panic!("nobody is a client"),
-                CallOutput::Wake(_) | CallOutput::Check { .. } => {}
+                CallOutput::Wake(_) | CallOutput::Check { .. } | CallOutput::Awaited { .. } => {}
                 CallOutput::Close(conn) => panic!("{conn:?} breaks"),
             }
         }

@@ -11,7 +11,7 @@ use super::state::States;
 use super::sync::SyncState;
 use super::table::Table;
 use super::waiters::Waiters;
-use crate::error::{ApplyError, SpecError, StartError, Unavailable, WaitError};
+use crate::error::{ApplyError, DurabilityError, SpecError, StartError, StoreError, Unavailable, WaitError};
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::{Command, Reply, RequestId, Time};
@@ -71,7 +71,11 @@ impl ApiState {
 fn is_change(command: &Command) -> bool {
     matches!(
         command,
-        Command::Start { .. } | Command::Update { .. } | Command::Terminate { .. } | Command::Apply { .. }
+        Command::Start { .. }
+            | Command::Update { .. }
+            | Command::Terminate { .. }
+            | Command::Delete { .. }
+            | Command::Apply { .. }
     )
 }
 
@@ -143,6 +147,7 @@ impl Api<'_> {
             Command::Terminate { id, replicated, .. } => {
                 self.terminate_child(cx, request, ChildKey::new(id), replicated)
             }
+            Command::Delete { id, .. } => self.delete_child(cx, request, ChildKey::new(id)),
             Command::Apply { set, .. } => self.apply(cx, request, set),
             Command::WhichChildren { which, .. } => {
                 cx.reply(request, Reply::Children(self.listing().list(cx.now, which)))
@@ -276,6 +281,16 @@ impl Api<'_> {
         }
         self.waiters.add(request, &key);
         self.writer().remove(cx, &key, Some(Notice::Terminated { request, replicated }));
+    }
+
+    /// Carries out the first step of a delete, which is all of it without a store.
+    fn delete_child(&mut self, cx: &mut Context, request: RequestId, key: ChildKey) {
+        if !self.table.has_store() && self.roster.iter().any(|(_, member)| member.store.is_some()) {
+            let error =
+                StoreError::Config("only other members have the store, so delete the child through one of them".into());
+            return cx.reply(request, Reply::Terminated(Err(DurabilityError::NotApplied(error).into())));
+        }
+        self.terminate_child(cx, request, key, 0);
     }
 
     fn wait_until_running(&mut self, cx: &mut Context, request: RequestId, key: ChildKey) {

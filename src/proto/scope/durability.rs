@@ -1,7 +1,8 @@
 //! Keeps a scope and its store in step: sends the requests that `store` has queued, and acts on the answers. The rule numbers refer to
 //! `docs/internals/store.md`.
 //!
-//! `commands` holds a command until the store has been read, and its reply until the change is committed. `merge` takes rows from the
+//! `commands` holds a command until the store has been read, and its reply until the change is committed, and `deletions`
+//! adds the erasing of a state to that. `merge` takes rows from the
 //! store, and `compare` does that for all children. `backfill` stores what members without a store have changed. `session` renews the
 //! lease and changes locks, and `closing` ends it. `status` decides whether this node may use its store, and reports on it.
 
@@ -26,6 +27,7 @@ mod backfill;
 mod closing;
 mod commands;
 mod compare;
+mod deletions;
 mod merge;
 mod session;
 mod status;
@@ -35,12 +37,14 @@ use backfill::Backfill;
 use closing::Closing;
 use commands::Commands;
 use compare::Comparisons;
+use deletions::Deletions;
 use status::Status;
 
 /// See the module.
 #[derive(Debug)]
 pub(crate) struct DurabilityState {
     commands: Commands,
+    deletions: Deletions,
     applies: Applies,
     comparisons: Comparisons,
     backfill: Backfill,
@@ -54,6 +58,7 @@ impl DurabilityState {
     pub(super) fn new(setup: StoreSetup) -> Self {
         DurabilityState {
             commands: Commands::default(),
+            deletions: Deletions::default(),
             applies: Applies::default(),
             comparisons: Comparisons::default(),
             backfill: Backfill::new(),
@@ -114,7 +119,16 @@ impl Durability<'_> {
         let (store, state) = (&self.store, &self.state);
         let single =
             [&store.lease.channel, &store.journal.channel, &state.commands.channel, &state.comparisons.channel];
-        single.into_iter().chain(store.saves.channels())
+        single.into_iter().chain([&state.deletions.channel]).chain(store.saves.channels())
+    }
+
+    /// Restarts the timeout of a request that is making progress.
+    pub(crate) fn note_progress(&mut self, cx: &Context, ticket: u64) {
+        let (StoreState { lease, journal, saves, .. }, state) = (&mut *self.store, &mut *self.state);
+        let single =
+            [&mut lease.channel, &mut journal.channel, &mut state.commands.channel, &mut state.comparisons.channel];
+        let all = single.into_iter().chain([&mut state.deletions.channel]).chain(saves.channels_mut());
+        all.for_each(|channel| channel.note_progress(cx, ticket));
     }
 
     /// Moves this node's own changes of records into the journal.
@@ -133,15 +147,27 @@ impl Durability<'_> {
         self.advance_backfill(cx);
         self.collect_replies(cx);
         self.release_replies(cx);
-        self.store.saves.expire(cx, self.state.status.refusal());
+        self.advance_deletions(cx);
+        self.publish_loading_kinds(cx);
+        if let Some(refusal) = self.state.status.refusal() {
+            let findings = self.store.saves.refuse_all(cx, refusal);
+            self.runner().handle_findings(cx, findings);
+        }
     }
 
-    /// Handles the result of a request. One that has timed out before is ignored.
+    /// Handles the result of a request. One that has timed out before is ignored, unless it is a renewal.
     pub(crate) fn handle_result(&mut self, cx: &mut Context, ticket: u64, result: Result<Answer, StoreError>) {
         self.check_lease(cx);
         self.note_changes();
-        if self.store.lease.channel.awaits(ticket) {
+        if self.store.lease.channel.awaits(ticket) && !self.state.status.knows_id() {
+            self.handle_identity(cx, result);
+        } else if self.store.lease.channel.awaits(ticket) {
             self.handle_session(cx, result);
+        } else if let Some(late) = self.store.lease.take_late(cx.now, ticket, matches!(result, Ok(Answer::Renewed(_))))
+        {
+            self.handle_late_renewal(cx, late, result);
+        } else if self.state.deletions.channel.awaits(ticket) {
+            self.handle_erased(cx, result);
         } else if self.store.journal.channel.awaits(ticket) {
             self.handle_written(cx, result);
         } else if self.state.commands.channel.awaits(ticket) {
@@ -150,9 +176,7 @@ impl Durability<'_> {
             self.handle_snapshot(cx, result);
         } else {
             let findings = self.store.saves.handle(cx, self.table, ticket, result);
-            self.store.lease.note_token(findings.highest_token);
-            findings.over.iter().for_each(|key| self.store.journal.mark(key, None));
-            findings.superseded.iter().for_each(|key| self.runner().supersede(cx, key));
+            self.runner().handle_findings(cx, findings);
         }
         self.report_status(cx);
     }
@@ -160,6 +184,9 @@ impl Durability<'_> {
     pub(crate) fn handle_timer(&mut self, cx: &mut Context) {
         self.state.timer.take_if(|due| *due <= cx.now);
         let overdue: Vec<u64> = self.channels().filter_map(|channel| channel.overdue(cx.now)).collect();
+        if self.store.lease.channel.overdue(cx.now).is_some() {
+            self.store.lease.keep_late(cx);
+        }
         for ticket in overdue {
             self.handle_result(cx, ticket, Err(StoreError::Timeout));
         }
@@ -170,24 +197,36 @@ impl Durability<'_> {
     pub(crate) fn flush(&mut self, cx: &mut Context) {
         self.collect_replies(cx);
         self.release_replies(cx);
+        self.advance_deletions(cx);
         let may_send = self.state.status.refusal().is_none();
         if may_send {
             self.send_session(cx);
+        }
+        let session = self.session_deadline().filter(|_| may_send);
+        // Records must not reach a database that may turn out to be another than the cluster's.
+        let may_send = may_send && self.state.status.knows_id();
+        if may_send {
             self.send_reads(cx);
+            self.send_erasures(cx);
             self.store.journal.send(cx, self.table);
             self.send_snapshot(cx);
             self.store.saves.send(cx, self.table, self.store.lease.floor());
         }
         let (store, state) = (&self.store, &self.state);
         let requests = [
-            self.session_deadline(),
+            state.deletions.deadline(),
             state.commands.read_deadline(),
             store.journal.deadline(),
             state.comparisons.deadline(),
             store.saves.deadline(),
         ];
-        let others =
-            [store.lease.next_phase(), state.commands.expiry(&store.journal), state.applies.next_check(cx.now)];
+        let others = [
+            session,
+            store.lease.next_phase(),
+            state.commands.expiry(&store.journal),
+            state.deletions.expiry(),
+            state.applies.next_check(cx.now),
+        ];
         let due = requests.into_iter().filter(|_| may_send).chain(others).flatten().min().map(|due| due.max(cx.now));
         if let Some(due) = due.filter(|due| state.timer.is_none_or(|set| *due < set)) {
             self.state.timer = Some(due);

@@ -58,6 +58,13 @@ impl Owners<'_> {
         self.roster.eligible_others(spec).any(|instance| !decliners.contains(instance))
     }
 
+    /// Returns the first other member in placement order that may own this version of a child, and whose loads and saves work.
+    pub(super) fn next_with_store(self, key: &ChildKey, spec: &Spec, version: Dot) -> Option<InstanceId> {
+        let decliners = self.table.decliners(key, version);
+        let working = self.roster.others().filter(|(_, it)| it.is_store_working() && it.is_eligible(spec));
+        rendezvous::owner_among(key.hash(), working.map(|(id, it)| (&it.candidate, id)), |id| !decliners.contains(id))
+    }
+
     /// Returns the other members that are most likely to own an id, whatever its kind.
     pub(super) fn likely(self, key: &ChildKey, count: usize) -> Vec<InstanceId> {
         let mut order = rendezvous::order(key.hash(), self.roster.others().map(|(id, it)| (&it.candidate, id)));

@@ -10,15 +10,18 @@ use crate::proto::crdt::{Capabilities, ChildKey, MemberRecord, Owned, OwnedKey, 
 use crate::proto::placement::Candidate;
 use crate::proto::wire::ScopeMessage;
 use crate::proto::{Identity, InstanceId, Rule, ScopeId};
-use crate::spec::{ChildSpec, Encoding, Spec};
+use crate::spec::{ChildSpec, Encoding, Kind, Spec};
 use crate::status::{Event, MemberInfo};
 
 mod assumed;
 mod departures;
+mod kinds;
 mod member;
 mod succession;
 
 use departures::Departures;
+use kinds::Kinds;
+pub use kinds::OtherKinds;
 pub(crate) use member::{Member, by_name, encoding_of, is_staying};
 use succession::Succession;
 
@@ -59,6 +62,7 @@ pub(crate) struct Roster {
     reserve: Candidates,
     succession: Succession,
     departures: Departures,
+    kinds: Kinds,
     /// Whether any member has changed since the last [`refresh`](Self::refresh).
     has_changed: bool,
     /// Members that may own other children than before.
@@ -80,6 +84,7 @@ impl Roster {
             reserve: Candidates::default(),
             succession: Succession::default(),
             departures: Departures::default(),
+            kinds: Kinds::default(),
             has_changed: false,
             dirty_members: BTreeSet::new(),
             dirty_names: BTreeSet::new(),
@@ -95,7 +100,7 @@ impl Roster {
         self.members.iter().map(|(instance, member)| (*instance, member))
     }
 
-    pub(super) fn others(&self) -> impl Iterator<Item = (InstanceId, &Member)> {
+    pub(super) fn others(&self) -> impl Iterator<Item = (InstanceId, &Member)> + Clone {
         self.iter().filter(|(instance, _)| *instance != self.me)
     }
 
@@ -116,6 +121,10 @@ impl Roster {
     /// Returns a spec as it is replicated, in that encoding.
     pub(super) fn desired_spec(&self, spec: ChildSpec) -> Arc<Spec> {
         Arc::new(spec.desired(self.encoding()))
+    }
+
+    pub(crate) fn kinds(&self) -> &Kinds {
+        &self.kinds
     }
 
     /// Whether a leaving member is draining only some of its children so far.
@@ -196,6 +205,12 @@ impl Roster {
         }
     }
 
+    /// Publishes the kinds of which a run has loaded here.
+    pub(super) fn publish_loading(&mut self, cx: &mut Context, table: &mut Table, kinds: &BTreeSet<Kind>) {
+        self.kinds.add_loading(kinds.iter());
+        self.change_me(cx, table, |record| record.set_loading_kinds(|kind| kinds.contains(kind)));
+    }
+
     /// Writes this node's member record, and publishes it.
     pub(super) fn write_me(&mut self, cx: &mut Context, table: &mut Table, record: MemberRecord) {
         let key = OwnedKey::member(self.me);
@@ -242,9 +257,10 @@ impl Roster {
         if old.is_none() && instance != self.me {
             cx.event(self.scope, Event::MemberUp(member.info(instance)));
         }
+        self.kinds.add_loading(new.loading_kinds());
+        let runs_other_children = self.get(instance).is_some_and(|old| !old.runs_the_same_as(&member));
         let old = self.members.insert(instance, member).map(|old| old.record);
         self.succession.update(instance, old.as_deref(), Some(new));
-        let runs_other_children = old.as_ref().is_some_and(|old| old.kinds != new.kinds || old.labels != new.labels);
         if let Some(old) = old.filter(|old| old.name != new.name) {
             self.remove_name(instance, &old.name);
         }
@@ -299,6 +315,7 @@ impl Roster {
         }
         self.resolve_names(cx);
         self.resolve_places(cx);
+        self.kinds.compare_types(self.members.values());
         self.has_changed = false;
         Some(std::mem::take(&mut self.dirty_members))
     }

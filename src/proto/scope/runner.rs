@@ -24,10 +24,12 @@ mod ask_queue;
 mod asking;
 mod claims;
 mod declines;
+mod fitness;
 mod idle;
 mod leaving;
 mod limits;
 mod operator;
+mod paced_stops;
 mod prepare;
 mod progress;
 mod reconcile;
@@ -43,9 +45,10 @@ use argument_check::ArgumentChecks;
 use ask_queue::AskQueue;
 use claims::DelayedClaims;
 use declines::Declines;
-use idle::IdleReports;
+use fitness::Fitness;
 use limits::Limits;
 use operator::UnplacedSince;
+use paced_stops::PacedStops;
 use prepare::Preparations;
 use progress::Progress;
 use start_slots::SlotQueues;
@@ -64,8 +67,9 @@ pub(crate) struct RunnerState {
     argument_checks: ArgumentChecks,
     preparations: Preparations,
     delayed_claims: DelayedClaims,
+    fitness: Fitness,
     declines: Declines,
-    idle_reports: IdleReports,
+    paced_stops: PacedStops,
     limits: Limits,
     unplaced_since: UnplacedSince,
     /// The position in the table at which the audit continues.
@@ -77,9 +81,9 @@ impl RunnerState {
         RunnerState { limits: Limits::new(on_demand_max), ..RunnerState::default() }
     }
 
-    /// Returns how many on-demand children of a kind have to be stopped to make room.
+    /// Returns how many on-demand children of a kind are to be stopped now to make room.
     pub(crate) fn excess(&self, kind: &Kind) -> usize {
-        self.limits.excess(kind)
+        self.limits.excess(kind).min(self.paced_stops.evictions_max(kind))
     }
 
     /// Returns the child of a run, if the run belongs to this scope.
@@ -112,14 +116,14 @@ impl RunnerState {
         self.slot_queues.has(attempt)
     }
 
-    /// The number of kinds that this node can't start although other members can.
+    /// The number of kinds that this node can't run although other members can.
     pub(super) fn broken_kinds_len(&self) -> usize {
-        self.declines.broken_len()
+        self.fitness.broken_len()
     }
 
     /// Whether this node may own children that it leaves on other members for now.
     pub(super) fn has_deferred(&self, roster: &Roster) -> bool {
-        roster.has_staged_leave() || self.declines.has_deferred()
+        roster.has_staged_leave() || self.fitness.has_deferred()
     }
 }
 

@@ -1,19 +1,24 @@
 //! What this node has asked of its store, and what it has been granted: its lease, its locks, its unstored changes and the loads and saves
 //! of its runs. The runner makes requests here; `durability` sends them and acts on the answers.
 
+use std::collections::BTreeSet;
+
 use crate::proto::store::StoreSetup;
+use crate::spec::Kind;
 
 mod channel;
+mod health;
 mod journal;
 mod lease;
 mod locks;
 mod saves;
 
 pub(super) use channel::{Channel, REQUEST_TIMEOUT, unexpected};
+pub(super) use health::Health;
 pub(super) use journal::Journal;
 pub(super) use lease::Lease;
 pub(super) use locks::Locks;
-pub(super) use saves::{Action, Saves};
+pub(super) use saves::{Action, Findings, Saves};
 
 /// See the module.
 #[derive(Debug)]
@@ -22,6 +27,8 @@ pub(crate) struct StoreState {
     pub(super) locks: Locks,
     pub(super) journal: Journal,
     pub(super) saves: Saves,
+    /// The kinds of which a run has asked to load here.
+    pub(super) loading_kinds: BTreeSet<Kind>,
 }
 
 impl StoreState {
@@ -31,6 +38,7 @@ impl StoreState {
             locks: Locks::default(),
             journal: Journal::default(),
             saves: Saves::new(setup.lease),
+            loading_kinds: BTreeSet::new(),
         }
     }
 }

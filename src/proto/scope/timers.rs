@@ -52,6 +52,7 @@ impl Scope {
             ScopeTimer::Inquiry(key, token) => self.api().retry_inquiry(cx, &key, token),
             ScopeTimer::Apply => self.api().continue_applies(cx),
             ScopeTimer::Limit(kind) => self.runner().check_limit(cx, &kind),
+            ScopeTimer::Stops => self.runner().check_stops(cx),
             ScopeTimer::Store => self.durability().into_iter().for_each(|mut it| it.handle_timer(cx)),
         }
     }

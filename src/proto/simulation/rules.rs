@@ -382,6 +382,26 @@ pub enum Rule {
     RefusalOutlastsResets,
     /// A caller that was welcomed may finish its handshake with a key that has been removed since. Its connection is drained at once.
     HandshakesKeepTheirKeys,
+    /// A request to the store does not time out while it makes progress.
+    ProgressIsNoTimeout,
+    /// The answer to a renewal extends the lease even if the next renewal has been sent meanwhile.
+    LateRenewalsCount,
+    /// A run that has loaded is stopped for a move or a leave only when its node can save.
+    MovesAwaitStore,
+    /// Only a few runs that may save are stopped at a time.
+    SavingStopsArePaced,
+    /// The shutdown timeout of a run that haulout has chosen to stop does not run while it saves.
+    StopsAwaitSaves,
+    /// A node whose loads and saves fail while another's work declines the children that use the store.
+    StoreFailuresAreDeclined,
+    /// A child that backs off does not count towards `on_demand_max`.
+    FailedChildrenTakeNoRoom,
+    /// A child that another child waits for may start beyond `on_demand_max`.
+    AwaitedStartsExceedLimit,
+    /// An on-demand call reaches neither a child nor a saved state of another type.
+    KindsDoNotMix,
+    /// A delete ends the child once more after it has erased the state, which a new run may have loaded meanwhile.
+    DeletesEndLaterRuns,
 }
 }
 

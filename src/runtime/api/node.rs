@@ -330,6 +330,7 @@ impl Node {
     /// # Errors
     /// - [`LeaveError::StillRunning`] if children did not end after being aborted. The node remains in the cluster, draining.
     /// - [`LeaveError::StatesLost`] if `leave_timeout` expired during a state transfer. The node has left.
+    /// - [`LeaveError::SavesUnfinished`] if children ended before the store had committed their last save. The node has left.
     ///
     /// State that no node takes over, or whose transfer stalls, is logged and counted as lost but is not an error.
     #[doc(alias = "drain", alias = "shutdown")]

@@ -1,5 +1,6 @@
 //! Joining a scope: the kinds that this node can run there, its start-up children, and its placement settings.
 
+use std::any::TypeId;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::future::Future;
@@ -25,6 +26,8 @@ pub struct ScopeBuilder {
     node: Node,
     setup: ScopeSetup,
     runners: BTreeMap<Kind, Runner>,
+    /// The kinds of each type of child or closure.
+    types: BTreeMap<TypeId, Vec<Kind>>,
     store: Option<Store>,
     error: Option<JoinScopeError>,
 }
@@ -46,6 +49,7 @@ impl ScopeBuilder {
         let setup = ScopeSetup {
             name,
             kinds: Vec::new(),
+            types: Vec::new(),
             weight: 100,
             labels: Vec::new(),
             version: String::new(),
@@ -53,7 +57,7 @@ impl ScopeBuilder {
             members_min: 1,
             on_demand_max: Vec::new(),
         };
-        ScopeBuilder { node, setup, runners: BTreeMap::new(), store: None, error: None }
+        ScopeBuilder { node, setup, runners: BTreeMap::new(), types: BTreeMap::new(), store: None, error: None }
     }
 
     /// Registers a typed kind, so that this node can run children of type `C`. This includes children that were started under one of its
@@ -131,15 +135,16 @@ impl ScopeBuilder {
         F: Fn(ChildContext, Bytes) -> Fut + Send + Sync + 'static,
         Fut: Future<Output = Result<(), BoxError>> + Send + 'static,
     {
-        self.register(kind.as_ref(), kinds::closure(run))
+        self.register::<F>(kind.as_ref(), kinds::closure(run))
     }
 
     fn register_typed<C: Child>(self, runner: Runner) -> Self {
         let former = C::FORMER_KINDS.iter();
-        former.fold(self.register(C::KIND, runner.clone()), |scope, kind| scope.register(kind, runner.clone()))
+        former
+            .fold(self.register::<C>(C::KIND, runner.clone()), |scope, kind| scope.register::<C>(kind, runner.clone()))
     }
 
-    fn register(mut self, kind: &str, runner: Runner) -> Self {
+    fn register<T: 'static>(mut self, kind: &str, runner: Runner) -> Self {
         match Kind::new(kind) {
             Err(error) => self.fail(error.into()),
             Ok(kind) if self.runners.contains_key(&kind) => {
@@ -147,6 +152,7 @@ impl ScopeBuilder {
             }
             Ok(kind) => {
                 self.setup.kinds.push(kind.clone());
+                self.types.entry(TypeId::of::<T>()).or_default().push(kind.clone());
                 self.runners.insert(kind, runner);
             }
         }
@@ -285,10 +291,11 @@ impl ScopeBuilder {
     /// # Errors
     /// [`JoinScopeError`]. Nothing was changed.
     pub async fn join(self) -> Result<Supervisor, JoinScopeError> {
-        let ScopeBuilder { node, setup, runners, store, error } = self;
+        let ScopeBuilder { node, mut setup, runners, types, store, error } = self;
         if let Some(error) = error {
             return Err(error);
         }
+        setup.types = types.into_values().collect();
         let name = setup.name.clone();
         let (events, first_events) = broadcast::channel(EVENTS_KEPT);
         let (members, members_seen) = watch::channel(Vec::new());

@@ -177,13 +177,44 @@ impl Supervisor {
     /// }
     /// # }
     /// ```
-    #[doc(alias = "stop_child", alias = "delete_child")]
+    #[doc(alias = "stop_child")]
     pub fn terminate_child<I>(&self, id: I) -> TerminateChild
     where
         I: TryInto<ChildId>,
         SpecError: From<I::Error>,
     {
         TerminateChild { supervisor: self.clone(), id: id.try_into().map_err(SpecError::from), replicated: 0 }
+    }
+
+    /// Terminates a child and deletes its [saved state](crate::ChildContext::save), whether it is running, idle, stopping or moving.
+    ///
+    /// When this returns `Ok`, the state is gone and no earlier run can save it again, although such a run may still be stopping. It is
+    /// no error if there is neither a child nor a state. The next start or on-demand call begins without state. Without a store, this only
+    /// terminates the child. It costs about five round trips to the store, which concurrent deletes share.
+    ///
+    /// # Errors
+    /// [`TerminateError::Store`] if the store fails. With `NotApplied`, nothing was changed. With `NotDurable`, the child is terminated
+    /// and its state may still be there, so call this again. [`TerminateError::Spec`] if the id is empty or too long.
+    ///
+    /// # Example
+    /// ```no_run
+    /// # async fn example(supervisor: haulout::Supervisor) -> Result<(), haulout::TerminateError> {
+    /// supervisor.delete_child("cart/42").await?;
+    /// # Ok(()) }
+    /// ```
+    #[doc(alias = "purge", alias = "erase", alias = "destroy")]
+    pub async fn delete_child<I>(&self, id: I) -> Result<(), TerminateError>
+    where
+        I: TryInto<ChildId>,
+        SpecError: From<I::Error>,
+    {
+        let id = id.try_into().map_err(SpecError::from);
+        consume_budget().await;
+        match self.inner.node.call(Command::Delete { scope: self.inner.scope, id: id? }, None).await? {
+            Reply::Terminated(Err(TerminateError::NotFound)) => Ok(()),
+            Reply::Terminated(result) => result,
+            other => Err(unexpected(other).into()),
+        }
     }
 
     /// Lists the children known to this node, sorted by id.

@@ -50,6 +50,16 @@ impl Polls {
         poll()
     }
 
+    /// Returns the run that this thread is polling.
+    pub(crate) fn current(self: &Arc<Self>) -> Option<RunId> {
+        let find = |local: &RefCell<Vec<(Weak<Polls>, Arc<Thread>)>>| {
+            let local = local.try_borrow().ok()?;
+            let (_, thread) = local.iter().find(|(polls, _)| polls.as_ptr() == Arc::as_ptr(self))?;
+            (thread.turn.load(Ordering::Relaxed) % 2 == 1).then(|| RunId(thread.run.load(Ordering::Relaxed)))
+        };
+        LOCAL.try_with(find).ok()?
+    }
+
     /// Returns `None` while this thread exits.
     fn begin(self: &Arc<Self>, run: RunId) -> Option<Poll> {
         let thread = LOCAL.try_with(|local| self.thread(&mut local.borrow_mut())).ok()?;
@@ -101,6 +111,10 @@ struct Seen {
 }
 
 impl Threads {
+    pub(crate) fn new(polls: Arc<Polls>) -> Self {
+        Threads { polls, ..Threads::default() }
+    }
+
     pub(crate) fn polls(&self) -> Arc<Polls> {
         self.polls.clone()
     }

@@ -505,7 +505,7 @@ impl ChildContext {
     /// Returns a handle whose calls start another child of this scope if there is none. See
     /// [`Supervisor::on_demand`](crate::Supervisor::on_demand).
     pub fn on_demand(&self, spec: ChildSpec) -> ChildRef {
-        Access::of_node(self.dispatcher(), self.scope_id()).on_demand(spec)
+        Access { run: Some(self.inner.run), ..Access::of_node(self.dispatcher(), self.scope_id()) }.on_demand(spec)
     }
 
     /// Runs the child's `init` and records its calls as dependencies.
@@ -513,15 +513,22 @@ impl ChildContext {
         self.inner.start_info.services.dispatcher.in_init(self.inner.run, init)
     }
 
+    pub(crate) fn set_abort_at(&self, abort_at: Option<Time>) {
+        self.inner.signal.set_abort_at(abort_at);
+    }
+
     pub(crate) fn scope_id(&self) -> ScopeId {
         ScopeId::of(self.scope())
     }
 
-    /// Opens the inbox of this run and returns its reader, or `None` if the run has ended.
-    pub(crate) fn open_inbox(&self, to: Target, run: RunMark) -> Option<InboxReader> {
+    /// Opens the inbox of this run and returns its reader, or `None` if the run has ended. The first call names the run's kind.
+    pub(crate) fn open_inbox(&self, to: Target, run: RunMark, kind: Option<&Kind>) -> Option<InboxReader> {
         let reader = self.inner.signal.open_inbox(to, run)?;
         let dispatcher = &self.inner.start_info.services.dispatcher;
-        dispatcher.with(|calls, now| calls.open_inbox(now, reader.to.clone(), run));
+        dispatcher.with(|calls, now| {
+            calls.open_inbox(now, reader.to.clone(), run);
+            kind.into_iter().for_each(|kind| calls.set_kind(&reader.to, kind));
+        });
         Some(reader)
     }
 

@@ -134,6 +134,12 @@ impl StopSignal {
         }
     }
 
+    /// Changes the deadline in the notice of a signal that was raised.
+    pub(crate) fn set_abort_at(&self, abort_at: Option<Time>) {
+        let mut inner = self.inner();
+        inner.extras.iter_mut().flat_map(|extras| &mut extras.notice).for_each(|notice| notice.abort_at = abort_at);
+    }
+
     /// Stores the run's task, or aborts it if the abort came first.
     pub(crate) fn spawned(&self, task: AbortHandle) {
         let mut inner = self.inner();

@@ -91,7 +91,7 @@ impl Tasks {
         reports: mpsc::UnboundedSender<(RunId, ChildEvent)>,
         start_timeout: Duration,
     ) -> Self {
-        let threads = Threads::default();
+        let threads = Threads::new(dispatcher.polls.clone());
         let services = Arc::new(NodeServices {
             clock,
             node,
@@ -238,6 +238,15 @@ impl Tasks {
         };
         let old_deadline = std::mem::replace(deadline, new_deadline);
         self.replace_deadline(run, old_deadline, new_deadline);
+    }
+
+    /// Replaces the time at which a stopping run is aborted, unless it has been already.
+    pub(crate) fn set_stop_deadline(&mut self, run: RunId, abort_at: Option<Time>) {
+        let stopping = self.runs.get_mut(run).filter(|run| run.ctx.stop_level() == StopLevel::Stop);
+        let Some(Run { ctx, phase: Phase::Stopping, deadline, .. }) = stopping else { return };
+        ctx.set_abort_at(abort_at);
+        let old_deadline = std::mem::replace(deadline, abort_at);
+        self.replace_deadline(run, old_deadline, abort_at);
     }
 
     /// Returns the child of a run.

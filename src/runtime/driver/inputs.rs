@@ -52,8 +52,8 @@ impl Driver {
             self.node.write().handle_stream(now, conn, StreamEvent::Closed);
         }
         let mut taken = self.take_datagrams() + self.take_reports(now);
-        while let Ok((scope, ticket, result)) = self.stores.results.try_recv() {
-            self.node.write().handle_store(self.clock.now(), scope, ticket, result);
+        while let Ok(result) = self.stores.results.try_recv() {
+            result.pass_to(&mut self.node.write(), self.clock.now());
             taken += 1;
         }
         // A request may list every child and a frame may hold a thousand messages. Both are bounded by time, so that probes do not wait for

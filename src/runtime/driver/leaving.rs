@@ -41,7 +41,9 @@ impl Driver {
 
     pub(super) fn on_own_leave(&mut self, now: Time, reply: Reply) {
         match reply {
-            Reply::Left(Ok(()) | Err(LeaveError::StatesLost { .. })) => return self.exit.left = true,
+            Reply::Left(result) if result.as_ref().err().is_none_or(LeaveError::has_left) => {
+                return self.exit.left = true;
+            }
             Reply::Left(Err(LeaveError::StillRunning { children })) => {
                 line!(
                     NODE,

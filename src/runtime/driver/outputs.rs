@@ -106,6 +106,9 @@ impl Driver {
             Output::Evict { scope, kind } => self.evict(now, scope, &kind),
             Output::ReadArguments { scope, run, spec } => self.read_arguments(scope, run, spec),
             Output::StopChild { run, shutdown, reason } => self.stop_child(now, run, shutdown, reason),
+            Output::SetShutdownTimeout { run, timeout } => {
+                self.tasks.set_stop_deadline(run, timeout.map(|it| now + it))
+            }
             Output::RevokeChild { run } => self.tasks.revoke(now, run),
             Output::Lease { scope, until } => self.stores.lease(scope).into_iter().for_each(|lease| lease.set(until)),
             Output::Store(request) => self.stores.submit(*request),
@@ -118,6 +121,8 @@ impl Driver {
                 if let Some(parts) = self.scopes.get(&scope) {
                     let members = self.node.read().members(scope);
                     parts.members.replace(members);
+                    let kinds = self.node.read().other_kinds(scope);
+                    self.dispatcher.with(|calls, _| calls.set_other_kinds(scope, kinds));
                 }
             }
             Output::Standing(standing) => self.observers.set_standing(standing),
@@ -206,7 +211,7 @@ impl Driver {
         let Some(pending) = self.pending.remove(request) else { return };
         pending.note.into_iter().for_each(|note| self.record_command(*note, Some(&reply)));
         match (&reply, pending.joining) {
-            (Reply::Left(Ok(()) | Err(LeaveError::StatesLost { .. })), _) => {
+            (Reply::Left(result), _) if result.as_ref().err().is_none_or(LeaveError::has_left) => {
                 self.exit.left = true;
                 return self.exit.leave_replies.push(pending.reply, reply);
             }

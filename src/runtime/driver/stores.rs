@@ -6,15 +6,24 @@ use std::sync::Arc;
 use tokio::sync::mpsc;
 
 use crate::error::StoreError;
-use crate::proto::ScopeId;
 use crate::proto::store::{Answer, StoreRequest};
+use crate::proto::{Node, ScopeId, Time};
 use crate::runtime::child::store_use::SharedLease;
 use crate::runtime::clock::Clock;
 use crate::runtime::observe::histogram::{Durations, Histogram};
 use crate::runtime::store::{Job, SavedStates, ScopeName, Store};
 
-/// The result of the request with this ticket.
-pub(super) type StoreResult = (ScopeId, u64, Result<Answer, StoreError>);
+/// The result of the request with this ticket, or `None` to say that it is making progress.
+pub(super) struct StoreResult(ScopeId, u64, Option<Result<Answer, StoreError>>);
+
+impl StoreResult {
+    pub(super) fn pass_to(self, node: &mut Node, now: Time) {
+        match self {
+            StoreResult(scope, ticket, Some(result)) => node.handle_store(now, scope, ticket, result),
+            StoreResult(scope, ticket, None) => node.handle_store_progress(now, scope, ticket),
+        }
+    }
+}
 
 struct ScopeStore {
     store: Store,
@@ -66,8 +75,10 @@ impl Stores {
         let done = Box::new(move |result| {
             durations.record(clock.now().since(began));
             // Fails only if the node is gone.
-            drop(sender.send((scope, ticket, result)));
+            drop(sender.send(StoreResult(scope, ticket, Some(result))));
         });
-        store.submit(Job { scope: name.clone(), operation, timeout, progress: Box::new(|| {}), done });
+        let sender = self.sender.clone();
+        let progress = Box::new(move || drop(sender.send(StoreResult(scope, ticket, None))));
+        store.submit(Job { scope: name.clone(), operation, timeout, progress, done });
     }
 }

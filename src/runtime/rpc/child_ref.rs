@@ -14,9 +14,9 @@ use super::gateway::Gateway;
 use super::in_flight::PreparedCall;
 use super::request::{self, Request};
 use crate::error::{CallError, InDoubt, SpecError, Undelivered};
-use crate::proto::ScopeId;
 use crate::proto::rpc::{self, RequestName, RequestOptions, Target};
 use crate::proto::wire::values::to_plain;
+use crate::proto::{RunId, ScopeId};
 use crate::runtime::api::supervisor::BoxCall;
 use crate::spec::{ChildId, ChildSpec, Spec};
 
@@ -44,11 +44,13 @@ pub(in crate::runtime) struct Access {
     pub(in crate::runtime) scope: ScopeId,
     /// Set for a client.
     pub(in crate::runtime) gateway: Option<Arc<Gateway>>,
+    /// The run from whose context the handles come.
+    pub(in crate::runtime) run: Option<RunId>,
 }
 
 impl Access {
     pub(in crate::runtime) fn of_node(dispatcher: &Arc<Dispatcher>, scope: ScopeId) -> Self {
-        Access { dispatcher: dispatcher.clone(), scope, gateway: None }
+        Access { dispatcher: dispatcher.clone(), scope, gateway: None, run: None }
     }
 
     pub(in crate::runtime) fn child<I>(self, id: I) -> ChildRef
@@ -160,8 +162,8 @@ impl ChildRef {
         }
         let request = body.map_err(|why| Undelivered::Unwritable(why.into())).and_then(|body| {
             let name = RequestName::new(name).ok_or(Undelivered::Name { bytes: name.len() })?;
-            let start = self.handle.as_ref().ok().and_then(|handle| handle.start.clone());
-            Ok(rpc::Request { name, body, wants_reply, options: RequestOptions { start, ..RequestOptions::default() } })
+            let options = self.handle.as_ref().map(|handle| handle.options()).unwrap_or_default();
+            Ok(rpc::Request { name, body, wants_reply, options })
         });
         PreparedCall { handle: self.handle.clone(), request, within: CALL_TIMEOUT, is_idempotent: false }
     }
@@ -174,6 +176,12 @@ impl fmt::Debug for ChildRef {
 }
 
 impl ChildHandle {
+    fn options(&self) -> RequestOptions {
+        let Some(start) = self.start.clone() else { return RequestOptions::default() };
+        let by = self.access.dispatcher.polls.current().or(self.access.run);
+        RequestOptions { start: Some(start), by, ..RequestOptions::default() }
+    }
+
     /// Adds the reason why the child was not reached, if it is known.
     pub(super) fn explain(&self, error: CallError) -> CallError {
         match self.access.gateway.as_ref().and_then(|gateway| gateway.outage()) {

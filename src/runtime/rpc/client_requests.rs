@@ -75,6 +75,18 @@ impl Request for ChangeBy {
     type Reply = Changed;
 }
 
+/// Terminates a child and deletes its state, for the operator with this name if there is one.
+#[derive(Serialize, Deserialize)]
+pub(in crate::runtime) struct Delete {
+    pub(in crate::runtime) id: ChildId,
+    pub(in crate::runtime) by: Option<Arc<str>>,
+}
+
+impl Request for Delete {
+    const NAME: &'static str = "delete";
+    type Reply = Changed;
+}
+
 /// Requests one page of a listing.
 #[derive(Serialize, Deserialize)]
 pub(in crate::runtime) struct List {

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
 
-use super::client_requests::{self, Change, ChangeBy, Changed, List, Listed, Watch};
+use super::client_requests::{self, Change, ChangeBy, Changed, Delete, List, Listed, Watch};
 use super::dispatcher::Dispatcher;
 use super::request::{self, Request};
 use crate::error::{DurabilityError, NOT_DURABLE, StartError, TerminateError, Unavailable, UpdateError};
@@ -149,6 +149,10 @@ async fn run(
             let ChangeBy { change: asked, by } = read(request)?;
             request::write(&change(dispatcher, scope, asked, by).await?)
         }
+        Ok(Delete::NAME) => {
+            let Delete { id, by } = read(request)?;
+            request::write(&carry_out(dispatcher, Command::Delete { scope, id }, by.unwrap_or(client)).await?)
+        }
         Ok(List::NAME) => request::write(&list(dispatcher, scope, read(request)?).await?),
         Ok(Watch::NAME) => {
             let Watch { id, known } = read(request)?;
@@ -187,6 +191,10 @@ async fn change(dispatcher: &Dispatcher, scope: ScopeId, change: Change, by: Arc
         Change::Update(id, spec) => Command::Update { scope, spec: checked(id, spec.into())?, replicated: 0 },
         Change::Terminate(id) => Command::Terminate { scope, id, replicated: 0 },
     };
+    carry_out(dispatcher, command, by).await
+}
+
+async fn carry_out(dispatcher: &Dispatcher, command: Command, by: Arc<str>) -> Result<Changed, Failure> {
     match dispatcher.command_by(command, None, Some(by)).await? {
         Reply::Started(Ok(is_new)) | Reply::Updated(Ok(is_new)) => Ok(Changed::Done { is_new }),
         Reply::Terminated(Ok(())) => Ok(Changed::Done { is_new: true }),

@@ -17,14 +17,15 @@ use super::outcomes::Outcomes;
 use super::timers::Timers;
 use crate::error::{CallError, Unavailable, Undelivered};
 use crate::proto::rpc::{Answer, BODY_BYTES_MAX, CallOutput, Calls, MarkState, RunMark, Target};
-use crate::proto::{Command, Epoch, InstanceId, Node, Reply, RequestId, Rules, Stats, Time};
+use crate::proto::{Command, Epoch, InstanceId, Node, Reply, RequestId, Rules, RunId, Stats, Time};
 use crate::runtime::api::node::{LoopRequest, answer_or_cancel, unexpected};
+use crate::runtime::child::blocking::Polls;
 use crate::runtime::clock::Clock;
 use crate::runtime::driver::LoopAccess;
 use crate::runtime::driver::shared_state::StateView;
 use crate::runtime::observe::histogram::Durations;
 use crate::spec::Spec;
-use crate::status::ChildStatus;
+use crate::status::{ChildStatus, NotRunning};
 
 /// Where the result of a call goes.
 pub(super) type Caller = oneshot::Sender<Result<Bytes, CallError>>;
@@ -55,6 +56,8 @@ pub(crate) struct Dispatcher {
     pub(super) dead_connections: AtomicU64,
     /// The size limit of the requests and replies that are sent from here.
     pub(super) body_bytes_max: usize,
+    /// Knows which run of this node a thread is polling.
+    pub(in crate::runtime) polls: Arc<Polls>,
     /// In a client, the destination of every request.
     gateway: Option<InstanceId>,
 }
@@ -91,6 +94,7 @@ impl Dispatcher {
             allowed_until: AtomicU64::new(u64::MAX),
             dead_connections: AtomicU64::new(0),
             body_bytes_max,
+            polls: Arc::default(),
             gateway: None,
         }
     }
@@ -168,7 +172,8 @@ impl Dispatcher {
             CallOutput::Wake(waker) => waker.wake(),
             // Fails only if the caller is gone.
             CallOutput::Ended { caller, result } => drop(caller.send(result)),
-            CallOutput::Seek { to, not, pause, start } => self.seek(to, not, pause, start),
+            CallOutput::Seek { to, not, pause, start, by } => self.seek(to, (not, pause), start, by),
+            CallOutput::Awaited { to, by } => drop(self.send_to_loop(LoopRequest::Dependency(by, to))),
             CallOutput::Dial(host) => {
                 if !self.send_to_loop(LoopRequest::Dial(host)) {
                     self.with(|calls, now| calls.unreachable(now, host));
@@ -190,12 +195,19 @@ impl Dispatcher {
     }
 
     /// Looks up the node of a child: immediately if it is known, otherwise in a task.
-    fn seek(self: &Arc<Self>, to: Target, not: Option<Epoch>, pause: Duration, start: Option<Arc<Spec>>) {
+    fn seek(
+        self: &Arc<Self>,
+        to: Target,
+        (not, pause): (Option<Epoch>, Duration),
+        start: Option<Arc<Spec>>,
+        by: Option<RunId>,
+    ) {
         if pause.is_zero()
             && let Some(found) = self.lookup(&to, not, start.is_some())
         {
             return self.found(&to, found);
         }
+        by.into_iter().for_each(|by| _ = self.send_to_loop(LoopRequest::Dependency(by, to.clone())));
         let dispatcher = self.clone();
         self.user.spawn(async move {
             if !pause.is_zero() {
@@ -286,15 +298,24 @@ impl Dispatcher {
         }
     }
 
-    /// Replaces `NotReached` with the reason why the child is not running, if there is one.
+    /// Replaces a timeout with the reason why the child is not running or is held up by the store, if there is one.
     pub(super) fn explain(&self, to: &Target, error: CallError) -> CallError {
-        if error != CallError::Undelivered(Undelivered::NotReached) {
+        let CallError::Undelivered(timeout @ (Undelivered::NotReached | Undelivered::NoInbox | Undelivered::NotTaken)) =
+            &error
+        else {
             return error;
-        }
-        match self.view.peek(|node| node.why_not_running(to.scope(), to.id())) {
-            Some(Ok(Some(why))) => Undelivered::NotRunning(why).into(),
-            _ => error,
-        }
+        };
+        let explain = |node: &Node| {
+            let fits =
+                |why: &NotRunning| *timeout == Undelivered::NotReached || matches!(why, NotRunning::StoreBlocks(_));
+            node.why_not_running(to.scope(), to.id()).ok()?.filter(fits).or_else(|| {
+                let node = node.store_fails_for(to.scope(), to.id())?;
+                Some(NotRunning::StoreBlocks(
+                    format!("it waits for the store on {node}, whose loads and saves fail").into(),
+                ))
+            })
+        };
+        self.view.peek(explain).flatten().map_or(error, |why| Undelivered::NotRunning(why).into())
     }
 
     /// Reads the node's state machine, through the protocol loop if that holds the lock. Returns `None` if the node is gone.

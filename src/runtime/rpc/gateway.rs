@@ -46,7 +46,7 @@ impl Gateway {
     }
 
     pub(in crate::runtime) fn access(self: &Arc<Self>, scope: ScopeId) -> Access {
-        Access { dispatcher: self.dispatcher.clone(), scope, gateway: Some(self.clone()) }
+        Access { dispatcher: self.dispatcher.clone(), scope, gateway: Some(self.clone()), run: None }
     }
 
     pub(super) fn outage(&self) -> Option<Arc<str>> {

@@ -126,16 +126,17 @@ impl Inbox {
     async fn open(&self) -> Option<InboxReader> {
         let to = Target::new(self.ctx.scope_id(), self.ctx.id().clone());
         if let Some(run) = self.ctx.inbox_run() {
-            return self.ctx.open_inbox(to, run);
+            return self.ctx.open_inbox(to, run, None);
         }
         let (scope, id) = (to.scope(), to.id().clone());
-        let Some(run) = self.dispatcher.read(move |node| node.own_run(scope, &id)).await? else {
+        let own = move |node: &crate::proto::Node| node.own_run(scope, &id).zip(node.own_kind(scope, &id));
+        let Some((run, kind)) = self.dispatcher.read(own).await? else {
             // The node has decided to stop this run. The reply comes after the stop signal, so the child then finds its stop reason.
             let _ = self.dispatcher.command(Command::AwaitReady { scope }, None).await;
             return None;
         };
         // If this has outlived its run, the node may have the next one by now.
-        self.ctx.open_inbox(to, run).filter(|reader| reader.run.epoch == self.ctx.epoch())
+        self.ctx.open_inbox(to, run, Some(&kind)).filter(|reader| reader.run.epoch == self.ctx.epoch())
     }
 }
 

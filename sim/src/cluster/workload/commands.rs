@@ -190,6 +190,7 @@ impl Cluster {
                 labels: Vec::new(),
                 version: self.version.clone(),
                 children,
+                types: Vec::new(),
                 on_demand_max: Vec::new(),
                 members_min: 1,
             }),

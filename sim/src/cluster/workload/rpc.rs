@@ -84,6 +84,8 @@ pub(in crate::cluster) enum Due {
     GiveUp(usize),
     Seek(Target, Option<Epoch>, Option<Arc<Spec>>),
     SeekAgain(RequestId),
+    /// A run waits for the child.
+    Await(Target, RunId),
     Work(Target),
     Reply(Target, usize),
     Send(ConnId),
@@ -219,7 +221,11 @@ impl Cluster {
         let now = self.now;
         let due = |due| Scheduled::Call(at, boot, due);
         match output {
-            CallOutput::Seek { to, not, pause, start } => self.queue.push(now + pause, due(Due::Seek(to, not, start))),
+            CallOutput::Seek { to, not, pause, start, by } => {
+                by.into_iter().for_each(|by| self.queue.push(now + pause, due(Due::Await(to.clone(), by))));
+                self.queue.push(now + pause, due(Due::Seek(to, not, start)));
+            }
+            CallOutput::Awaited { to, by } => self.queue.push(now, due(Due::Await(to, by))),
             CallOutput::Wake(Waits::Stream(number)) => self.queue.push(now, due(Due::SendItems(number))),
             CallOutput::Wake(Waits::Subscriber(number)) => self.queue.push(now, due(Due::TakeItem(number))),
             CallOutput::Wake(Waits::Run(to)) => self.queue.push(now, due(Due::Work(to))),
@@ -415,6 +421,9 @@ impl Cluster {
                 }
             }),
             Due::Seek(to, not, start) => self.seek_child(at, boot, (to, not), start),
+            Due::Await(to, by) => {
+                self.with_node(at, |node, local| node.note_dependency(local, by, to.scope(), to.id()))
+            }
             Due::Idle(run, to, timeout) => self.check_idle(at, boot, (run, to, timeout)),
             Due::SendItems(number) => self.send_items(at, number),
             Due::TakeItem(number) => self.take_item(at, boot, number),

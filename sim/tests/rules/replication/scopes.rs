@@ -49,6 +49,7 @@ fn add_one_of_three(cluster: &mut Cluster, name: &str) {
         labels: Vec::new(),
         version: String::new(),
         children: vec![spec("seal", "")],
+        types: Vec::new(),
         on_demand_max: Vec::new(),
         members_min: 3,
     };

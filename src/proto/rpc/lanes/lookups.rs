@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::{Lane, Lanes, Route};
 use crate::error::Undelivered;
+use crate::proto::rpc::messages::kind_hash;
 use crate::proto::rpc::{CallNo, CallOutput, Connections, Outputs, Target};
 use crate::proto::{Epoch, InstanceId, Rule, Time};
 use crate::spec::Spec;
@@ -37,7 +38,8 @@ impl<C> Lanes<C> {
     pub(super) fn seek<W>(&mut self, to: &Target, not: Option<Epoch>, out: &mut Outputs<C, W>) {
         let start = self.first_start(to);
         let Some(lane) = self.lanes.get_mut(to) else { return };
-        lane.route = Route::LookingUp { may_start: start.is_some() };
+        let by = lane.waiting.iter().find_map(|call| self.calls.get(call)?.request.options.by);
+        lane.route = Route::LookingUp { starts: start.as_ref().map(|spec| kind_hash(&spec.kind)) };
         // It is normal that an on-demand child has ended since its last call.
         let pause = match lane.tries.checked_sub(1 + u32::from(start.is_some())) {
             Some(doubled) => (PAUSE_MIN * (1 << doubled.min(16))).min(PAUSE_MAX),
@@ -46,7 +48,7 @@ impl<C> Lanes<C> {
         if start.is_some() {
             lane.why = Undelivered::NotReached;
         }
-        out.push_back(CallOutput::Seek { to: to.clone(), not, pause, start });
+        out.push_back(CallOutput::Seek { to: to.clone(), not, pause, start, by });
     }
 
     /// Handles the result of a lookup.
@@ -58,7 +60,8 @@ impl<C> Lanes<C> {
         conns: &mut Connections<W>,
         out: &mut Outputs<C, W>,
     ) {
-        let Some(Route::LookingUp { may_start }) = self.lanes.get(to).map(|lane| lane.route) else { return };
+        let Some(Route::LookingUp { starts }) = self.lanes.get(to).map(|lane| lane.route) else { return };
+        let may_start = starts.is_some();
         // The child has ended during the lookup, or an on-demand call has come since that began.
         let starts_again = found.as_ref().is_err_and(|why| *why == Undelivered::NotFound || !may_start)
             && self.first_start(to).is_some()
@@ -80,11 +83,20 @@ impl<C> Lanes<C> {
             Err(why) => {
                 (lane.route, lane.tries) = (Route::Unknown, 0);
                 let is_of_start = matches!(why, Undelivered::NotStarted { .. } | Undelivered::Unsupported(_));
-                for no in std::mem::take(&mut lane.waiting) {
+                // A call for another kind may well be able to start its child.
+                let is_affected = |no: &CallNo| {
+                    self.calls
+                        .get(no)
+                        .and_then(|call| call.request.options.kind())
+                        .zip(starts)
+                        .is_none_or(|(its, tried)| its == tried)
+                };
+                for no in Vec::from_iter(lane.waiting.iter().copied().filter(is_affected)) {
                     let why =
                         if is_of_start && self.start_of(no).is_none() { Undelivered::NotFound } else { why.clone() };
                     self.end(no, Err(why.into()), out);
                 }
+                self.advance(now, to, conns, out);
             }
         }
     }

@@ -69,10 +69,24 @@ impl Listing<'_> {
             (_, None, _) => "it was terminated, and its last run has not ended yet".into(),
             (Some(why @ NotRunning::Pending { .. }), _, Some(detail)) => format!("{why}, {detail}"),
             (Some(why), ..) => why.to_string(),
-            (None, Some(record), _) => why_there(&child, &record.value.spec, &candidates),
+            (None, Some(record), _) => self
+                .held_by_store(key, &child, &record.value.spec)
+                .unwrap_or_else(|| why_there(&child, &record.value.spec, &candidates)),
         };
         let since = since_ms.and_then(|ms| SystemTime::UNIX_EPOCH.checked_add(Duration::from_millis(ms)));
         Some(Explanation { since: child.info.since.or(since), child, summary, not_running, candidates })
+    }
+
+    /// Says how the store affects a child that is running, if it does.
+    fn held_by_store(self, key: &ChildKey, child: &ChildSummary, spec: &Spec) -> Option<String> {
+        let node = child.info.node.as_deref().filter(|_| child.condition != Condition::Doubled)?;
+        if self.store_fails_for(key).is_some() {
+            return Some(format!(
+                "it runs on {node}, whose loads and saves fail, and stays until it fails itself: check the store"
+            ));
+        }
+        let owner = self.store_fails_on(self.0.table.owner(key)?, spec)?;
+        Some(format!("it runs on {node}, because the loads and saves of its owner {owner} fail: check the store"))
     }
 
     /// Returns the children among up to `max` entries whose place a plan changes.

@@ -1,5 +1,6 @@
 //! What users are shown of the children: listings, locations, and why a child is not running.
 
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use crate::proto::crdt::{ChildKey, Claim, ClaimState};
@@ -7,7 +8,7 @@ use crate::proto::scope::placement::Owners;
 use crate::proto::scope::roster::Member;
 use crate::proto::scope::table::{Entry, Local};
 use crate::proto::{Dot, Epoch, InstanceId, Page, Time};
-use crate::spec::ChildSpec;
+use crate::spec::{ChildSpec, Spec};
 use crate::status::{ChildInfo, ChildState, Location, NotRunning, Unplaced, Which};
 
 /// Read-only queries about children.
@@ -133,11 +134,33 @@ impl Listing<'_> {
                 }
                 _ => reason,
             },
+            NotRunning::Stopping { node } if self.is_waiting_for_save(key) => {
+                NotRunning::StoreBlocks(format!("its last run on {node} is {}", Claim::WAITING_FOR_SAVE).into())
+            }
+            NotRunning::Starting { node, last_error: None } if self.store_fails_for(key).is_some() => {
+                NotRunning::StoreBlocks(format!("it is starting on {node}, which can't load from the store").into())
+            }
             NotRunning::Unplaced(Unplaced::NotReady) if self.0.roster.iter().any(|(_, it)| lacks_only_lease(it)) => {
                 NotRunning::NoLease
             }
             _ => reason,
         })
+    }
+
+    fn is_waiting_for_save(self, key: &ChildKey) -> bool {
+        let says_so = |claim: &Claim| claim.last_error.as_ref().is_some_and(|text| **text == Claim::WAITING_FOR_SAVE);
+        self.0.table.claims(key).any(|(_, claim)| claim.state == ClaimState::Stopping && says_so(claim))
+    }
+
+    /// Returns the node of a child, if the child uses the store and that node says that its loads and saves fail.
+    pub(crate) fn store_fails_for(self, key: &ChildKey) -> Option<Arc<str>> {
+        let (instance, _) = best(self.0.table.claims(key))?;
+        self.store_fails_on(instance, &self.0.table.live(key)?.value.spec)
+    }
+
+    pub(super) fn store_fails_on(self, member: InstanceId, spec: &Spec) -> Option<Arc<str>> {
+        let member = self.0.roster.get(member).filter(|member| member.is_store_failing())?;
+        self.0.roster.kinds().uses_store(&spec.kind).then(|| member.record.name.clone())
     }
 
     /// Returns why a child is not running; `None` if its current version is running, or it is not known here.

@@ -51,7 +51,8 @@ impl Durability<'_> {
         if self.sync.is_settled() && !state.status.has_successor() && !cx.rules.lacks(Rule::LastNodeRepairsStore) {
             closing.repair.get_or_insert(Repair::Due);
         }
-        let is_written = store.journal.len() == 0 && store.saves.is_idle() && state.commands.is_idle();
+        let is_written =
+            store.journal.len() == 0 && store.saves.is_idle() && state.commands.is_idle() && state.deletions.is_idle();
         // With a change in flight the checksums would differ, and all rows would be read.
         if let Some(repair) = closing.repair.as_mut().filter(|_| store.journal.len() == 0) {
             repair.advance(&mut state.comparisons, &store.journal);

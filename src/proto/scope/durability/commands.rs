@@ -11,7 +11,8 @@ use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::store::{Channel, Journal, REQUEST_TIMEOUT};
 use crate::proto::store::{Answer, Difference, Operation};
-use crate::proto::{Command, Dot, Reply, RequestId, Rule, Time};
+use crate::proto::{Command, Dot, Reply, RequestId, Rule, ScopeId, Time};
+use crate::spec::Kind;
 use crate::status::Event;
 
 /// How long a command waits for a store that makes no progress. A client waits 5 s for the reply, and should learn the reason.
@@ -29,6 +30,8 @@ struct Unread {
     key: ChildKey,
     command: Command,
     since: Time,
+    /// Whether it is the last step of a delete, which has nothing to do unless this node or the store knows of a new version.
+    is_repeated: bool,
 }
 
 /// A reply that waits for the journal.
@@ -55,23 +58,41 @@ pub(super) struct Commands {
     deciding: BTreeMap<u32, (RequestId, ChildKey)>,
     uncommitted: VecDeque<Uncommitted>,
     completions: VecDeque<(u64, Event)>,
+    /// The deletes that are terminating their child, and those that have done so.
+    deleting: BTreeMap<RequestId, ChildKey>,
+    terminated: Vec<(RequestId, ChildKey)>,
 }
 
 impl Commands {
     pub(super) fn answer(&mut self, cx: &mut Context, request: RequestId, reply: Reply) {
-        if self.open.remove(&request).is_some() {
+        if let Some(key) = self.deleting.remove(&request).filter(|_| promises(&reply)) {
+            self.terminated.push((request, key));
+            // From now on, something has been changed.
+            self.open.entry(request).and_modify(|failure| *failure = partly_deleted);
+        } else if self.open.remove(&request).is_some() {
             cx.reply(request, reply);
         }
     }
 
+    pub(super) fn take_terminated(&mut self) -> Vec<(RequestId, ChildKey)> {
+        std::mem::take(&mut self.terminated)
+    }
+
+    /// Begins the last step of a delete.
+    pub(super) fn terminate_again(&mut self, since: Time, scope: ScopeId, request: RequestId, key: ChildKey) {
+        let command = Command::Terminate { scope, id: key.id().clone(), replicated: 0 };
+        self.unread.push_back(Unread { request, key, command, since, is_repeated: true });
+    }
+
     pub(super) fn fail(&mut self, cx: &mut Context, request: RequestId, error: DurabilityError) {
+        self.deleting.remove(&request);
         if let Some(failure) = self.open.remove(&request) {
             cx.reply(request, failure(error));
         }
     }
 
     pub(super) fn is_idle(&self) -> bool {
-        self.unread.is_empty() && self.uncommitted.is_empty()
+        self.unread.is_empty() && self.uncommitted.is_empty() && self.terminated.is_empty()
     }
 
     pub(super) fn read_deadline(&self) -> Option<Time> {
@@ -106,6 +127,23 @@ fn not_started(error: DurabilityError) -> Reply {
     }))
 }
 
+/// Returns the reply to a delete that has failed after its first step.
+fn partly_deleted(error: DurabilityError) -> Reply {
+    let (DurabilityError::NotApplied(cause) | DurabilityError::NotDurable(cause)) = error;
+    Reply::Terminated(Err(DurabilityError::NotDurable(cause).into()))
+}
+
+/// The answer to a read: the store's logical clock, the children that differ, and the kinds of their states if those were asked for.
+type Read = (u64, BTreeMap<ChildKey, Difference>, Vec<Option<Kind>>);
+
+fn read_of(answer: Answer) -> Result<Read, StoreError> {
+    let (answer, kinds) = match answer {
+        Answer::Inspected { top, differences, kinds } => (Answer::Compared { top, differences }, kinds),
+        answer => (answer, Vec::new()),
+    };
+    differences(answer).map(|(top, differences)| (top, differences, kinds))
+}
+
 /// Whether a reply tells the user what state the child is in now, and so has to be true after a full stop.
 fn promises(reply: &Reply) -> bool {
     matches!(
@@ -123,12 +161,17 @@ impl Durability<'_> {
             let (id, failure): (_, Failure) = match &command {
                 Command::Start { spec, .. } => (Some(spec.id()), |error| Reply::Started(Err(error.into()))),
                 Command::Update { spec, .. } => (Some(spec.id()), |error| Reply::Updated(Err(error.into()))),
-                Command::Terminate { id, .. } => (Some(id), |error| Reply::Terminated(Err(error.into()))),
+                Command::Terminate { id, .. } | Command::Delete { id, .. } => {
+                    (Some(id), |error| Reply::Terminated(Err(error.into())))
+                }
                 Command::SeekOrStart { id, .. } => (Some(id), not_started),
                 _ => (None, |error| Reply::Applied(Err(error.into()))),
             };
             let (key, commands) = (id.cloned().map(ChildKey::new), &mut self.state.commands);
             commands.open.insert(request, failure);
+            commands
+                .deleting
+                .extend(key.clone().filter(|_| matches!(command, Command::Delete { .. })).map(|key| (request, key)));
             match (self.state.status.refusal(), key) {
                 (Some(error), _) => commands.fail(cx, request, DurabilityError::NotApplied(error.clone())),
                 (None, None) => self.begin_apply(cx, request, command),
@@ -137,7 +180,9 @@ impl Durability<'_> {
                     cx.stats.refused_limit += 1;
                     commands.answer(cx, request, Reply::Unavailable(Unavailable::Busy));
                 }
-                (None, Some(key)) => commands.unread.push_back(Unread { request, key, command, since: cx.now }),
+                (None, Some(key)) => {
+                    commands.unread.push_back(Unread { request, key, command, since: cx.now, is_repeated: false })
+                }
             }
         }
     }
@@ -150,8 +195,11 @@ impl Durability<'_> {
         let reading = commands.unread.len().min(READS_MAX);
         let asked: BTreeMap<_, _> =
             commands.unread.range(..reading).map(|it| (it.key.clone(), self.held(&it.key))).collect();
-        let commands = &mut self.state.commands;
-        let read = Operation::Read(asked.clone().into_iter().collect());
+        let others = self.roster.kinds().others();
+        let needs_kind =
+            |it: &Unread| matches!(&it.command, Command::SeekOrStart { spec, .. } if others.contains_key(&spec.kind));
+        let read = if commands.unread.range(..reading).any(needs_kind) { Operation::Inspect } else { Operation::Read };
+        let (commands, read) = (&mut self.state.commands, read(asked.clone().into_iter().collect()));
         (commands.reading, commands.asked) = (reading, (asked, self.table.desired().next_dot().n));
         commands.channel.send(cx, self.table.scope(), commands.channel.stretched(REQUEST_TIMEOUT), read);
     }
@@ -160,9 +208,10 @@ impl Durability<'_> {
     pub(super) fn handle_read(&mut self, cx: &mut Context, result: Result<Answer, StoreError>) {
         let commands = &mut self.state.commands;
         let (reading, (asked, next)) = (std::mem::take(&mut commands.reading), std::mem::take(&mut commands.asked));
-        let Some((_, (top, mut differences))) = commands.channel.finish(cx, result.and_then(differences)) else {
+        let Some((_, (top, mut differences, kinds))) = commands.channel.finish(cx, result.and_then(read_of)) else {
             return;
         };
+        let kinds: BTreeMap<_, _> = asked.keys().zip(kinds).filter_map(|(key, it)| Some((key.clone(), it?))).collect();
         let read: Vec<Unread> = commands.unread.drain(..reading).collect();
         self.table.replicas().desired.note_top(top);
         let mut unsure = BTreeSet::new();
@@ -184,12 +233,29 @@ impl Durability<'_> {
             }
         }
         let (again, ready): (Vec<_>, Vec<_>) = read.into_iter().partition(|it| unsure.contains(&it.key));
-        ready.into_iter().for_each(|it| self.decide(cx, it.request, it.key, it.command));
+        for it in ready {
+            match self.reply_without_change(cx, &it, kinds.get(&it.key)) {
+                Some(reply) => self.state.commands.answer(cx, it.request, reply),
+                None => self.decide(cx, it.request, it.key, it.command),
+            }
+        }
         let commands = &mut self.state.commands;
         if !again.is_empty() {
             commands.channel.pause(cx.now);
         }
         again.into_iter().rev().for_each(|it| commands.unread.push_front(it));
+    }
+
+    /// Returns the reply to a command that the read has settled, given the kind that has saved the child's state.
+    fn reply_without_change(&mut self, cx: &Context, read: &Unread, saved_by: Option<&Kind>) -> Option<Reply> {
+        let Command::SeekOrStart { spec, .. } = &read.command else {
+            return (read.is_repeated && self.table.live(&read.key).is_none()).then_some(Reply::Terminated(Ok(())));
+        };
+        let is_other = |kind: &&Kind| self.roster.kinds().others().get(&spec.kind).is_some_and(|it| it.contains(kind));
+        let other = saved_by.filter(is_other).filter(|_| !cx.rules.lacks(Rule::KindsDoNotMix))?;
+        self.api()
+            .needs_start(&read.key, spec)
+            .then(|| Reply::Found(Err(Undelivered::other_kind("the saved state", other))))
     }
 
     fn decide(&mut self, cx: &mut Context, request: RequestId, key: ChildKey, command: Command) {
@@ -272,6 +338,7 @@ impl Durability<'_> {
         let failure = commands.open.remove(&request)?;
         if let Some(at) = commands.unread.iter().position(|it| it.request == request) {
             commands.remove_unread(at);
+            commands.deleting.remove(&request);
             return Some(failure(DurabilityError::NotApplied(commands.channel.error(cx.now))));
         }
         let is_confirmed = commands.deciding.values().any(|(it, key)| *it == request && !journal.contains(key));

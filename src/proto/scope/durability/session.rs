@@ -64,6 +64,7 @@ impl Durability<'_> {
             return;
         }
         let operation = match (self.close_step(), self.store.lease.id()) {
+            _ if !self.state.status.knows_id() => Some(Operation::Identify),
             (Some(CloseStep::Delete(id)), _) => Some(Operation::Close(id)),
             (_, Some(_)) => self.renewal(cx).map(Operation::Renew),
             (_, None) if self.store.lease.shared.is_some() => self.store.lease.shared.map(Operation::Close),
@@ -81,8 +82,14 @@ impl Durability<'_> {
                 Some(Operation::Open { session, floor: self.store.lease.floor() })
             }
         };
-        let lease = &mut self.store.lease;
-        operation.into_iter().for_each(|it| lease.channel.send(cx, self.table.scope(), lease.timeout(), it));
+        let (lease, scope) = (&mut self.store.lease, self.table.scope());
+        match operation {
+            Some(renewal @ Operation::Renew(_)) => {
+                lease.channel.send_outliving(cx, scope, (lease.timeout(), lease.length()), renewal);
+            }
+            Some(other) => lease.channel.send(cx, scope, lease.single_timeout(), other),
+            None => {}
+        }
     }
 
     /// Returns the next renewal, unless it is not due and all changes of locks have to wait.
@@ -94,8 +101,10 @@ impl Durability<'_> {
         }
         let version_of = |key: &ChildKey| self.table.run(key).map(|run| run.version);
         let must_wait = |key: &ChildKey| journal.contains(key) && !cx.rules.lacks(Rule::ReleaseAwaitsCommit);
-        let changes = locks.take_due((cx.now, lease.interval()), version_of, must_wait);
-        if changes.is_empty() && lease.due() > cx.now {
+        // An acquisition waits for the counter, which may be what holds up the last renewal.
+        let is_at_risk = lease.is_at_risk(cx.now);
+        let changes = if is_at_risk { &[] } else { locks.take_due((cx.now, lease.interval()), version_of, must_wait) };
+        if changes.is_empty() && lease.due() > cx.now && !is_at_risk {
             return None;
         }
         let release = changes.iter().filter(|it| it.version.is_none()).map(|it| it.key.clone()).collect();
@@ -138,10 +147,14 @@ impl Durability<'_> {
     pub(super) fn handle_session(&mut self, cx: &mut Context, result: Result<Answer, StoreError>) {
         let result = result.and_then(|answer| self.checked(cx, answer));
         self.state.comparisons.is_suspicious |= result.is_err();
+        if !matches!(result, Ok(Answer::Renewed(_) | Answer::Done)) {
+            // Loads and saves use other connections, and may or may not be affected.
+            self.store.saves.health.probe_at(cx.now);
+        }
         match self.store.lease.channel.finish(cx, result) {
             Some((sent, Answer::Opened { id, sessions })) => {
                 self.store.lease.open(id);
-                self.extend_lease(cx, sent, sessions);
+                self.extend_lease(cx, (sent, 0), sessions);
             }
             Some((_, Answer::Renewed(renewed))) if self.store.lease.has_lost_commits(cx, &renewed) => {
                 line!(
@@ -166,14 +179,30 @@ impl Durability<'_> {
         }
     }
 
+    /// L8: extends the lease with the answer to a renewal that had timed out. Its changes of locks are repeated, and what is wrong with
+    /// the session is left to the next answer.
+    pub(super) fn handle_late_renewal(
+        &mut self,
+        cx: &mut Context,
+        late: (Time, u64),
+        result: Result<Answer, StoreError>,
+    ) {
+        if let Ok(Answer::Renewed(renewed)) = result
+            && are_valid(&renewed.sessions)
+            && !self.store.lease.has_lost_commits(cx, &renewed)
+        {
+            self.extend_lease(cx, late, renewed.sessions);
+        }
+    }
+
     fn abandon_session(&mut self, cx: &mut Context) {
         self.store.lease.abandon(cx.now);
         self.state.comparisons.is_suspicious = true;
         self.publish_lease(cx);
     }
 
-    fn extend_lease(&mut self, cx: &mut Context, sent: Time, sessions: Vec<Session>) {
-        if self.store.lease.extend(cx, sent, sessions) {
+    fn extend_lease(&mut self, cx: &mut Context, request: (Time, u64), sessions: Vec<Session>) {
+        if self.store.lease.extend(cx, request, sessions) {
             self.store.locks.hurry(cx.now);
         }
         self.publish_lease(cx);
@@ -186,7 +215,7 @@ impl Durability<'_> {
 
     fn handle_renewed(&mut self, cx: &mut Context, sent: Time, renewed: Renewed) {
         let Renewed { checksum, sessions, released, grants, .. } = renewed;
-        self.extend_lease(cx, sent, sessions);
+        self.extend_lease(cx, (sent, self.store.lease.last_number()), sessions);
         let retry = (cx.now, self.store.lease.interval());
         let mut changes = self.store.locks.take_sent().into_iter();
         for (is_released, change) in released.into_iter().zip(changes.by_ref()) {
@@ -216,7 +245,6 @@ impl Durability<'_> {
                 _ => self.store.locks.retry(retry, &change),
             }
         }
-        self.runner().store_answered(cx);
         if self.sync.is_settled() && self.state.status.compares() {
             self.state.comparisons.note_checksums(cx, (checksum, self.table.desired().checksum()));
         }

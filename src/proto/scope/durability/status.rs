@@ -7,6 +7,8 @@ use std::time::Duration;
 use super::{Durability, DurabilityState};
 use crate::error::StoreError;
 use crate::proto::context::Context;
+use crate::proto::scope::store::unexpected;
+use crate::proto::store::{Answer, ID_UNKNOWN};
 use crate::proto::{Rule, Time};
 use crate::status::{Event, StoreStatus};
 
@@ -18,7 +20,14 @@ const BLOCKED_MAX: Duration = Duration::from_secs(30);
 /// See the module.
 #[derive(Debug)]
 pub(super) struct Status {
+    /// The id of this node's store, once it has been reached.
     id: u64,
+    /// Until then, a settled member and the id of its store, with whose children this node may settle.
+    trusted: Option<(Arc<str>, u64)>,
+    /// How many other members say that their loads and saves fail.
+    failing_others: usize,
+    /// How many kinds this node has published as using the store.
+    loading_kinds: usize,
     /// A member whose store is the scope's and not this node's.
     other: Option<Arc<str>>,
     /// Whether that stays so when the member has gone. This node has pulled records from it, which must never reach its own store.
@@ -40,6 +49,9 @@ impl Status {
         let (reported, reported_at) = (StoreStatus::Starting, Time::ZERO);
         Status {
             id,
+            trusted: None,
+            failing_others: 0,
+            loading_kinds: 0,
             other: None,
             is_final: false,
             without: None,
@@ -49,6 +61,10 @@ impl Status {
             reported,
             reported_at,
         }
+    }
+
+    pub(super) fn knows_id(&self) -> bool {
+        self.id != ID_UNKNOWN
     }
 
     /// Returns why this node must not use its store.
@@ -85,19 +101,57 @@ impl Durability<'_> {
         self.read_roster(cx);
         self.state.backfill.note_members(cx, self.roster);
         self.state.comparisons.is_suspicious = true;
+        // Their fault may be that of the database, and they take this node's silence for health.
+        let failing = self.roster.others().filter(|(_, member)| member.is_store_failing()).count();
+        if std::mem::replace(&mut self.state.status.failing_others, failing) < failing {
+            self.store.saves.health.probe_at(cx.now);
+        }
+        self.runner().review_store(cx);
         self.report_status(cx);
+    }
+
+    /// M3: takes the id of a store that had not been reached when this node joined the scope.
+    pub(super) fn handle_identity(&mut self, cx: &mut Context, result: Result<Answer, StoreError>) {
+        let (channel, status) = (&mut self.store.lease.channel, &mut self.state.status);
+        let sent = channel.in_flight().map_or(cx.now, |request| request.sent);
+        let id = result.and_then(|answer| match answer {
+            Answer::Identity(id) if id != ID_UNKNOWN => Ok(id),
+            _ => Err(unexpected()),
+        });
+        let Some((_, id)) = channel.finish(cx, id) else {
+            let findings = self.store.saves.note_blocked(cx, sent, &channel.error(cx.now));
+            return self.runner().handle_findings(cx, findings);
+        };
+        status.id = id;
+        match status.trusted.take().filter(|(_, trusted)| *trusted != id && !cx.rules.lacks(Rule::OneStorePerScope)) {
+            // The member record keeps saying nothing, because this node may be the one that has settled first by now.
+            Some((node, _)) => (status.other, status.is_final) = (Some(node), true),
+            None => self.roster.change_store(cx, self.table, |store| store.id = id),
+        }
+    }
+
+    /// Publishes the kinds of which a run has loaded here, if there is a new one.
+    pub(super) fn publish_loading_kinds(&mut self, cx: &mut Context) {
+        let kinds = &self.store.loading_kinds;
+        if std::mem::replace(&mut self.state.status.loading_kinds, kinds.len()) < kinds.len() {
+            self.roster.publish_loading(cx, self.table, kinds);
+        }
     }
 
     fn read_roster(&mut self, cx: &Context) {
         let (status, is_settled) = (&mut self.state.status, self.sync.is_settled());
         let present = self.roster.iter().filter(|(_, member)| !member.record.left);
         let with_store = present.clone().filter_map(|(instance, member)| Some((instance, member, member.store?)));
+        let with_store = with_store.filter(|(.., store)| store.id != ID_UNKNOWN);
         let settled = with_store.clone().filter(|(_, member, _)| member.record.settled);
         // The member that settled first decides. Until one has, any disagreement stops everybody.
         let first = settled.clone().min_by_key(|(instance, member, _)| (member.record.joined, *instance));
         let other = first.or_else(|| with_store.clone().find(|(.., store)| store.id != status.id));
         let other = other.filter(|(.., store)| store.id != status.id && !cx.rules.lacks(Rule::OneStorePerScope));
-        if !status.is_final {
+        if !status.knows_id() {
+            let trusted = first.map(|(_, member, store)| (member.record.name.clone(), store.id));
+            status.trusted = status.trusted.take().or(trusted);
+        } else if !status.is_final {
             status.other = other.map(|(_, member, _)| member.record.name.clone());
             status.is_final = other.is_some() && first.is_some() && !is_settled;
         }
@@ -134,6 +188,7 @@ impl Durability<'_> {
         let status = &self.state.status;
         let failures = self.channels().filter_map(|channel| channel.failing(cx.now));
         let failure = failures.filter(|(since, _)| cx.now.since(*since) >= FAILING_MIN).map(|(_, error)| error).next();
+        let failure = failure.or(self.store.saves.health.failing().map(|(error, _)| error));
         match (&status.other, failure, &status.without) {
             (Some(node), ..) => StoreStatus::OtherStore { node: node.clone() },
             (_, Some(error), _) => StoreStatus::Failing(error.clone()),
@@ -149,8 +204,10 @@ impl Durability<'_> {
         }
     }
 
-    /// Updates the status, and emits an event if it is of another kind than before.
+    /// Publishes whether loads and saves work, updates the status, and emits an event if it is of another kind than before.
     pub(super) fn report_status(&mut self, cx: &mut Context) {
+        let is_failing = self.store.saves.health.failing().is_some() || self.runner().is_unfit_for_store();
+        self.roster.change_store(cx, self.table, |store| store.is_failing = is_failing);
         let new = self.current_status(cx);
         let status = &mut self.state.status;
         if discriminant(&new) != discriminant(&status.reported) {

@@ -16,6 +16,8 @@ pub(crate) struct Member {
     pub(crate) addr: SocketAddr,
     pub(crate) capabilities: Capabilities,
     pub(crate) store: Option<StoreLabel>,
+    /// See [`MemberRecord::types`].
+    pub(super) types: Option<Vec<usize>>,
     /// The hash of its start-up list; 0 if the list is empty.
     pub(crate) startup_hash: u64,
     /// The last stage that it is draining, while later stages have to wait.
@@ -68,6 +70,7 @@ impl Member {
             addr,
             capabilities: record.capabilities(),
             store: record.store(),
+            types: record.types(),
             startup_hash: record.list(),
             leave_stage: record.leave_stage(),
             candidate,
@@ -78,6 +81,13 @@ impl Member {
             serial,
             echoed: old.map_or(0, |old| old.echoed),
         }
+    }
+
+    /// Whether two records of one member differ in nothing that decides which children it gets.
+    pub(super) fn runs_the_same_as(&self, new: &Member) -> bool {
+        self.record.kinds == new.record.kinds
+            && (self.capabilities, self.store, self.is_drained) == (new.capabilities, new.store, new.is_drained)
+            && self.record.labels_but_features().eq(new.record.labels_but_features())
     }
 
     /// Whether it may own children at all.
@@ -93,6 +103,16 @@ impl Member {
     /// Whether it has a lease, if children of this spec need one.
     pub(crate) fn has_lease_for(&self, spec: &Spec) -> bool {
         spec.node_selector.is_empty() || self.store.is_some_and(|store| store.has_lease) || !spec.is_exclusive()
+    }
+
+    /// Whether it says that its loads and saves fail.
+    pub(crate) fn is_store_failing(&self) -> bool {
+        self.store.is_some_and(|store| store.is_failing)
+    }
+
+    /// Whether it reaches the store, and does not say that its loads and saves fail.
+    pub(crate) fn is_store_working(&self) -> bool {
+        self.store.is_some_and(|store| store.has_lease && !store.is_failing)
     }
 
     pub(crate) fn knows_kind(&self, spec: &Spec) -> bool {

@@ -2,9 +2,11 @@
 //! ended and its state has arrived there.
 
 use super::Runner;
+use super::paced_stops::Purpose;
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, Desired, Record};
-use crate::proto::scope::table::{Asker, Local, Phase};
+use crate::proto::scope::roster::Member;
+use crate::proto::scope::table::{Asker, Local, Phase, Run};
 use crate::proto::transport::state_transfer::Receipt;
 use crate::proto::wire::{Answer, Ask, Fate, INLINE_SPEC_BYTES_MAX, ScopeMessage, Verdict};
 use crate::proto::{Epoch, Identity, InstanceId, Rule};
@@ -50,7 +52,7 @@ impl Runner<'_> {
             run.asker = Some(Box::new(asker.clone()));
         }
         let runs_there = self.table.foreign_claims(key).any(|(claimer, _)| claimer == asker.instance);
-        if !stops || !runs_there && self.transfers().defers_stop(cx, key, asker.instance) {
+        if !stops || !runs_there && self.defers_move(cx, key, asker.instance) {
             return Verdict::Busy;
         }
         cx.stats.stops_for_move += 1;
@@ -61,8 +63,32 @@ impl Runner<'_> {
             (false, true) => StopReason::Leaving { to: (!returns()).then_some(to) },
             (false, false) => StopReason::Moved { to },
         };
-        self.stop_run(cx, key, reason);
+        if runs_there {
+            self.stop_run(cx, key, reason)
+        } else {
+            self.stop_to_save(cx, key, reason)
+        }
         if cx.rules.lacks(Rule::FreeOnlyWhenStopped) { Verdict::Free } else { Verdict::Busy }
+    }
+
+    /// Whether a child that is to move to a member keeps running for now, because its state could not be saved, loaded or sent at once.
+    fn defers_move(&mut self, cx: &mut Context, key: &ChildKey, to: InstanceId) -> bool {
+        let cannot_load = |run: &Run| {
+            self.roster.get(to).is_some_and(Member::is_store_failing)
+                && self.roster.kinds().uses_store(&run.spec.kind)
+                // That member is about to decline the child if there is a better one.
+                && (!cx.draining || self.owners().next_with_store(key, &run.spec, run.version).is_some())
+        };
+        self.table.run(key).is_some_and(cannot_load) && !cx.rules.lacks(Rule::MovesAwaitStore)
+            || self.waits_for_turn(cx, key, Purpose::Move(cx.now))
+            || self.transfers().defers_stop(cx, key, to)
+    }
+
+    /// Continues the move of a child that has waited for its turn.
+    pub(super) fn yield_to_asker(&mut self, cx: &mut Context, key: &ChildKey) {
+        if let Some(asker) = self.table.run(key).and_then(|run| run.asker.clone()) {
+            self.yield_run(cx, key, &asker);
+        }
     }
 
     /// Sends an answer, with what this node knows of the version that was asked for.

@@ -46,6 +46,7 @@ impl Runner<'_> {
             WaitingFor::Lock(holder) => Claim::lock_held_by(holder),
             WaitingFor::Room => Claim::WAITING_FOR_ROOM.to_owned(),
         });
+        let wait = wait.or_else(|| self.is_waiting_for_save(run.id).then(|| Claim::WAITING_FOR_SAVE.to_owned()));
         // Other members would take the end of such a claim for the end of a run.
         if run.start_wait().is_some() && wait.is_none() && self.table.claim(key, self.table.me()).is_none() {
             return;

@@ -1,418 +1,46 @@
-//! Children that fail to start on this node go to other members. The node takes over only a few running children of a kind before it
-//! has shown that it can start that kind.
+//! Passes children that this node can't run on to other members, and takes them back. `fitness` decides which.
 //!
-//! A host may lack what a kind needs, such as access to the database. Other members learn of that only through
-//! [`Declined`](ClaimState::Declined) claims, from which every node computes the same owner. Deferring a takeover needs no message,
-//! because a child is stopped only when its owner asks.
+//! Other members learn of it through [`Declined`](ClaimState::Declined) claims, from which every node computes the same owner.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Duration;
 
 use super::Runner;
-use super::supervision::start_error;
-use crate::logging::line;
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, Claim, ClaimState, Owned, OwnedKey};
-use crate::proto::scope::table::{Entry, Local, Phase};
 use crate::proto::wire::ScopeMessage;
-use crate::proto::{Dot, Epoch, Rule, Time};
-use crate::spec::{Kind, Restart, Spec};
+use crate::proto::{Dot, Epoch, Rule};
+use crate::spec::Kind;
 use crate::status::Event;
 
-/// How many consecutive starts must fail. One may have hit a broken connection, and two a database failover.
-const FAILURES_MAX: u32 = 3;
-/// How many running children of a kind are taken over before one of them is up here. A host that can start none interrupts these, so they
-/// are few. There is more than one because a single child may be faulty itself.
-pub(super) const TRIED_MAX: usize = 3;
-/// How many children are declined while no other member runs any of the kind, to see whether others can start them. Declining all would
-/// only move them around, since what they need is probably down for every node.
-const PROBES_MAX: usize = 3;
-/// How long a kind that has run here must fail before this node considers itself at fault. If a shared dependency is down, the children
-/// on other members fail too within this time.
-const PROVEN_GRACE: Duration = Duration::from_secs(30);
-/// The first and the longest pause between two trial starts of a kind that is broken here.
-const TRIAL_PAUSE_MIN: Duration = Duration::from_secs(5);
-const TRIAL_PAUSE_MAX: Duration = Duration::from_secs(60);
-/// How long it is cached whether other members run a kind. Finding out may walk the whole table.
-const CACHED_FOR: Duration = Duration::from_secs(5);
-/// How many children are remembered as having failed elsewhere too. Further ones are treated as healthy.
-const FAULTY_MAX: usize = 1_024;
-
-/// See the module.
+/// The children that this node has declined until their kind works here, by kind. Others are declined for as long as their version lasts.
 #[derive(Debug, Default)]
-pub(super) struct Declines {
-    kinds: BTreeMap<Kind, KindHealth>,
-    has_deferred: bool,
-    /// Whether another member has started a kind that is broken here, so that children that back off here may have somewhere to go.
-    needs_recheck: bool,
-}
-
-/// How the starts of one kind have gone on this node.
-#[derive(Debug, Default)]
-struct KindHealth {
-    /// Whether a child has been up here, and the kind has not been found broken since.
-    is_proven: bool,
-    /// Consecutive failed starts, of any children.
-    failures: u32,
-    failing_since: Option<Time>,
-    /// The running children that were taken over first, as a trial.
-    tried: Vec<ChildKey>,
-    /// Whether further takeovers were deferred because those are enough.
-    has_deferred: bool,
-    /// Children that had failed on their previous member. Their failures here say nothing about this node.
-    faulty: BTreeSet<ChildKey>,
-    /// Children that this node has declined because of failed starts.
-    declined: BTreeSet<ChildKey>,
-    /// Whether other members run any, and when that was found.
-    runs_elsewhere: Option<(Time, bool)>,
-    broken: Option<Broken>,
-}
-
-/// This node can start no child of a kind that other members run.
-#[derive(Debug)]
-struct Broken {
-    error: Arc<str>,
-    next_trial: Time,
-    pause: Duration,
-}
-
-/// What to do with an idle child that this node owns.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Course {
-    /// Start it as soon as all members permit that.
-    Take,
-    /// Leave it where it runs for now.
-    Defer,
-    /// Let the next member in order start it.
-    Decline,
-}
+pub(super) struct Declines(BTreeMap<Kind, BTreeSet<ChildKey>>);
 
 impl Declines {
-    /// Whether this node has deferred the takeover of any child.
-    pub(super) fn has_deferred(&self) -> bool {
-        self.has_deferred
+    pub(super) fn len_of(&self, kind: &Kind) -> usize {
+        self.0.get(kind).map_or(0, BTreeSet::len)
     }
 
-    pub(super) fn broken_len(&self) -> usize {
-        self.kinds.values().filter(|health| health.broken.is_some()).count()
-    }
-
-    fn is_proven(&self, kind: &Kind) -> bool {
-        self.kinds.get(kind).is_some_and(|health| health.is_proven)
-    }
-
-    fn of(&mut self, kind: &Kind) -> &mut KindHealth {
-        self.kinds.entry(kind.clone()).or_default()
-    }
-
-    fn kinds_where(&self, filter: impl Fn(&KindHealth) -> bool) -> Vec<Kind> {
-        self.kinds.iter().filter(|(_, health)| filter(health)).map(|(kind, _)| kind.clone()).collect()
-    }
-
-    /// Forgets that a child was declined.
     fn forget(&mut self, key: &ChildKey) {
-        for health in self.kinds.values_mut() {
-            health.declined.remove(key);
-        }
+        self.0.values_mut().for_each(|declined| _ = declined.remove(key));
     }
-}
-
-fn is_of_kind(entry: &Entry, kind: &Kind) -> bool {
-    entry.record().is_some_and(|record| record.value.spec.kind == *kind)
 }
 
 impl Runner<'_> {
-    /// Decides what to do with an idle child that this node owns.
-    pub(super) fn course(&mut self, cx: &Context, key: &ChildKey, spec: &Spec, version: Dot) -> Course {
-        let health = self.state.declines.kinds.get(&spec.kind);
-        if health.is_some_and(|health| health.is_proven) {
-            return Course::Take;
-        }
-        let elsewhere = self.state_elsewhere(key);
-        if elsewhere != Some(ClaimState::Running) && self.table.foreign_claims(key).nth(1).is_some() {
-            // Two members keep starting it. Unlike two runs, neither yields until the owner asks.
-            return Course::Take;
-        }
-        let course = match (health.and_then(|health| health.broken.as_ref()), elsewhere) {
-            (Some(broken), None | Some(ClaimState::Backoff))
-                if spec.restart != Restart::Temporary && cx.now >= broken.next_trial =>
-            {
-                Course::Take
-            }
-            (Some(_), None) if self.owners().has_other_owner(key, spec, version) => Course::Decline,
-            (_, None) => Course::Take,
-            (None, Some(ClaimState::Backoff)) => self.take_faulty(key, &spec.kind),
-            (None, Some(_)) if cx.rules.lacks(Rule::FewAreTried) => Course::Take,
-            (None, Some(ClaimState::Running)) => self.take_as_trial(key, &spec.kind),
-            (_, Some(_)) => Course::Defer,
-        };
-        if course == Course::Defer {
-            self.state.declines.has_deferred = true;
-            self.state.declines.of(&spec.kind);
-        }
-        if course == Course::Take
-            && let Some(broken) = self.state.declines.kinds.get_mut(&spec.kind).and_then(|it| it.broken.as_mut())
-            && cx.now >= broken.next_trial
-        {
-            broken.next_trial = cx.now + broken.pause;
-            broken.pause = (broken.pause * 2).min(TRIAL_PAUSE_MAX);
-        }
-        course
-    }
-
-    /// A child that is backing off elsewhere loses nothing by a move.
-    fn take_faulty(&mut self, key: &ChildKey, kind: &Kind) -> Course {
-        let faulty = &mut self.state.declines.of(kind).faulty;
-        if faulty.len() < FAULTY_MAX {
-            faulty.insert(key.clone());
-        }
-        Course::Take
-    }
-
-    /// A running child is taken over only if it is one of the first few.
-    fn take_as_trial(&mut self, key: &ChildKey, kind: &Kind) -> Course {
-        let has_room = self.has_room_for_trial(kind);
-        let health = self.state.declines.of(kind);
-        if !has_room {
-            health.has_deferred = true;
-            return Course::Defer;
-        }
-        health.tried.push(key.clone());
-        Course::Take
-    }
-
-    /// Returns the state of a child on the member that has it; `None` if it has to start anyway, because no member has it or that
-    /// member is stopping it or leaving.
-    fn state_elsewhere(&self, key: &ChildKey) -> Option<ClaimState> {
-        let stays = |instance| !self.roster.get(instance).is_some_and(|member| member.is_leaving());
-        let states = self.table.foreign_claims(key).filter(|(instance, _)| stays(*instance)).map(|(_, it)| it.state);
-        states.filter(|state| *state != ClaimState::Stopping).min_by_key(|state| *state != ClaimState::Running)
-    }
-
-    fn has_room_for_trial(&mut self, kind: &Kind) -> bool {
-        let mut tried = std::mem::take(&mut self.state.declines.of(kind).tried);
-        tried.retain(|key| !self.table.is_idle(key) || self.is_taking_over(key));
-        let has_room = tried.len() < TRIED_MAX;
-        self.state.declines.of(kind).tried = tried;
-        has_room
-    }
-
-    /// Records that a child of this kind is up here. The node withdraws its declines, and takes over what it has deferred.
-    pub(super) fn kind_works(&mut self, cx: &mut Context, kind: &Kind) {
-        if let Some(health) = self.state.declines.kinds.get_mut(kind).filter(|health| health.is_proven) {
-            (health.failures, health.failing_since) = (0, None);
-            return;
-        }
-        let proven = KindHealth { is_proven: true, ..KindHealth::default() };
-        let before = std::mem::replace(self.state.declines.of(kind), proven);
-        if before.broken.is_some() {
-            line!(
-                SCOPE,
-                [kind],
-                info!(%kind, "children of this kind can start here again, so this node takes its share")
-            );
-        }
-        before.declined.iter().for_each(|key| self.withdraw_decline(cx, key));
-        let declines = &mut self.state.declines;
-        if declines.has_deferred {
-            declines.has_deferred = declines.kinds.values().any(|health| !health.is_proven);
-            self.mark_deferred(kind);
-        }
-    }
-
-    /// Marks the idle children of a kind that this node owns.
-    fn mark_deferred(&mut self, kind: &Kind) {
-        let me = Some(self.table.me());
-        let deferred = self.table.iter().filter(|(_, entry)| {
-            entry.child().is_some_and(|it| it.owner() == me && matches!(it.local(), Local::Idle(_)))
-                && is_of_kind(entry, kind)
-        });
-        let deferred: Vec<ChildKey> = deferred.map(|(key, _)| key.clone()).collect();
-        self.table.mark_all(deferred);
-    }
-
-    /// Takes over further children as a trial, if the first ones were terminated before they showed anything.
-    pub(crate) fn continue_trials(&mut self) {
-        if !self.state.declines.has_deferred {
-            return;
-        }
-        for kind in self.state.declines.kinds_where(|health| !health.is_proven && health.broken.is_none()) {
-            if self.has_room_for_trial(&kind) && std::mem::take(&mut self.state.declines.of(&kind).has_deferred) {
-                self.mark_deferred(&kind);
-            }
-        }
-    }
-
-    /// Records a failed start, and declines the child if another member should try it. Returns whether it has.
-    pub(super) fn decline_if_failing(&mut self, cx: &mut Context, key: &ChildKey) -> bool {
-        let Some(run) = self.table.run_mut(key) else { return false };
-        let (spec, version, restarts) = (run.spec.clone(), run.version, run.restarts);
-        let history = run.history();
-        history.failed_starts = history.failed_starts.saturating_add(1);
-        // With more failures than restarts, it has never been up here.
-        let (failures, was_up) = (history.failed_starts, history.failed_starts <= restarts);
-        let health = self.state.declines.of(&spec.kind);
-        if !health.faulty.contains(key) {
-            health.failures = health.failures.saturating_add(1);
-            health.failing_since.get_or_insert(cx.now);
-        }
-        if cx.rules.lacks(Rule::FailingIsDeclined) || spec.restart == Restart::Temporary {
-            return false;
-        }
-        self.decline_if_broken(cx, &spec.kind, Some(key));
-        if self.table.run(key).is_none() {
-            return true;
-        }
-        let is_declined = failures >= FAILURES_MAX
-            && !was_up
-            && !self.has_failed_elsewhere(cx, key, version)
-            && (self.state.declines.of(&spec.kind).declined.len() < PROBES_MAX || self.others_run(cx.now, &spec.kind))
-            && self.owners().has_other_owner(key, &spec, version);
-        if is_declined {
-            self.decline_failing(cx, key);
-        }
-        is_declined
-    }
-
-    /// Whether another member has declined a child after trying it. A decline without a try says more about that member.
-    fn has_failed_elsewhere(&self, cx: &Context, key: &ChildKey, version: Dot) -> bool {
-        let has_failed = |it: &Claim| it.state == ClaimState::Declined && it.version == version && it.restarts > 0;
-        !cx.rules.lacks(Rule::TroubleStays)
-            && self.table.claims(key).any(|(instance, claim)| instance != self.table.me() && has_failed(claim))
-    }
-
-    /// Whether another member runs a child of this kind.
-    fn others_run(&mut self, now: Time, kind: &Kind) -> bool {
-        if let Some((_, runs)) =
-            self.state.declines.of(kind).runs_elsewhere.filter(|(at, _)| now.since(*at) < CACHED_FOR)
-        {
-            return runs;
-        }
-        let runs = self.runs_any(kind, false);
-        self.state.declines.of(kind).runs_elsewhere = Some((now, runs));
-        runs
-    }
-
-    /// Whether this node, or else another one, claims to run a child of this kind. Walks the whole table.
-    fn runs_any(&self, kind: &Kind, here: bool) -> bool {
-        let mut claims = self.table.iter().filter(|(_, entry)| is_of_kind(entry, kind)).flat_map(|(_, it)| it.claims());
-        claims.any(|(instance, claim)| claim.state == ClaimState::Running && (instance == self.table.me()) == here)
-    }
-
-    /// Records that another member runs this child, if its kind is failing here.
-    pub(super) fn note_running_elsewhere(&mut self, now: Time, key: &ChildKey) {
-        let Declines { kinds, needs_recheck, .. } = &mut self.state.declines;
-        let mut failing = kinds.iter_mut().filter(|(_, health)| health.failures >= FAILURES_MAX);
-        let is_its_kind = |kind: &Kind| self.table.record(key).is_some_and(|record| record.value.spec.kind == *kind);
-        let Some((_, health)) = failing.find(|(kind, _)| is_its_kind(kind)) else { return };
-        let before = health.runs_elsewhere.replace((now, true));
-        if health.broken.is_some() {
-            *needs_recheck |= before.is_none_or(|(at, _)| now.since(at) >= CACHED_FOR);
-        } else if !matches!(before, Some((_, true))) {
-            // Until now the others failed too. What they lacked may be back for all nodes, so only later failures count.
-            health.failures = 0;
-        }
-    }
-
-    /// Declines the children that back off here only because no other member could take them before.
-    pub(crate) fn recheck_broken_kinds(&mut self, cx: &mut Context) {
-        if std::mem::take(&mut self.state.declines.needs_recheck) && !cx.rules.lacks(Rule::FailingIsDeclined) {
-            for kind in self.state.declines.kinds_where(|health| health.broken.is_some()) {
-                self.decline_if_broken(cx, &kind, None);
-            }
-        }
-    }
-
-    /// If starts of a kind fail here while other members run it, this node is at fault. It then declines the children that back off,
-    /// and the one whose start has just `failed`.
-    fn decline_if_broken(&mut self, cx: &mut Context, kind: &Kind, failed: Option<&ChildKey>) {
-        let was_broken = self.state.declines.of(kind).broken.is_some();
-        if !was_broken && !self.fails_only_here(cx, kind) {
-            return;
-        }
-        let mut failing: Vec<ChildKey> = failed.cloned().into_iter().collect();
-        // Children of a broken kind that still back off here had nowhere to go. Another failure does not change that.
-        if !was_broken || failed.is_none() {
-            let unstable = self.table.unstable().into_iter();
-            let is_failing =
-                |key: &ChildKey| self.table.run(key).is_some_and(|it| it.spec.kind == *kind && it.is_failing());
-            failing.extend(unstable.filter(is_failing));
-        }
-        if !was_broken {
-            self.mark_broken(cx, kind, &failing);
-        }
-        for key in failing {
-            let Some(run) = self.table.run(&key).filter(|run| run.spec.restart != Restart::Temporary) else { continue };
-            if self.owners().has_other_owner(&key, &run.spec, run.version) {
-                self.decline_failing(cx, &key);
-            }
-        }
-    }
-
-    /// Whether starts of a kind fail here, none of it runs here, and another member runs some.
-    fn fails_only_here(&mut self, cx: &Context, kind: &Kind) -> bool {
-        let health = self.state.declines.of(kind);
-        let lasted = health.failing_since.map_or(Duration::ZERO, |since| cx.now.since(since));
-        let is_proven = health.is_proven;
-        if health.failures < FAILURES_MAX || is_proven && lasted < PROVEN_GRACE || !self.others_run(cx.now, kind) {
-            return false;
-        }
-        let runs_here = is_proven && self.runs_any(kind, true);
-        if runs_here {
-            // The next check would walk the whole table again.
-            self.state.declines.of(kind).failing_since = Some(cx.now);
-        }
-        !runs_here
-    }
-
-    fn mark_broken(&mut self, cx: &mut Context, kind: &Kind, failing: &[ChildKey]) {
-        let error = failing.iter().rev().find_map(|key| self.table.run(key)?.last_error().cloned());
-        let error = error.unwrap_or_else(|| Arc::from("its starts fail"));
-        line!(
-            SCOPE,
-            [scope = self.table.scope_name(), kind, error],
-            warn!(
-                scope = &*scope, %kind, %error,
-                "this node can start no child of a kind that others run, so they stay on other nodes; see the error"
-            )
-        );
-        let health = self.state.declines.of(kind);
-        (health.is_proven, health.tried) = (false, Vec::new());
-        health.faulty.clear();
-        health.broken = Some(Broken { error, next_trial: cx.now + TRIAL_PAUSE_MIN, pause: TRIAL_PAUSE_MIN * 2 });
-        // Children that have not been stopped for this node yet stay where they run.
-        for key in self.table.waiting() {
-            if self.table.record(&key).is_some_and(|record| record.value.spec.kind == *kind) {
-                self.stop_waiting(cx, &key);
-                self.table.mark(&key);
-            }
-        }
-    }
-
-    /// Declines a child whose starts fail here, until one of its kind is up.
-    fn decline_failing(&mut self, cx: &mut Context, key: &ChildKey) {
-        let Some(run) = self.table.run(key) else { return };
-        cx.stats.failing_declined += 1;
-        self.state.declines.of(&run.spec.kind).declined.insert(key.clone());
-        self.decline_run(cx, key, start_error(run.last_error()));
-    }
-
-    /// Declines a child of a broken kind without trying it.
-    pub(super) fn decline_untried(&mut self, cx: &mut Context, key: &ChildKey) {
+    /// Declines a child until its kind works here.
+    pub(super) fn decline_for_now(&mut self, cx: &mut Context, key: &ChildKey, error: Arc<str>) {
         let Some(record) = self.table.record(key) else { return };
-        let health = self.state.declines.of(&record.value.spec.kind);
-        let error = health.broken.as_ref().map(|broken| broken.error.clone());
-        health.declined.insert(key.clone());
-        self.decline_idle(cx, key, error.as_ref());
-        cx.stats.failing_declined += 1;
+        self.state.declines.0.entry(record.value.spec.kind.clone()).or_default().insert(key.clone());
+        match self.table.run(key) {
+            Some(_) => self.decline_run(cx, key, error),
+            None => self.decline_idle(cx, key, Some(&error)),
+        }
     }
 
-    /// Declines a child that could not be prepared here, until one of its kind is up.
-    pub(super) fn decline_unprepared(&mut self, cx: &mut Context, key: &ChildKey, error: &Arc<str>) {
-        let Some(record) = self.table.record(key) else { return };
-        self.state.declines.of(&record.value.spec.kind).declined.insert(key.clone());
-        self.decline_idle(cx, key, Some(error));
+    /// Withdraws the declines of a kind that works here.
+    pub(super) fn withdraw_declines(&mut self, cx: &mut Context, kind: &Kind) {
+        self.state.declines.0.remove(kind).iter().flatten().for_each(|key| self.withdraw_decline(cx, key));
     }
 
     /// Declines a child that is active here.
@@ -422,6 +50,8 @@ impl Runner<'_> {
         self.write_claim(cx, key, ClaimState::Declined);
         if let Some(mut run) = self.table.take_run(key, &mut cx.budget) {
             let _ = self.state.downtimes.end(&mut run.downtime, cx.now);
+            self.release_in_store(cx, key);
+            self.release_room(cx, key, &run);
         }
         cx.event(self.table.scope(), Event::ChildDeclined { id: key.id().clone(), error });
         self.pass_to_next_owner(cx, key);
@@ -460,7 +90,7 @@ impl Runner<'_> {
     /// Withdraws a decline because of failed starts, if every eligible member has declined the child: it must keep being tried somewhere.
     /// Not while it runs elsewhere, because then its preparation has failed here and would fail again and again.
     pub(super) fn withdraw_last_decline(&mut self, cx: &mut Context, key: &ChildKey) {
-        let has_declined = self.state.declines.kinds.values().any(|health| health.declined.contains(key));
+        let has_declined = self.state.declines.0.values().any(|declined| declined.contains(key));
         // The opposite of the condition for declining, or the two would alternate forever within one input. A missing owner is not
         // enough: a child in a group has none until a reserve has taken a place.
         let is_last =
@@ -473,7 +103,7 @@ impl Runner<'_> {
 
     /// Marks the children without an owner that this node has declined, because the member that could have taken them may be gone.
     pub(crate) fn mark_declined_without_owner(&mut self) {
-        let declined = self.state.declines.kinds.values().flat_map(|health| &health.declined);
+        let declined = self.state.declines.0.values().flatten();
         let unplaced: Vec<ChildKey> = declined.filter(|key| self.table.owner(key).is_none()).cloned().collect();
         self.table.mark_all(unplaced);
     }
@@ -493,16 +123,5 @@ impl Runner<'_> {
             self.release_claim(cx, key);
             self.place(key);
         }
-    }
-
-    /// Whether this node may leave a child that it owns on another member.
-    pub(super) fn may_defer(&self, spec: &Spec) -> bool {
-        spec.restart == Restart::Temporary || !self.state.declines.is_proven(&spec.kind)
-    }
-
-    /// Whether a child is backing off here, and none of its kind has been up here.
-    pub(super) fn would_fail_again(&self, key: &ChildKey) -> bool {
-        let run = self.table.run(key).filter(|run| run.phase() == Phase::Backoff);
-        run.is_some_and(|run| !self.state.declines.is_proven(&run.spec.kind))
     }
 }

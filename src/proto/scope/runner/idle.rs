@@ -3,23 +3,19 @@
 //! The run reports that its idle timeout has passed. If that is a safe time to stop, the calls close its inbox unless a request has come
 //! meanwhile, and the run is stopped. The child is removed when the run has ended, so the next one can't overlap with it.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::Runner;
+use super::paced_stops::Purpose;
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::delivery::Notice;
 use crate::proto::scope::table::Phase;
-use crate::proto::{Epoch, Output, Rule, Time};
+use crate::proto::{Epoch, Output, Rule};
 use crate::status::reasons::StopReason;
 
 /// After this many consecutive backoffs, about 15 s by default, an on-demand child is removed. A call that still waits starts it again.
 const BACKOFFS_MAX: u32 = 5;
-
-/// The idle runs that wait for a sign that the store is up, each with the time of its report and its idle timeout.
-#[derive(Debug, Default)]
-pub(super) struct IdleReports(BTreeMap<ChildKey, (Time, Duration)>);
 
 impl Runner<'_> {
     /// Whether this node can be sure enough that no other one runs its children. A removal would stop that run, which may be in use.
@@ -36,44 +32,19 @@ impl Runner<'_> {
             && (!self.table.is_claimed_elsewhere(key) || cx.rules.lacks(Rule::StaleRunsRemoveNothing))
     }
 
-    /// Whether the store has answered a request sent at `since` or later, so that a run which stops now can save its state. If not, asks it
-    /// to, and [`store_answered`](Self::store_answered) follows.
-    pub(super) fn is_store_up(&mut self, cx: &Context, since: Time) -> bool {
-        let Some(store) = self.store.as_mut().filter(|_| !cx.rules.lacks(Rule::IdleStopsAwaitStore)) else {
-            return true;
-        };
-        let is_up = store.lease.was_renewed_after(cx.now, since);
-        if !is_up {
-            store.lease.renew_soon();
-        }
-        is_up
-    }
-
     /// Handles a run that has been idle for `timeout`. It repeats the report for as long as that holds.
     pub(super) fn handle_idle(&mut self, cx: &mut Context, key: &ChildKey, timeout: Duration) {
-        if self.is_store_up(cx, cx.now) {
-            self.close_if_idle(cx, key, timeout);
-        } else {
-            self.state.idle_reports.0.insert(key.clone(), (cx.now, timeout));
-        }
-    }
-
-    /// Continues the idle stops that have waited for the store.
-    pub(crate) fn store_answered(&mut self, cx: &mut Context) {
-        for (key, (since, timeout)) in std::mem::take(&mut self.state.idle_reports.0) {
-            if self.is_store_up(cx, since) {
-                self.close_if_idle(cx, &key, timeout);
-            } else {
-                self.state.idle_reports.0.insert(key, (since, timeout));
-            }
-        }
-        self.continue_evictions(cx);
-    }
-
-    fn close_if_idle(&mut self, cx: &mut Context, key: &ChildKey, timeout: Duration) {
-        if let Some(run) = self.table.run(key).filter(|run| run.phase() == Phase::Running && self.may_remove(cx, key)) {
-            let (scope, id, epoch) = (self.table.scope(), key.id().clone(), run.epoch);
-            cx.outputs.push_back(Output::CloseIfIdle { scope, id, epoch, timeout });
+        let run = self.table.run(key).filter(|run| run.phase() == Phase::Running && self.may_remove(cx, key));
+        if let Some(epoch) = run.map(|run| run.epoch)
+            && !self.waits_for_turn(cx, key, Purpose::Idle(timeout))
+        {
+            self.reserve_window(cx, key);
+            cx.outputs.push_back(Output::CloseIfIdle {
+                scope: self.table.scope(),
+                id: key.id().clone(),
+                epoch,
+                timeout,
+            });
         }
     }
 
@@ -84,7 +55,7 @@ impl Runner<'_> {
         run.is_stopped_as_idle = true;
         self.state.limits.note_stopping(run);
         cx.stats.stops_idle += 1;
-        self.stop_run(cx, key, StopReason::Idle);
+        self.stop_to_save(cx, key, StopReason::Idle);
     }
 
     /// Removes the child of a run that was stopped as idle and has ended.

@@ -13,7 +13,6 @@ use crate::proto::crdt::ChildKey;
 use crate::proto::scope::table::{Phase, Run};
 use crate::proto::wire::Verdict;
 use crate::spec::Shutdown;
-use crate::status::reasons::StopReason;
 
 impl Runner<'_> {
     fn runs_where(&self, filter: impl Fn(&Run) -> bool) -> Vec<ChildKey> {
@@ -48,13 +47,13 @@ impl Runner<'_> {
         let left = self.runs_where(|run| stages.contains(&run.spec.leave_stage()));
         for key in &left {
             if !expects_member && self.table.owner(key).is_none() {
-                self.stop_run(cx, key, StopReason::Leaving { to: None });
+                self.stop_for_leave(cx, key);
             }
         }
         left.len()
     }
 
-    /// Stops all children, the lowest stage first. Returns how long the slowest may take.
+    /// Stops all children, the lowest stage first. Returns how long the slowest may take once it neither waits for its turn nor saves.
     pub(crate) fn stop_all(&mut self, cx: &mut Context) -> Duration {
         let mut keys: Vec<_> = self.table.runs().map(|(key, run)| (run.spec.leave_stage(), key.clone())).collect();
         keys.sort_by_key(|(stage, _)| *stage);
@@ -65,7 +64,7 @@ impl Runner<'_> {
                 Some(Shutdown::Brutal) | None => Duration::ZERO,
                 Some(Shutdown::Infinity) => Duration::from_secs(365 * 24 * 3600),
             });
-            self.stop_run(cx, &key, StopReason::Leaving { to: None });
+            self.stop_for_leave(cx, &key);
         }
         longest
     }

@@ -1,8 +1,13 @@
 //! Limits the on-demand children of each kind on this node.
 //!
 //! A new child waits for room, which the least recently used idle children make. A child that has run elsewhere is taken even beyond the
-//! limit, because it may be in use and has nowhere else to go. Idle ones are then stopped until the limit holds again.
+//! limit, because it may be in use and has nowhere else to go. Idle ones are then stopped until the limit holds again. A child that backs
+//! off takes no room, and its next run waits like a new child.
+//!
+//! A child that another one waits for may exceed the limit, or children that call each other could take all room and never become idle.
+//! Each step of such a chain of calls gets more room than the one before.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -22,6 +27,8 @@ const RETRY_MAX: Duration = Duration::from_millis(512);
 const PUBLISH_AFTER: Duration = Duration::from_millis(50);
 /// After this wait a child is removed. A call that still waits starts it again.
 const WAIT_MAX: Duration = Duration::from_secs(5);
+/// Each step in a chain of calls may exceed the limit by this part of it.
+const STEP_DIVISOR: usize = 8;
 /// How often a full node logs that.
 const WARN_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -36,8 +43,10 @@ struct Limit {
     count: usize,
     stopping: usize,
     waiting: BTreeSet<(Time, ChildKey)>,
-    /// Since when an eviction waits for a sign that the store is up.
-    unconfirmed: Option<Time>,
+    /// Those of them that other children wait for, the highest level first, and some that no longer wait.
+    awaited: BTreeSet<(Reverse<u8>, Time, ChildKey)>,
+    /// Whether an eviction waits for the store, or for other stops.
+    is_held: bool,
     retry: Duration,
     /// When the earliest timer fires.
     timer: Option<Time>,
@@ -45,6 +54,23 @@ struct Limit {
 }
 
 impl Limit {
+    /// Whether a child that is wanted at this level may start.
+    fn has_room(&self, level: u8) -> bool {
+        self.count < self.max.saturating_add(usize::from(level.saturating_sub(1)) * self.max.div_ceil(STEP_DIVISOR))
+    }
+
+    /// Takes the child that starts next, if there is room for it, with its level.
+    fn admit_next(&mut self) -> Option<(ChildKey, u8)> {
+        while self.awaited.first().is_some_and(|(Reverse(level), ..)| self.has_room(*level))
+            && let Some((Reverse(level), since, key)) = self.awaited.pop_first()
+        {
+            if let Some((_, key)) = self.waiting.take(&(since, key)) {
+                return Some((key, level));
+            }
+        }
+        self.has_room(1).then(|| self.waiting.pop_first()).flatten().map(|(_, key)| (key, 1))
+    }
+
     /// Returns how many more children have to be stopped.
     fn excess(&self) -> usize {
         (self.count + self.waiting.len()).saturating_sub(self.max.saturating_add(self.stopping))
@@ -63,7 +89,7 @@ impl Limits {
 
     /// Records that a run is being stopped as idle.
     pub(super) fn note_stopping(&mut self, run: &Run) {
-        if let Some(limit) = self.0.get_mut(&run.spec.kind).filter(|_| run.room == Room::Held) {
+        if let Some(limit) = self.0.get_mut(&run.spec.kind).filter(|_| matches!(run.room, Room::Held(_))) {
             (limit.stopping, limit.retry) = (limit.stopping + 1, Duration::ZERO);
         }
     }
@@ -77,6 +103,7 @@ impl Runner<'_> {
         }
         let is_new = self.table.record(key).is_some_and(|record| !has_run(record));
         let Some(run) = self.table.run_mut(key).filter(|run| run.spec.is_on_demand()) else { return false };
+        let is_new = is_new || run.history.as_ref().is_some_and(|history| history.backoffs > 0);
         let kind = run.spec.kind.clone();
         let Some(limit) = self.state.limits.0.get_mut(&kind).filter(|_| run.room == Room::Unlimited) else {
             return run.room == Room::Awaited;
@@ -85,11 +112,14 @@ impl Runner<'_> {
         let (must_wait, may_search) =
             (is_new && limit.count >= limit.max, limit.retry <= 4 * RETRY_MIN || limit.timer.is_none());
         if must_wait {
-            run.room = Room::Awaited;
+            (run.room, run.started) = (Room::Awaited, cx.now);
             limit.waiting.insert((run.started, key.clone()));
             self.begin_wait(cx, key, reason);
+            if self.waiters.demand().follows(key) {
+                self.table.mark(key);
+            }
         } else {
-            (run.room, limit.count) = (Room::Held, limit.count + 1);
+            (run.room, limit.count) = (Room::Held(1), limit.count + 1);
         }
         if may_search {
             self.evict(cx, &kind);
@@ -103,15 +133,42 @@ impl Runner<'_> {
         let Some(limit) = limit else { return };
         if run.room == Room::Awaited {
             limit.waiting.remove(&(run.started, key.clone()));
+            limit.awaited.retain(|(_, _, awaited)| awaited != key);
             return;
         }
         limit.count -= 1;
         limit.stopping -= usize::from(run.is_stopped_as_idle);
-        if limit.count < limit.max
-            && let Some((_, next)) = limit.waiting.pop_first()
+        self.admit_waiting(cx, &run.spec.kind);
+    }
+
+    /// Frees the room of a child that has begun to back off.
+    pub(super) fn vacate_room(&mut self, cx: &mut Context, key: &ChildKey) {
+        let run = self.table.run_mut(key).filter(|run| matches!(run.room, Room::Held(_)));
+        let Some(run) = run.filter(|_| !cx.rules.lacks(Rule::FailedChildrenTakeNoRoom)) else { return };
+        let kind = run.spec.kind.clone();
+        run.room = Room::Unlimited;
+        self.state.limits.0.entry(kind.clone()).and_modify(|limit| limit.count -= 1);
+        self.admit_waiting(cx, &kind);
+    }
+
+    /// Lets a child that waits for room go ahead, if another child waits for it.
+    pub(super) fn hurry_if_awaited(&mut self, cx: &mut Context, key: &ChildKey) {
+        let run = self.table.run(key).filter(|run| run.room == Room::Awaited);
+        let Some(run) = run.filter(|_| !cx.rules.lacks(Rule::AwaitedStartsExceedLimit)) else { return };
+        let level = self.waiters.demand().wanted_level(cx.now, key).filter(|level| *level > 1);
+        if let Some((level, limit)) = level.zip(self.state.limits.0.get_mut(&run.spec.kind)) {
+            limit.awaited.insert((Reverse(level), run.started, key.clone()));
+            self.admit_waiting(cx, &run.spec.kind.clone());
+        }
+    }
+
+    /// Starts the waiting children of a kind for which there is room.
+    fn admit_waiting(&mut self, cx: &mut Context, kind: &Kind) {
+        while let Some(limit) = self.state.limits.0.get_mut(kind)
+            && let Some((next, level)) = limit.admit_next()
             && let Some(run) = self.table.run_mut(&next)
         {
-            (run.room, limit.count) = (Room::Held, limit.count + 1);
+            (run.room, limit.count) = (Room::Held(level), limit.count + 1);
             self.resume(cx, &next);
         }
     }
@@ -120,27 +177,29 @@ impl Runner<'_> {
     fn evict(&mut self, cx: &mut Context, kind: &Kind) {
         let Some(limit) = self.state.limits.0.get_mut(kind) else { return };
         if limit.excess() == 0 && limit.waiting.is_empty() {
-            return (limit.retry, limit.unconfirmed) = (Duration::ZERO, None);
+            limit.awaited.clear();
+            return (limit.retry, limit.is_held) = (Duration::ZERO, false);
         }
         let (scope, delay, count) = (self.table.scope(), limit.retry.max(RETRY_MIN), limit.excess());
         if limit.timer.is_none_or(|due| cx.now + delay < due) {
             limit.timer = Some(cx.now + delay);
             cx.set_scope_timer(scope, delay, Wakeup::Call, ScopeTimer::Limit(kind.clone()));
         }
-        let since = limit.unconfirmed.take().unwrap_or(cx.now);
+        limit.is_held = false;
         if count == 0 || !self.is_up_to_date(cx) {
             return;
         }
-        if self.is_store_up(cx, since) {
+        let may_stop = self.can_save(cx, Rule::IdleStopsAwaitStore);
+        if may_stop && self.state.excess(kind) > 0 {
             cx.outputs.push_back(Output::Evict { scope, kind: kind.clone() });
-        } else {
-            self.state.limits.0.entry(kind.clone()).and_modify(|limit| limit.unconfirmed = Some(since));
         }
+        let is_held = !may_stop || self.state.excess(kind) < count;
+        self.state.limits.0.entry(kind.clone()).and_modify(|limit| limit.is_held = is_held);
     }
 
-    /// Continues the evictions that have waited for the store.
+    /// Continues the evictions that have waited for the store, or for other stops.
     pub(super) fn continue_evictions(&mut self, cx: &mut Context) {
-        let waiting = self.state.limits.0.iter().filter(|(_, limit)| limit.unconfirmed.is_some());
+        let waiting = self.state.limits.0.iter().filter(|(_, limit)| limit.is_held);
         for kind in waiting.map(|(kind, _)| kind.clone()).collect::<Vec<_>>() {
             self.evict(cx, &kind);
         }

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use super::Runner;
-use super::declines::Course;
+use super::fitness::Course;
 use crate::logging::{Escaped, line};
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, Claim, ClaimState, Desired, Record};
@@ -65,6 +65,9 @@ impl Runner<'_> {
         match (run, child.local()) {
             (Some(run), _) if !spec.is_same(&run.spec) && !cx.rules.lacks(Rule::UpdateEndsRun) => {
                 Action::Stop(if record.is_ended() { StopReason::Terminated } else { StopReason::Updated })
+            }
+            (Some(run), _) if run.phase() == Phase::Stopping && self.is_save_outdated(key, run) => {
+                Action::Stop(StopReason::Superseded { by: None })
             }
             (Some(run), _) if run.phase() == Phase::Stopping => Action::Wait,
             (Some(_), _) if !is_owner && cx.rules.lacks(Rule::StopOnlyWhenAsked) => {
@@ -134,7 +137,10 @@ impl Runner<'_> {
                 self.reassert_claim(cx, key);
                 self.table.mark(key);
             }
-            Action::Run => self.resolve_duplicate(cx, key),
+            Action::Run => {
+                self.resolve_duplicate(cx, key);
+                self.hurry_if_awaited(cx, key);
+            }
         }
     }
 
@@ -143,7 +149,10 @@ impl Runner<'_> {
         match self.course(cx, key, &spec, version) {
             Course::Take => self.take_over(cx, key, version, &spec),
             Course::Defer => {}
-            Course::Decline => self.decline_untried(cx, key),
+            Course::Decline(error) => {
+                cx.stats.failing_declined += 1;
+                self.decline_for_now(cx, key, error);
+            }
         }
     }
 

@@ -17,6 +17,9 @@ const RESYNC_RETRY: Duration = Duration::from_millis(100);
 impl Runner<'_> {
     /// Restarts a child that has exited: at once while that is rare, otherwise after a backoff.
     pub(super) fn restart(&mut self, cx: &mut Context, key: &ChildKey) {
+        if self.decline_if_unfit(cx, key) {
+            return;
+        }
         let Some(run) = self.table.run_mut(key) else { return };
         let (window, max_restarts, started) = (run.spec.max_restart_window, run.spec.max_restarts, run.started);
         let history = run.history();
@@ -90,6 +93,7 @@ impl Runner<'_> {
         cx.event(self.table.scope(), Event::ChildBackoff { id: key.id().clone(), delay });
         cx.set_scope_timer(self.table.scope(), delay, Wakeup::Backoff, timer);
         self.write_claim(cx, key, ClaimState::Backoff);
+        self.vacate_room(cx, key);
     }
 
     /// Restarts a child that is still backing off after the run `of`.
@@ -99,7 +103,7 @@ impl Runner<'_> {
         }
         if self.sync.is_resyncing() {
             cx.set_scope_timer(self.table.scope(), RESYNC_RETRY, Wakeup::Backoff, ScopeTimer::Backoff(key.clone(), of));
-        } else if !self.remove_if_failing(cx, key) {
+        } else if !self.decline_if_unfit(cx, key) && !self.remove_if_failing(cx, key) {
             self.launch_again(cx, key);
         }
     }

@@ -3,12 +3,15 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
+
 use super::Runner;
 use crate::error::{LoadError, SaveError};
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
-use crate::proto::scope::store::Action;
-use crate::proto::scope::table::Phase;
+use crate::proto::scope::delivery::Notice;
+use crate::proto::scope::store::{Action, Findings};
+use crate::proto::scope::table::{Phase, Run};
 use crate::proto::{Output, Rule, RunId};
 use crate::spec::{Restart, Shutdown};
 use crate::status::Outcome;
@@ -67,7 +70,7 @@ impl Runner<'_> {
     }
 
     /// S3: stops a run whose token is outdated.
-    pub(crate) fn supersede(&mut self, cx: &mut Context, key: &ChildKey) {
+    fn supersede(&mut self, cx: &mut Context, key: &ChildKey) {
         let Some(run) = self.table.run_mut(key).filter(|run| run.phase() != Phase::Stopping) else { return };
         run.history().is_superseded = true;
         cx.stats.runs_superseded += 1;
@@ -88,16 +91,52 @@ impl Runner<'_> {
         run.asker.is_none() && spec.is_some_and(|spec| spec.is_same(&run.spec) && spec.restart != Restart::Temporary)
     }
 
-    /// Passes a load or save of a run to the store.
-    pub(super) fn request_state(&mut self, cx: &mut Context, key: &ChildKey, run: RunId, action: Action) {
+    /// Passes a load of a run to the store.
+    pub(super) fn request_load(&mut self, cx: &mut Context, key: &ChildKey, run: RunId) {
         let active = self.table.run(key).filter(|active| active.id == run);
-        let is_in_init = active.is_none_or(|run| run.spec.inits_first() && run.phase() == Phase::Starting);
-        let refusal = match (&mut self.store, action) {
-            (None, Action::Load) => Output::Loaded { run, result: Err(LoadError::NoStore) },
-            (None, Action::Save(_)) => Output::Saved { run, result: Err(SaveError::NoStore) },
-            (Some(_), Action::Load) if is_in_init => Output::Loaded { run, result: Err(LoadError::InInit) },
-            (Some(store), action) => return store.saves.push(cx, (run, key), store.locks.token_of(key, run), action),
+        let active = active.filter(|run| !run.spec.inits_first() || run.phase() != Phase::Starting);
+        let Some((store, Run { spec, .. })) = self.store.as_mut().zip(active) else {
+            let error = if self.store.is_some() { LoadError::InInit } else { LoadError::NoStore };
+            return cx.outputs.push_back(Output::Loaded { run, result: Err(error) });
         };
-        cx.outputs.push_back(refusal);
+        if !store.loading_kinds.contains(&spec.kind) {
+            store.loading_kinds.insert(spec.kind.clone());
+        }
+        let is_checked =
+            spec.is_on_demand() && store.saves.state_bytes(run).is_none() && !cx.rules.lacks(Rule::KindsDoNotMix);
+        let other_kinds = self.roster.kinds().others().get(&spec.kind).filter(|_| is_checked).cloned();
+        store.saves.push(cx, (run, key), store.locks.token_of(key, run), Action::Load(other_kinds.unwrap_or_default()));
+    }
+
+    /// Passes a save of a run to the store.
+    pub(super) fn request_save(&mut self, cx: &mut Context, key: &ChildKey, run: RunId, state: Option<Bytes>) {
+        let Some(store) = &mut self.store else {
+            return cx.outputs.push_back(Output::Saved { run, result: Err(SaveError::NoStore) });
+        };
+        let bytes = state.as_ref().map_or(0, Bytes::len);
+        if store.saves.push(cx, (run, key), store.locks.token_of(key, run), Action::Save(state)) {
+            self.save_began(cx, run, bytes);
+        }
+    }
+
+    /// Acts on what the loads and saves that have just ended mean for their runs.
+    pub(crate) fn handle_findings(&mut self, cx: &mut Context, findings: Findings) {
+        if let Some(store) = &mut self.store {
+            store.lease.note_token(findings.highest_token);
+            findings.over.iter().for_each(|key| store.journal.mark(key, None));
+        }
+        findings.saves_ended.into_iter().for_each(|(run, is_committed)| self.save_ended(cx, run, is_committed));
+        findings.superseded.iter().for_each(|key| self.supersede(cx, key));
+        findings.other_kind.iter().for_each(|key| self.remove_other_kind(cx, key));
+        self.review_store(cx);
+        self.continue_stops(cx);
+    }
+
+    /// S6: removes an on-demand child whose id has the state of another kind. Its callers try to start it again, and learn why they can't.
+    fn remove_other_kind(&mut self, cx: &mut Context, key: &ChildKey) {
+        self.stop_run(cx, key, StopReason::Superseded { by: None });
+        if self.table.live(key).map(|record| record.dot) == self.table.run(key).map(|run| run.version) {
+            self.writer().remove(cx, key, Some(Notice::Idle));
+        }
     }
 }

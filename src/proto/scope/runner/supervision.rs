@@ -6,7 +6,6 @@ use super::Runner;
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, ClaimState};
 use crate::proto::scope::delivery::Notice;
-use crate::proto::scope::store::Action;
 use crate::proto::scope::table::{Downtime, Phase, PreviousRun, Run, RunEnd, WaitingFor, has_run};
 use crate::proto::stats::nanos;
 use crate::proto::transport::state_transfer::Missing;
@@ -101,7 +100,7 @@ impl Runner<'_> {
         self.write_claim(cx, key, ClaimState::Starting);
     }
 
-    /// Tells a run to stop, unless it is stopping. One that waits for a restart ends at once.
+    /// Tells a run to stop, unless it is stopping: then it no longer waits for its save. One that waits for a restart ends at once.
     pub(super) fn stop_run(&mut self, cx: &mut Context, key: &ChildKey, reason: StopReason) {
         self.stop_run_within(cx, key, reason, None);
     }
@@ -117,7 +116,7 @@ impl Runner<'_> {
         self.transfers().note_survivor(cx, key);
         let Some(run) = self.table.run(key) else { return };
         match run.phase() {
-            Phase::Stopping => {}
+            Phase::Stopping => self.end_save_wait(cx, run.id),
             Phase::Backoff => self.end_run(cx, key),
             Phase::Starting | Phase::Running => {
                 cx.outputs.push_back(Output::StopChild {
@@ -172,10 +171,15 @@ impl Runner<'_> {
         let Some(key) = &self.state.runs.get(run).cloned() else { return };
         if let (Some(store), ChildEvent::Declined(_) | ChildEvent::Exited(_)) = (&mut self.store, &event) {
             store.saves.end_run(run, key);
+            self.end_paced_stop(
+                cx,
+                (run, key),
+                if let ChildEvent::Exited(outcome) = &event { Some(outcome) } else { None },
+            );
         }
         match event {
-            ChildEvent::Load => self.request_state(cx, key, run, Action::Load),
-            ChildEvent::Save(state) => self.request_state(cx, key, run, Action::Save(state)),
+            ChildEvent::Load => self.request_load(cx, key, run),
+            ChildEvent::Save(state) => self.request_save(cx, key, run, state),
             _ if self.end_argument_check(cx, key, run, &event) || self.handle_preparing(cx, key, run, &event) => {}
             ChildEvent::Readable | ChildEvent::Prepared => {}
             ChildEvent::Leaves(state) => self.transfers().hold_state(cx, key, state),
@@ -193,6 +197,7 @@ impl Runner<'_> {
             ChildEvent::Exited(outcome) => {
                 self.state.runs.remove(run);
                 self.run_exited(cx, key, outcome);
+                self.continue_stops(cx);
             }
         }
     }

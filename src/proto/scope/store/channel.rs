@@ -5,11 +5,11 @@ use std::time::Duration;
 use crate::error::StoreError;
 use crate::proto::context::Context;
 use crate::proto::store::{Operation, StoreRequest};
-use crate::proto::{Output, ScopeId, Time};
+use crate::proto::{Output, Rule, ScopeId, Time};
 
 /// The timeout of an ordinary request.
 pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
-/// The timeout doubles this often after consecutive timeouts, so that a slow database still makes progress.
+/// How often a timeout may be doubled for a slow database.
 const DOUBLINGS_MAX: u32 = 2;
 /// The delay before the first retry. It doubles with each failure.
 const RETRY_MIN: Duration = Duration::from_millis(10);
@@ -22,11 +22,20 @@ pub(crate) fn unexpected() -> StoreError {
     StoreError::Corrupt("an answer does not fit its request".into())
 }
 
+/// A request that has no result yet.
 #[derive(Clone, Copy, Debug)]
-struct InFlight {
-    ticket: u64,
-    sent: Time,
-    until: Time,
+pub(crate) struct InFlight {
+    pub(crate) ticket: u64,
+    pub(crate) sent: Time,
+    /// When it was sent or last made progress.
+    progressed: Time,
+    timeout: Duration,
+}
+
+impl InFlight {
+    fn until(self) -> Time {
+        self.progressed + self.timeout
+    }
 }
 
 /// See the module.
@@ -36,6 +45,8 @@ pub(crate) struct Channel {
     ready_at: Time,
     failures: u32,
     timeouts: u32,
+    /// For how long the last request that has succeeded was silent.
+    latency: Duration,
     /// When the first of the consecutive failed requests was sent, and the last error.
     failing: Option<(Time, StoreError)>,
     succeeded: Time,
@@ -54,23 +65,59 @@ impl Channel {
         self.in_flight.is_some_and(|request| request.ticket == ticket)
     }
 
-    /// Returns a timeout, lengthened after earlier ones have expired.
+    pub(crate) fn in_flight(&self) -> Option<InFlight> {
+        self.in_flight
+    }
+
+    pub(crate) fn latency(&self) -> Duration {
+        self.latency
+    }
+
+    /// Returns a timeout, lengthened after earlier ones have expired or the last answer was slow.
     pub(crate) fn stretched(&self, timeout: Duration) -> Duration {
-        timeout * (1 << self.timeouts.min(DOUBLINGS_MAX))
+        (timeout * (1 << self.timeouts.min(DOUBLINGS_MAX))).max(self.latency * 2).min(timeout * (1 << DOUBLINGS_MAX))
     }
 
     pub(crate) fn send(&mut self, cx: &mut Context, scope: ScopeId, timeout: Duration, operation: Operation) {
+        self.send_outliving(cx, scope, (timeout, timeout), operation);
+    }
+
+    /// Sends a request that the back end keeps for `lifetime`, although this channel is free again after `timeout`.
+    pub(crate) fn send_outliving(
+        &mut self,
+        cx: &mut Context,
+        scope: ScopeId,
+        (timeout, lifetime): (Duration, Duration),
+        operation: Operation,
+    ) {
         let ticket = cx.next_store_ticket();
-        self.in_flight = Some(InFlight { ticket, sent: cx.now, until: cx.now + timeout });
-        cx.outputs.push_back(Output::Store(Box::new(StoreRequest { scope, ticket, timeout, operation })));
+        self.in_flight = Some(InFlight { ticket, sent: cx.now, progressed: cx.now, timeout });
+        cx.outputs.push_back(Output::Store(Box::new(StoreRequest { scope, ticket, timeout: lifetime, operation })));
+    }
+
+    /// Restarts the timeout of the request in flight, if it has this ticket.
+    pub(crate) fn note_progress(&mut self, cx: &Context, ticket: u64) {
+        if let Some(request) = self.in_flight.as_mut().filter(|request| request.ticket == ticket)
+            && !cx.rules.lacks(Rule::ProgressIsNoTimeout)
+        {
+            request.progressed = cx.now;
+        }
+    }
+
+    /// Notes that a request has succeeded after its timeout. The database is slow, so the request in flight gets twice as long from now.
+    pub(crate) fn note_late_success(&mut self, now: Time, late: InFlight, timeout_max: Duration) {
+        let latency = now.since(late.progressed);
+        let timeout = (latency * 2).min(timeout_max);
+        let in_flight = self.in_flight.map(|request| InFlight { progressed: now, timeout, ..request });
+        *self = Channel { in_flight, latency, succeeded: now, ..Channel::default() };
     }
 
     /// Ends the request in flight. If it has succeeded, returns when it was sent, and its answer.
     pub(crate) fn finish<T>(&mut self, cx: &mut Context, result: Result<T, StoreError>) -> Option<(Time, T)> {
-        let sent = self.in_flight.take()?.sent;
+        let InFlight { sent, progressed, .. } = self.in_flight.take()?;
         match result {
             Ok(answer) => {
-                *self = Channel { succeeded: cx.now, ..Channel::default() };
+                *self = Channel { succeeded: cx.now, latency: cx.now.since(progressed), ..Channel::default() };
                 Some((sent, answer))
             }
             Err(error) => {
@@ -91,12 +138,12 @@ impl Channel {
 
     /// Returns the ticket of a request that has timed out.
     pub(crate) fn overdue(&self, now: Time) -> Option<u64> {
-        self.in_flight.filter(|request| request.until <= now).map(|request| request.ticket)
+        self.in_flight.filter(|request| request.until() <= now).map(|request| request.ticket)
     }
 
     /// Returns when to look at the channel again, if its next request is due at `due`.
     pub(crate) fn deadline(&self, due: Option<Time>) -> Option<Time> {
-        self.in_flight.map(|request| request.until).or(due.map(|due| due.max(self.ready_at)))
+        self.in_flight.map(InFlight::until).or(due.map(|due| due.max(self.ready_at)))
     }
 
     /// When a request last succeeded.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::Channel;
+use super::channel::{Channel, InFlight};
 use crate::proto::context::Context;
 use crate::proto::store::{Renewed, Session};
 use crate::proto::{Rule, Time};
@@ -52,6 +52,8 @@ pub(crate) struct Lease {
     pub(crate) shared: Option<u64>,
     length: Duration,
     own: Option<Own>,
+    /// L8: the renewals that have timed out since the last acknowledged one, each with its number. Their answers still count.
+    late: Vec<(InFlight, u64)>,
     /// L3: until when this node's runs are authorised.
     until: Time,
     phase: Phase,
@@ -72,6 +74,7 @@ impl Lease {
             // The store keeps whole milliseconds, and the holder must not assume more than the others wait.
             length: Duration::from_millis(length.as_millis() as u64),
             own: None,
+            late: Vec::new(),
             until: Time::ZERO,
             phase: Phase::Lapsed,
             renewed: Time::ZERO,
@@ -89,9 +92,47 @@ impl Lease {
         (self.length / 10).min(INTERVAL_MAX)
     }
 
-    /// The timeout of a renewal. With the default lease, a request that is lost at the end of a 4 s outage is repeated in time.
+    /// After how long without an answer the next renewal is sent. With the default lease and a fast database, a request that is lost at
+    /// the end of a 4 s outage is repeated in time.
     pub(crate) fn timeout(&self) -> Duration {
-        self.length * 3 / 20
+        (self.channel.latency() * 3 / 2).clamp(self.length * 3 / 20, self.timeout_max())
+    }
+
+    /// Two renewals that take longer would not keep the lease.
+    fn timeout_max(&self) -> Duration {
+        self.length * 7 / 20
+    }
+
+    /// The timeout of a request of the session whose late answer is of no use.
+    pub(crate) fn single_timeout(&self) -> Duration {
+        self.channel.stretched(self.length * 3 / 20).min(self.timeout_max())
+    }
+
+    /// Remembers the renewal in flight, which is about to time out.
+    pub(crate) fn keep_late(&mut self, cx: &Context) {
+        self.late.retain(|(request, _)| cx.now.since(request.sent) < self.length);
+        if !cx.rules.lacks(Rule::LateRenewalsCount) {
+            self.late.extend(self.channel.in_flight().zip(self.own.map(|own| own.sent)));
+        }
+    }
+
+    /// Whether a renewal is overdue while exclusive children still depend on it.
+    pub(crate) fn is_at_risk(&self, now: Time) -> bool {
+        !self.late.is_empty() && self.is_valid(now)
+    }
+
+    /// Takes the late renewal with this ticket, and returns when it was sent and its number.
+    pub(crate) fn take_late(&mut self, now: Time, ticket: u64, has_succeeded: bool) -> Option<(Time, u64)> {
+        let (request, number) = self.late.extract_if(.., |(request, _)| request.ticket == ticket).next()?;
+        if has_succeeded {
+            self.channel.note_late_success(now, request, self.timeout_max());
+        }
+        Some((request.sent, number))
+    }
+
+    /// Returns the number of the last request.
+    pub(crate) fn last_number(&self) -> u64 {
+        self.own.map_or(0, |own| own.sent)
     }
 
     pub(crate) fn id(&self) -> Option<u64> {
@@ -114,12 +155,7 @@ impl Lease {
 
     /// Whether the last renewals have succeeded.
     pub(crate) fn is_fresh(&self, now: Time) -> bool {
-        self.is_valid(now) && now.since(self.renewed) <= self.interval() + self.timeout()
-    }
-
-    /// Whether the last renewal was sent at `since` or later, and has just succeeded.
-    pub(crate) fn was_renewed_after(&self, now: Time, since: Time) -> bool {
-        self.renewed >= since && self.is_fresh(now)
+        self.is_valid(now) && now.since(self.renewed) <= self.interval() + self.timeout() + self.channel.latency()
     }
 
     /// Returns `true` once, when exclusive children have to stop.
@@ -198,11 +234,13 @@ impl Lease {
     /// Ends the lease now. If the session still exists, it expires like that of any other node.
     pub(crate) fn abandon(&mut self, now: Time) {
         (self.own, self.until, self.due) = (None, self.until.min(now), Time::ZERO);
+        self.late.clear();
     }
 
-    /// Extends the lease after the request that was sent at `sent` has succeeded. Returns whether another session has ended.
-    pub(crate) fn extend(&mut self, cx: &Context, sent: Time, sessions: Vec<Session>) -> bool {
-        self.own.iter_mut().for_each(|own| own.acknowledged = own.sent);
+    /// Extends the lease after the request with this number, sent at `sent`, has succeeded. Returns whether another session has ended.
+    pub(crate) fn extend(&mut self, cx: &Context, (sent, number): (Time, u64), sessions: Vec<Session>) -> bool {
+        self.own.iter_mut().for_each(|own| own.acknowledged = number);
+        self.late.retain(|(_, late)| *late > number);
         let from = if cx.rules.lacks(Rule::LeaseCountsFromSending) { cx.now } else { sent };
         // The margin allows for clocks that are 5 % slow here and 5 % fast on the observer.
         let usable = if cx.rules.lacks(Rule::LeaseHasMargin) { self.length } else { self.length * 9 / 10 };

@@ -117,7 +117,8 @@ pub(crate) struct Run {
 pub(crate) enum Room {
     Unlimited,
     Awaited,
-    Held,
+    /// It has started for a call at this level.
+    Held(u8),
 }
 
 /// What a start waits for.

@@ -2,7 +2,7 @@
 //!
 //! Without that, children whose `init` calls a sibling can hold every start slot while the sibling waits for one. The caller's node
 //! reminds the child's node for as long as the call waits. A child has a *level*: 1 if any call waits for it, and one more than the
-//! caller's if the call comes from an `init`. Higher levels may use more of the reserve, so a chain of calls always makes progress.
+//! caller's if the call comes from a child. Higher levels may use more of the reserve, so a chain of calls always makes progress.
 //!
 //! A slot of the reserve neither permits a start nor shortens a backoff. The child is asked for like any other.
 
@@ -16,7 +16,7 @@ use crate::proto::base::start_budget::{LEVELS, SLOW_START};
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::{Capability, ChildKey, ClaimState};
 use crate::proto::scope::roster::Roster;
-use crate::proto::scope::table::{Phase, Slot, Table};
+use crate::proto::scope::table::{Phase, Room, Slot, Table};
 use crate::proto::wire::ScopeMessage;
 use crate::proto::{InstanceId, Rule, Time, Wakeup};
 
@@ -28,7 +28,7 @@ const REMINDER_PAUSE_MAX: Duration = Duration::from_secs(1);
 const DOUBT_PAUSE: Duration = Duration::from_millis(320);
 /// How long a reminder counts: the next two may be lost.
 const WANTED_FOR: Duration = Duration::from_millis(3_500);
-/// How many children that an `init` has called are remembered. Further ones are at level 1.
+/// How many children that other children have called are remembered. Further ones are at level 1.
 const DEPENDENCIES_MAX: usize = 65_536;
 
 /// A level, and until when it applies.
@@ -50,8 +50,8 @@ struct Reminder {
 /// See the module. Empty unless calls wait.
 #[derive(Debug, Default)]
 pub(crate) struct Demand {
-    /// Children that an `init` on this node has called.
-    dependencies: BTreeMap<ChildKey, Level>,
+    /// Children that a child on this node has called, and whether from its `init`.
+    dependencies: BTreeMap<ChildKey, (Level, bool)>,
     reminders: BTreeMap<ChildKey, Reminder>,
     /// Children that callers on any node wait for, and since when.
     wanted: BTreeMap<ChildKey, (Level, Time)>,
@@ -74,14 +74,20 @@ impl Demand {
 
     /// Drops what has expired.
     pub(crate) fn expire(&mut self, now: Time) {
-        self.dependencies.retain(|_, dependency| dependency.until > now);
+        self.dependencies.retain(|_, (dependency, _)| dependency.until > now);
         self.wanted.retain(|_, (wanted, _)| wanted.until > now);
         self.blocked.retain(|(_, _, key)| self.wanted.contains_key(key));
     }
 
-    /// Returns the level of the children that the `init` of this one calls.
-    pub(crate) fn level_below(&self, key: &ChildKey) -> u8 {
-        (self.admitted.get(key).map_or(1, |admitted| admitted.level) + 1).min(LEVELS)
+    /// Returns the level of the children that this one calls.
+    pub(crate) fn level_below(&self, table: &Table, key: &ChildKey) -> u8 {
+        let for_room = table.run(key).map_or(1, |run| if let Room::Held(level) = run.room { level } else { 1 });
+        (self.admitted.get(key).map_or(1, |admitted| admitted.level).max(for_room) + 1).min(LEVELS)
+    }
+
+    /// Returns the level at which calls wait for a child.
+    pub(crate) fn wanted_level(&self, now: Time, key: &ChildKey) -> Option<u8> {
+        self.wanted.get(key).filter(|(wanted, _)| wanted.until > now).map(|(wanted, _)| wanted.level)
     }
 
     /// Records that a call waits for a child. This node may not know yet that it is the owner.
@@ -130,15 +136,23 @@ impl Demand {
 }
 
 impl Waiters {
-    /// Records that an `init` on this node calls a child. The child may be running now, and be lost before it replies.
-    pub(crate) fn add_dependency(&mut self, cx: &mut Context, table: &Table, key: &ChildKey, level: u8) {
-        let known = self.demand.dependencies.get(key).filter(|known| known.until > cx.now).map(|known| known.level);
+    /// Records that a child on this node calls another. An `init` reports every call, because the other may be running now and be lost
+    /// before it replies. Later calls are reported when they have to wait.
+    pub(crate) fn add_dependency(
+        &mut self,
+        cx: &mut Context,
+        table: &Table,
+        key: &ChildKey,
+        (level, in_init): (u8, bool),
+    ) {
+        let known = self.demand.dependencies.get(key).filter(|(known, _)| known.until > cx.now);
+        let (known, in_init) = (known.map(|(known, _)| known.level), in_init || known.is_some_and(|known| known.1));
         if known.is_none() && self.demand.dependencies.len() >= DEPENDENCIES_MAX {
             cx.stats.refused_limit += 1;
             return;
         }
         let dependency = Level { level: level.max(known.unwrap_or(0)), until: cx.now + cx.config.start_timeout };
-        self.demand.dependencies.insert(key.clone(), dependency);
+        self.demand.dependencies.insert(key.clone(), (dependency, in_init));
         if known.is_none_or(|known| known < level) {
             self.begin_reminders(cx, table, key);
         }
@@ -149,8 +163,8 @@ impl Waiters {
     fn level_of(&self, cx: &Context, key: &ChildKey) -> Option<u8> {
         let waiters = self.for_run.get(key)?;
         let is_called = || waiters.iter().any(|request| self.lookups.contains_key(request));
-        match self.demand.dependencies.get(key).filter(|dependency| dependency.until > cx.now) {
-            Some(dependency) if !cx.rules.lacks(Rule::DependenciesGoFirst) => Some(dependency.level),
+        match self.demand.dependencies.get(key).filter(|(dependency, _)| dependency.until > cx.now) {
+            Some((dependency, _)) if !cx.rules.lacks(Rule::DependenciesGoFirst) => Some(dependency.level),
             _ => is_called().then_some(1),
         }
     }
@@ -172,7 +186,12 @@ impl Waiters {
     pub(crate) fn remind(&mut self, cx: &mut Context, table: &mut Table, roster: &Roster, key: &ChildKey) {
         let Some(reminder) = self.demand.reminders.get(key).copied().filter(|it| it.due <= cx.now) else { return };
         self.demand.reminders.remove(key);
-        let Some(level) = self.level_of(cx, key) else { return };
+        let Some(level) = self.level_of(cx, key) else {
+            if self.demand.dependencies.get(key).is_some_and(|(_, in_init)| !in_init) {
+                self.demand.dependencies.remove(key);
+            }
+            return;
+        };
         let holders = table.claims(key).filter(|(_, claim)| claim.is_live()).map(|(instance, _)| instance);
         let hosts: InstanceSet = holders.chain(table.owner(key)).collect();
         for host in hosts.iter() {

@@ -106,6 +106,10 @@ impl Note {
             Command::Start { scope, spec, .. } if by.is_some() => (StartRequested, Some(*scope), Some(spec.id())),
             Command::Update { scope, spec, .. } => (Updated, Some(*scope), Some(spec.id())),
             Command::Terminate { scope, id, .. } => (Terminated, Some(*scope), Some(id)),
+            Command::Delete { scope, id } => {
+                let detail = format!("{}, with its saved state", by.as_deref().unwrap_or("the service"));
+                return Some((Some(*scope), Note::new(Terminated, Some(id), Some(detail.into()))));
+            }
             Command::Restart { scope, id } => (RestartRequested, Some(*scope), Some(id)),
             Command::Apply { scope, set } => {
                 let name = String::from_utf8_lossy(set.mark().as_bytes().split_last()?.1).into_owned();

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::proto::scope::runner::declines::TRIED_MAX;
+use crate::proto::scope::runner::fitness::TRIED_MAX;
 use crate::proto::testing::{Nodes, spec};
 use crate::{ChildId, Outcome};
 

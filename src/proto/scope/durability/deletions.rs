@@ -1,0 +1,115 @@
+//! Deletes a child with its state (S7): terminates it, erases the state, and terminates it again.
+//!
+//! After the first step no run of the old version can take a token, and the second makes the one that it has outdated. The third ends a
+//! run that a call has started in between, which may have loaded the state and would answer from it.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+use super::Durability;
+use super::commands::COMMAND_TIMEOUT;
+use crate::error::{DurabilityError, StoreError};
+use crate::proto::context::Context;
+use crate::proto::crdt::ChildKey;
+use crate::proto::scope::store::{Channel, REQUEST_TIMEOUT, unexpected};
+use crate::proto::store::{Answer, Erased, Operation};
+use crate::proto::{Reply, RequestId, Rule, Time};
+
+/// The most children in one request.
+const BATCH_MAX: usize = 1_024;
+/// How long erasing may take. It needs two requests, of which each gets the time of a command.
+const ERASE_TIMEOUT: Duration = COMMAND_TIMEOUT.saturating_mul(2);
+
+/// A command whose child is terminated, and whose state is not erased yet.
+#[derive(Debug)]
+struct Erasure {
+    request: RequestId,
+    key: ChildKey,
+    /// The token of the slot, as far as it is known. It keeps a late request from erasing a later state.
+    token: u64,
+    since: Time,
+}
+
+/// See the module.
+#[derive(Debug, Default)]
+pub(super) struct Deletions {
+    pub(super) channel: Channel,
+    /// The commands that are in the second step, oldest first.
+    erasing: VecDeque<Erasure>,
+    /// The children of the request in flight, in order.
+    sent: Vec<ChildKey>,
+    /// The commands that it is for. One that comes later may be about a later state.
+    sent_for: Vec<RequestId>,
+}
+
+impl Deletions {
+    pub(super) fn is_idle(&self) -> bool {
+        self.erasing.is_empty()
+    }
+
+    pub(super) fn deadline(&self) -> Option<Time> {
+        self.channel.deadline(self.erasing.front().map(|_| Time::ZERO))
+    }
+
+    /// Returns when the next command fails, unless the store answers.
+    pub(super) fn expiry(&self) -> Option<Time> {
+        self.erasing.front().map(|first| first.since + ERASE_TIMEOUT)
+    }
+}
+
+impl Durability<'_> {
+    pub(super) fn send_erasures(&mut self, cx: &mut Context) {
+        let Deletions { channel, erasing, sent, sent_for, .. } = &mut self.state.deletions;
+        if erasing.is_empty() || !channel.is_ready(cx.now) {
+            return;
+        }
+        let mut slots = BTreeMap::new();
+        for Erasure { key, token, .. } in erasing.iter().take(BATCH_MAX) {
+            slots.entry(key.clone()).and_modify(|known: &mut u64| *known = *token.max(known)).or_insert(*token);
+        }
+        *sent = slots.keys().cloned().collect();
+        *sent_for = erasing.iter().take(BATCH_MAX).map(|erasure| erasure.request).collect();
+        sent_for.sort_unstable();
+        let erase = Operation::Erase { floor: self.store.lease.floor(), slots: slots.into_iter().collect() };
+        channel.send(cx, self.table.scope(), channel.stretched(REQUEST_TIMEOUT), erase);
+    }
+
+    pub(super) fn handle_erased(&mut self, cx: &mut Context, result: Result<Answer, StoreError>) {
+        let Deletions { channel, erasing, sent, sent_for, .. } = &mut self.state.deletions;
+        let result = result.and_then(|answer| match answer {
+            Answer::Erased(all) if all.len() == sent.len() => Ok(all),
+            _ => Err(unexpected()),
+        });
+        let Some((_, all)) = channel.finish(cx, result) else { return };
+        let mut done = Vec::new();
+        erasing.retain_mut(|Erasure { request, key, token, .. }| {
+            let at = sent_for.binary_search(request).and_then(|_| sent.binary_search(key));
+            let erased = at.ok().map(|at| all[at]);
+            match erased {
+                Some(Erased::Done) => done.push((*request, key.clone())),
+                Some(Erased::Token(current)) => *token = current,
+                Some(Erased::Busy) => channel.pause(cx.now),
+                None => {}
+            }
+            erased != Some(Erased::Done)
+        });
+        for (request, key) in done {
+            match cx.rules.lacks(Rule::DeletesEndLaterRuns) {
+                true => self.state.commands.answer(cx, request, Reply::Terminated(Ok(()))),
+                false => self.state.commands.terminate_again(cx.now, self.table.scope(), request, key),
+            }
+        }
+    }
+
+    /// Takes over the commands whose child has been terminated, and fails those whose states could not be erased in time.
+    pub(super) fn advance_deletions(&mut self, cx: &mut Context) {
+        let (deletions, commands) = (&mut self.state.deletions, &mut self.state.commands);
+        let terminated = commands.take_terminated().into_iter();
+        deletions.erasing.extend(terminated.map(|(request, key)| Erasure { request, key, token: 0, since: cx.now }));
+        while deletions.expiry().is_some_and(|due| due <= cx.now)
+            && let Some(Erasure { request, .. }) = deletions.erasing.pop_front()
+        {
+            commands.fail(cx, request, DurabilityError::NotDurable(deletions.channel.error(cx.now)));
+        }
+    }
+}

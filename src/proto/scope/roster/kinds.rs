@@ -1,0 +1,64 @@
+//! What the members say about their kinds: which of them use the store, and which are different types.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use super::Member;
+use crate::spec::Kind;
+
+/// For each kind, the kinds that some member registers beside it as another type. Kinds without any are left out.
+pub type OtherKinds = BTreeMap<Kind, Arc<[Kind]>>;
+
+/// See the module.
+#[derive(Debug, Default)]
+pub(crate) struct Kinds {
+    /// It never shrinks, because the member that knew may be gone.
+    loading: BTreeSet<Kind>,
+    others: Arc<OtherKinds>,
+    /// The different lists of kinds and types from which `others` was computed. There is one for each version of the service.
+    sources: BTreeSet<(Vec<Kind>, Vec<usize>)>,
+}
+
+/// How many kinds are remembered to use the store, and how many kinds of one member are compared with each other.
+const KINDS_MAX: usize = 1_024;
+
+impl Kinds {
+    /// Whether a run of this kind has loaded on any member.
+    pub(crate) fn uses_store(&self, kind: &Kind) -> bool {
+        self.loading.contains(kind)
+    }
+
+    pub(crate) fn using_store(&self) -> impl Iterator<Item = &Kind> {
+        self.loading.iter()
+    }
+
+    pub(crate) fn others(&self) -> &Arc<OtherKinds> {
+        &self.others
+    }
+
+    pub(super) fn add_loading<'a>(&mut self, kinds: impl Iterator<Item = &'a Kind>) {
+        for kind in kinds {
+            if self.loading.len() < KINDS_MAX {
+                self.loading.insert(kind.clone());
+            }
+        }
+    }
+
+    /// Updates the other kinds after members have changed.
+    pub(super) fn compare_types<'a>(&mut self, members: impl Iterator<Item = &'a Member>) {
+        let typed = members.filter_map(|member| Some((&member.record.kinds, member.types.as_ref()?)));
+        let sources: BTreeSet<_> = typed.filter(|(kinds, _)| kinds.len() <= KINDS_MAX).collect();
+        if sources.iter().copied().eq(self.sources.iter().map(|(kinds, types)| (kinds, types))) {
+            return;
+        }
+        let mut others = BTreeMap::<&Kind, BTreeSet<&Kind>>::new();
+        for typed in sources.iter().map(|(kinds, types)| kinds.iter().zip(types.iter())) {
+            for (kind, its_type) in typed.clone() {
+                others.entry(kind).or_default().extend(typed.clone().filter(|it| it.1 != its_type).map(|it| it.0));
+            }
+        }
+        let listed = others.into_iter().map(|(kind, others)| (kind.clone(), others.into_iter().cloned().collect()));
+        self.others = Arc::new(listed.collect());
+        self.sources = sources.into_iter().map(|(kinds, types)| (kinds.clone(), types.clone())).collect();
+    }
+}

@@ -1,0 +1,183 @@
+//! Decides whether this node is at fault for its failing loads and saves. If so, the kinds that use the store are broken here (F1 to F4).
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::{Broken, Cause, Course};
+use crate::error::StoreError;
+use crate::logging::line;
+use crate::proto::context::Context;
+use crate::proto::crdt::ChildKey;
+use crate::proto::scope::runner::Runner;
+use crate::proto::scope::store::Health;
+use crate::proto::scope::table::Phase;
+use crate::proto::{Rule, Time};
+use crate::spec::{Kind, Restart};
+use crate::status::reasons::StopReason;
+
+/// How long this node must fail while another works. In an outage of the database, the others notice and say so within this time.
+const GRACE: Duration = Duration::from_secs(6);
+/// For how long its requests must succeed before it takes children again: the first time, and after many relapses.
+const HEALTHY_MIN: Duration = Duration::from_secs(5);
+const HEALTHY_MAX: Duration = Duration::from_secs(320);
+/// A failure this long after a recovery is not a relapse.
+const RELAPSE_WITHIN: Duration = Duration::from_secs(600);
+/// How often the store is probed during the healthy period.
+const PROBE_INTERVAL: Duration = Duration::from_secs(1);
+
+/// See the module.
+#[derive(Debug, Default)]
+pub(super) struct StoreFitness {
+    standing: Standing,
+    /// The last healthy period, and when it ended.
+    recovered: Option<(Duration, Time)>,
+    /// Whether takeovers wait for a request to succeed.
+    pub(super) has_deferred: bool,
+}
+
+#[derive(Debug, Default)]
+enum Standing {
+    /// Requests succeed, or no other member is better off.
+    #[default]
+    Fit,
+    /// They have failed since this time, while another member has said that its own succeed.
+    Suspect(Time),
+    /// That has lasted too long. It ends when they have succeeded for `period`.
+    Unfit { error: StoreError, healthy_since: Option<Time>, period: Duration },
+}
+
+impl Runner<'_> {
+    fn health(&self) -> Option<&Health> {
+        self.store.as_ref().map(|store| &store.saves.health)
+    }
+
+    /// Whether this node is at fault, and has not been healthy for long enough since.
+    pub(crate) fn is_unfit_for_store(&self) -> bool {
+        matches!(self.state.fitness.store.standing, Standing::Unfit { .. })
+    }
+
+    pub(super) fn is_store_failing_for(&self, kind: &Kind) -> bool {
+        let is_failing = self.is_unfit_for_store() || self.health().is_some_and(Health::has_failure);
+        is_failing && self.roster.kinds().uses_store(kind)
+    }
+
+    /// Whether a child of this kind might not be able to load here now.
+    pub(super) fn doubts_store_for(&self, cx: &Context, kind: &Kind) -> bool {
+        self.health().is_some_and(|health| !health.is_confirmed(cx.now) || self.is_unfit_for_store())
+            && self.roster.kinds().uses_store(kind)
+            && !cx.rules.lacks(Rule::MovesAwaitStore)
+    }
+
+    /// Leaves a child where it is until a request to the store has succeeded.
+    pub(super) fn defer_for_store(&mut self, cx: &Context) -> Course {
+        self.state.fitness.store.has_deferred = true;
+        if !self.is_unfit_for_store() {
+            self.store.iter_mut().for_each(|store| store.saves.health.probe_at(cx.now));
+        }
+        Course::Defer
+    }
+
+    /// Declines a child that would have to start again, if only other members can load it. Returns whether it has.
+    pub(in crate::proto::scope::runner) fn decline_if_unfit(&mut self, cx: &mut Context, key: &ChildKey) -> bool {
+        self.is_unfit_for_store()
+            && self.table.run(key).is_some_and(|run| self.state.fitness.cause(&run.spec.kind) == Some(Cause::Store))
+            && self.decline_of_broken(cx, key)
+    }
+
+    /// Acts on a change of this node's requests, or of what the members say about theirs.
+    pub(crate) fn review_store(&mut self, cx: &mut Context) {
+        if !cx.rules.lacks(Rule::StoreFailuresAreDeclined) {
+            self.update_standing(cx);
+        }
+        if let Standing::Unfit { error, healthy_since, .. } = &self.state.fitness.store.standing {
+            let (error, is_failing) = (error.clone(), healthy_since.is_none());
+            self.break_kinds(cx, &error);
+            if is_failing {
+                self.give_up_loads(cx, &error);
+            }
+            self.store.iter_mut().for_each(|store| store.saves.health.probe_at(cx.now + PROBE_INTERVAL));
+        } else if self.state.fitness.store.has_deferred && self.health().is_some_and(|it| it.is_confirmed(cx.now)) {
+            self.state.fitness.store.has_deferred = false;
+            let roster = self.roster;
+            self.mark_deferred(|kind| roster.kinds().uses_store(kind));
+        }
+    }
+
+    fn update_standing(&mut self, cx: &mut Context) {
+        let Some(health) = self.store.as_ref().map(|store| &store.saves.health) else { return };
+        let other_works = || self.roster.others().any(|(_, it)| it.is_candidate() && it.is_store_working());
+        let (now, fitness) = (cx.now, &mut self.state.fitness.store);
+        match (&mut fitness.standing, health.failing()) {
+            (Standing::Unfit { healthy_since, .. }, _) if health.has_failure() => *healthy_since = None,
+            (Standing::Unfit { healthy_since, period, .. }, _) => {
+                if now.since(*healthy_since.get_or_insert(now)) >= *period || !other_works() {
+                    (fitness.recovered, fitness.standing) = (Some((*period, now)), Standing::Fit);
+                    self.restore_kinds(cx);
+                }
+            }
+            (standing, failing) if failing.is_none() || !other_works() => *standing = Standing::Fit,
+            (Standing::Fit, _) => fitness.standing = Standing::Suspect(now),
+            // A request from before the other member was known to work may have failed in an outage that is over.
+            (Standing::Suspect(since), Some((error, sent))) if now.since(*since) >= GRACE && sent >= *since => {
+                let relapse = fitness.recovered.filter(|(_, at)| now.since(*at) < RELAPSE_WITHIN);
+                let period = relapse.map_or(HEALTHY_MIN, |(period, _)| (period * 2).min(HEALTHY_MAX));
+                fitness.standing = Standing::Unfit { error: error.clone(), healthy_since: None, period };
+                line!(
+                    SCOPE,
+                    [scope = self.table.scope_name(), error = error.clone()],
+                    warn!(
+                        scope = &*scope, %error,
+                        "loads and saves fail on this node and not on others, so children that use the store go there; see the error"
+                    )
+                );
+            }
+            (Standing::Suspect(_), _) => {}
+        }
+    }
+
+    /// Marks this node's kinds that use the store as broken, and declines their children that have no run.
+    fn break_kinds(&mut self, cx: &mut Context, error: &StoreError) {
+        let Some(me) = self.roster.get(self.table.me()) else { return };
+        let kinds = self.roster.kinds().using_store().filter(|kind| me.record.kinds.binary_search(kind).is_ok());
+        let new: Vec<&Kind> = kinds.filter(|kind| self.state.fitness.cause(kind) != Some(Cause::Store)).collect();
+        if new.is_empty() {
+            return;
+        }
+        let mut error = format!("its node can't load or save: {error}");
+        error.truncate((0..=error.len().min(256)).rfind(|end| error.is_char_boundary(*end)).unwrap_or(0));
+        let error = Arc::<str>::from(error);
+        new.into_iter()
+            .for_each(|kind| self.mark_broken(cx, kind, Broken { error: error.clone(), cause: Cause::Store }));
+        for key in self.table.unstable() {
+            if self.table.run(&key).is_some_and(|run| run.phase() == Phase::Backoff) {
+                self.decline_if_unfit(cx, &key);
+            }
+        }
+    }
+
+    /// Stops the runs that wait for their first load, which have no state to lose. Their children are declined when they have ended.
+    fn give_up_loads(&mut self, cx: &mut Context, error: &StoreError) {
+        let mut given_up = self.store.as_ref().map(|store| store.saves.first_loads()).unwrap_or_default();
+        given_up.retain(|(_, key)| {
+            let run = self.table.run(key).filter(|run| run.spec.restart != Restart::Temporary);
+            let next = run.and_then(|run| self.owners().next_with_store(key, &run.spec, run.version));
+            next.map(|next| self.stop_run(cx, key, StopReason::Moved { to: self.roster.display_name(next) })).is_some()
+        });
+        given_up.sort_unstable();
+        if let Some(store) = self.store.as_mut().filter(|_| !given_up.is_empty()) {
+            store.saves.fail_loads(cx, |run| given_up.binary_search_by_key(&run, |(run, _)| *run).is_ok(), error);
+        }
+    }
+
+    fn restore_kinds(&mut self, cx: &mut Context) {
+        line!(
+            SCOPE,
+            [scope = self.table.scope_name()],
+            info!(scope = &*scope, "loads and saves work again, so this node takes its share")
+        );
+        let is_broken = |health: &super::KindHealth| health.broken.as_ref().is_some_and(|it| it.cause == Cause::Store);
+        self.state.fitness.kinds_where(is_broken).iter().for_each(|kind| self.restore(cx, kind, false));
+        // The children that have stayed elsewhere without a decline are marked with the next successful request.
+        self.state.fitness.store.has_deferred = true;
+    }
+}

@@ -1,0 +1,183 @@
+//! Lets a stop wait for its save: the shutdown timeout stands still while the run saves, and the save is repeated without limit. A save
+//! that is lost all the same is logged and counted.
+
+use std::time::Duration;
+
+use crate::logging::{Escaped, line};
+use crate::proto::context::Context;
+use crate::proto::crdt::{ChildKey, ClaimState};
+use crate::proto::scope::runner::Runner;
+use crate::proto::scope::table::{Phase, Run};
+use crate::proto::{Output, Rule, RunId, Time};
+use crate::spec::{ChildId, Shutdown};
+use crate::status::Outcome;
+use crate::status::reasons::StopReason;
+
+/// After this wait for a save, the run's claim says so.
+const PUBLISH_AFTER: Duration = Duration::from_millis(500);
+/// A save uses up at most this part of the shutdown timeout. If it used up none, a child that keeps saving would never be aborted.
+const SAVES_MIN: u32 = 10;
+
+/// A run from its stop signal on.
+#[derive(Debug)]
+pub(super) struct SaveWait {
+    /// Whether its timeout still stands still during a save.
+    is_patient: bool,
+    /// Its shutdown timeout, and what was left of that at `since`. `None` if it has none.
+    timeout: Option<(Duration, Duration)>,
+    /// When its timeout last began to run or to stand still.
+    since: Time,
+    is_saving: bool,
+    /// Whether its last save has failed, or began after the signal and is not committed yet.
+    is_unsaved: bool,
+    saved_bytes: usize,
+    is_published: bool,
+}
+
+impl SaveWait {
+    pub(super) fn is_suspended(&self) -> bool {
+        self.is_patient && self.is_saving
+    }
+
+    /// Lets the timeout run again after a save, or during one that is no longer waited for.
+    fn resume(&mut self, cx: &mut Context, run: RunId) {
+        if let Some((timeout, left)) = &mut self.timeout {
+            *left = left.saturating_sub(cx.now.since(self.since).min(*timeout / SAVES_MIN));
+            cx.outputs.push_back(Output::SetShutdownTimeout { run, timeout: Some(*left) });
+        }
+        self.since = cx.now;
+    }
+}
+
+impl Runner<'_> {
+    /// Stops a run on haulout's own decision. In a scope with a store, the stop waits for the run's save.
+    pub(in crate::proto::scope::runner) fn stop_to_save(
+        &mut self,
+        cx: &mut Context,
+        key: &ChildKey,
+        reason: StopReason,
+    ) {
+        let Some(run) = self.table.run(key).filter(|run| run.phase() != Phase::Stopping) else { return };
+        let (run, shutdown, is_up) = (run.id, run.spec.shutdown, run.phase() != Phase::Backoff);
+        self.stop_run(cx, key, reason);
+        let Some(store) = self.store.as_mut().filter(|_| is_up && shutdown != Shutdown::Brutal) else { return };
+        let is_patient = !self.state.paced_stops.is_forced && !cx.rules.lacks(Rule::StopsAwaitSaves);
+        let timeout = if let Shutdown::Timeout(timeout) = shutdown { Some((timeout, timeout)) } else { None };
+        let (since, is_saving, is_unsaved, is_published) = (cx.now, false, false, false);
+        let wait = SaveWait { is_patient, timeout, since, is_saving, is_unsaved, saved_bytes: 0, is_published };
+        store.saves.set_patient(run, is_patient);
+        let earlier_save = store.saves.state_bytes(run).filter(|_| store.saves.is_saving(run));
+        self.state.paced_stops.waits.insert(run, wait);
+        match earlier_save {
+            Some(bytes) => self.suspend_timeout(cx, run, bytes),
+            None => self.reserve_window(cx, key),
+        }
+    }
+
+    /// Notes that a run has begun to save a state of this size.
+    pub(in crate::proto::scope::runner) fn save_began(&mut self, cx: &mut Context, run: RunId, bytes: usize) {
+        if let Some(wait) = self.state.paced_stops.waits.get_mut(&run) {
+            (wait.is_unsaved, wait.saved_bytes) = (true, bytes);
+            self.suspend_timeout(cx, run, bytes);
+        }
+    }
+
+    fn suspend_timeout(&mut self, cx: &mut Context, run: RunId, bytes: usize) {
+        let Some(wait) = self.state.paced_stops.waits.get_mut(&run) else { return };
+        if let Some((_, left)) = wait.timeout.as_mut().filter(|_| wait.is_patient) {
+            *left = left.saturating_sub(cx.now.since(wait.since));
+            cx.outputs.push_back(Output::SetShutdownTimeout { run, timeout: None });
+        }
+        (wait.is_saving, wait.since) = (true, cx.now);
+        self.state.paced_stops.window.insert(run, bytes, None);
+        self.set_stops_timer(cx);
+    }
+
+    /// Notes that the save of a run has ended.
+    pub(crate) fn save_ended(&mut self, cx: &mut Context, run: RunId, is_committed: bool) {
+        let Some(wait) = self.state.paced_stops.waits.get_mut(&run) else { return };
+        if wait.is_suspended() {
+            wait.resume(cx, run);
+        }
+        (wait.is_saving, wait.is_unsaved) = (false, !is_committed);
+        self.state.paced_stops.window.remove(run);
+    }
+
+    /// Gives a stopping run only the rest of its shutdown timeout, because it now has to end for another reason too.
+    pub(in crate::proto::scope::runner) fn end_save_wait(&mut self, cx: &mut Context, run: RunId) {
+        let Some(wait) = self.state.paced_stops.waits.get_mut(&run).filter(|wait| wait.is_patient) else { return };
+        if wait.is_saving {
+            wait.resume(cx, run);
+        }
+        wait.is_patient = false;
+        self.store.iter_mut().for_each(|store| store.saves.set_patient(run, false));
+    }
+
+    /// Whether a stop waits for a save although a later run is up elsewhere, which is about to make that save fail.
+    pub(in crate::proto::scope::runner) fn is_save_outdated(&self, key: &ChildKey, run: &Run) -> bool {
+        self.state.paced_stops.waits.get(&run.id).is_some_and(|wait| wait.is_patient)
+            && self.table.foreign_claims(key).any(|(_, it)| it.state == ClaimState::Running && it.epoch > run.epoch)
+    }
+
+    /// Whether the claim on a run has to say that it waits for its save.
+    pub(in crate::proto::scope::runner) fn is_waiting_for_save(&self, run: RunId) -> bool {
+        self.state.paced_stops.waits.get(&run).is_some_and(|wait| wait.is_published)
+    }
+
+    /// Publishes the saves that have waited long. Returns whether there are others.
+    pub(super) fn publish_save_waits(&mut self, cx: &mut Context) -> bool {
+        let mut has_others = false;
+        for run in Vec::from_iter(self.state.paced_stops.window.runs.keys().copied()) {
+            let wait = self.state.paced_stops.waits.get_mut(&run);
+            let Some(wait) = wait.filter(|wait| wait.is_suspended() && !wait.is_published) else { continue };
+            wait.is_published = cx.now.since(wait.since) >= PUBLISH_AFTER;
+            match self.state.runs.get(run).filter(|_| wait.is_published).cloned() {
+                Some(key) => self.reassert_claim(cx, &key),
+                None => has_others = true,
+            }
+        }
+        has_others
+    }
+
+    /// Forgets a run that has ended, and counts it if its last save is not known to be committed.
+    pub(in crate::proto::scope::runner) fn end_paced_stop(
+        &mut self,
+        cx: &mut Context,
+        (run, key): (RunId, &ChildKey),
+        outcome: Option<&Outcome>,
+    ) {
+        let stops = &mut self.state.paced_stops;
+        stops.queued.remove(&run);
+        stops.window.remove(run);
+        let Some(wait) = stops.waits.remove(&run) else { return };
+        if let Some(size) = self.table.run(key).and_then(|run| stops.sizes.get_mut(&run.spec.kind)) {
+            *size = wait.saved_bytes.max((7 * *size + wait.saved_bytes) / 8);
+        }
+        if wait.is_unsaved || wait.is_saving && outcome == Some(&Outcome::Aborted) {
+            cx.stats.stops_unsaved += 1;
+            stops.unlogged.push(key.id().clone());
+            stops.lost_in_leave.extend(cx.draining.then(|| key.id().clone()));
+            self.set_stops_timer(cx);
+        }
+    }
+
+    pub(super) fn log_unsaved(&mut self) {
+        let children = std::mem::take(&mut self.state.paced_stops.unlogged);
+        if let Some(first) = children.first() {
+            line!(
+                SCOPE,
+                [scope = self.table.scope_name(), id = first.clone(), children = children.len()],
+                warn!(
+                    scope = &*scope, child = %Escaped(&id), children,
+                    "child has stopped before its last save was committed, so that state may be lost; check the store"
+                )
+            );
+        }
+    }
+
+    /// Returns the children that have ended without their last save since this node began to leave.
+    pub(crate) fn take_unsaved(&mut self) -> Vec<ChildId> {
+        self.log_unsaved();
+        std::mem::take(&mut self.state.paced_stops.lost_in_leave)
+    }
+}

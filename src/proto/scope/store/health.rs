@@ -1,0 +1,111 @@
+//! Whether this node's loads and saves work, and when it has to probe the store to know that.
+
+use std::time::Duration;
+
+use crate::error::StoreError;
+use crate::proto::Time;
+
+/// A failure counts once it has lasted this long. A single broken connection says nothing about the node.
+const FAILING_MIN: Duration = Duration::from_secs(1);
+/// How long after a committed save or probe a run may be stopped.
+const CAN_SAVE_FOR: Duration = Duration::from_millis(250);
+/// How long after any successful request a running child may be taken over.
+const CONFIRMED_FOR: Duration = Duration::from_secs(5);
+/// The pause between two probes while requests fail.
+const PROBE_PAUSE: Duration = Duration::from_millis(250);
+
+/// The requests that can fail independently: a lock on the counter blocks only loads, and a full disk may fail only saves.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Class {
+    Load,
+    Save,
+    Probe,
+}
+
+impl Class {
+    const ALL: [Class; 3] = [Class::Load, Class::Save, Class::Probe];
+}
+
+/// Consecutive failed requests of one class.
+#[derive(Debug)]
+struct Failure {
+    /// When the first and the last of them were sent, and when the last has failed.
+    first_sent: Time,
+    last_sent: Time,
+    last: Time,
+    error: StoreError,
+}
+
+/// See the module.
+#[derive(Debug, Default)]
+pub(crate) struct Health {
+    failures: [Option<Failure>; 3],
+    /// When a save or probe was last committed, and when any request was.
+    saved: Option<Time>,
+    succeeded: Option<Time>,
+    probe_due: Option<Time>,
+}
+
+impl Health {
+    /// Whether a run that is stopped now can expect its save to be committed.
+    pub(crate) fn can_save(&self, now: Time) -> bool {
+        self.is_recent(now, self.saved, CAN_SAVE_FOR)
+    }
+
+    /// Whether a run that starts now can expect to load.
+    pub(crate) fn is_confirmed(&self, now: Time) -> bool {
+        self.is_recent(now, self.succeeded, CONFIRMED_FOR)
+    }
+
+    fn is_recent(&self, now: Time, success: Option<Time>, within: Duration) -> bool {
+        !self.has_failure() && success.is_some_and(|at| now.since(at) <= within)
+    }
+
+    /// Whether the last request of any class has failed.
+    pub(crate) fn has_failure(&self) -> bool {
+        self.failures.iter().any(Option::is_some)
+    }
+
+    /// Returns the error with which requests keep failing, and when the last of them was sent.
+    pub(crate) fn failing(&self) -> Option<(&StoreError, Time)> {
+        let lasting = self.failures.iter().flatten().filter(|it| it.last.since(it.first_sent) >= FAILING_MIN);
+        lasting.map(|it| (&it.error, it.last_sent)).max_by_key(|(_, sent)| *sent)
+    }
+
+    /// Returns since when no request of a class could have succeeded, and the error.
+    pub(super) fn blocked_since(&self, class: Class) -> Option<(Time, &StoreError)> {
+        let failure = self.failures[class as usize].as_ref().or(self.failures[Class::Probe as usize].as_ref())?;
+        Some((failure.first_sent, &failure.error))
+    }
+
+    /// Asks for a probe at this time, unless a save is committed first.
+    pub(crate) fn probe_at(&mut self, at: Time) {
+        self.probe_due = Some(self.probe_due.map_or(at, |due| due.min(at)));
+    }
+
+    /// Returns when to probe. `is_tried` says whether a request of a class is waiting, whose result will tell more than a probe.
+    pub(super) fn probe_due(&self, is_tried: impl Fn(Class) -> bool) -> Option<Time> {
+        let untried = Class::ALL.into_iter().filter(|class| !is_tried(*class));
+        let failed = untried.filter_map(|class| Some(self.failures[class as usize].as_ref()?.last)).max();
+        let asked = self.probe_due.filter(|_| !self.has_failure() && !is_tried(Class::Save));
+        failed.map(|at| at + PROBE_PAUSE).or(asked).filter(|_| !is_tried(Class::Probe))
+    }
+
+    pub(super) fn note_failure(&mut self, now: Time, class: Class, sent: Time, error: &StoreError) {
+        let failure = &mut self.failures[class as usize];
+        let first_sent = failure.as_ref().map_or(sent, |failure| failure.first_sent);
+        *failure = Some(Failure { first_sent, last_sent: sent, last: now, error: error.clone() });
+    }
+
+    /// Notes an answer. It ends the failure of its class and of probes, and a probe ends those that no waiting request can disprove.
+    pub(super) fn note_answer(&mut self, now: Time, class: Class, is_tried: impl Fn(Class) -> bool) {
+        let is_over = |other| other == class || other == Class::Probe || class == Class::Probe && !is_tried(other);
+        Class::ALL.into_iter().filter(|other| is_over(*other)).for_each(|other| self.failures[other as usize] = None);
+        self.succeeded = Some(now);
+    }
+
+    /// Notes that a save or a probe was committed.
+    pub(super) fn note_saved(&mut self, now: Time) {
+        (self.saved, self.probe_due) = (Some(now), None);
+    }
+}

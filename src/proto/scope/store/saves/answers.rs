@@ -1,0 +1,219 @@
+//! Passes the results of loads and saves to their runs, and decides which are repeated and which have failed.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+
+use super::{Action, BATCH_MAX, Findings, Pending, Saves};
+use crate::error::{LoadError, SaveError, StoreError};
+use crate::proto::context::Context;
+use crate::proto::scope::store::health::Class;
+use crate::proto::scope::store::unexpected;
+use crate::proto::scope::table::Table;
+use crate::proto::store::{ANSWER_BYTES_TARGET, Answer, Loaded, SAVED_BYTES_MAX, Saved, TOKEN_MAX};
+use crate::proto::{Output, Time};
+
+/// The delay before a load or save is repeated that met a locked row.
+const BUSY_RETRY: Duration = Duration::from_millis(25);
+
+impl Saves {
+    /// Handles the result of a request, and answers the runs.
+    pub(crate) fn handle(
+        &mut self,
+        cx: &mut Context,
+        table: &Table,
+        ticket: u64,
+        result: Result<Answer, StoreError>,
+    ) -> Findings {
+        let mut findings = Findings::default();
+        let Some(lane) = self.lanes.iter_mut().find(|lane| lane.channel.awaits(ticket)) else { return findings };
+        let (batch, forgetting) = (std::mem::take(&mut lane.batch), std::mem::take(&mut lane.forgetting));
+        let (class, sent) = (lane.class.take(), lane.channel.in_flight().map_or(cx.now, |request| request.sent));
+        let result = result.and_then(|answer| fits(&batch, &answer).then_some(answer).ok_or_else(unexpected));
+        let Some((_, answer)) = lane.channel.finish(cx, result) else {
+            let error = lane.channel.error(cx.now);
+            forgetting.into_iter().for_each(|(key, token)| _ = self.unused.entry(key).or_insert(token));
+            for pending in batch.into_iter().rev() {
+                let stuck_since = pending.stuck_since.or(Some(sent));
+                self.queue_of(&pending).push_front(Pending { is_in_doubt: true, stuck_since, ..pending });
+            }
+            // A damaged row would fail on every node.
+            if let Some(class) = class.filter(|_| !matches!(error, StoreError::Corrupt(_))) {
+                self.health.note_failure(cx.now, class, sent, &error);
+            }
+            return self.expire(cx, &error);
+        };
+        class.into_iter().for_each(|class| self.health.note_answer(cx.now, class, self.tried()));
+        match answer {
+            Answer::Loaded(all) => self.handle_loaded(cx, table, (batch, sent), all, &mut findings),
+            Answer::Saved(all) => {
+                batch.into_iter().zip(all).for_each(|(it, saved)| self.saved(cx, (it, sent), saved, &mut findings));
+            }
+            _ if class == Some(Class::Probe) => self.health.note_saved(cx.now),
+            _ => {}
+        }
+        findings
+    }
+
+    /// Notes that a request has failed without which none of these can be sent.
+    pub(crate) fn note_blocked(&mut self, cx: &mut Context, sent: Time, error: &StoreError) -> Findings {
+        self.health.note_failure(cx.now, Class::Probe, sent, error);
+        self.expire(cx, error)
+    }
+
+    /// Fails the queued loads and saves that the store has failed for too long.
+    fn expire(&mut self, cx: &mut Context, error: &StoreError) -> Findings {
+        let now = cx.now;
+        self.fail_where(cx, |saves, pending| {
+            let blocked = saves.health.blocked_since(pending.class());
+            let since = blocked.map(|(since, _)| since.max(pending.asked)).into_iter().chain(pending.stuck_since).min();
+            saves.is_overdue(now, pending, since).then(|| blocked.map_or(error, |(_, error)| error).clone())
+        })
+    }
+
+    /// Fails all loads and saves that are not in flight, because this node must not use its store.
+    pub(crate) fn refuse_all(&mut self, cx: &mut Context, error: &StoreError) -> Findings {
+        std::mem::take(&mut self.delayed).into_iter().for_each(|(_, it)| self.queue_of(&it).push_back(it));
+        self.fail_where(cx, |_, _| Some(error.clone()))
+    }
+
+    fn fail_where(&mut self, cx: &mut Context, failure: impl Fn(&Saves, &Pending) -> Option<StoreError>) -> Findings {
+        let mut findings = Findings::default();
+        for pending in std::mem::take(&mut self.loads).into_iter().chain(std::mem::take(&mut self.saves)) {
+            match failure(self, &pending) {
+                Some(error) => self.fail(cx, &pending, error, &mut findings),
+                None => self.queue_of(&pending).push_back(pending),
+            }
+        }
+        findings
+    }
+
+    fn is_overdue(&self, now: Time, pending: &Pending, stuck_since: Option<Time>) -> bool {
+        let is_patient = || self.users.get(&pending.run).is_some_and(|user| user.is_patient && user.is_saving);
+        stuck_since.is_some_and(|since| now.since(since) >= self.timeout) && !is_patient()
+    }
+
+    fn fail(&mut self, cx: &mut Context, pending: &Pending, error: StoreError, findings: &mut Findings) {
+        let (run, may_be_saved) = (pending.run, pending.is_in_doubt);
+        match pending.action {
+            Action::Load(_) => cx.outputs.push_back(Output::Loaded { run, result: Err(error.into()) }),
+            Action::Save(_) => self.end_save(cx, pending, Err(SaveError::Store { error, may_be_saved }), findings),
+        }
+    }
+
+    fn end_save(&mut self, cx: &mut Context, it: &Pending, result: Result<(), SaveError>, findings: &mut Findings) {
+        if let Some(user) = self.users.get_mut(&it.run) {
+            user.is_saving = false;
+            findings.saves_ended.push((it.run, result.is_ok()));
+        }
+        cx.outputs.push_back(Output::Saved { run: it.run, result });
+    }
+
+    /// Repeats a load or save that the store could not carry out yet.
+    fn delay(&mut self, cx: &mut Context, (mut pending, sent): (Pending, Time), findings: &mut Findings) {
+        let stuck_since = *pending.stuck_since.get_or_insert(sent);
+        match self.is_overdue(cx.now, &pending, Some(stuck_since)) {
+            true => self.fail(cx, &pending, StoreError::Timeout, findings),
+            false => self.delayed.push_back((cx.now + BUSY_RETRY, pending)),
+        }
+    }
+
+    fn handle_loaded(
+        &mut self,
+        cx: &mut Context,
+        table: &Table,
+        (batch, sent): (Vec<Pending>, Time),
+        all: Vec<Loaded>,
+        findings: &mut Findings,
+    ) {
+        let (mut bytes, mut left_over, asked) = (0, Vec::new(), batch.len());
+        for (pending, loaded) in batch.into_iter().zip(all) {
+            if bytes > ANSWER_BYTES_TARGET && loaded == Loaded::Busy {
+                left_over.push(Pending { stuck_since: None, ..pending });
+                continue;
+            }
+            bytes += if let Loaded::State(_, Some(state)) = &loaded { state.len() } else { 0 };
+            self.loaded(cx, table, (pending, sent), loaded, findings);
+        }
+        let fitted = if left_over.is_empty() { self.loads_max } else { asked - left_over.len() };
+        self.loads_max = (2 * fitted).min(BATCH_MAX);
+        left_over.into_iter().rev().for_each(|pending| self.loads.push_front(pending));
+    }
+
+    fn loaded(
+        &mut self,
+        cx: &mut Context,
+        table: &Table,
+        (pending, sent): (Pending, Time),
+        loaded: Loaded,
+        findings: &mut Findings,
+    ) {
+        let (run, key) = (pending.run, pending.key.clone());
+        let Some(user) = self.users.get_mut(&run) else {
+            if let Loaded::State(token, None) = loaded {
+                self.unused.entry(key).or_insert(token);
+            }
+            return;
+        };
+        match loaded {
+            Loaded::State(token, state) => {
+                (user.token, user.is_loaded, user.has_state) = (Some(token), true, state.is_some());
+                user.bytes = state.as_ref().map_or(0, Bytes::len);
+                findings.highest_token = findings.highest_token.max(token);
+                cx.stats.states_loaded += 1;
+                return cx.outputs.push_back(Output::Loaded { run, result: Ok((token, state)) });
+            }
+            Loaded::Superseded => findings.superseded.push(key),
+            Loaded::OtherKind => findings.other_kind.push(key),
+            Loaded::Over if table.is_stopping(&key, run) => {}
+            // The version may only have lost to a concurrent one with the same spec, which the run then adopts.
+            Loaded::Over => {
+                findings.over.push(key);
+                return self.delay(cx, (pending, sent), findings);
+            }
+            Loaded::Locked | Loaded::Busy => return self.delay(cx, (pending, sent), findings),
+        }
+        cx.outputs.push_back(Output::Loaded { run, result: Err(LoadError::Superseded) });
+    }
+
+    fn saved(&mut self, cx: &mut Context, (pending, sent): (Pending, Time), saved: Saved, findings: &mut Findings) {
+        if saved == Saved::Done {
+            self.health.note_saved(cx.now);
+        }
+        let Some(user) = self.users.get_mut(&pending.run) else {
+            // The request that was to delete the slot may have overtaken the one that has deleted its state.
+            if let (Saved::Done, None, Some(token)) = (saved, pending.state(), pending.token) {
+                self.unused.entry(pending.key).or_insert(token);
+            }
+            return;
+        };
+        match saved {
+            Saved::Done => {
+                (user.has_state, user.has_kind) = (pending.state().is_some(), pending.state().is_some());
+                cx.stats.states_saved += 1;
+                self.end_save(cx, &pending, Ok(()), findings);
+            }
+            Saved::Superseded => {
+                findings.superseded.push(pending.key.clone());
+                self.end_save(cx, &pending, Err(SaveError::Superseded { may_be_saved: pending.is_in_doubt }), findings);
+            }
+            Saved::Busy => self.delay(cx, (pending, sent), findings),
+        }
+    }
+}
+
+/// Whether an answer belongs to a batch, and is within the limits.
+fn fits(batch: &[Pending], answer: &Answer) -> bool {
+    let is_valid = |loaded: &Loaded| match loaded {
+        Loaded::State(token, state) => {
+            *token < TOKEN_MAX && state.as_ref().is_none_or(|it| it.len() <= SAVED_BYTES_MAX)
+        }
+        _ => true,
+    };
+    match (batch.first().map(Pending::class), answer) {
+        (Some(Class::Load), Answer::Loaded(all)) => all.len() == batch.len() && all.iter().all(is_valid),
+        (Some(Class::Save), Answer::Saved(all)) => all.len() == batch.len(),
+        (None, Answer::Done) => true,
+        _ => false,
+    }
+}
