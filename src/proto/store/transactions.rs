@@ -89,6 +89,10 @@ pub trait Tables {
     fn scope_names(&mut self) -> Result<Vec<String>> {
         Ok(Vec::new())
     }
+    /// Writes to the tables that loads and saves write to, and leaves them as they were.
+    fn probe(&mut self) -> Result<()> {
+        Ok(())
+    }
     /// Whether another transaction has locked the slot of a child.
     fn is_busy(&mut self, _key: &ChildKey) -> bool {
         false
@@ -121,7 +125,7 @@ pub fn execute(tables: &mut impl Tables, rules: Rules, operation: &Operation) ->
         Operation::Load { instance, floor, loads } => transaction.load_all(*instance, *floor, loads),
         Operation::Save(saves) => saves.iter().map(|it| transaction.save(it)).collect::<Result<_>>().map(Answer::Saved),
         Operation::Forget(slots) => transaction.forget(slots),
-        Operation::Probe => Ok(Answer::Done),
+        Operation::Probe => tables.probe().map(|()| Answer::Done),
         Operation::Erase { floor, slots } => {
             let erased = slots.iter().map(|(key, token)| transaction.erase(key, *token, *floor));
             erased.collect::<Result<_>>().map(Answer::Erased)

@@ -1,21 +1,23 @@
-//! The SQLite back end: one thread with one connection, and the order in which it takes its jobs.
+//! The SQLite back end: one thread with one connection.
 //!
 //! SQLite has one writer at a time and no queue for the others, which can only poll. The thread does that polling itself, so that jobs
 //! time out punctually, reads go ahead, and a renewal overtakes the saves that wait.
 
 mod database;
 mod errors;
+mod hazards;
+mod queue;
 mod tables;
 #[cfg(test)]
 mod tests;
 
-use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use super::worker::{self, Jobs};
-use super::{Queued, Started, now};
+use super::{Started, now};
 use crate::error::StoreError;
 use database::{Database, Location, is_read};
+use queue::Queue;
 
 /// How long the first open waits for the locks of other processes.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(30);
@@ -26,6 +28,9 @@ const SESSION_POLL_INTERVAL: Duration = Duration::from_micros(200);
 /// How often any other blocked job polls.
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
+/// How often a blocked thread checks whether other processes commit. It is far below any job's timeout.
+const COMMIT_CHECK_INTERVAL: Duration = Duration::from_millis(10);
+
 /// After writing for this long, the thread pauses. Otherwise other processes would hardly ever find the lock free.
 const TURN: Duration = Duration::from_millis(40);
 
@@ -35,6 +40,7 @@ const PAUSE: Duration = Duration::from_millis(2);
 /// Opens the store that the part of a URL after `sqlite:` names.
 pub(super) async fn start(path: &str) -> Result<Started, StoreError> {
     let location = Location::parse(path)?;
+    hazards::check_spelling(path);
     worker::spawn(move |opened, jobs| match open(&location) {
         Ok(database) => {
             let _ = opened.send(Ok(database.id()));
@@ -47,6 +53,9 @@ pub(super) async fn start(path: &str) -> Result<Started, StoreError> {
 
 /// Retries as a whole, because switching to WAL does not wait for a lock.
 fn open(location: &Location) -> Result<Database, StoreError> {
+    if let Location::File(path) = location {
+        hazards::check_file(path)?;
+    }
     let deadline = now() + OPEN_TIMEOUT;
     loop {
         match Database::open(location) {
@@ -60,45 +69,35 @@ fn open(location: &Location) -> Result<Database, StoreError> {
 }
 
 fn serve(mut database: Database, mut jobs: Jobs) {
-    let (mut waiting, mut turn) = (VecDeque::new(), Turn { began: now(), last_write: now() });
-    let mut is_blocked = false;
+    let (mut queue, mut turn) = (Queue::default(), Turn { began: now(), last_write: now() });
+    let mut next_check = now();
     loop {
-        if waiting.is_empty() {
+        if queue.is_empty() {
             let Some(job) = jobs.blocking_recv() else { return };
-            waiting.push_back(job);
+            queue.push(job);
         }
-        waiting.extend(std::iter::from_fn(|| jobs.try_recv().ok()));
-        fail_expired(&mut waiting);
-        let at = choose(&waiting, is_blocked);
-        let Some((job, deadline)) = waiting.remove(at) else { continue };
+        std::iter::from_fn(|| jobs.try_recv().ok()).for_each(|job| queue.push(job));
         let began = now();
+        queue.advance(began);
+        let Some((at, job)) = queue.choose() else { continue };
+        let (is_for_session, is_write) = (job.operation.is_for_session(), !is_read(&job.operation));
         let result = database.execute(&job.scope, &job.operation);
-        is_blocked = matches!(result, Err(StoreError::Timeout));
-        if is_blocked {
-            sleep(if job.operation.is_for_session() { SESSION_POLL_INTERVAL } else { POLL_INTERVAL });
-            waiting.insert(at, (job, deadline));
+        if !matches!(result, Err(StoreError::Timeout)) {
+            queue.complete(at, result);
+            if is_write {
+                turn.note_write(began);
+            }
             continue;
         }
-        (job.done)(result);
-        if !is_read(&job.operation) {
-            turn.note_write(began);
+        queue.block(at);
+        sleep(if is_for_session { SESSION_POLL_INTERVAL } else { POLL_INTERVAL });
+        if now() >= next_check {
+            next_check = now() + COMMIT_CHECK_INTERVAL;
+            if database.has_new_commits() {
+                queue.note_commit();
+            }
         }
     }
-}
-
-fn fail_expired(waiting: &mut VecDeque<Queued>) {
-    let now = now();
-    if waiting.iter().any(|(_, deadline)| *deadline <= now) {
-        let expired: VecDeque<Queued>;
-        (expired, *waiting) = waiting.drain(..).partition(|(_, deadline)| *deadline <= now);
-        expired.into_iter().for_each(|(job, _)| (job.done)(Err(StoreError::Timeout)));
-    }
-}
-
-/// Returns the position of the next job: a read if another process has the write lock, or else a session's job, or else the oldest.
-fn choose(waiting: &VecDeque<Queued>, is_blocked: bool) -> usize {
-    let read = is_blocked.then(|| waiting.iter().position(|(job, _)| is_read(&job.operation))).flatten();
-    read.or_else(|| waiting.iter().position(|(job, _)| job.operation.is_for_session())).unwrap_or(0)
 }
 
 /// A series of writes without a pause.

@@ -1,9 +1,15 @@
 //! The tests that every back end must pass. Those for PostgreSQL are ignored by default, and run with `.ci/run store`.
 
 #[cfg(any(feature = "postgres", feature = "sqlite"))]
+mod additions;
+#[cfg(any(feature = "postgres", feature = "sqlite"))]
 mod cases;
 #[cfg(any(feature = "postgres", feature = "sqlite"))]
 mod dumps;
+#[cfg(any(feature = "postgres", feature = "sqlite"))]
+pub(super) mod logs;
+#[cfg(feature = "postgres")]
+mod postgres;
 #[cfg(any(feature = "postgres", feature = "sqlite"))]
 mod random;
 #[cfg(any(feature = "postgres", feature = "sqlite"))]

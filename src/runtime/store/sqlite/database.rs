@@ -59,6 +59,8 @@ pub(super) struct Database {
     id: i64,
     /// SQLite keeps writing to a file that was deleted, so each operation checks that the path still leads to it.
     file: Option<(PathBuf, FileId)>,
+    /// The last value of `PRAGMA data_version`, which changes when another connection commits.
+    data_version: Option<i64>,
 }
 
 impl Database {
@@ -83,11 +85,17 @@ impl Database {
         if last_addition(&connection)? < ADDITIONS.len() {
             add(&mut connection)?;
         }
-        Ok(Database { id, connection, file })
+        Ok(Database { id, connection, file, data_version: None })
     }
 
     pub(super) fn id(&self) -> u64 {
         self.id.cast_unsigned()
+    }
+
+    /// Whether another connection has committed since the last call.
+    pub(super) fn has_new_commits(&mut self) -> bool {
+        let version = self.connection.pragma_query_value(None, "data_version", |row| row.get(0));
+        version.is_ok_and(|version| self.data_version.replace(version).is_some_and(|last| last != version))
     }
 
     /// Carries out an operation. [`StoreError::Timeout`] means that another process has the lock, and that nothing was done.

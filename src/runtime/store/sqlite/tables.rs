@@ -287,6 +287,14 @@ impl Tables for ScopeTables<'_> {
         })
     }
 
+    /// SQLite skips an update that changes nothing, so this inserts and deletes.
+    fn probe(&mut self) -> Result<()> {
+        self.execute("INSERT INTO haulout_slots (scope, id, token, number) VALUES (?, x'', 0, 0)", [NO_SCOPE])?;
+        self.execute("INSERT INTO haulout_states VALUES (?, x'', x'')", [NO_SCOPE])?;
+        self.execute("DELETE FROM haulout_states WHERE scope = ?", [NO_SCOPE])?;
+        self.execute("DELETE FROM haulout_slots WHERE scope = ?", [NO_SCOPE])
+    }
+
     fn scope_names(&mut self) -> Result<Vec<String>> {
         let name = |row: &rusqlite::Row<'_>| Ok(Some(String::from_utf8_lossy(bytes(row, 0)?).into_owned()));
         self.all("SELECT name FROM haulout_scopes WHERE cluster = ?", [self.cluster], name)

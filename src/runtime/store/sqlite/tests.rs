@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::*;
 use crate::proto::store::{Operation, Saved};
+use crate::runtime::store::tests::logs::output_of_connecting;
 use crate::runtime::store::tests::support::*;
 use crate::runtime::store::{Store, variable};
 
@@ -52,6 +53,7 @@ async fn a_full_or_read_only_database_says_so_and_keeps_its_state() {
     assert!(matches!(database.execute(&scope.name, &large), Err(StoreError::DiskFull(_))));
     database.connection().pragma_update(None, "query_only", true).unwrap();
     assert!(matches!(database.execute(&scope.name, &large), Err(StoreError::ReadOnly(_))));
+    assert!(matches!(database.execute(&scope.name, &Operation::Probe), Err(StoreError::ReadOnly(_))));
     assert_eq!(scope.load("a", 2).await.1.unwrap(), &b"kept"[..]);
 }
 
@@ -64,12 +66,92 @@ async fn jobs_wait_for_the_write_lock_in_order_of_urgency() {
     let (load, open) = (scope.load("a", 1), scope.open());
     let meanwhile = async {
         scope.snapshot().await;
-        let result = scope.store.run(&scope.name, write(Vec::new()), Duration::from_millis(20)).await;
-        assert_eq!(result.unwrap_err(), StoreError::Timeout);
+        scope.kind("a").await;
+        scope.run(Operation::Identify).await.unwrap();
+        for operation in [write(Vec::new()), Operation::Probe] {
+            let result = scope.store.run(&scope.name, operation, Duration::from_millis(20)).await;
+            assert_eq!(result.unwrap_err(), StoreError::Timeout);
+        }
         other.execute_batch("COMMIT").unwrap();
     };
     let ((token, _), session, ()) = tokio::join!(biased; load, open, meanwhile);
     assert!(session < token);
+}
+
+#[tokio::test]
+async fn only_commits_of_other_connections_are_seen_and_a_probe_is_one() {
+    let place = Place::sqlite();
+    let (other, mut database) =
+        (place.connect().await, Database::open(&Location::parse(&path(&place)).unwrap()).unwrap());
+    assert!(!database.has_new_commits());
+    database.execute(&other.name, &write(Vec::new())).unwrap();
+    other.snapshot().await;
+    assert!(!database.has_new_commits());
+    other.run(Operation::Probe).await.unwrap();
+    assert_eq!((database.has_new_commits(), database.has_new_commits()), (true, false));
+}
+
+/// Method: 300 saves are queued together. Each answer takes 2 ms, so the last job waits three times as long as its timeout.
+#[tokio::test]
+async fn a_long_queue_times_no_job_out() {
+    let (place, (sender, mut answers)) = (Place::sqlite(), tokio::sync::mpsc::unbounded_channel());
+    let (scope, reports) = (place.connect().await, Arc::new(AtomicU64::new(0)));
+    let (token, _) = scope.load("a", 1).await;
+    for number in 0..300 {
+        let (sender, reports) = (sender.clone(), reports.clone());
+        scope.store.submit(crate::runtime::store::Job {
+            scope: scope.name.clone(),
+            operation: save("a", token, number, b""),
+            timeout: if number == 299 { Duration::from_millis(200) } else { PATIENCE },
+            progress: Box::new(move || _ = reports.fetch_add(1, Ordering::Relaxed)),
+            done: Box::new(move |result| {
+                sleep(Duration::from_millis(2));
+                let _ = sender.send(result);
+            }),
+        });
+    }
+    for _ in 0..300 {
+        answers.recv().await.unwrap().unwrap();
+    }
+    assert!(reports.load(Ordering::Relaxed) > 0);
+}
+
+#[test]
+fn an_escape_in_a_path_keeps_its_meaning_and_is_logged() {
+    let place = Place::sqlite();
+    assert!(!output_of_connecting(&place.url(), &[]).contains("not percent-decoded"));
+    let output = output_of_connecting(&place.url().replace("store.db", "my%20shop.db"), &[]);
+    assert_eq!(output.matches("not percent-decoded").count(), 1, "{output}");
+    assert!(std::fs::exists(path(&place).replace("store.db", "my%20shop.db")).unwrap());
+}
+
+/// Method: a process in a mount namespace of its own stands for a container. The test is skipped where those are forbidden.
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn a_file_that_is_mounted_alone_is_logged_or_refused_if_it_is_in_use() {
+    let (host, container) = (Place::sqlite(), Place::sqlite());
+    let mounting = |from: &str, to: &str| format!("mount --bind '{from}' '{to}' && exec \"$0\" \"$@\"");
+    let (from, to) = (path(&host), path(&container));
+    [&from, &to].into_iter().for_each(|file| std::fs::write(file, "").unwrap());
+    let (file, directory) =
+        (mounting(&from, &to), mounting(&from.replace("store.db", ""), &to.replace("store.db", "")));
+    let allowed = std::process::Command::new("unshare").args(["-rm", "sh", "-c", &file, "true"]).output();
+    if !allowed.is_ok_and(|output| output.status.success()) {
+        return;
+    }
+    let output = |script: &str| output_of_connecting(&container.url(), &["unshare", "-rm", "sh", "-c", script]);
+
+    let scope = host.connect().await;
+    let refused = output(&file);
+    assert!(refused.contains("refused") && refused.contains("in use outside this container"), "{refused}");
+    let shared = output(&directory);
+    assert!(shared.contains("saved") && !shared.contains("is mounted"), "{shared}");
+    assert_eq!(scope.kind("logged").await, Some(kind("cart")));
+
+    let unused = Place::sqlite();
+    std::fs::write(path(&unused), "").unwrap();
+    let alone = output(&mounting(&path(&unused), &to));
+    assert!(alone.contains("saved") && alone.contains("latest commits stay in this container"), "{alone}");
 }
 
 /// Method: one store has 300 saves queued. Ten renewals of another must get through before they are done.

@@ -1,9 +1,9 @@
-//! Opens the dump of each version of the schema. `tests/store/README.md` says how to make the dumps of a new version.
+//! Opens the dump of the schema without additions, and with each. `tests/store/README.md` says how to make new dumps.
 
 use super::support::*;
 use crate::InstanceId;
 use crate::proto::crdt::Record;
-use crate::proto::store::{Change, Grant, Row, Saved, Session};
+use crate::proto::store::{Change, Grant, Operation, Row, Save, Saved, Session};
 use crate::runtime::store::{Store, columns, schema, variable};
 
 super::for_each_back_end!(the_dump_of_each_version_opens_whole);
@@ -23,18 +23,18 @@ async fn the_data_of_the_dumps_can_be_written() {
         Change { removed: [dot(1, 2)].into(), record: Some(updated()), runs_here: true, ..start("job", dot(1, 2)) };
     scope.run(write(vec![start("account", dot(1, 1)), update])).await.unwrap();
     let (session, (token, _)) = (scope.open().await, scope.load("account", 4).await);
-    scope.save("account", token, 3, b"\x07").await;
+    let save = Save { key: key("account"), token, number: 3, state: Some("\x07".into()), kind: Some(kind("account")) };
+    scope.run(Operation::Save(vec![save])).await.unwrap();
     scope.acquire(session, 6, "job").await;
 }
 
 async fn the_dump_of_each_version_opens_whole(place: Place) {
-    let back_end = if place.is_sqlite() { "sqlite" } else { "postgres" };
-    for version in 1..=schema::VERSION {
+    for additions in 0..=schema::ADDITIONS {
         let place = place.another();
-        let dump =
-            std::fs::read_to_string(format!("{}/tests/store/{back_end}-{version}.sql", env!("CARGO_MANIFEST_DIR")));
-        place.sql(&dump.unwrap().replace("dumped_schema", place.expand("@").trim_end_matches('.'))).await;
-        check(&place.connect().await).await;
+        place.restore(&if additions == 0 { "1".to_owned() } else { format!("1-addition-{additions}") }).await;
+        let scope = place.connect().await;
+        assert_eq!(scope.kind("account").await, (additions > 0).then(|| kind("account")));
+        check(&scope).await;
     }
 }
 

@@ -11,9 +11,10 @@ use crate::proto::crdt::ChildKey;
 use crate::proto::store::memory::{MemoryScope, MemoryStore};
 use crate::proto::store::{Answer, Basis, Change, Load, Operation, Renewal, Save};
 use crate::proto::{Dot, InstanceId, Rules, RunId, ScopeId};
+use crate::runtime::store::Store;
 use crate::spec::Kind;
 
-super::for_each_back_end!(answers_equal_those_of_the_store_in_memory);
+super::for_each_back_end!(answers_equal_those_of_the_store_in_memory, answers_are_equal_without_the_additions);
 
 /// Above any database's clock, so that both stores count tokens from the same number.
 const FLOOR: u64 = 1 << 52;
@@ -22,18 +23,47 @@ const IDS: [&[u8]; 7] = [b"a", b"a\0", b"\0", b"'; DROP TABLE slots; --", b"\"{,
 
 const KINDS: [&str; 3] = ["cart", "cart\0", "'{é,\"}"];
 
-/// Goal: the SQL means what `transactions` does. Method: each seed runs operations in two new scopes, with few ids and versions so that
-/// they collide. Every kind of answer must occur.
+/// Goal: the SQL means what `transactions` does.
 async fn answers_equal_those_of_the_store_in_memory(place: Place) {
-    let (store, mut memory, mut answers) = (place.connect().await.store, MemoryStore::default(), String::new());
+    let answers = compare(Some(&place.connect().await.store), None).await;
+    ["OtherKind", "kinds: [Some"].iter().for_each(|kind| assert!(answers.contains(kind), "no answer had {kind}"));
+}
+
+/// Goal: without the additions, only the kinds are missing.
+async fn answers_are_equal_without_the_additions(place: Place) {
+    let store = place.connect_without_additions().await.store;
+    place.hiding_additions(compare(None, Some(&store))).await;
+}
+
+/// Goal: kinds stay correct while released nodes, which call only the functions of version 1, write to the same tables.
+#[cfg(feature = "postgres")]
+#[tokio::test]
+#[ignore = "needs .ci/postgres"]
+async fn answers_are_equal_beside_a_released_node() {
+    let place = Place::postgres("HAULOUT_TEST_POSTGRES");
+    let answers =
+        compare(Some(&place.connect().await.store), Some(&place.connect_without_additions().await.store)).await;
+    assert!(answers.contains("OtherKind"));
+}
+
+/// Sends each operation to a store with the additions or to one without, and returns all answers.
+///
+/// Each seed runs in two new scopes, with few ids and versions so that they collide. Every kind of answer must occur.
+async fn compare(with: Option<&Store>, without: Option<&Store>) -> String {
+    let (mut memory, mut answers) = (MemoryStore::default(), String::new());
     for seed in 0..12 {
         let mut generator = Generator { rng: ChaCha8Rng::seed_from_u64(seed), serial: 0 };
         for step in 0..330 {
             let (cluster, name) = (if generator.below(5) == 0 { "other\0" } else { "shop" }, format!("seed '{seed}"));
             let id = ScopeId::of(&format!("{cluster}/{name}"));
             let operation = generator.operation(memory.scope(id));
+            let without = without.filter(|_| with.is_none() || generator.below(4) == 0);
+            let hidden = without.map(|_| std::mem::take(&mut memory.scope(id).kinds));
             let expected = describe(memory.execute(id, (0, Rules::default()), &operation));
-            let found = Scope::of(&store, cluster, &name).run(operation.clone()).await.map(describe);
+            if let Some(kinds) = hidden {
+                memory.scope(id).kinds = kinds;
+            }
+            let found = Scope::of(without.or(with).unwrap(), cluster, &name).run(operation.clone()).await.map(describe);
             assert_eq!(found.as_ref(), Ok(&expected), "seed {seed}, step {step}: {operation:?}");
             answers += &expected;
         }
@@ -41,8 +71,9 @@ async fn answers_equal_those_of_the_store_in_memory(place: Place) {
     let kinds =
         ["SessionGone", "Ignored", "HeldBy", "Token(", "grants: [Over", "Loaded([Over", "Locked", "is_over: true"];
     let more = ["Loaded([Superseded", "Saved([Superseded", "Saved([Done", "runner: Some", "States([(", "rows None"];
-    let added = ["OtherKind", "kinds: [Some", "Erased([Done", "Erased([Token"];
-    kinds.iter().chain(&more).chain(&added).for_each(|kind| assert!(answers.contains(kind), "no answer had {kind}"));
+    let erased = ["Erased([Done", "Erased([Token"];
+    kinds.iter().chain(&more).chain(&erased).for_each(|kind| assert!(answers.contains(kind), "no answer had {kind}"));
+    answers
 }
 
 fn describe(answer: Answer) -> String {

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use crate::error::StoreError;
 use crate::proto::crdt::{ChildKey, Desired, Record};
 use crate::proto::store::{
-    Answer, Basis, Change, Grant, Load, Loaded, Operation, Renewal, Renewed, Save, Saved, Session, Snapshot,
+    Answer, Basis, Change, Erased, Grant, Load, Loaded, Operation, Renewal, Renewed, Save, Saved, Session, Snapshot,
 };
 use crate::proto::{Dot, InstanceId, RunId};
 #[cfg(feature = "postgres")]
@@ -100,6 +100,48 @@ impl Place {
         }
     }
 
+    /// Returns the number that a query selects.
+    pub(crate) async fn number(&self, sql: &str) -> i64 {
+        match self {
+            #[cfg(feature = "sqlite")]
+            Place::Sqlite(directory) => {
+                let connection = rusqlite::Connection::open(directory.0.join("store.db")).unwrap();
+                connection.query_row(&self.expand(sql), [], |row| row.get(0)).unwrap()
+            }
+            #[cfg(feature = "postgres")]
+            Place::Postgres { .. } => admin().await.query_one(&self.expand(sql), &[]).await.unwrap().get(0),
+        }
+    }
+
+    /// Returns the name of the schema in PostgreSQL.
+    pub(crate) fn schema(&self) -> String {
+        self.expand("@").trim_end_matches('.').to_owned()
+    }
+
+    /// Loads the dump with this name from `tests/store`.
+    pub(crate) async fn restore(&self, name: &str) {
+        let back_end = if self.is_sqlite() { "sqlite" } else { "postgres" };
+        let dump = std::fs::read_to_string(format!("{}/tests/store/{back_end}-{name}.sql", env!("CARGO_MANIFEST_DIR")));
+        self.sql(&dump.unwrap().replace("dumped_schema", &self.schema())).await;
+    }
+
+    /// Awaits a future while the table of kinds can't be found.
+    pub(crate) async fn hiding_additions<T>(&self, future: impl Future<Output = T>) -> T {
+        let name = if self.is_sqlite() { "@state_kinds" } else { "state_kinds" };
+        self.sql("ALTER TABLE @state_kinds RENAME TO hidden").await;
+        let output = future.await;
+        self.sql(&format!("ALTER TABLE {}hidden RENAME TO {name}", if self.is_sqlite() { "" } else { "@" })).await;
+        output
+    }
+
+    /// Returns a store that calls only the functions of version 1, as release 0.1.2 does. In SQLite that holds only while the additions
+    /// are [hidden](Place::hiding_additions).
+    pub(crate) async fn connect_without_additions(&self) -> Scope {
+        let scope = self.connect().await;
+        self.hiding_additions(scope.run(Operation::Probe)).await.unwrap();
+        scope
+    }
+
     pub(crate) async fn connect(&self) -> Scope {
         Scope::of(&Store::connect(self.url()).await.unwrap(), "shop", "bank")
     }
@@ -166,10 +208,36 @@ impl Scope {
             other => panic!("{other:?}"),
         }
     }
+
+    /// Loads, saves a state of the kind `cart`, and returns the token.
+    pub(crate) async fn save_cart(&self, id: &str, run: u64) -> u64 {
+        let (token, _) = self.load(id, run).await;
+        let saved = self.run(cart_save(id, token)).await;
+        assert!(matches!(&saved, Ok(Answer::Saved(saved)) if *saved == [Saved::Done]), "{saved:?}");
+        token
+    }
+
+    pub(crate) async fn kind(&self, id: &str) -> Option<Kind> {
+        match self.run(Operation::Inspect(vec![(key(id), None)])).await {
+            Ok(Answer::Inspected { mut kinds, .. }) => kinds.remove(0),
+            other => panic!("{other:?}"),
+        }
+    }
+
+    pub(crate) async fn erase(&self, id: &str, token: u64) -> Erased {
+        match self.run(Operation::Erase { floor: 0, slots: vec![(key(id), token)] }).await {
+            Ok(Answer::Erased(erased)) => erased[0],
+            other => panic!("{other:?}"),
+        }
+    }
 }
 
 pub(crate) fn key(id: impl AsRef<[u8]>) -> ChildKey {
     ChildKey::new(ChildId::new(id).unwrap())
+}
+
+pub(crate) fn kind(name: &str) -> Kind {
+    Kind::new(name).unwrap()
 }
 
 pub(crate) fn dot(writer: u64, n: u64) -> Dot {
@@ -213,6 +281,10 @@ pub(crate) fn first_load(id: &str, run: u64) -> Load {
 
 pub(crate) fn save(id: &str, token: u64, number: u64, state: &[u8]) -> Operation {
     Operation::Save(vec![Save { key: key(id), token, number, state: Some(Bytes::copy_from_slice(state)), kind: None }])
+}
+
+pub(crate) fn cart_save(id: &str, token: u64) -> Operation {
+    Operation::Save(vec![Save { key: key(id), token, number: 1, state: Some("milk".into()), kind: Some(kind("cart")) }])
 }
 
 pub(crate) fn one_of_each_operation() -> [Operation; 14] {

@@ -1,0 +1,193 @@
+//! The jobs that wait for the connection: their order, their progress and their timeouts. It reads no clock.
+
+use std::collections::VecDeque;
+use std::time::Instant;
+
+use super::database::is_read;
+use crate::error::StoreError;
+use crate::proto::store::transactions::Result;
+use crate::proto::store::{Answer, PROGRESS_INTERVAL};
+use crate::runtime::store::{Job, Queued, TIMEOUT_MAX};
+
+#[derive(Default)]
+pub(super) struct Queue {
+    waiting: VecDeque<Waiting>,
+    /// Whether the last attempt to write found the lock taken, and a write still waits.
+    is_blocked: bool,
+    /// Whether a read goes next although a write is older. Reads and attempts to write alternate while the queue is blocked.
+    is_turn_of_reads: bool,
+    /// The progress since the last [`Queue::advance`].
+    progress: Progress,
+}
+
+struct Waiting {
+    job: Job,
+    deadline: Instant,
+    /// When the job was submitted, or its progress was last reported.
+    reported: Instant,
+}
+
+/// Which of the waiting jobs have come closer to their turn.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+enum Progress {
+    #[default]
+    None,
+    Reads,
+    All,
+}
+
+impl Queue {
+    pub(super) fn is_empty(&self) -> bool {
+        self.waiting.is_empty()
+    }
+
+    pub(super) fn push(&mut self, (job, deadline): Queued) {
+        let reported = deadline.checked_sub(job.timeout.min(TIMEOUT_MAX)).unwrap_or(deadline);
+        self.waiting.push_back(Waiting { job, deadline, reported });
+    }
+
+    /// Notes that another process has committed, so that the write lock is not stuck.
+    pub(super) fn note_commit(&mut self) {
+        self.progress = Progress::All;
+    }
+
+    /// Restarts the timeouts of the jobs that have made progress, and fails those whose time is up.
+    pub(super) fn advance(&mut self, now: Instant) {
+        let progress = std::mem::take(&mut self.progress);
+        for Waiting { job, deadline, reported } in &mut self.waiting {
+            if progress == Progress::All || (progress == Progress::Reads && is_read(&job.operation)) {
+                *deadline = now + job.timeout.min(TIMEOUT_MAX);
+                if now >= *reported + PROGRESS_INTERVAL {
+                    *reported = now;
+                    (job.progress)();
+                }
+            }
+        }
+        if self.waiting.iter().any(|it| it.deadline <= now) {
+            let expired: VecDeque<Waiting>;
+            (expired, self.waiting) = self.waiting.drain(..).partition(|it| it.deadline <= now);
+            expired.into_iter().for_each(|it| (it.job.done)(Err(StoreError::Timeout)));
+            self.is_blocked &= self.waiting.iter().any(|it| !is_read(&it.job.operation));
+        }
+    }
+
+    /// Returns the next job with its position: the oldest of a session, or else the oldest. Reads overtake a blocked write.
+    pub(super) fn choose(&self) -> Option<(usize, &Job)> {
+        let jobs = || self.waiting.iter().map(|it| &it.job).enumerate();
+        let read = self.is_turn_of_reads.then(|| jobs().find(|(_, job)| is_read(&job.operation))).flatten();
+        read.or_else(|| jobs().find(|(_, job)| job.operation.is_for_session()))
+            .or_else(|| jobs().find(|(_, job)| !self.is_blocked || !is_read(&job.operation)))
+    }
+
+    /// Notes that the job at this position has found a lock taken. It keeps its place.
+    pub(super) fn block(&mut self, at: usize) {
+        self.is_turn_of_reads = self.waiting.get(at).is_some_and(|it| !is_read(&it.job.operation));
+        self.is_blocked |= self.is_turn_of_reads;
+    }
+
+    /// Answers the job at this position. A read brings no blocked write closer to its turn.
+    pub(super) fn complete(&mut self, at: usize, result: Result<Answer>) {
+        let Some(Waiting { job, .. }) = self.waiting.remove(at) else { return };
+        self.is_turn_of_reads = false;
+        self.is_blocked &= is_read(&job.operation);
+        self.progress = self.progress.max(if self.is_blocked { Progress::Reads } else { Progress::All });
+        (job.done)(result);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::{Arc, Mutex};
+    use std::time::Duration;
+
+    use super::*;
+    use crate::proto::store::Operation;
+    use crate::runtime::store::tests::support::renewal;
+    use crate::runtime::store::{ScopeName, now};
+
+    /// A queue in virtual time. Its jobs have a timeout of 300 ms, and log what happens to them.
+    struct Fixture {
+        queue: Queue,
+        now: Instant,
+        log: Arc<Mutex<Vec<String>>>,
+    }
+
+    impl Fixture {
+        fn new() -> Fixture {
+            Fixture { queue: Queue::default(), now: now(), log: Arc::default() }
+        }
+
+        fn push(&mut self, name: &'static str, operation: Operation) {
+            let (log, same, timeout) = (self.log.clone(), self.log.clone(), Duration::from_millis(300));
+            let job = Job {
+                scope: Arc::new(ScopeName { cluster: "shop".into(), scope: "bank".into() }),
+                operation,
+                timeout,
+                progress: Box::new(move || log.lock().unwrap().push(format!("{name} progress"))),
+                done: Box::new(move |result| same.lock().unwrap().push(format!("{name} {result:?}"))),
+            };
+            self.queue.push((job, self.now + timeout));
+        }
+
+        /// Spends 50 ms on the next job.
+        fn step(&mut self, is_locked: bool) {
+            match self.queue.choose() {
+                Some((at, job)) if is_locked && !is_read(&job.operation) => self.queue.block(at),
+                Some((at, _)) => self.queue.complete(at, Ok(Answer::Done)),
+                None => assert!(self.queue.is_empty()),
+            }
+            self.now += Duration::from_millis(50);
+            self.queue.advance(self.now);
+        }
+
+        fn lines(&self, part: &str) -> Vec<String> {
+            self.log.lock().unwrap().iter().filter(|line| line.contains(part)).cloned().collect()
+        }
+    }
+
+    #[test]
+    fn a_job_behind_others_that_complete_reports_progress_and_never_times_out() {
+        for operation in [Operation::Probe, Operation::Scopes] {
+            let mut it = Fixture::new();
+            (0..40).for_each(|_| it.push("early", operation.clone()));
+            it.push("last", Operation::Probe);
+            (0..41).for_each(|_| it.step(false));
+            assert_eq!(it.lines("Ok(Done)").len(), 41);
+            assert_eq!(it.lines("last progress").len(), 20);
+        }
+    }
+
+    #[test]
+    fn reads_that_overtake_a_blocked_write_do_not_keep_it_alive() {
+        let mut it = Fixture::new();
+        it.push("write", Operation::Probe);
+        (0..20).for_each(|_| it.push("read", Operation::Identify));
+        (0..30).for_each(|_| it.step(true));
+        assert_eq!(it.lines("write"), ["write Err(Timeout)"]);
+        assert_eq!(it.lines("read Ok(Done)").len(), 20);
+    }
+
+    #[test]
+    fn a_blocked_job_lives_as_long_as_another_process_commits() {
+        let mut it = Fixture::new();
+        it.push("write", Operation::Probe);
+        for _ in 0..20 {
+            it.queue.note_commit();
+            it.step(true);
+        }
+        assert_eq!(it.lines("write"), ["write progress"; 10]);
+        (0..6).for_each(|_| it.step(true));
+        assert_eq!(it.lines("write")[10..], ["write Err(Timeout)"]);
+    }
+
+    #[test]
+    fn renewals_overtake_other_jobs_and_keep_their_own_order() {
+        let mut it = Fixture::new();
+        it.push("probe", Operation::Probe);
+        it.push("first", Operation::Renew(renewal(1, 1)));
+        it.step(true);
+        it.push("second", Operation::Renew(renewal(1, 2)));
+        [true, false, false, false].into_iter().for_each(|is_locked| it.step(is_locked));
+        assert_eq!(it.lines("Ok"), ["first Ok(Done)", "second Ok(Done)", "probe Ok(Done)"]);
+    }
+}

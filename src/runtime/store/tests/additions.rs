@@ -1,0 +1,125 @@
+//! Kinds, probes and erasing, and how the additions to the schema get along with nodes that lack them.
+
+use tokio::task::JoinSet;
+
+use super::support::*;
+use crate::proto::store::{Answer, Erased, Grant, Load, Loaded, Operation, Renewal, Save, Saved};
+use crate::runtime::store::Store;
+
+super::for_each_back_end!(
+    a_kind_follows_new_tokens_and_goes_with_its_state,
+    a_token_of_a_node_without_the_additions_makes_the_kind_unknown,
+    no_load_gets_a_state_that_another_kind_is_saving,
+    an_erased_state_cannot_be_saved_again,
+    a_probe_leaves_no_trace,
+    simultaneous_connections_extend_a_released_schema,
+    later_additions_are_accepted,
+    a_store_outlives_the_loss_of_its_additions,
+);
+
+fn as_wish_list(id: &str, run: u64) -> Vec<Load> {
+    vec![Load { other_kinds: [kind("cart")].into(), ..first_load(id, run) }]
+}
+
+async fn a_kind_follows_new_tokens_and_goes_with_its_state(place: Place) {
+    let scope = place.connect().await;
+    let session = scope.open().await;
+    let first = scope.save_cart("a", 1).await;
+    assert_eq!(scope.load_all(as_wish_list("a", 2)).await, [Loaded::OtherKind]);
+    assert_eq!(scope.save("a", first, 2, b"a refused load supersedes no run").await, Saved::Done);
+    scope.load("a", 3).await;
+    assert_eq!(scope.kind("a").await, Some(kind("cart")));
+    let Grant::Token(token) = scope.acquire(session, 1, "a").await else { panic!("no grant") };
+    assert_eq!(scope.kind("a").await, Some(kind("cart")));
+
+    let delete = Save { key: key("a"), token, number: 1, state: None, kind: Some(kind("cart")) };
+    scope.run(Operation::Save(vec![delete])).await.unwrap();
+    assert_eq!(scope.erase("b", scope.save_cart("b", 1).await).await, Erased::Done);
+    assert_eq!(place.number("SELECT count(*) FROM @state_kinds").await, 0);
+}
+
+async fn a_token_of_a_node_without_the_additions_makes_the_kind_unknown(place: Place) {
+    let (new, old) = (place.connect().await, place.connect_without_additions().await);
+    new.save_cart("loaded", 1).await;
+    new.save_cart("granted", 1).await;
+    let session = place.hiding_additions(old.open()).await;
+    place.hiding_additions(old.load("loaded", 2)).await;
+    place.hiding_additions(old.acquire(session, 1, "granted")).await;
+    new.renew(Renewal { release: vec![key("granted")], ..renewal(session, 2) }).await;
+    for id in ["loaded", "granted"] {
+        assert_eq!(new.kind(id).await, None);
+        assert!(matches!(new.load_all(as_wish_list(id, 3)).await[..], [Loaded::State(_, Some(_))]));
+        assert_eq!(new.kind(id).await, None);
+        new.save_cart(id, 4).await;
+        assert_eq!(new.kind(id).await, Some(kind("cart")));
+    }
+}
+
+/// Method: the first save of a cart races with the load of a wish list, 100 times.
+async fn no_load_gets_a_state_that_another_kind_is_saving(place: Place) {
+    let (cart, list) = (place.connect().await, place.connect().await);
+    for id in (0..100).map(|n| n.to_string()) {
+        let (token, _) = cart.load(&id, 1).await;
+        let (saved, loaded) = tokio::join!(cart.run(cart_save(&id, token)), list.load_all(as_wish_list(&id, 2)));
+        assert!(saved.is_ok() && !matches!(loaded[0], Loaded::State(_, Some(_))), "{saved:?} {loaded:?}");
+    }
+}
+
+async fn an_erased_state_cannot_be_saved_again(place: Place) {
+    let scope = place.connect().await;
+    let (token, own, other) = (scope.save_cart("a", 1).await, scope.open().await, scope.open().await);
+    assert_eq!(scope.erase("a", 0).await, Erased::Token(token));
+    assert_eq!((scope.erase("a", token).await, scope.erase("a", token).await), (Erased::Done, Erased::Done));
+    assert_eq!(scope.save("a", token, 2, b"late").await, Saved::Superseded);
+    assert_eq!(place.number("SELECT count(*) FROM @slots").await, 0);
+
+    let Grant::Token(token) = scope.acquire(own, 1, "a").await else { panic!("no grant") };
+    scope.save("a", token, 1, b"exclusive").await;
+    assert_eq!(scope.erase("a", token).await, Erased::Done);
+    assert_eq!(scope.save("a", token, 2, b"late").await, Saved::Superseded);
+    assert_eq!(scope.acquire(other, 1, "a").await, Grant::HeldBy(own));
+    assert_eq!(scope.store.saved_states("shop", "bank").get("a").await, Ok(None));
+}
+
+async fn a_probe_leaves_no_trace(place: Place) {
+    for scope in [place.connect().await, place.connect_without_additions().await] {
+        let probes = (0..6).map(|_| scope.clone()).map(|scope| async move { scope.run(Operation::Probe).await });
+        assert!(JoinSet::from_iter(probes).join_all().await.iter().all(|it| matches!(it, Ok(Answer::Done))));
+    }
+    let counter = if place.is_sqlite() { "store" } else { "counter" };
+    let traces =
+        format!("SELECT last_token + (SELECT count(*) FROM @slots) + (SELECT count(*) FROM @scopes) FROM @{counter}");
+    assert_eq!(place.number(&traces).await, 0);
+}
+
+async fn simultaneous_connections_extend_a_released_schema(place: Place) {
+    place.restore("1").await;
+    let stores = JoinSet::from_iter((0..8).map(|_| Store::connect(place.url()))).join_all().await;
+    for (at, store) in stores.into_iter().enumerate() {
+        let (scope, id) = (Scope::of(&store.unwrap(), "shop", "bank"), at.to_string());
+        scope.save_cart(&id, 1).await;
+        assert_eq!((scope.kind(&id).await, scope.kind("account").await), (Some(kind("cart")), None));
+    }
+    assert_eq!(place.number("SELECT CAST(version AS bigint) FROM @store").await, 1);
+}
+
+async fn later_additions_are_accepted(place: Place) {
+    place.connect().await.save_cart("a", 1).await;
+    place.sql("UPDATE @schema_additions SET last_addition = 99").await;
+    assert_eq!(place.connect().await.kind("a").await, Some(kind("cart")));
+    assert_eq!(place.number("SELECT CAST(last_addition AS bigint) FROM @schema_additions").await, 99);
+}
+
+/// Goal: restoring a backup from before the additions stops no node.
+async fn a_store_outlives_the_loss_of_its_additions(place: Place) {
+    let mut scopes = Vec::new();
+    for operation in one_of_each_operation() {
+        scopes.push((place.connect().await, operation));
+    }
+    place.sql("DROP TABLE @state_kinds; DROP TABLE @schema_additions").await;
+    for (at, (scope, operation)) in scopes.into_iter().enumerate() {
+        scope.run(operation).await.unwrap();
+        scope.save_cart(&at.to_string(), 1).await;
+        assert_eq!(scope.kind(&at.to_string()).await, None);
+    }
+}

@@ -1,0 +1,219 @@
+//! The additions in PostgreSQL: rights, the locks that they take, and what blocks a probe.
+
+use std::time::Duration;
+
+use tokio_postgres::Client;
+
+use super::logs::output_of_connecting;
+use super::support::*;
+use crate::error::StoreError;
+use crate::proto::store::{Answer, Erased, Grant, Operation, Renewal};
+use crate::runtime::store::Store;
+use crate::runtime::store::postgres::tests::admin;
+
+const PRIMARY: &str = "HAULOUT_TEST_POSTGRES";
+
+const GRANTS: &str = "GRANT USAGE ON SCHEMA NAME TO NAME; \
+                      GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA NAME TO NAME; \
+                      GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA NAME TO NAME";
+
+/// Runs SQL in which `NAME` is the schema, and the role with the same name.
+async fn administer(place: &Place, sql: &str) {
+    place.sql(&sql.replace("NAME", &place.schema())).await;
+}
+
+/// Creates a role with the documented rights on what exists now, and returns its URL.
+async fn service(place: &Place) -> String {
+    administer(place, &format!("CREATE ROLE NAME LOGIN PASSWORD 'test-password'; {GRANTS}")).await;
+    place.url().replace("//haulout:", &format!("//{}:", place.schema()))
+}
+
+/// Returns a connection whose open transaction has run this SQL.
+async fn holding(place: &Place, sql: &str) -> Client {
+    let client = admin().await;
+    client.batch_execute(&place.expand(&format!("BEGIN; {sql}"))).await.unwrap();
+    client
+}
+
+/// Waits until a backend waits for a lock of this one.
+async fn await_blocked_by(blocker: &Client) {
+    let sql = "SELECT FROM pg_locks WHERE NOT granted AND pg_backend_pid() = ANY (pg_blocking_pids(pid))";
+    for _ in 0..6_000 {
+        if !blocker.query_typed(sql, &[]).await.unwrap().is_empty() {
+            return;
+        }
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+    panic!("nothing was blocked");
+}
+
+/// Runs an operation, and commits the blocker's transaction once it waits for that. `meanwhile` runs in between.
+async fn run_blocked(scope: &Scope, operation: Operation, blocker: &Client, meanwhile: impl Future) -> Answer {
+    let unblock = async {
+        await_blocked_by(blocker).await;
+        meanwhile.await;
+        blocker.batch_execute("COMMIT").await.unwrap();
+    };
+    // On a loaded machine, the server's lock timeout may come first.
+    let run = async {
+        for _ in 0..12 {
+            match scope.run(operation.clone()).await {
+                Err(StoreError::Timeout) => {}
+                result => return result.unwrap(),
+            }
+        }
+        panic!("it stayed blocked")
+    };
+    tokio::join!(run, unblock).0
+}
+
+fn acquiring(session: u64, number: u64) -> Operation {
+    Operation::Renew(Renewal { acquire: vec![(key("job"), dot(9, 1))], ..renewal(session, number) })
+}
+
+#[tokio::test]
+#[ignore = "needs .ci/postgres"]
+async fn a_service_without_rights_on_the_additions_works_and_warns_once() {
+    let place = Place::postgres(PRIMARY);
+    place.restore("1").await;
+    let url = service(&place).await;
+    let check = |warnings: usize, kind: &str| {
+        let output = output_of_connecting(&url, &[]);
+        assert_eq!(output.matches("run the SQL of Store::schema_sql, GRANT").count(), warnings, "{output}");
+        assert!(output.contains(&format!("saved with the kind {kind}")), "{output}");
+    };
+    check(1, "None");
+    place.sql(&Store::schema_sql(&place.schema()).unwrap()).await;
+    check(1, "None");
+    for revoked in ["DELETE ON @state_kinds", "EXECUTE ON FUNCTION @carry_kinds"] {
+        administer(&place, &format!("{GRANTS}; REVOKE {revoked} FROM NAME, PUBLIC")).await;
+        check(1, "None");
+    }
+    administer(&place, GRANTS).await;
+    check(0, "Some(cart)");
+}
+
+#[tokio::test]
+#[ignore = "needs .ci/postgres"]
+async fn a_table_of_the_application_with_the_name_of_an_addition_is_left_alone() {
+    for table in ["state_kinds", "schema_additions"] {
+        let place = Place::postgres(PRIMARY);
+        place.restore("1").await;
+        place.sql(&format!("CREATE TABLE @{table} (name text)")).await;
+        let scope = place.connect().await;
+        scope.save_cart("a", 1).await;
+        assert_eq!(scope.kind("a").await, None);
+    }
+}
+
+/// Method: the strongest lock on every released table but `store` is held meanwhile. That table is only read.
+#[tokio::test]
+#[ignore = "needs .ci/postgres"]
+async fn adding_takes_no_lock_that_nodes_need() {
+    let place = Place::postgres(PRIMARY);
+    place.restore("1").await;
+    let locks = "LOCK @counter, @scopes, @children, @seen, @sessions, @slots; LOCK @store IN EXCLUSIVE MODE";
+    let blocker = holding(&place, locks).await;
+    let scope = place.connect().await;
+    blocker.batch_execute("COMMIT").await.unwrap();
+    scope.save_cart("a", 1).await;
+    assert_eq!(scope.kind("a").await, Some(kind("cart")));
+}
+
+#[tokio::test]
+#[ignore = "needs .ci/postgres"]
+async fn a_probe_waits_for_what_loads_and_saves_wait_for() {
+    let place = Place::postgres(PRIMARY);
+    let (new, old) = (place.connect().await, place.connect_without_additions().await);
+    new.open().await;
+    new.save_cart("a", 1).await;
+    for scope in [&new, &old] {
+        for lock in ["LOCK @slots IN SHARE MODE", "SELECT FROM @counter FOR UPDATE", "LOCK @children"] {
+            run_blocked(scope, Operation::Probe, &holding(&place, lock).await, async {}).await;
+        }
+        let _rows = holding(&place, "SELECT FROM @slots, @sessions, @scopes, @state_kinds FOR UPDATE").await;
+        scope.run(Operation::Probe).await.unwrap();
+    }
+    run_blocked(&new, Operation::Probe, &holding(&place, "LOCK @state_kinds IN SHARE MODE").await, async {}).await;
+}
+
+#[tokio::test]
+#[ignore = "needs .ci/postgres"]
+async fn a_probe_needs_the_rights_of_loads_and_saves() {
+    let place = Place::postgres(PRIMARY);
+    place.connect().await.open().await;
+    let scope = Scope::of(&Store::connect(service(&place).await).await.unwrap(), "shop", "bank");
+    for right in ["INSERT ON @slots", "UPDATE ON @slots", "UPDATE ON @counter", "SELECT ON @sessions"] {
+        administer(&place, &format!("REVOKE {right} FROM NAME")).await;
+        assert!(matches!(scope.run(Operation::Probe).await, Err(StoreError::Permission(_))), "{right}");
+        administer(&place, GRANTS).await;
+        scope.run(Operation::Probe).await.unwrap();
+    }
+    scope.save_cart("a", 1).await;
+    assert_eq!(scope.kind("a").await, Some(kind("cart")), "the additions were given up");
+}
+
+/// Method: a deferred trigger, which runs only for a write that is committed, stands for a slow commit.
+#[tokio::test]
+#[ignore = "needs .ci/postgres"]
+async fn probing_and_erasing_commit_a_write_and_a_probe_frees_the_counter_first() {
+    let place = Place::postgres(PRIMARY);
+    let scopes = [place.connect().await, place.connect_without_additions().await];
+    let trigger = |table: &str| {
+        format!(
+            "CREATE CONSTRAINT TRIGGER slow AFTER INSERT OR UPDATE ON @{table} INITIALLY DEFERRED \
+             FOR EACH ROW EXECUTE FUNCTION @slow();"
+        )
+    };
+    let function = "CREATE TABLE @gate (); \
+                    CREATE FUNCTION @slow() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM FROM @gate; RETURN NULL; END';";
+    place.sql(&format!("{function}{}{}", trigger("slots"), trigger("counter"))).await;
+    for scope in &scopes {
+        let lock_counter = place.sql("SELECT FROM @counter FOR UPDATE NOWAIT");
+        run_blocked(scope, Operation::Probe, &holding(&place, "LOCK @gate").await, lock_counter).await;
+        let erase = Operation::Erase { floor: 0, slots: vec![(key("missing"), 0)] };
+        run_blocked(scope, erase, &holding(&place, "LOCK @gate").await, async {}).await;
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs .ci/postgres"]
+async fn erasing_skips_a_locked_slot() {
+    let place = Place::postgres(PRIMARY);
+    for scope in [place.connect().await, place.connect_without_additions().await] {
+        let token = scope.save_cart("a", 1).await;
+        let user = holding(&place, &format!("SELECT @check_token('a', {token})")).await;
+        assert_eq!((scope.erase("a", token).await, scope.erase("a", 0).await), (Erased::Busy, Erased::Token(token)));
+        user.batch_execute("COMMIT").await.unwrap();
+        assert_eq!(scope.erase("a", token).await, Erased::Done);
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs .ci/postgres"]
+async fn a_renewal_overtakes_one_that_waits_for_the_counter() {
+    let place = Place::postgres(PRIMARY);
+    let (scope, spare) = (place.connect().await, place.connect().await);
+    let (session, blocker) = (scope.open().await, holding(&place, "SELECT FROM @counter FOR UPDATE").await);
+    let answer = run_blocked(&scope, acquiring(session, 1), &blocker, spare.renew(renewal(session, 2))).await;
+    assert!(matches!(answer, Answer::Ignored), "{answer:?}");
+    assert!(matches!(scope.acquire(session, 3, "job").await, Grant::Token(_)));
+}
+
+/// Goal: no deadlock with a released node, which locks the session that it expires and then the counter. Method: a transaction takes
+/// those steps, and must find the counter free while the renewal waits for its session.
+#[tokio::test]
+#[ignore = "needs .ci/postgres"]
+async fn a_renewal_that_waits_for_its_session_does_not_hold_the_counter() {
+    let place = Place::postgres(PRIMARY);
+    let scope = place.connect().await;
+    let (session, lock_counter) = (scope.open().await, place.expand("SELECT FROM @counter FOR UPDATE NOWAIT"));
+    for (number, step, expected) in
+        [(1, "SELECT FROM @sessions FOR UPDATE", "grants: [Token"), (2, "DELETE FROM @sessions", "SessionGone")]
+    {
+        let old = holding(&place, step).await;
+        let meanwhile = async { old.batch_execute(&lock_counter).await.unwrap() };
+        let answer = run_blocked(&scope, acquiring(session, number), &old, meanwhile).await;
+        assert!(format!("{answer:?}").contains(expected), "{answer:?}");
+    }
+}
