@@ -631,7 +631,7 @@ BEGIN
       SELECT -1 FROM "dumped_schema".slots WHERE scope = _scope AND id = u.id AND token = u.token AND number <= u.number), -3) END
     FROM unnest(_ids, _tokens, _numbers, _locked) u (id, token, number, tid));
 END $$;
-CREATE FUNCTION dumped_schema.save_states_with_kinds(_store bigint, _version integer, _cluster bytea, _name bytea, _ids bytea[], _tokens bigint[], _numbers bigint[], _states bytea[], _kinds bytea[], _deletes bigint[]) RETURNS bigint[]
+CREATE FUNCTION dumped_schema.save_states_with_kinds(_store bigint, _version integer, _cluster bytea, _name bytea, _ids bytea[], _tokens bigint[], _numbers bigint[], _states bytea[], _kinds bytea[]) RETURNS bigint[]
     LANGUAGE plpgsql
     SET plan_cache_mode TO 'force_generic_plan'
     SET enable_seqscan TO 'off'
@@ -641,18 +641,31 @@ CREATE FUNCTION dumped_schema.save_states_with_kinds(_store bigint, _version int
     AS $$
 DECLARE
   _scope integer := "dumped_schema".enter(_store, _version, _cluster, _name);
-  _verdicts bigint[] := "dumped_schema".save_states(_store, _version, _cluster, _name, _ids, _tokens, _numbers, _states);
+  _locked tid[];
 BEGIN
-  INSERT INTO "dumped_schema".state_kinds AS t
-  SELECT _scope, u.id, u.token, u.kind FROM unnest(_ids, _tokens, _kinds, _verdicts) u (id, token, kind, verdict)
-  WHERE u.verdict = 1 AND u.kind IS NOT NULL
+  _locked := ARRAY(
+    SELECT (
+      SELECT ctid FROM "dumped_schema".slots WHERE scope = _scope AND id = u.id AND token = u.token AND number <= u.number
+      FOR NO KEY UPDATE SKIP LOCKED
+    ) FROM unnest(_ids, _tokens, _numbers) u (id, token, number));
+  WITH saved AS (
+    UPDATE "dumped_schema".slots t SET number = u.number, state = u.state
+    FROM unnest(_locked, _numbers, _states, _kinds) u (tid, number, state, kind) WHERE t.ctid = u.tid RETURNING t.id, t.token, u.kind
+  )
+  INSERT INTO "dumped_schema".state_kinds AS k SELECT _scope, id, token, kind FROM saved WHERE kind IS NOT NULL
   ON CONFLICT (scope, id) DO UPDATE SET token = excluded.token, kind = excluded.kind
-  WHERE (t.token, t.kind) <> (excluded.token, excluded.kind);
-  IF 1 = ANY (_deletes) THEN
+  WHERE k.token <> excluded.token OR k.kind <> excluded.kind;
+  IF array_position(_states, NULL) IS NOT NULL THEN
     PERFORM "dumped_schema".delete_kinds(_scope, ARRAY(
-      SELECT u.id FROM unnest(_ids, _deletes, _verdicts) u (id, deletes, verdict) WHERE u.verdict = 1 AND u.deletes = 1));
+      SELECT u.id FROM unnest(_ids, _locked, _states) u (id, tid, state) WHERE u.tid IS NOT NULL AND u.state IS NULL));
   END IF;
-  RETURN _verdicts;
+  IF array_position(_locked, NULL) IS NULL THEN
+    RETURN array_fill(1::bigint, ARRAY[cardinality(_ids)]);
+  END IF;
+  RETURN ARRAY(
+    SELECT CASE WHEN u.tid IS NOT NULL THEN 1 ELSE coalesce((
+      SELECT -1 FROM "dumped_schema".slots WHERE scope = _scope AND id = u.id AND token = u.token AND number <= u.number), -3) END
+    FROM unnest(_ids, _tokens, _numbers, _locked) u (id, token, number, tid));
 END $$;
 CREATE FUNCTION dumped_schema.snapshot(_store bigint, _version integer, _cluster bytea, _name bytea, _unless bigint) RETURNS TABLE(id bytea, writer bigint, serial bigint, birth bigint, over_writer bigint, over_serial bigint, run bigint, runner bigint, hash bigint, spec bytea, top bigint, checksum bigint, seen bigint[])
     LANGUAGE plpgsql STABLE
@@ -809,16 +822,16 @@ CREATE TABLE dumped_schema.store (
 );
 INSERT INTO dumped_schema.children VALUES (1, '\x6163636f756e74', 1, 1, 1, NULL, NULL, 2, NULL, -5039092092926805925, '\x076163636f756e7404617267730100070003050001047a6f6e650161');
 INSERT INTO dumped_schema.children VALUES (1, '\x6a6f62', -1, 1, 1, 1, 2, 2, 1, -468108793541542096, '\x076163636f756e740200ff0100070003050001047a6f6e650161');
-INSERT INTO dumped_schema.counter VALUES (true, 220474441209256);
+INSERT INTO dumped_schema.counter VALUES (true, 220474801899085);
 INSERT INTO dumped_schema.schema_additions VALUES (true, 1);
 INSERT INTO dumped_schema.scopes OVERRIDING SYSTEM VALUE VALUES (1, '\x73686f70', '\x62616e6b', 5, -5507200886468348021);
 INSERT INTO dumped_schema.seen VALUES (1, 1, 1, 2);
 INSERT INTO dumped_schema.seen VALUES (1, -1, 1, 1);
-INSERT INTO dumped_schema.sessions VALUES (1, 220474441191280, 6, 10000, 1, '\x6e6f6465202700c3a9', '[::1]:7946', true);
-INSERT INTO dumped_schema.slots VALUES (1, '\x6163636f756e74', 220474441196344, 3, NULL, 1, 4, '\x07');
-INSERT INTO dumped_schema.slots VALUES (1, '\x6a6f62', 220474441209256, 0, 220474441191280, NULL, NULL, NULL);
-INSERT INTO dumped_schema.state_kinds VALUES (1, '\x6163636f756e74', 220474441196344, '\x6163636f756e74');
-INSERT INTO dumped_schema.store VALUES (true, 7735225984924419615, 1);
+INSERT INTO dumped_schema.sessions VALUES (1, 220474801875480, 6, 10000, 1, '\x6e6f6465202700c3a9', '[::1]:7946', true);
+INSERT INTO dumped_schema.slots VALUES (1, '\x6163636f756e74', 220474801887412, 3, NULL, 1, 4, '\x07');
+INSERT INTO dumped_schema.slots VALUES (1, '\x6a6f62', 220474801899085, 0, 220474801875480, NULL, NULL, NULL);
+INSERT INTO dumped_schema.state_kinds VALUES (1, '\x6163636f756e74', 220474801887412, '\x6163636f756e74');
+INSERT INTO dumped_schema.store VALUES (true, 930963720209012287, 1);
 SELECT pg_catalog.setval('dumped_schema.scopes_id_seq', 1, true);
 ALTER TABLE ONLY dumped_schema.children
     ADD CONSTRAINT children_pkey PRIMARY KEY (scope, id);

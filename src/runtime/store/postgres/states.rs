@@ -114,8 +114,7 @@ pub(super) async fn save(caller: &Caller<'_>, saves: &[Save]) -> Result<Answer> 
     } else {
         let kinds = saves.iter().map(|save| save.state.as_ref().and(save.kind.as_ref()));
         let kinds: Vec<Option<&[u8]>> = kinds.map(|kind| Some(kind?.as_str().as_bytes())).collect();
-        let deletes: Vec<i64> = saves.iter().map(|save| save.state.is_none().into()).collect();
-        let arguments = [&arguments[..], &[&kinds, &deletes]].concat();
+        let arguments = [&arguments[..], &[&kinds]].concat();
         caller.by_additions(caller.call_one("save_states_with_kinds", &arguments), plain).await?
     };
     let saved = array(&result, 0, saves.len())?.into_iter().map(|verdict: i64| match verdict {

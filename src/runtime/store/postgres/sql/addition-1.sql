@@ -116,25 +116,38 @@ BEGIN
   END IF;
 END $$;
 
--- As save_states. _kinds has for each save the kind to record, or NULL. _deletes has 1 for each save without a state.
+-- As save_states. _kinds has for each save the kind to record, or NULL.
 CREATE FUNCTION {schema}.save_states_with_kinds(
   _store bigint, _version integer, _cluster bytea, _name bytea, _ids bytea[], _tokens bigint[], _numbers bigint[], _states bytea[],
-  _kinds bytea[], _deletes bigint[]
+  _kinds bytea[]
 ) RETURNS bigint[] LANGUAGE plpgsql {settings} AS $$
 DECLARE
   _scope integer := {schema}.enter(_store, _version, _cluster, _name);
-  _verdicts bigint[] := {schema}.save_states(_store, _version, _cluster, _name, _ids, _tokens, _numbers, _states);
+  _locked tid[];
 BEGIN
-  INSERT INTO {schema}.state_kinds AS t
-  SELECT _scope, u.id, u.token, u.kind FROM unnest(_ids, _tokens, _kinds, _verdicts) u (id, token, kind, verdict)
-  WHERE u.verdict = 1 AND u.kind IS NOT NULL
+  _locked := ARRAY(
+    SELECT (
+      SELECT ctid FROM {schema}.slots WHERE scope = _scope AND id = u.id AND token = u.token AND number <= u.number
+      FOR NO KEY UPDATE SKIP LOCKED
+    ) FROM unnest(_ids, _tokens, _numbers) u (id, token, number));
+  WITH saved AS (
+    UPDATE {schema}.slots t SET number = u.number, state = u.state
+    FROM unnest(_locked, _numbers, _states, _kinds) u (tid, number, state, kind) WHERE t.ctid = u.tid RETURNING t.id, t.token, u.kind
+  )
+  INSERT INTO {schema}.state_kinds AS k SELECT _scope, id, token, kind FROM saved WHERE kind IS NOT NULL
   ON CONFLICT (scope, id) DO UPDATE SET token = excluded.token, kind = excluded.kind
-  WHERE (t.token, t.kind) <> (excluded.token, excluded.kind);
-  IF 1 = ANY (_deletes) THEN
+  WHERE k.token <> excluded.token OR k.kind <> excluded.kind;
+  IF array_position(_states, NULL) IS NOT NULL THEN
     PERFORM {schema}.delete_kinds(_scope, ARRAY(
-      SELECT u.id FROM unnest(_ids, _deletes, _verdicts) u (id, deletes, verdict) WHERE u.verdict = 1 AND u.deletes = 1));
+      SELECT u.id FROM unnest(_ids, _locked, _states) u (id, tid, state) WHERE u.tid IS NOT NULL AND u.state IS NULL));
   END IF;
-  RETURN _verdicts;
+  IF array_position(_locked, NULL) IS NULL THEN
+    RETURN array_fill(1::bigint, ARRAY[cardinality(_ids)]);
+  END IF;
+  RETURN ARRAY(
+    SELECT CASE WHEN u.tid IS NOT NULL THEN 1 ELSE coalesce((
+      SELECT -1 FROM {schema}.slots WHERE scope = _scope AND id = u.id AND token = u.token AND number <= u.number), -3) END
+    FROM unnest(_ids, _tokens, _numbers, _locked) u (id, token, number, tid));
 END $$;
 
 -- As renew_session, for a renewal that acquires locks. It waits for the counter without holding its session, so that a later renewal of
