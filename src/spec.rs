@@ -305,6 +305,10 @@ pub enum Restart {
 }
 
 /// The shutdown policy of a child, as in OTP: how it is stopped.
+///
+/// In a scope with a store, a stop for idleness, room, a move or a leave waits for the child's save. The timeout is suspended while the
+/// child saves, except that each save uses up at most a tenth of it. A terminate, an update, a restart, a newer run, the end of an
+/// exclusive child's lease and `leave_timeout` end that wait. `Brutal` never waits for a save.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Shutdown {

@@ -175,7 +175,7 @@ pub enum NotRunning {
     /// The store is the cause: it keeps the queried node from settling, fails on the child's node, or has not committed the last save of
     /// an earlier run. Contains a sentence that says which, in the first case with the message of the [`StoreStatus`].
     StoreBlocks(Arc<str>),
-    /// The child is new and on demand. Its node has reached `on_demand_max`, and too few of its children are idle.
+    /// The child is on demand, and is new or has backed off. Its node has reached `on_demand_max`, and too few of its children are idle.
     WaitingForRoom {
         /// The name of the node.
         node: Arc<str>,
@@ -537,7 +537,7 @@ pub enum Event {
         /// How its last run ended.
         outcome: Outcome,
     },
-    /// This node cannot decode a child's arguments or cannot start it, and passes it on to the next member.
+    /// This node cannot decode a child's arguments, start it, or load and save its state, and passes it on to the next member.
     ChildDeclined {
         /// The child's id.
         id: ChildId,

@@ -108,7 +108,8 @@ pub enum StopReason {
     /// that the other run may have written since.
     Superseded {
         /// The name of the other node. `None` if the other members declared this node down, so that any of them may have taken over the
-        /// child, if an unknown run has loaded the child's saved state, or if one may have ended the child as idle.
+        /// child, if an unknown run has loaded the child's saved state, if that state belongs to another kind, or if a member may have
+        /// ended the child as idle.
         by: Option<Arc<str>>,
     },
     /// The child's `init` took longer than `start_timeout`. The start is retried later.

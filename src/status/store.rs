@@ -22,7 +22,7 @@ pub enum StoreStatus {
     /// Every member uses the store now, but it has not confirmed the changes of those that had none. This follows `Partial`, and
     /// lasts for one comparison of all children.
     Backfilling,
-    /// Requests to the store have been failing for at least a second.
+    /// Requests to the store have been failing for at least a second. That may be only loads or saves, while the lease is still renewed.
     Failing(StoreError),
     /// The store shows that a cluster is running, but this node cannot reach it. It runs nothing rather than begin a second one.
     ClusterUnreachable {

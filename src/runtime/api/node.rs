@@ -324,6 +324,9 @@ impl Node {
     /// second to transfer. Calls in flight, including those of clients, may finish within their own timeouts, up to `leave_timeout`. All
     /// later requests fail with [`Unavailable::NodeGone`].
     ///
+    /// Until `leave_timeout`, children that have [loaded](crate::ChildContext::load) state are stopped only as fast as the store takes
+    /// their saves, and their shutdown timeouts are suspended while they save. So a leave takes that long if the store is down.
+    ///
     /// Use [`ChildSpec::leave_stage`](crate::ChildSpec::leave_stage) to move children last that others depend on.
     /// [`Event::LeaveUnderWay`](crate::Event::LeaveUnderWay) and the log report progress.
     ///

@@ -215,8 +215,11 @@ impl ScopeBuilder {
     ///
     /// To make room for another one, the least recently used idle child is stopped as if its [idle timeout](crate::Inbox::idle_timeout) had
     /// passed. If none is idle, the new child waits, and its calls time out with
-    /// [`NotRunning::WaitingForRoom`](crate::NotRunning::WaitingForRoom). A child that moves here or is taken over does not wait, so the
-    /// node can exceed the limit until enough children are idle.
+    /// [`NotRunning::WaitingForRoom`](crate::NotRunning::WaitingForRoom). A failed child takes no room during its backoff.
+    ///
+    /// In two cases the node exceeds the limit until enough children are idle. A child that moves here or is taken over does not wait. And
+    /// a child that another child calls may start beyond the limit: each step in a chain of calls may add an eighth of it, rounded up, for
+    /// at most seven steps.
     ///
     /// # Errors
     /// [`join`](Self::join) returns [`JoinScopeError::UnknownKind`] if the kind is not registered.

@@ -158,7 +158,8 @@ impl Supervisor {
         UpdateChild { supervisor: self.clone(), spec, replicated: 0, running: None }
     }
 
-    /// Terminates a child, wherever it runs. Its id can be reused immediately.
+    /// Terminates a child, wherever it runs. Its id can be reused immediately. Its saved state stays, unlike with
+    /// [`delete_child`](Self::delete_child).
     ///
     /// The future resolves when every participating member knows about the termination, so that a later start on any of them creates a new
     /// child. That takes one round trip, or up to `confirm_timeout` if a member does not respond. The child may still be stopping at that
@@ -194,7 +195,8 @@ impl Supervisor {
     ///
     /// # Errors
     /// [`TerminateError::Store`] if the store fails. With `NotApplied`, nothing was changed. With `NotDurable`, the child is terminated
-    /// and its state may still be there, so call this again. [`TerminateError::Spec`] if the id is empty or too long.
+    /// and its state may still be there, so call this again. It is also `NotApplied` if other members have a store and this node has none.
+    /// [`TerminateError::Spec`] if the id is empty or too long.
     ///
     /// # Example
     /// ```no_run
@@ -403,7 +405,9 @@ impl Supervisor {
 
     /// Returns a handle whose calls start the child if there is none. Nothing happens until the first call.
     ///
-    /// An existing child with this id is used whatever its spec is, so two versions of a service do not replace each other's children.
+    /// An existing child with this id is used whatever its arguments and options are, so two versions of a service do not replace each
+    /// other's children. A child or saved state of another kind is refused, if some node registers both kinds as different types.
+    ///
     /// Racing first calls on several nodes start one run. From then on the child is supervised like any other, until it [is
     /// idle](crate::Inbox::idle_timeout), [has to make room](crate::ScopeBuilder::on_demand_max), keeps failing, completes or is
     /// terminated. A call that meets its end starts it again.
@@ -414,7 +418,7 @@ impl Supervisor {
     ///
     /// # Errors
     /// Returned by the calls, which leave no child behind: [`NotRunning`](crate::Undelivered::NotRunning) if no member could run it,
-    /// [`NotStarted`](crate::Undelivered::NotStarted) if the store is down or the scope is full, and
+    /// [`NotStarted`](crate::Undelivered::NotStarted) if the store is down, the scope is full or the id belongs to another kind, and
     /// [`Unsupported`](crate::Undelivered::Unsupported) if the nodes are too old.
     ///
     /// # Example

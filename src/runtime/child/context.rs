@@ -289,6 +289,8 @@ impl ChildContext {
     /// If the children's tokio runtime is shut down, they are dropped without a stop signal.
     ///
     /// # Example
+    /// This child keeps its state in a system of its own. With a store, call [`save`](Self::save) without a timeout, and remove the state
+    /// with [`Supervisor::delete_child`](crate::Supervisor::delete_child).
     /// ```
     /// # use haulout::{BoxError, ChildContext, StopReason};
     /// # async fn save() -> Result<(), BoxError> { Ok(()) }
@@ -312,7 +314,8 @@ impl ChildContext {
     /// Returns the time until the child is aborted, or zero if the deadline has passed.
     ///
     /// Returns `None` before the stop signal, and if the policy is [`Shutdown::Infinity`](crate::Shutdown::Infinity). The `start_timeout`
-    /// that limits `init` is not reported here.
+    /// that limits `init` is not reported here. While a stop [waits for a save](crate::Shutdown), this returns `None` too, and the deadline
+    /// is later afterwards.
     #[doc(alias = "deadline", alias = "grace_period")]
     pub fn time_left(&self) -> Option<Duration> {
         let abort_at = self.inner.signal.notice()?.abort_at?;

@@ -19,11 +19,12 @@ impl ChildContext {
     /// Returns the state that a run of this child has [saved](Self::save), or `None` if there is none. Call it once, before the first save.
     ///
     /// From now on only this run can save: an older one that still runs elsewhere is refused and stopped. The state belongs to the child's
-    /// id, and outlives updates, terminations and a stop of all nodes until it is [deleted](Self::delete_saved). If the child also
-    /// [hands over](Self::hand_over) state, trust what is loaded.
+    /// id, and outlives updates, terminations and a stop of all nodes until it is [deleted](crate::Supervisor::delete_child). If the child
+    /// also [hands over](Self::hand_over) state, trust what is loaded.
     ///
     /// It costs one or two statements, shared with the other children of this node. While the store fails, it keeps trying for the length
-    /// of the lease, 10 s by default. It is cancel safe.
+    /// of the lease, 10 s by default. Waiting behind other requests and a slow transfer do not count. If only this node can't reach the
+    /// store, a first load fails sooner and the child moves to another node. It is cancel safe.
     ///
     /// # Errors
     /// [`LoadError`]. The saved state is unchanged. In particular, a state that does not deserialize is kept, and this run can't save over
@@ -57,8 +58,11 @@ impl ChildContext {
     /// caller after that. See [`load`](Self::load) for an example.
     ///
     /// The state is serialized at once. Saves of all children of this node share their statements. While the store fails, it keeps trying
-    /// for the length of the lease. A child may save after its stop signal. If the future is dropped, the save may still take effect, but
-    /// not after a later one.
+    /// for the length of the lease. Waiting behind other requests and a slow transfer do not count. If the future is dropped, the save may
+    /// still take effect, but not after a later one.
+    ///
+    /// A child may save after its stop signal. If it is stopped as idle, to move, or because its node leaves, the save is retried without
+    /// limit and the [shutdown timeout](crate::Shutdown) is suspended meanwhile, so do not put a timeout around it.
     ///
     /// # Errors
     /// [`SaveError`], which says whether the state may have been saved. The simplest reaction is to return the error: the next run loads
@@ -81,17 +85,18 @@ impl ChildContext {
     /// Deletes the child's saved state. It needs a [`load`](Self::load) before, even one that could not deserialize the state. Otherwise it
     /// works like a [`save`](Self::save).
     ///
+    /// To remove a child together with its state, use [`Supervisor::delete_child`](crate::Supervisor::delete_child). Calling this on
+    /// [`StopReason::Terminated`](crate::StopReason::Terminated) misses a child that has ended as idle, or is already stopping or moving.
+    ///
     /// # Errors
     /// As for [`save`](Self::save).
     ///
     /// # Example
     /// ```
-    /// # use haulout::{BoxError, ChildContext, StopReason};
-    /// async fn clean_up(ctx: &ChildContext) -> Result<(), BoxError> {
-    ///     ctx.stopping().await;
-    ///     if ctx.stop_reason() == Some(StopReason::Terminated) {
-    ///         ctx.delete_saved().await?;
-    ///     }
+    /// # use haulout::{BoxError, ChildContext};
+    /// async fn empty_cart(ctx: &ChildContext, items: &mut Vec<String>) -> Result<(), BoxError> {
+    ///     ctx.delete_saved().await?;
+    ///     items.clear();
     ///     Ok(())
     /// }
     /// ```
