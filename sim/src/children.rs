@@ -270,6 +270,16 @@ pub(crate) struct SimulatedRun {
     end: Option<(Duration, Outcome)>,
     stop_delay: Duration,
     abort_delay: Duration,
+    last_save: Option<LastSave>,
+}
+
+/// The stop of a run that does not end before it has the result of its last save.
+#[derive(Debug)]
+struct LastSave {
+    is_pending: bool,
+    /// When the run has done everything else, and when it is aborted.
+    done: Time,
+    abort: Option<Time>,
 }
 
 #[derive(Debug)]
@@ -303,6 +313,7 @@ impl SimulatedRun {
             end,
             stop_delay,
             abort_delay: plan.abort_delay,
+            last_save: None,
         }
     }
 
@@ -328,6 +339,15 @@ impl SimulatedRun {
 
     /// Signals the run to stop. A second signal can only make it end earlier.
     pub(crate) fn stop(&mut self, now: Time, shutdown: Shutdown) {
+        if let Some(save) = &self.last_save {
+            let timeout = match shutdown {
+                Shutdown::Brutal => Some(Duration::ZERO),
+                Shutdown::Timeout(timeout) => Some(timeout),
+                Shutdown::Infinity => None,
+            };
+            let left = save.abort.map(|abort| abort.since(now));
+            return self.set_shutdown_timeout(now, left.into_iter().chain(timeout).min());
+        }
         let (after, outcome) = match shutdown {
             Shutdown::Brutal => (self.abort_delay, Outcome::Aborted),
             Shutdown::Timeout(timeout) if timeout < self.stop_delay => (timeout + self.abort_delay, Outcome::Aborted),
@@ -342,6 +362,38 @@ impl SimulatedRun {
             self.phase = Phase::Stopping(outcome);
             self.due = Some(at);
         }
+    }
+
+    /// Makes a run that is about to get its first stop signal wait for a save. Returns `false` if it ends by itself before it would stop.
+    pub(crate) fn await_last_save(&mut self, now: Time) -> bool {
+        let done = now + self.stop_delay;
+        let waits = matches!(self.phase, Phase::Running(_)) && self.due.is_none_or(|due| due > done);
+        self.last_save = waits.then_some(LastSave { is_pending: true, done, abort: None });
+        waits
+    }
+
+    /// Lets the run end, because its last save has.
+    pub(crate) fn end_last_save(&mut self, now: Time) {
+        if let Some(save) = self.last_save.as_mut().filter(|save| save.abort.is_none_or(|abort| abort > now)) {
+            (save.is_pending, save.done) = (false, save.done.max(now));
+            self.schedule_end();
+        }
+    }
+
+    /// Replaces the shutdown timeout of a run that saves when it stops, unless it has been aborted.
+    pub(crate) fn set_shutdown_timeout(&mut self, now: Time, timeout: Option<Duration>) {
+        if let Some(save) = self.last_save.as_mut().filter(|save| save.abort.is_none_or(|abort| abort > now)) {
+            save.abort = timeout.map(|timeout| now + timeout);
+            self.schedule_end();
+        }
+    }
+
+    fn schedule_end(&mut self) {
+        let Some(LastSave { is_pending, done, abort }) = self.last_save else { return };
+        (self.phase, self.due) = match abort.filter(|abort| is_pending || *abort <= done) {
+            Some(abort) => (Phase::Stopping(Outcome::Aborted), Some(abort + self.abort_delay)),
+            None => (Phase::Stopping(Outcome::Stopped), (!is_pending).then_some(done)),
+        };
     }
 
     /// Takes the due step of a run that is only being prepared. It pauses where it would have started.
@@ -429,6 +481,23 @@ mod tests {
         simulated.step(ms(5));
         simulated.stop(ms(10), Shutdown::Infinity);
         assert_eq!(exited(simulated.step(ms(45))), Outcome::Success);
+    }
+
+    #[test]
+    fn a_run_that_saves_ends_after_its_save_or_with_its_latest_timeout() {
+        let stopping = || {
+            let mut simulated = begin_run(&slow_stop());
+            simulated.step(ms(5));
+            assert!(simulated.await_last_save(ms(10)));
+            simulated.stop(ms(10), Shutdown::Timeout(Duration::from_millis(200)));
+            simulated
+        };
+        assert_eq!(exited(stopping().step(ms(210))), Outcome::Aborted);
+        let mut simulated = stopping();
+        simulated.set_shutdown_timeout(ms(20), None);
+        assert_eq!(simulated.due(), None);
+        simulated.end_last_save(ms(900));
+        assert_eq!(exited(simulated.step(ms(900))), Outcome::Stopped);
     }
 
     #[test]

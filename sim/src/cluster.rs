@@ -35,7 +35,7 @@ pub(crate) use options::HostNetwork;
 pub(crate) use options::address;
 pub use options::{NodeOptions, Options, Resume};
 use process::{Input, Process};
-pub use store::{Backup, Passage, SAVES, STORE, StoreMessage, StorePath};
+pub use store::{Backup, Passage, SAVES, SAVES_MUCH, STORE, StoreMessage, StorePath};
 pub use traffic::Traffic;
 use workload::commands::LOOK;
 pub use workload::commands::Request;
@@ -517,7 +517,7 @@ impl Cluster {
                     self.begin_saving(at, boot, run);
                 }
             }
-            Input::Store(input) => self.store_input(at, *input),
+            Input::Store(input) => self.store_input(at, boot, *input),
             Input::Seeds => self.answer_lookups(at),
             Input::InitCall(number, is_late) => self.init_call_step(number, is_late),
             Input::Call(due) => {
@@ -645,6 +645,7 @@ impl Cluster {
             Output::Members { scope } => {
                 self.trace.show(now, at, "members", &scope);
                 self.slots[at.0].members.insert(scope, OnceCell::new());
+                self.update_other_kinds(at, scope);
             }
             Output::Standing(standing) => self.slots[at.0].standing = standing,
             Output::Left => self.trace.show(now, at, "left", &()),
@@ -657,7 +658,7 @@ impl Cluster {
         let now = self.now;
         self.trace.show(now, at, "stop", &(run, shutdown));
         self.stops_replies(at, run, reason);
-        self.note_stop(at, boot, run, reason);
+        self.note_stop((at, boot, run), shutdown, reason);
         let (process, journal) = (self.slots[at.0].process.as_mut(), &mut self.journal);
         let how = (shutdown, reason);
         if let Some(due) = process.and_then(|process| process.stop_child(now, run, how, journal)) {

@@ -78,8 +78,8 @@ pub use checker::verdict::{Class, Verdict, Violation};
 pub use children::{Plan, Start};
 pub use cluster::{
     Ask, Backup, Cluster, Datagram, FIRST_RELEASE, Firewall, NameService, NodeOptions, NodeState, Options, Packet,
-    Passage, Request, Resume, SAVES, STORE, StoreMessage, StorePath, StreamPlan, Subscription, Traffic, Treatment,
-    Watch,
+    Passage, Request, Resume, SAVES, SAVES_MUCH, STORE, StoreMessage, StorePath, StreamPlan, Subscription, Traffic,
+    Treatment, Watch,
 };
 pub use invariants::{CaseCounts, Cases, Evidence, Invariant};
 pub use network::{Class as PacketClass, Link};

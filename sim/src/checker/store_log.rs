@@ -2,6 +2,7 @@
 //! faults that were injected.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use haulout::proto::crdt::{ChildKey, Desired, Record};
 use haulout::proto::store::{Operation, StoreSetup};
@@ -44,6 +45,18 @@ pub struct Access {
     pub answered: Option<Time>,
     /// The result.
     pub result: AccessResult,
+    /// Whether the result was an error of the store.
+    pub has_store_failed: bool,
+}
+
+/// The stop of a run that has loaded, for idleness, a move or a leave.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct OwnStop {
+    pub(crate) at: Time,
+    /// When its node had last learned that a save or a probe was committed.
+    pub(crate) committed: Option<Time>,
+    /// The index of the save that the run made because of it.
+    pub(crate) last_save: Option<usize>,
 }
 
 /// What a run asks of the store.
@@ -128,10 +141,21 @@ pub(crate) struct Founding {
 pub(crate) struct StoreFault {
     /// The node that it affects; `None` for all.
     pub(crate) node: Option<NodeIdx>,
-    /// Whether messages are only lost or refused, and not delayed.
-    pub(crate) is_outage: bool,
+    pub(crate) effect: Effect,
     pub(crate) from: Time,
     pub(crate) to: Time,
+}
+
+/// What a fault does to the requests of a node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Effect {
+    /// They are lost or refused, and not delayed.
+    Outage,
+    /// They all succeed, within this time plus that for the transfer of states.
+    Slow(Duration),
+    /// Loads and saves do not get through, and everything else works.
+    NoStates,
+    Other,
 }
 
 /// A restore, which has lost the commits since its backup.
@@ -151,6 +175,10 @@ pub struct StoreLog {
     pub accesses: Vec<Access>,
     /// The runs that were stopped because their lease was ending, by their index in the journal.
     pub lease_stops: BTreeMap<usize, Time>,
+    /// By the index of the run in the journal.
+    pub(crate) own_stops: BTreeMap<usize, OwnStop>,
+    /// When each instance last learned that a save or a probe was committed.
+    pub(crate) last_commits: BTreeMap<(ScopeId, InstanceId), Time>,
     /// The store that each instance was given.
     pub(crate) setups: BTreeMap<InstanceId, StoreSetup>,
     pub(crate) issues: Vec<Issue>,
@@ -220,6 +248,13 @@ impl StoreLog {
     /// Returns the faults that affected a node at any time from `from` to `to`.
     pub(crate) fn faults_of(&self, node: NodeIdx, from: Time, to: Time) -> impl Iterator<Item = &StoreFault> {
         self.faults.iter().filter(move |it| it.node.is_none_or(|it| it == node) && it.from <= to && from <= it.to)
+    }
+
+    /// Returns for how long a run has saved after a stop that waits for its saves.
+    pub(crate) fn time_in_saves(&self, entry: usize, until: Time) -> Duration {
+        let Some(stop) = self.own_stops.get(&entry) else { return Duration::ZERO };
+        let saves = self.accesses.iter().filter(|it| it.run == entry && it.kind != AccessKind::Load);
+        saves.map(|it| it.answered.unwrap_or(until).since(it.asked.max(stop.at))).sum()
     }
 
     /// Returns the index of the issue of a token that a run held at `at`. After a restore, a number may be issued twice.

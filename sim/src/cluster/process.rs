@@ -278,6 +278,11 @@ impl Process {
         self.runs.get(&run).map(|(entry, _)| *entry)
     }
 
+    /// Returns the run with this index in the journal.
+    pub(super) fn run_of(&self, entry: usize) -> Option<RunId> {
+        self.runs.iter().find(|(_, (other, _))| *other == entry).map(|(run, _)| *run)
+    }
+
     /// Returns when the next step of a run is due.
     pub(super) fn child_due(&self, run: RunId) -> Option<Time> {
         self.runs.get(&run).and_then(|(_, simulated)| simulated.due())

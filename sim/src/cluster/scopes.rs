@@ -55,7 +55,7 @@ impl Cluster {
                 labels: options.labels.clone().into_iter().collect(),
                 version: self.version.clone(),
                 children: options.children.clone(),
-                types: Vec::new(),
+                types: self.types(&kinds),
                 on_demand_max: self.on_demand_max(&kinds),
                 members_min: 1,
             };

@@ -11,12 +11,12 @@ mod transport;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use haulout::proto::store::{Answer, LEASE_DEFAULT, StoreSetup};
+use haulout::proto::store::{Answer, ID_UNKNOWN, LEASE_DEFAULT, StoreSetup};
 use haulout::proto::{Command, InstanceId, Output, RunId, ScopeId, ScopeSetup};
 use haulout::{Event, StoreError};
 
 pub use database::Backup;
-pub use saved_state::SAVES;
+pub use saved_state::{SAVES, SAVES_MUCH};
 pub use transport::{Passage, StoreMessage, StorePath};
 
 use super::{Cluster, Input, Scheduled};
@@ -63,6 +63,8 @@ pub(super) enum StoreEvent {
 /// An input of a node.
 pub(super) enum StoreInput {
     Result(ScopeId, u64, Result<Answer, StoreError>),
+    /// The request with this ticket, or its answer, is being transferred or waits behind one that is.
+    Progress(ScopeId, u64),
     /// A run loads or saves.
     Access(RunId),
 }
@@ -71,6 +73,7 @@ impl Cluster {
     /// Gives this store to the nodes that start from now on, in all their scopes. Default: none.
     ///
     /// Setups with the same id share a database. The faults of the database and the invariants concern the first one that is given here.
+    /// A node whose setup has the id 0 uses that one too, but has not connected to it when it starts.
     ///
     /// ```
     /// use std::time::Duration;
@@ -89,7 +92,7 @@ impl Cluster {
     /// ```
     pub fn use_store(&mut self, store: Option<StoreSetup>) {
         self.stores.default = store;
-        self.stores.databases.main = self.stores.databases.main.or(store.map(|store| store.id));
+        self.stores.databases.main = self.stores.databases.main.or(store.map(|store| self.connected(store).id));
     }
 
     /// Makes an exception from [`use_store`](Self::use_store) for the node with this name, from its next start on.
@@ -113,12 +116,18 @@ impl Cluster {
         (Some(setup.id) == self.stores.databases.main).then_some(setup.lease)
     }
 
+    /// Returns a setup with the id that its node will find.
+    fn connected(&self, store: StoreSetup) -> StoreSetup {
+        let id = if store.id == ID_UNKNOWN { self.stores.databases.main.unwrap_or(STORE.id) } else { store.id };
+        StoreSetup { id, ..store }
+    }
+
     /// Returns the command with which a node joins a scope.
     pub(super) fn join_command(&mut self, node: NodeIdx, setup: ScopeSetup) -> Command {
         let store = self.stores.by_name.get(self.name(node)).copied().unwrap_or(self.stores.default);
         match store.zip(self.instance(node)) {
             Some((store, instance)) => {
-                self.stores.log.setups.insert(instance, store);
+                self.stores.log.setups.insert(instance, self.connected(store));
                 Command::JoinScopeWithStore(setup, store)
             }
             None => Command::JoinScope(setup),
@@ -133,6 +142,10 @@ impl Cluster {
             Output::RevokeChild { run } => self.revoke(at, boot, run),
             Output::Loaded { run, result } => self.loaded(at, boot, run, result),
             Output::Saved { run, result } => self.saved(at, boot, run, &result),
+            Output::SetShutdownTimeout { run, timeout } => {
+                self.trace.show(self.now, at, "shutdown timeout", &(run, timeout));
+                self.change_stop((at, boot, run), |simulated, now| simulated.set_shutdown_timeout(now, timeout));
+            }
             calls => self.follow_calls(at, boot, calls),
         }
     }
@@ -150,12 +163,20 @@ impl Cluster {
         }
     }
 
-    pub(super) fn store_input(&mut self, at: NodeIdx, input: StoreInput) {
+    pub(super) fn store_input(&mut self, at: NodeIdx, boot: u32, input: StoreInput) {
         match input {
-            StoreInput::Access(run) => self.access(at, run),
+            StoreInput::Access(run) => self.access(at, boot, run),
+            StoreInput::Progress(scope, ticket) => {
+                if let Some(process) = &mut self.slots[at.0].process {
+                    process.node.handle_store_progress(process.local(self.now), scope, ticket);
+                }
+            }
             StoreInput::Result(scope, ticket, result) => {
                 self.trace.numbered(self.now, at, "store answer", ticket, &result);
                 if let Some(process) = &mut self.slots[at.0].process {
+                    if matches!(result, Ok(Answer::Saved(_) | Answer::Done)) {
+                        self.stores.log.last_commits.insert((scope, process.instance), self.now);
+                    }
                     process.node.handle_store(process.local(self.now), scope, ticket, result);
                 }
             }

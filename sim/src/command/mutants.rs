@@ -155,6 +155,11 @@ const HARMLESS: &[(Rule, &str)] = &[
         "needs a rollback of a list or two equal concurrent starts, which is rare in runs with state",
     ),
     (Rule::SurvivorHasNewestState, "needs a duplicate that never finishes starting, which is rare"),
+    (Rule::SavingStopsArePaced, "children that save when they stop are down for longer"),
+    (Rule::FailedChildrenTakeNoRoom, "no random run has on-demand children that fail"),
+    (Rule::AwaitedStartsExceedLimit, "no random run has on-demand children that call each other"),
+    (Rule::KindsDoNotMix, "no random run has on-demand children of two types"),
+    (Rule::DeletesEndLaterRuns, "no random run deletes a child"),
     (Rule::MembersAreAwaited, "the first nodes run everything until the others join, and nothing runs twice"),
     (
         Rule::MostLiveToReplace,
@@ -226,6 +231,7 @@ const QUICK: &[Rule] = &[
     Rule::CommandsReadFirst,
     Rule::LockIsExclusive,
     Rule::SavesAreFenced,
+    Rule::MovesAwaitStore,
     Rule::EndedChildIsStartedAgain,
     Rule::OnDemandIsLimited,
     Rule::LostStreamsFail,
@@ -234,17 +240,23 @@ const QUICK: &[Rule] = &[
 
 /// Whether a rule has an effect only in a scope with a store. Such rules are tried with the store profile.
 fn is_of_store(rule: Rule) -> bool {
-    (Rule::StoreRemembersRemovals as usize..=Rule::OneStorePerScope as usize).contains(&(rule as usize))
+    is_among(rule, Rule::StoreRemembersRemovals, Rule::OneStorePerScope)
+        || is_among(rule, Rule::ProgressIsNoTimeout, Rule::StoreFailuresAreDeclined)
 }
 
 /// Whether a rule concerns only on-demand children and streams.
 fn is_of_on_demand(rule: Rule) -> bool {
-    (Rule::EndedChildIsStartedAgain as usize..=Rule::LostStreamsFail as usize).contains(&(rule as usize))
+    is_among(rule, Rule::EndedChildIsStartedAgain, Rule::LostStreamsFail)
+        || is_among(rule, Rule::FailedChildrenTakeNoRoom, Rule::DeletesEndLaterRuns)
 }
 
 /// Whether a rule concerns only what operators do.
 fn is_of_operators(rule: Rule) -> bool {
-    (Rule::PlansKeepStayingChildren as usize..=Rule::RestartNeedsOwner as usize).contains(&(rule as usize))
+    is_among(rule, Rule::PlansKeepStayingChildren, Rule::RestartNeedsOwner)
+}
+
+fn is_among(rule: Rule, first: Rule, last: Rule) -> bool {
+    (first as usize..=last as usize).contains(&(rule as usize))
 }
 
 /// The runs in which a mutant is looked for.

@@ -86,6 +86,14 @@ impl<'a> Facts<'a> {
         })
     }
 
+    /// Returns for how long a run has saved after a stop that waits for its saves.
+    pub(super) fn time_in_saves(&self, run: &Run) -> Duration {
+        let Some(cluster) = self.cluster else { return Duration::ZERO };
+        let key = |run: &Run| (run.instance, run.scope, run.id.clone(), run.began);
+        let entry = cluster.store_log().own_stops.keys().find(|it| key(&cluster.journal().runs()[**it]) == key(run));
+        entry.map_or(Duration::ZERO, |entry| cluster.store_log().time_in_saves(*entry, run.ended.unwrap_or(self.now)))
+    }
+
     /// Returns since when a run had waited for the store. Its start permission is that old.
     pub(super) fn waited_since(&self, run: &Run) -> Option<Time> {
         self.cluster?.store_log().waited_since(run)

@@ -6,7 +6,7 @@ use super::children::{
 };
 use super::commands::{desired_state, ordering, sets, startup_lists};
 use super::nodes::{admission, healing, membership, pauses, resources};
-use super::store::{backfill, durability, exclusive, liveness, saved_state};
+use super::store::{backfill, durability, exclusive, half_working, liveness, saved_state};
 use super::{Checked, Evidence, Invariant};
 use crate::checker::verdict::Class::{Liveness, Safety};
 
@@ -488,6 +488,34 @@ pub(super) const ROWS: &[Row] = &[
         "no node begins a cluster while a settled node keeps renewing its session",
     ),
     row!(
+        Safety,
+        "store",
+        "stops-await-the-store",
+        half_working::stops_await_the_store,
+        "a run that has loaded is stopped for idleness, a move or a leave only just after its node has committed a save or a probe",
+    ),
+    row!(
+        Safety,
+        "store",
+        "stops-await-their-save",
+        half_working::stops_await_their_save,
+        "the last save of such a run is not given up, unless a command, a lost lease, another run or the leave's timeout ends the wait",
+    ),
+    row!(
+        Liveness,
+        "store",
+        "slow-is-not-down",
+        half_working::slow_is_not_down,
+        "no load or save fails for a lack of bandwidth, or because answers take a quarter of the lease",
+    ),
+    row!(
+        Liveness,
+        "store",
+        "children-can-save",
+        half_working::children_run_where_they_can_save,
+        "without other faults, a child that can't load on its node loads on another within 25 s",
+    ),
+    row!(
         Liveness,
         "store",
         "store-agrees",
@@ -513,7 +541,8 @@ pub(super) const ROWS: &[Row] = &[
         "store",
         "leases-hold",
         liveness::leases_hold,
-        "no child is stopped for its lease without a fault, nor with the default lease for an outage of the store of 4 s",
+        "no child is stopped for its lease without a fault, for answers that take a quarter of it, or with the default lease for an \
+         outage of 4 s",
     ),
     row!(
         Liveness,

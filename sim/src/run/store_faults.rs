@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::NodeIdx;
 use crate::cluster::{Backup, Cluster, Passage, StorePath};
+use crate::network::Class;
 use crate::scenario::{Act, Direction, How, LinkName, STORE_HOST};
 
 /// The effects of the active faults of the store that outlast one update.
@@ -49,7 +50,14 @@ fn worsen(mut path: StorePath, cluster: &Cluster, node: NodeIdx, act: &Act) -> S
             links.iter().any(|link| link.from == from && link.to == to || is_reverse(link))
         })
     };
+    let for_states = |passage: Passage, links| match named(links).contains(&true) {
+        true => StorePath { states: passage.max(path.states), ..path },
+        false => path,
+    };
     let (passage, [to_store, from_store]) = match act {
+        Act::Cut { links, class: Class::Streams, .. } => return for_states(Passage::Cut, links),
+        Act::Reject { links, datagrams_pass: true, .. } => return for_states(Passage::Refused, links),
+        Act::Reject { links, .. } => (Passage::Refused, named(links)),
         Act::Down { how: How::Power, .. } if is_of_database(act) => (Passage::Cut, [true; 2]),
         Act::Down { .. } if is_of_database(act) => (Passage::Refused, [true; 2]),
         Act::Pause { .. } if is_of_database(act) => (Passage::Held, [true; 2]),

@@ -224,6 +224,13 @@ pub const OF_STORE: &[FaultKind] = &[
     fault("store-cut", Family::Network, "requests to the store or its answers are lost, for one node or all"),
     fault("store-clog", Family::Network, "requests to the store or its answers are held up, then delivered at once"),
     fault("store-degrade", Family::Network, "requests and answers are slow, lost, failed, repeated or very late"),
+    fault(
+        "store-slow",
+        Family::Network,
+        "the store has little bandwidth, and its answers take up to a quarter of the lease",
+    ),
+    fault("store-half", Family::Network, "loads and saves fail for one node or all, while everything else works"),
+    fault("store-lazy", Family::Process, "nodes start before they have connected to the store (any number but 0)"),
     fault("full-stop", Family::Plot, "all nodes lose power just after users have sent commands"),
     fault(
         "contention",
@@ -244,6 +251,9 @@ pub(super) const STORE_PROFILE: &[(&str, f64)] = &[
     ("store-cut", 0.35),
     ("store-clog", 0.25),
     ("store-degrade", 0.5),
+    ("store-slow", 0.25),
+    ("store-half", 0.25),
+    ("store-lazy", 0.2),
     ("full-stop", 0.25),
     ("contention", 0.45),
     ("leases", 0.3),

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use haulout::proto::store::{LEASE_RANGE, StoreSetup};
+use haulout::proto::store::{ID_UNKNOWN, LEASE_RANGE, StoreSetup};
 
 use super::{Act, NodePlan, Scenario, ScenarioError, span};
 use crate::cluster::STORE;
@@ -13,8 +13,8 @@ pub const STORE_HOST: &str = "@store";
 
 /// The label that sets the lease: on the store for all nodes, and on a node for that one.
 pub(super) const LEASE_LABEL: &str = "@lease";
-/// The label of a node that has no store (`none`), or another one than the rest (`other`).
-const STORE_LABEL: &str = "@store";
+/// The label of a node that has no store (`none`), has another one than the rest (`other`), or starts before it has connected (`lazy`).
+pub(super) const STORE_LABEL: &str = "@store";
 
 impl NodePlan {
     /// Whether a label configures the simulation, and is not passed to the node.
@@ -32,8 +32,11 @@ impl NodePlan {
         match self.labels.get(STORE_LABEL).map(String::as_str) {
             None => Ok(Some(StoreSetup { lease, ..usual })),
             Some("other") => Ok(Some(StoreSetup { id: usual.id + 1, lease })),
+            Some("lazy") => Ok(Some(StoreSetup { id: ID_UNKNOWN, lease })),
             Some("none") => Ok(None),
-            Some(wrong) => Err(ScenarioError(format!("{STORE_LABEL} of {} is none or other, not {wrong}", self.name))),
+            Some(wrong) => {
+                Err(ScenarioError(format!("{STORE_LABEL} of {} is none, other or lazy, not {wrong}", self.name)))
+            }
         }
     }
 }
@@ -88,6 +91,8 @@ impl Scenario {
             match timed.act {
                 Act::Cut { class: Class::All, .. }
                 | Act::Split { class: Class::All, .. }
+                | Act::Cut { class: Class::Streams, .. }
+                | Act::Reject { .. }
                 | Act::Clog { .. }
                 | Act::Degrade { .. }
                 | Act::Down { .. }

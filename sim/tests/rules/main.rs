@@ -9,6 +9,7 @@ mod support;
 /// Calls to children, and watches.
 mod calls {
     pub(crate) mod delivery;
+    pub(crate) mod kinds_and_room;
     pub(crate) mod moves;
     pub(crate) mod on_demand;
     pub(crate) mod watches;
@@ -49,6 +50,7 @@ mod replication {
 mod store {
     pub(crate) mod backfill;
     pub(crate) mod durable_children;
+    pub(crate) mod half_working;
     pub(crate) mod leases;
     pub(crate) mod locks;
     pub(crate) mod membership;

@@ -7,7 +7,7 @@ use haulout::proto::store::memory::{MemoryScope, MemoryStore};
 use haulout::proto::store::{Answer, Grant, Operation};
 use haulout::proto::{InstanceId, ScopeId, Time};
 
-use crate::checker::store_log::{Issue, NEVER, Restore, RowChange, SessionLog, StoreFault};
+use crate::checker::store_log::{Effect, Issue, NEVER, Restore, RowChange, SessionLog, StoreFault};
 use crate::cluster::Cluster;
 
 /// The clock of a database at the beginning of every simulation: 2025-01-01, in microseconds since 2020.
@@ -71,7 +71,7 @@ impl Cluster {
         }
         if are_locked {
             *locked = Some(faults.len());
-            faults.push(StoreFault { node: None, is_outage: false, from: self.now, to: NEVER });
+            faults.push(StoreFault { node: None, effect: Effect::Other, from: self.now, to: NEVER });
         }
     }
 
@@ -95,7 +95,9 @@ impl Cluster {
         let tokens_before: Vec<_> = loads.iter().map(|load| token_of(tables, &load.key)).collect();
         let databases = &mut self.stores.databases;
         let clock = (CLOCK_AT_ZERO + self.now.as_nanos() / 1_000).saturating_add_signed(databases.clock_offset_us);
-        let answer = databases.by_id.entry(id).or_default().execute(scope, (clock, self.options.sabotage), operation);
+        let store = databases.by_id.entry(id).or_default();
+        store.id = id;
+        let answer = store.execute(scope, (clock, self.options.sabotage), operation);
         if databases.main != Some(id) {
             return answer;
         }

@@ -4,18 +4,22 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use haulout::proto::store::Operation;
-use haulout::proto::{ChildEvent, RunId};
-use haulout::{LoadError, SaveError, StopReason};
+use haulout::proto::{ChildEvent, RunId, Time};
+use haulout::{LoadError, SaveError, Shutdown, StopReason};
 
-use super::{StoreEvent, StoreInput};
+use super::{StoreEvent, StoreInput, Stores};
 use crate::NodeIdx;
 use crate::base::random::{Random, Range};
-use crate::checker::store_log::{Access, AccessKind, AccessResult};
-use crate::cluster::Cluster;
+use crate::checker::store_log::{Access, AccessKind, AccessResult, OwnStop};
+use crate::children::SimulatedRun;
+use crate::cluster::{Cluster, Scheduled};
 
-/// A child whose arguments begin with this loads its state after `init`, saves at intervals, and saves once more when it is stopped. Now
-/// and then it loads again or deletes its state.
+/// A child whose arguments begin with this loads its state after `init`, saves at intervals, and saves once more when it is stopped. It
+/// ends only when that save has. Now and then it loads again or deletes its state.
 pub const SAVES: &str = "saves";
+/// The same, with a state of 100 kB.
+pub const SAVES_MUCH: &str = "saves-much";
+const MUCH_BYTES: usize = 100_000;
 
 /// The delay before a failed load is repeated.
 const LOAD_RETRY: Duration = Duration::from_millis(100);
@@ -37,6 +41,11 @@ struct Saver {
     pending: Option<usize>,
     /// The index of its last save that was repeated on its way.
     repeated: Option<usize>,
+    state_bytes: usize,
+    has_signal: bool,
+    /// Whether it waits to begin its last save, and the index of that save until it has ended.
+    is_last_due: bool,
+    last: Option<usize>,
 }
 
 impl Savers {
@@ -45,8 +54,10 @@ impl Savers {
     }
 }
 
-fn encode(save: usize, predecessor: Option<usize>) -> Vec<u8> {
-    [save as u64, predecessor.map_or(u64::MAX, |it| it as u64)].map(u64::to_le_bytes).concat()
+fn encode(save: usize, predecessor: Option<usize>, bytes: usize) -> Vec<u8> {
+    let mut state = [save as u64, predecessor.map_or(u64::MAX, |it| it as u64)].map(u64::to_le_bytes).concat();
+    state.resize(bytes.max(state.len()), 0);
+    state
 }
 
 fn decode(state: &[u8]) -> usize {
@@ -65,20 +76,54 @@ impl Cluster {
         if self.has_store()
             && let Some(entry) = self.entry_of(at, run).filter(saves)
         {
-            self.stores.savers.runs.insert(entry, Saver::default());
+            let is_much = self.journal.runs()[entry].spec.args.starts_with(SAVES_MUCH.as_bytes());
+            let state_bytes = if is_much { MUCH_BYTES } else { 0 };
+            self.stores.savers.runs.insert(entry, Saver { state_bytes, ..Saver::default() });
             self.access_after(Duration::ZERO, (at, boot, run));
         }
     }
 
-    /// Records a stop signal that the lease has caused, and lets the run save once more.
-    pub(in crate::cluster) fn note_stop(&mut self, at: NodeIdx, boot: u32, run: RunId, reason: &StopReason) {
+    /// Records a stop signal, and lets the run save once more.
+    pub(in crate::cluster) fn note_stop(
+        &mut self,
+        place: (NodeIdx, u32, RunId),
+        shutdown: Shutdown,
+        reason: &StopReason,
+    ) {
+        let ((at, _, run), now) = (place, self.now);
         let Some(entry) = self.entry_of(at, run) else { return };
+        let Stores { savers, log, .. } = &mut self.stores;
         if *reason == StopReason::LeaseEnding {
-            self.stores.log.lease_stops.entry(entry).or_insert(self.now);
+            log.lease_stops.entry(entry).or_insert(now);
         }
-        if self.stores.savers.runs.contains_key(&entry) {
-            self.access_after(Duration::ZERO, (at, boot, run));
+        let Some(saver) = savers.runs.get_mut(&entry).filter(|saver| !saver.has_signal) else { return };
+        saver.has_signal = true;
+        if saver.token.is_none() {
+            return;
         }
+        if matches!(reason, StopReason::Idle | StopReason::Moved { .. } | StopReason::Leaving { .. }) {
+            let run = &self.journal.runs()[entry];
+            let committed = log.last_commits.get(&(run.scope, run.instance)).copied();
+            log.own_stops.insert(entry, OwnStop { at: now, committed, last_save: None });
+        }
+        let simulated = self.slots[at.0].process.as_mut().and_then(|process| process.run_mut(run));
+        saver.is_last_due = savers.interval.is_some()
+            && shutdown != Shutdown::Brutal
+            && simulated.is_some_and(|it| it.await_last_save(now));
+        self.access_after(Duration::ZERO, place);
+    }
+
+    /// Changes how a run stops, and schedules its end.
+    pub(super) fn change_stop(
+        &mut self,
+        (at, boot, run): (NodeIdx, u32, RunId),
+        change: impl FnOnce(&mut SimulatedRun, Time),
+    ) {
+        let Some(simulated) = self.slots[at.0].process.as_mut().and_then(|process| process.run_mut(run)) else {
+            return;
+        };
+        change(simulated, self.now);
+        simulated.due().into_iter().for_each(|due| self.queue.push(due, Scheduled::Child(at, boot, run)));
     }
 
     fn access_after(&mut self, after: Duration, (at, boot, run): (NodeIdx, u32, RunId)) {
@@ -86,17 +131,27 @@ impl Cluster {
     }
 
     /// Makes the next load or save of a run, unless one is in progress.
-    pub(super) fn access(&mut self, at: NodeIdx, run: RunId) {
-        let Some(entry) = self.entry_of(at, run).filter(|entry| self.is_authorised(*entry)) else { return };
+    pub(super) fn access(&mut self, at: NodeIdx, boot: u32, run: RunId) {
+        let Some(entry) = self.entry_of(at, run) else { return };
+        if !self.is_authorised(entry) {
+            return self.change_stop((at, boot, run), SimulatedRun::end_last_save);
+        }
         let (Savers { random, interval, runs }, accesses) = (&mut self.stores.savers, &mut self.stores.log.accesses);
         let Some(saver) = runs.get_mut(&entry).filter(|saver| saver.pending.is_none()) else { return };
+        let is_last = std::mem::take(&mut saver.is_last_due);
+        let save = || ChildEvent::Save(Some(encode(accesses.len(), saver.state, saver.state_bytes).into()));
         let (kind, event) = match random.below(20) {
             _ if saver.token.is_none() => (AccessKind::Load, ChildEvent::Load),
+            _ if is_last => (AccessKind::Save, save()),
             _ if interval.is_none() => return,
             0 | 1 => (AccessKind::Load, ChildEvent::Load),
             2 => (AccessKind::Delete, ChildEvent::Save(None)),
-            _ => (AccessKind::Save, ChildEvent::Save(Some(encode(accesses.len(), saver.state).into()))),
+            _ => (AccessKind::Save, save()),
         };
+        if is_last {
+            saver.last = Some(accesses.len());
+            self.stores.log.own_stops.entry(entry).and_modify(|stop| stop.last_save = saver.last);
+        }
         self.trace.numbered(self.now, at, "access", accesses.len() as u64, &(run, kind));
         saver.pending = Some(accesses.len());
         let token = saver.token.filter(|_| kind != AccessKind::Load);
@@ -107,6 +162,7 @@ impl Cluster {
             asked: self.now,
             answered: None,
             result: AccessResult::InDoubt,
+            has_store_failed: false,
         });
         if let Some(process) = &mut self.slots[at.0].process {
             process.node.handle_child(process.local(self.now), run, event);
@@ -114,13 +170,23 @@ impl Cluster {
     }
 
     /// Ends the load or save of a run. Returns its index with the run's record, unless the run has ended.
-    fn end_access(&mut self, at: NodeIdx, run: RunId, result: AccessResult) -> Option<(usize, &mut Saver)> {
+    fn end_access(
+        &mut self,
+        place @ (at, _, run): (NodeIdx, u32, RunId),
+        result: AccessResult,
+        has_store_failed: bool,
+    ) -> Option<(usize, &mut Saver)> {
         let entry = self.entry_of(at, run)?;
+        match self.stores.savers.runs.get(&entry)? {
+            saver if saver.is_last_due => self.access_after(Duration::ZERO, place),
+            saver if saver.last == saver.pending => self.change_stop(place, SimulatedRun::end_last_save),
+            _ => {}
+        }
         let saver = self.stores.savers.runs.get_mut(&entry)?;
         let index = saver.pending.take().unwrap_or_else(|| panic!("{at} answered {run:?}, which has not asked"));
         self.trace.numbered(self.now, at, "accessed", index as u64, &(run, result));
         let access = &mut self.stores.log.accesses[index];
-        (access.answered, access.result) = (Some(self.now), result);
+        (access.answered, access.result, access.has_store_failed) = (Some(self.now), result, has_store_failed);
         Some((index, saver))
     }
 
@@ -148,13 +214,18 @@ impl Cluster {
         match result {
             Ok((token, state)) => {
                 let state = state.map(|state| decode(state.as_ref()));
-                let Some((index, saver)) = self.end_access(at, run, AccessResult::Loaded(state)) else { return };
+                let Some((index, saver)) = self.end_access((at, boot, run), AccessResult::Loaded(state), false) else {
+                    return;
+                };
                 (saver.token, saver.state) = (Some(token), state);
                 self.stores.log.accesses[index].token = Some(token);
                 self.access_later((at, boot, run));
             }
             Err(error) => {
-                if self.end_access(at, run, AccessResult::Failed).is_some() && matches!(error, LoadError::Store(_)) {
+                let has_store_failed = matches!(error, LoadError::Store(_));
+                if self.end_access((at, boot, run), AccessResult::Failed, has_store_failed).is_some()
+                    && has_store_failed
+                {
                     self.access_after(LOAD_RETRY, (at, boot, run));
                 }
             }
@@ -171,7 +242,8 @@ impl Cluster {
             }
             Err(_) => AccessResult::Failed,
         };
-        let Some((index, saver)) = self.end_access(at, run, outcome) else { return };
+        let has_store_failed = matches!(result, Err(SaveError::Store { .. }));
+        let Some((index, saver)) = self.end_access((at, boot, run), outcome, has_store_failed) else { return };
         saver.state = if result.is_ok() { Some(index) } else { saver.state };
         if !matches!(result, Err(SaveError::Superseded { .. })) {
             self.access_later((at, boot, run));

@@ -5,12 +5,12 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use haulout::StoreError;
-use haulout::proto::store::{Answer, Operation, StoreRequest};
+use haulout::proto::store::{Answer, Loaded, Operation, PROGRESS_INTERVAL, StoreRequest};
 use haulout::proto::{InstanceId, Time};
 
 use super::{StoreEvent, StoreInput};
 use crate::base::random::Random;
-use crate::checker::store_log::{NEVER, StoreFault};
+use crate::checker::store_log::{Effect, NEVER, StoreFault};
 use crate::cluster::{Cluster, Treatment};
 use crate::{Link, NodeIdx};
 
@@ -19,12 +19,14 @@ use crate::{Link, NodeIdx};
 #[non_exhaustive]
 pub struct StorePath {
     /// Its delay, tail, loss, duplicates and replays apply to each request and answer. With the probability `reset`, the node gets an
-    /// error instead of the answer, before or after the commit.
+    /// error instead of the answer, before or after the commit. The states that the node loads and saves share its bandwidth.
     pub link: Link,
     /// What happens to requests.
     pub requests: Passage,
     /// What happens to answers.
     pub answers: Passage,
+    /// What happens to the requests for saved state, and to probes, unless `requests` is worse. They have connections of their own.
+    pub states: Passage,
 }
 
 /// What happens to the messages in one direction of a [`StorePath`].
@@ -47,6 +49,31 @@ impl StorePath {
     pub fn with(requests: Passage, answers: Passage) -> Self {
         StorePath { requests, answers, ..StorePath::default() }
     }
+
+    /// Returns a healthy path with this passage for loads, saves and probes.
+    pub fn for_states(states: Passage) -> Self {
+        StorePath { states, ..StorePath::default() }
+    }
+
+    fn effect(&self) -> Effect {
+        let Link { delay, bandwidth, .. } = self.link;
+        let is_healthy = self.link == Link::default();
+        match [self.requests, self.answers, self.states] {
+            [Passage::Open, Passage::Open, Passage::Open]
+                if self.link == (Link { delay, bandwidth, ..Link::default() }) =>
+            {
+                Effect::Slow(delay.max * 2)
+            }
+            [Passage::Open, Passage::Open, _] if is_healthy => Effect::NoStates,
+            passages if is_healthy && !passages.contains(&Passage::Held) => Effect::Outage,
+            _ => Effect::Other,
+        }
+    }
+}
+
+fn is_for_states(operation: &Operation) -> bool {
+    use Operation::{Erase, Forget, Load, Probe, Save};
+    matches!(operation, Load { .. } | Save(_) | Forget(_) | Probe | Erase { .. })
 }
 
 /// A request or an answer, as the hook of [`Cluster::on_store_message`] sees it.
@@ -73,6 +100,20 @@ pub(in crate::cluster) struct Message {
     result: Option<Result<Answer, StoreError>>,
 }
 
+impl Message {
+    /// Returns the size of the states in it.
+    fn bytes(&self) -> usize {
+        match (&self.request.operation, &self.result) {
+            (Operation::Save(saves), None) => saves.iter().flat_map(|save| &save.state).map(|it| it.len()).sum(),
+            (_, Some(Ok(Answer::Loaded(loads)))) => {
+                let bytes = |it: &Loaded| if let Loaded::State(_, Some(state)) = it { state.len() } else { 0 };
+                loads.iter().map(bytes).sum()
+            }
+            _ => 0,
+        }
+    }
+}
+
 /// See the module.
 pub(super) struct Transport {
     random: Random,
@@ -82,12 +123,21 @@ pub(super) struct Transport {
     /// The messages that a path holds, and those that the hook holds.
     clogged: Vec<Message>,
     held: Vec<Message>,
+    /// When the path of a node has transferred the states that are on their way.
+    busy_until: BTreeMap<NodeIdx, Time>,
 }
 
 impl Transport {
     pub(super) fn new(seed: u64) -> Self {
         let random = Random::stream(seed, "store");
-        Transport { random, paths: BTreeMap::new(), hook: None, clogged: Vec::new(), held: Vec::new() }
+        Transport {
+            random,
+            paths: BTreeMap::new(),
+            hook: None,
+            clogged: Vec::new(),
+            held: Vec::new(),
+            busy_until: BTreeMap::new(),
+        }
     }
 
     fn path(&self, node: NodeIdx) -> StorePath {
@@ -106,13 +156,14 @@ impl Cluster {
             // The fault lasts until its last copy has arrived.
             let Link { delay, tail, tail_delay, replay, replay_after, .. } = old.link;
             let late = [(tail, tail_delay), (replay, replay_after)].into_iter().filter(|(chance, _)| *chance > 0.0);
-            faults[fault].to = self.now + if faults[fault].is_outage { Duration::ZERO } else { delay.max * 2 };
+            let is_outage = faults[fault].effect == Effect::Outage;
+            let transferred = transport.busy_until.remove(&node).unwrap_or_default().max(self.now);
+            faults[fault].to = transferred + if is_outage { Duration::ZERO } else { delay.max * 2 };
             faults[fault].to = faults[fault].to + late.map(|(_, by)| by.max * 2).sum::<Duration>();
         }
         if path != StorePath::default() {
-            let is_outage = path.link == Link::default() && ![path.requests, path.answers].contains(&Passage::Held);
             transport.paths.insert(node, (path, faults.len()));
-            faults.push(StoreFault { node: Some(node), is_outage, from: self.now, to: NEVER });
+            faults.push(StoreFault { node: Some(node), effect: path.effect(), from: self.now, to: NEVER });
         }
         let waiting: Vec<_> = transport.clogged.extract_if(.., |message| message.node == node).collect();
         waiting.into_iter().for_each(|message| self.travel_store_path(message, Duration::ZERO));
@@ -160,7 +211,8 @@ impl Cluster {
 
     fn travel_store_path(&mut self, mut message: Message, extra: Duration) {
         let transport = &mut self.stores.transport;
-        let StorePath { link, requests, answers } = transport.path(message.node);
+        let StorePath { link, requests, answers, states } = transport.path(message.node);
+        let requests = if is_for_states(&message.request.operation) { requests.max(states) } else { requests };
         let (passage, random) = (if message.result.is_some() { answers } else { requests }, &mut transport.random);
         if passage == Passage::Held {
             return transport.clogged.push(message);
@@ -175,6 +227,7 @@ impl Cluster {
         let delay = extra + random.duration(link.delay) + tail;
         let copies = [(link.duplicate, link.delay), (link.replay, link.replay_after)]
             .map(|(chance, after)| random.chance(chance).then(|| random.duration(after)));
+        let delay = delay + link.bandwidth.map_or(Duration::ZERO, |bandwidth| self.transfer(&message, bandwidth));
         for after in copies.into_iter().flatten() {
             if message.result.is_none() {
                 self.note_repeated(&message.request.operation);
@@ -182,6 +235,22 @@ impl Cluster {
             self.schedule_store(delay + after, StoreEvent::Arrival(message.clone()));
         }
         self.schedule_store(delay, StoreEvent::Arrival(message));
+    }
+
+    /// Returns how long the states in a message take, behind those that are on their way, and reports the progress to its node.
+    fn transfer(&mut self, message: &Message, bandwidth: u64) -> Duration {
+        if message.bytes() == 0 {
+            return Duration::ZERO;
+        }
+        let busy_until = self.stores.transport.busy_until.entry(message.node).or_default();
+        *busy_until =
+            self.now.max(*busy_until) + Duration::from_secs_f64(message.bytes() as f64 / bandwidth.max(1) as f64);
+        let takes = busy_until.since(self.now);
+        for after in (1..).map(|step| PROGRESS_INTERVAL * step).take_while(|after| *after < takes) {
+            let progress = StoreInput::Progress(message.request.scope, message.request.ticket);
+            self.schedule_store(after, StoreEvent::Input(message.node, message.boot, progress));
+        }
+        takes
     }
 
     pub(super) fn store_message_arrives(&mut self, message: Message) {

@@ -555,13 +555,14 @@ impl Cluster {
         let Some(entry) = process.entry_of(run) else { return };
         let Run { scope, id, spec, .. } = &self.journal.runs()[entry];
         let Some(mark) = process.node.own_run(*scope, id) else { return };
-        let (to, on_demand) = (Target::new(*scope, id.clone()), spec.is_on_demand().then(|| spec.kind.clone()));
+        let (to, spec) = (Target::new(*scope, id.clone()), spec.clone());
         self.with_calls(at, |rpc_state, local, _| {
             rpc_state.runs.insert(to.clone(), Reader { entry, mark, busy: None, stops: false });
-            match &on_demand {
-                Some(kind) => rpc_state.calls.open_on_demand(local, &to, mark, kind),
-                None => rpc_state.calls.open_inbox(local, to.clone(), mark),
+            match spec.is_on_demand() {
+                true => rpc_state.calls.open_on_demand(local, &to, mark, &spec.kind),
+                false => rpc_state.calls.open_inbox(local, to.clone(), mark),
             }
+            rpc_state.calls.set_kind(&to, &spec.kind);
         });
         self.begin_idle_timer(at, boot, run, &to);
         self.work(at, boot, to);

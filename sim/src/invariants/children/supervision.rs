@@ -162,7 +162,7 @@ fn is_next_in_place(before: &Run, run: &Run) -> bool {
 }
 
 /// Checks that a run is stopped as its spec says, and ends within its shutdown timeout plus its abort delay. Time in which its process
-/// was paused does not count.
+/// was paused does not count, nor that of the saves which the stop waits for.
 fn stops_are_timely(facts: &Facts<'_>, abort_delay_max: Duration) -> Checked {
     let mut cases = Cases::default();
     for run in facts.journal.runs() {
@@ -184,7 +184,7 @@ fn stops_are_timely(facts: &Facts<'_>, abort_delay_max: Duration) -> Checked {
         let paused = || paused_within(facts.history, run.node, signalled, ended);
         let budget = timeout + abort_delay_max;
         let took = ended.since(signalled);
-        if took > budget && took.saturating_sub(paused()) > budget {
+        if took > budget && took.saturating_sub(paused() + facts.time_in_saves(run)) > budget {
             return violation(format!(
                 "{} ran for {took:?} after the stop signal, with a budget of {budget:?}",
                 run.id

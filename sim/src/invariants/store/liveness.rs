@@ -8,13 +8,13 @@ use haulout::proto::{InstanceId, ScopeId, Time};
 use haulout::{ChildId, ChildInfo, ChildState, Event, Outcome, StoreStatus};
 
 use super::exclusive::holders;
-use super::{has_outsider, life_of};
+use super::{has_outsider, is_only_slow, is_process_disturbed, life_of};
 use crate::NodeIdx;
 use crate::base::trace::At;
 use crate::checker::history::{FaultKind, LifeEnd};
 use crate::checker::journal::{Ending, Run};
 use crate::checker::scope_view::View;
-use crate::checker::store_log::{NEVER, SessionLog};
+use crate::checker::store_log::{Effect, NEVER, SessionLog};
 use crate::checker::verdict::Violation;
 use crate::cluster::Cluster;
 use crate::invariants::{Cases, Checked, Evidence};
@@ -159,17 +159,12 @@ pub(in crate::invariants) fn leases_hold(evidence: &Evidence<'_>) -> Checked {
         let (run, stopped) = (holder.run, log.lease_stops.get(&holder.period.run));
         let (at, lease) = (stopped.copied().or(run.ended), view.cluster.lease_of(run.instance).unwrap_or_default());
         let (from, at) = (at.unwrap_or(view.cluster.now()) - lease * 2, at.unwrap_or(view.cluster.now()));
-        let is_of_process =
-            |kind| [FaultKind::Paused, FaultKind::Slow, FaultKind::ClockJump].iter().any(|it| kind == it(run.node));
         let outage_max = if lease >= crate::STORE.lease { OUTAGE_MAX } else { Duration::ZERO };
-        let is_outage = match log.faults_of(run.node, from, at).collect::<Vec<_>>()[..] {
-            [] => true,
-            [fault] => fault.is_outage && fault.to.since(fault.from) <= outage_max,
-            _ => false,
+        let is_survivable = match log.faults_of(run.node, from, at).collect::<Vec<_>>()[..] {
+            [fault] if fault.effect == Effect::Outage => fault.to.since(fault.from) <= outage_max,
+            ref faults => faults.iter().all(|fault| fault.effect == Effect::NoStates || is_only_slow(fault, lease)),
         };
-        let is_excused = !is_outage
-            || log.may_be_lost(from, at)
-            || view.history.faults_between(from, at).any(|it| is_of_process(it.kind));
+        let is_excused = !is_survivable || log.may_be_lost(from, at) || is_process_disturbed(view, run.node, from, at);
         if cases.judges(is_excused) && stopped.is_some() {
             let detail = format!("it was stopped for its lease of {lease:?}, which should have held");
             return Err(Violation::liveness("leases-hold", at, detail).of(&run.id).on(run.node));

@@ -14,15 +14,27 @@ use super::{Draw, number, round};
 use crate::base::random::{Random, Range};
 use crate::network::Link;
 use crate::scenario::faults::{Family, STORE_PROFILE, named};
-use crate::scenario::store::LEASE_LABEL;
+use crate::scenario::store::{LEASE_LABEL, STORE_LABEL};
 use crate::scenario::{ClusterPlan, EndPlan, NodePlan, STORE_HOST, Scenario, Timed, span};
 
 /// The largest drift that leases allow for.
 const DRIFT_PPM_MAX: i32 = 50_000;
 
 /// The faults that a calm seed may have. Such seeds are those in which time limits can be checked.
-const CALM: [&str; 9] =
-    ["crash", "leave", "join", "store-down", "drift", "leases", "no-seeds", "temporary", "conflict"];
+const CALM: [&str; 12] = [
+    "crash",
+    "leave",
+    "join",
+    "store-down",
+    "store-slow",
+    "store-half",
+    "store-lazy",
+    "drift",
+    "leases",
+    "no-seeds",
+    "temporary",
+    "conflict",
+];
 
 /// What the parts of the generator share.
 struct Setting<'a> {
@@ -65,6 +77,7 @@ impl Setting<'_> {
             node.at = if number < self.names.len() { Duration::ZERO } else { at };
             node.drift_ppm = if self.has("drift") { drift * DRIFT_PPM_MAX / 4 } else { 0 };
             node.labels.extend(self.has("leases").then_some((LEASE_LABEL.into(), lease)));
+            node.labels.extend(self.has("store-lazy").then_some((STORE_LABEL.into(), "lazy".into())));
         }
         nodes.sort_by_key(|node| node.at);
         nodes

@@ -42,9 +42,28 @@ fn questions() -> Vec<(&'static str, Question)> {
         ("Question::Track", Question::Track { call: 7, to: to() }),
         (
             "Question::AskWith",
-            Question::AskWith { call: 7, to: to(), left_ms: 5_000, seen: None, request: request(true), options },
+            Question::AskWith {
+                call: 7,
+                to: to(),
+                left_ms: 5_000,
+                seen: None,
+                request: request(true),
+                options: options.clone(),
+            },
         ),
         ("Question::Credit", Question::Credit { call: 7, bytes: 300 }),
+        (
+            "Question::AskKind",
+            Question::AskKind {
+                call: 7,
+                to: to(),
+                left_ms: 5_000,
+                seen: None,
+                request: request(true),
+                options,
+                kind: 300,
+            },
+        ),
     ]
 }
 

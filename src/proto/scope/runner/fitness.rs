@@ -342,7 +342,7 @@ impl Runner<'_> {
         }
     }
 
-    /// Fitness the children that back off here only because no other member could take them before.
+    /// Declines the children that back off here only because no other member could take them before.
     pub(crate) fn recheck_broken_kinds(&mut self, cx: &mut Context) {
         if std::mem::take(&mut self.state.fitness.needs_recheck) && !cx.rules.lacks(Rule::FailingIsDeclined) {
             for kind in self.state.fitness.kinds_where(|health| health.broken.is_some()) {

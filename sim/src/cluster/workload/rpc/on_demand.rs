@@ -21,6 +21,7 @@ const REPORT_MAX: Duration = Duration::from_secs(5);
 pub(crate) struct OnDemand {
     idle_timeout: Option<Duration>,
     max: Option<usize>,
+    are_kinds_types: bool,
     /// The options of the calls that have any, by their index in [`Cluster::asks`].
     pub(crate) options: BTreeMap<usize, RequestOptions>,
     /// The first stop reason of each run, by its index in the journal.
@@ -36,6 +37,23 @@ impl Cluster {
     /// Limits the on-demand children of each kind on the nodes that start from now on. Default: no limit.
     pub fn set_on_demand_max(&mut self, max: Option<usize>) {
         self.on_demand.max = max;
+    }
+
+    /// Makes each kind a type of its own on the nodes that start from now on, so that an on-demand call reaches only its own kind. By
+    /// default, all kinds count as names of one type.
+    pub fn make_kinds_types(&mut self) {
+        self.on_demand.are_kinds_types = true;
+    }
+
+    /// Like [`ask_on_demand`](Self::ask_on_demand), but the caller is the run with this index in the journal. Returns `None` if that has
+    /// ended.
+    ///
+    /// # Panics
+    /// If there is no such run, or the spec's node selector has no room for the option.
+    pub fn ask_on_demand_from(&mut self, run: usize, spec: ChildSpec, within: Duration) -> Option<usize> {
+        let node = self.journal.runs()[run].node;
+        let by = Some(self.slots[node.0].process.as_ref()?.run_of(run)?);
+        self.ask_to_start(node, spec, within, RequestOptions { by, ..RequestOptions::default() })
     }
 
     /// Calls a child of the main scope through a node, and starts it if there is none. Returns the call's index in [`asks`](Self::asks), or
@@ -59,7 +77,7 @@ impl Cluster {
     /// # Panics
     /// If the spec's node selector has no room for the option.
     pub fn ask_on_demand(&mut self, node: NodeIdx, spec: ChildSpec, within: Duration) -> Option<usize> {
-        self.ask_to_start(node, spec, within, false)
+        self.ask_to_start(node, spec, within, RequestOptions::default())
     }
 
     pub(super) fn ask_to_start(
@@ -67,12 +85,12 @@ impl Cluster {
         node: NodeIdx,
         spec: ChildSpec,
         within: Duration,
-        is_subscription: bool,
+        options: RequestOptions,
     ) -> Option<usize> {
         self.instance(node)?;
         let (id, number) = (spec.id().clone(), self.asks.len());
         let start = Some(Arc::new(spec.into_on_demand().expect("the node selector has room")));
-        self.on_demand.options.insert(number, RequestOptions { is_subscription, start, ..RequestOptions::default() });
+        self.on_demand.options.insert(number, RequestOptions { start, ..options });
         self.begin_ask(node, (self.scope(), id), within);
         Some(number)
     }
@@ -92,6 +110,19 @@ impl Cluster {
 
     pub(in crate::cluster) fn on_demand_max(&self, kinds: &[Kind]) -> Vec<(Kind, usize)> {
         kinds.iter().filter_map(|kind| Some((kind.clone(), self.on_demand.max?))).collect()
+    }
+
+    pub(in crate::cluster) fn types(&self, kinds: &[Kind]) -> Vec<Vec<Kind>> {
+        kinds.iter().filter(|_| self.on_demand.are_kinds_types).map(|kind| vec![kind.clone()]).collect()
+    }
+
+    /// Tells the calls of a node which kinds are different types, after its members have changed.
+    pub(in crate::cluster) fn update_other_kinds(&mut self, at: NodeIdx, scope: ScopeId) {
+        if let Some(process) = &mut self.slots[at.0].process
+            && let Some(state) = &mut process.rpc_state
+        {
+            state.calls.set_other_kinds(scope, process.node.other_kinds(scope));
+        }
     }
 
     /// Starts the idle timer of a run that has begun to read its inbox.

@@ -5,7 +5,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use haulout::proto::Time;
-use haulout::proto::rpc::{CallNo, ItemResult, ReplyAddress};
+use haulout::proto::rpc::{CallNo, ItemResult, ReplyAddress, RequestOptions};
 use haulout::{ChildSpec, StreamError};
 
 use super::{Due, Waits, body, number_in};
@@ -64,7 +64,7 @@ impl Cluster {
             call: None,
         };
         self.subscriptions.insert(self.asks.len(), subscription);
-        self.ask_to_start(node, spec, within, true)
+        self.ask_to_start(node, spec, within, RequestOptions { is_subscription: true, ..RequestOptions::default() })
     }
 
     /// Returns all subscriptions, by their index in [`asks`](Self::asks).

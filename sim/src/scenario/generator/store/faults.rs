@@ -9,6 +9,9 @@ use crate::network::{Class, Link};
 use crate::scenario::generator::{lasting, round};
 use crate::scenario::{Act, How, LinkName, STORE_HOST, Timed};
 
+/// The length of a fault that children have to be moved for, or must not be.
+const LONG: Range = Range::millis(10_000, 50_000);
+
 pub(super) fn events(setting: &Setting<'_>) -> Vec<Timed> {
     [of_database(setting), of_paths(setting), of_network(setting), of_processes(setting), deploys(setting)].concat()
 }
@@ -91,7 +94,23 @@ fn of_paths(setting: &Setting<'_>) -> Vec<Timed> {
         link: bad_link(setting, random),
         lasting: Some(round(random.duration(Range::millis(2_000, 30_000)))),
     };
+    let slow = |random: &mut Random| {
+        let slowest = pick(random, &[Duration::from_millis(5), setting.lease / 8]);
+        let delay = Range::new(pick(random, &[slowest / 2, slowest]), slowest);
+        let link = Link { delay, bandwidth: Some(pick(random, &[30_000, 300_000, 3_000_000])), ..Link::default() };
+        Act::Degrade { links: setting.store_links(random), link, lasting: Some(round(random.duration(LONG))) }
+    };
+    let half = |random: &mut Random| {
+        let links = setting.store_links(random);
+        let lasting = if random.chance(0.5) { Some(round(random.duration(LONG))) } else { setting.lasting(random) };
+        match random.chance(0.5) {
+            true => Act::Cut { links, class: Class::Streams, flap: None, lasting },
+            false => Act::Reject { links, datagrams_pass: true, lasting },
+        }
+    };
     [
+        setting.single("store-slow", slow),
+        setting.single("store-half", half),
         setting.single("store-cut", cut),
         setting.single("store-clog", |it| Act::Clog { links: setting.store_links(it), lasting: setting.lasting(it) }),
         setting.single("store-degrade", degrade),

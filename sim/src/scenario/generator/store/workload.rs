@@ -7,7 +7,7 @@ use haulout::{Restart, Shutdown};
 
 use super::{Setting, pick};
 use crate::base::random::{Random, Range};
-use crate::cluster::SAVES;
+use crate::cluster::{SAVES, SAVES_MUCH};
 use crate::scenario::generator::{round, times};
 use crate::scenario::{Act, How, KindPlan, OutcomePlan, RunPlan, SpecPlan, Timed};
 
@@ -50,9 +50,10 @@ impl Users<'_> {
         let is_temporary = random.chance(0.3) && self.setting.has("temporary");
         let exclusive = random.chance(0.6).then(exclusive_option);
         let timeout = Shutdown::Timeout(Duration::from_secs(1));
+        let saves = if self.setting.has("store-slow") { SAVES_MUCH } else { SAVES };
         SpecPlan {
             kind: kind.into(),
-            args: format!("{} {}", if random.chance(0.6) { SAVES } else { "plain" }, random.below(1_000_000)),
+            args: format!("{} {}", if random.chance(0.6) { saves } else { "plain" }, random.below(1_000_000)),
             restart: match kind {
                 _ if is_temporary => Restart::Temporary,
                 "job" => Restart::Transient,

@@ -1,0 +1,150 @@
+//! A store that is slow, or works for only some nodes or requests, costs no state and keeps no child down.
+
+use std::time::Duration;
+
+use haulout::proto::{Command, Time};
+use haulout::{Restart, Shutdown};
+
+use super::{has_outsider, is_only_slow, is_process_disturbed, life_of};
+use crate::base::trace::At;
+use crate::checker::history::scope_of;
+use crate::checker::journal::{Ending, Run};
+use crate::checker::scope_view::View;
+use crate::checker::store_log::{AccessKind, AccessResult, Effect, NEVER};
+use crate::checker::verdict::Violation;
+use crate::invariants::{Cases, Checked, Evidence};
+use crate::results::describe::child_called;
+
+/// How old the last committed save or probe may be at a stop: 250 ms on a clock that is 5 % slow.
+const COMMITTED_WITHIN: Duration = Duration::from_millis(264);
+/// A child that can't load on its node has loaded on another one after this time.
+const SERVES_WITHIN: Duration = Duration::from_secs(25);
+
+/// Returns when the leave of a run's node may have timed out, on a clock that is 5 % fast.
+fn leave_deadline(view: &View<'_>, run: &Run) -> Time {
+    let calls = view.cluster.history().calls.iter().filter(|call| call.instance == Some(run.instance));
+    let deadlines = calls.filter_map(|call| match call.command {
+        Command::Leave { timeout } => Some(call.called + timeout.mul_f64(0.95)),
+        _ => None,
+    });
+    deadlines.min().unwrap_or(NEVER)
+}
+
+/// Whether a command may have ended or changed the child of a run at any time from `from` to `to`.
+fn is_commanded(view: &View<'_>, run: &Run, from: Time, to: Time) -> bool {
+    view.history.calls.iter().any(|call| {
+        use Command::{Delete, Restart, Start, Terminate, Update};
+        let changes =
+            matches!(call.command, Start { .. } | Update { .. } | Terminate { .. } | Delete { .. } | Restart { .. });
+        let is_about_it = changes && child_called(&call.command) == Some(&run.id);
+        is_about_it && scope_of(&call.command) == Some(run.scope) && call.called <= to && call.called >= from
+    })
+}
+
+pub(in crate::invariants) fn stops_await_the_store(evidence: &Evidence<'_>) -> Checked {
+    let (view, mut cases) = (evidence.view, Cases::default());
+    for (entry, stop) in &view.cluster.store_log().own_stops {
+        let run = &view.cluster.journal().runs()[*entry];
+        let deadline = leave_deadline(view, run);
+        let is_excused = stop.at >= deadline
+            || deadline != NEVER && run.spec.shutdown == Shutdown::Brutal
+            || is_process_disturbed(view, run.node, stop.at - COMMITTED_WITHIN, stop.at);
+        if run.scope == view.scope
+            && cases.judges(is_excused)
+            && stop.committed.is_none_or(|committed| stop.at.since(committed) > COMMITTED_WITHIN)
+        {
+            let last = stop.committed.map_or("never".into(), |at| format!("last at {}", At(at)));
+            let detail = format!("it was stopped although its node had saved or probed {last}");
+            return Err(Violation::safety("stops-await-the-store", stop.at, detail).of(&run.id).on(run.node));
+        }
+    }
+    Ok(cases)
+}
+
+pub(in crate::invariants) fn stops_await_their_save(evidence: &Evidence<'_>) -> Checked {
+    let (view, log, mut cases) = (evidence.view, evidence.view.cluster.store_log(), Cases::default());
+    for (entry, stop) in &log.own_stops {
+        let run = &view.cluster.journal().runs()[*entry];
+        let Some(save) = stop.last_save.map(|index| &log.accesses[index]) else { continue };
+        let Some(ended) = save.answered.or(run.ended).filter(|_| run.scope == view.scope) else { continue };
+        let is_other = |other: &Run| other.instance != run.instance && other.began <= ended && other.began >= run.began;
+        let is_excused = ended >= leave_deadline(view, run)
+            || run.ending == Some(Ending::Killed)
+            || log.lease_stops.contains_key(entry)
+            || is_commanded(view, run, run.began, ended)
+            || view.journal.of(&run.id).any(is_other)
+            || log.may_be_lost(run.began, ended);
+        if cases.judges(is_excused) && (save.has_store_failed || save.answered.is_none()) {
+            let detail = format!("it was stopped at {}, and its last save was given up", At(stop.at));
+            return Err(Violation::safety("stops-await-their-save", ended, detail).of(&run.id).on(run.node));
+        }
+    }
+    Ok(cases)
+}
+
+pub(in crate::invariants) fn slow_is_not_down(evidence: &Evidence<'_>) -> Checked {
+    let (view, log, mut cases) = (evidence.view, evidence.view.cluster.store_log(), Cases::default());
+    for access in &log.accesses {
+        let run = &view.cluster.journal().runs()[access.run];
+        let Some(lease) = view.cluster.lease_of(run.instance).filter(|_| run.scope == view.scope) else { continue };
+        let (from, to) = (access.asked - lease * 2, access.answered.unwrap_or(view.cluster.now()));
+        // A first load also waits for the lock of an earlier, exclusive version.
+        let is_locked = || view.journal.of(&run.id).any(|it| it.spec.is_exclusive() && it.spec != run.spec);
+        if log.faults_of(run.node, access.asked, to).next().is_none() {
+            continue;
+        }
+        let is_excused = !log.faults_of(run.node, from, to).all(|fault| is_only_slow(fault, lease))
+            || is_process_disturbed(view, run.node, from, to)
+            || access.kind == AccessKind::Load && is_locked();
+        if cases.judges(is_excused) && access.has_store_failed {
+            let detail = format!("its {:?} from {} failed, and the store was only slow", access.kind, At(access.asked));
+            return Err(Violation::liveness("slow-is-not-down", to, detail).of(&run.id).on(run.node));
+        }
+    }
+    Ok(cases)
+}
+
+pub(in crate::invariants) fn children_run_where_they_can_save(evidence: &Evidence<'_>) -> Checked {
+    let (view, log, mut cases) = (evidence.view, evidence.view.cluster.store_log(), Cases::default());
+    let runs = view.cluster.journal().runs();
+    for load in log.accesses.iter().filter(|it| it.kind == AccessKind::Load && it.token.is_none()) {
+        let (run, from, to) = (&runs[load.run], load.asked, load.asked + SERVES_WITHIN);
+        let is_blocked =
+            log.faults_of(run.node, from, to).any(|it| it.effect == Effect::NoStates && it.from <= from && to <= it.to);
+        let has_loaded = |until: Time, is_relevant: &dyn Fn(&Run) -> bool| {
+            let loads = log.accesses.iter().filter(|it| matches!(it.result, AccessResult::Loaded(_)));
+            loads.filter(|it| it.answered.is_some_and(|at| at <= until)).any(|it| is_relevant(&runs[it.run]))
+        };
+        // A run that has loaded stays, because it may hold unsaved state.
+        if !is_blocked
+            || run.scope != view.scope
+            || to > view.cluster.now()
+            || has_loaded(from, &|it| std::ptr::eq(it, run))
+        {
+            continue;
+        }
+        let is_later = |it: &Run| it.id == run.id && it.scope == run.scope && it.began >= run.began;
+        if cases.judges(!has_somewhere_to_go(evidence, run, from, to)) && !has_loaded(to, &is_later) {
+            let detail = format!("it has not loaded since {}, beside a node whose store works", At(from));
+            return Err(Violation::liveness("children-can-save", to, detail).of(&run.id).on(run.node));
+        }
+    }
+    Ok(cases)
+}
+
+/// Whether the child of a run may move, another node has a working store from `from` to `to`, and nothing else happens.
+fn has_somewhere_to_go(evidence: &Evidence<'_>, run: &Run, from: Time, to: Time) -> bool {
+    let (view, log) = (evidence.view, evidence.view.cluster.store_log());
+    let since = from - evidence.bounds.reach;
+    let mut lives = view.history.lives.iter().filter(|life| life.from <= to && life.to.is_none_or(|end| end >= since));
+    let is_healthy = |node| view.cluster.takes_part(node, run.scope) && log.faults_of(node, since, to).next().is_none();
+    let is_joined = |instance| life_of(view, instance).is_some_and(|life| life.entered.is_some_and(|at| at <= from));
+    run.spec.restart == Restart::Permanent
+        && lives.clone().all(|life| life.to.is_none_or(|end| end > to) && leave_deadline(view, run) == NEVER)
+        && lives.any(|life| is_healthy(life.node) && is_joined(life.instance))
+        && log.faults.iter().all(|it| it.effect == Effect::NoStates || it.to < since || it.from > to)
+        && view.history.faults_between(since, to).next().is_none()
+        && !is_commanded(view, run, run.began, to)
+        && !has_outsider(view, since, to)
+        && !log.may_be_lost(since, to)
+}
