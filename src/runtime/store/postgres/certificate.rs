@@ -1,10 +1,21 @@
-//! Reads the two fields of an X.509 certificate that rustls does not expose (RFC 5280, section 4.1).
+//! Reads what rustls does not expose of an X.509 certificate, and certificates of version 1, which it rejects (RFC 5280, section 4.1).
+//!
+//! OpenSSL before 3.2 makes version 1 from the recipe in PostgreSQL's manual.
+
+use std::time::{Duration, UNIX_EPOCH};
 
 use ring::digest::{self, SHA256, SHA384, SHA512};
+use rustls::CertificateError;
+use rustls::pki_types::{ServerName, SignatureVerificationAlgorithm, TrustAnchor, UnixTime};
+
+type Algorithms = [&'static dyn SignatureVerificationAlgorithm];
 
 /// The prefixes of the object identifiers of signatures with RSA and with ECDSA.
 const RSA: &[u8] = b"\x2a\x86\x48\x86\xf7\x0d\x01\x01";
 const ECDSA: &[u8] = b"\x2a\x86\x48\xce\x3d\x04\x03";
+
+/// The object identifier of a common name.
+const COMMON_NAME: &[u8] = b"\x55\x04\x03";
 
 /// The tag of the version, which version 1 leaves out.
 const VERSION_TAG: u8 = 0xa0;
@@ -32,6 +43,119 @@ pub(super) fn public_key(certificate: &[u8]) -> Option<&[u8]> {
         fields = split(fields)?.1;
     }
     fields.get(..fields.len() - split(fields)?.1.len())
+}
+
+/// A certificate of version 1. It has no extensions, so it names its host only in the common name. Fields are the contents of their DER
+/// elements.
+pub(super) struct Version1<'a> {
+    /// The whole element that the issuer has signed.
+    signed: &'a [u8],
+    algorithm: &'a [u8],
+    signature: &'a [u8],
+    issuer: &'a [u8],
+    validity: &'a [u8],
+    subject: &'a [u8],
+    key: &'a [u8],
+}
+
+impl<'a> Version1<'a> {
+    /// Returns `None` for any other version.
+    pub(super) fn parse(certificate: &'a [u8]) -> Option<Version1<'a>> {
+        let (parts, _) = split(certificate)?;
+        let [fields, algorithm, signature] = elements(parts)?;
+        let [_, signed_algorithm, issuer, validity, subject, key] = elements(fields)?;
+        let (signed, signature) = (&parts[..parts.len() - split(parts)?.1.len()], signature.strip_prefix(&[0])?);
+        (fields.first() != Some(&VERSION_TAG) && algorithm == signed_algorithm).then_some(Version1 {
+            signed,
+            algorithm,
+            signature,
+            issuer,
+            validity,
+            subject,
+            key,
+        })
+    }
+
+    /// Whether the certificate's key has signed the message with one of these algorithms.
+    pub(super) fn has_signed(&self, message: &[u8], signature: &[u8], algorithms: &Algorithms) -> bool {
+        algorithms.iter().any(|algorithm| verifies(*algorithm, self.key, message, signature))
+    }
+
+    /// Checks that one of the roots has signed the certificate itself, and that it is valid now.
+    pub(super) fn check_issuer(
+        &self,
+        roots: &[TrustAnchor<'_>],
+        algorithms: &Algorithms,
+        now: UnixTime,
+    ) -> Result<(), CertificateError> {
+        let algorithms = algorithms.iter().filter(|algorithm| *algorithm.signature_alg_id() == *self.algorithm);
+        let is_issuer = |root: &TrustAnchor<'_>| {
+            *root.subject == *self.issuer
+                && root.name_constraints.is_none()
+                && algorithms
+                    .clone()
+                    .any(|it| verifies(*it, &root.subject_public_key_info, self.signed, self.signature))
+        };
+        if !roots.iter().any(is_issuer) {
+            return Err(CertificateError::UnknownIssuer);
+        }
+        let times = elements(self.validity).and_then(|[from, until]| Some((time(from)?, time(until)?)));
+        match (times.ok_or(CertificateError::BadEncoding)?, Duration::from_secs(now.as_secs())) {
+            ((from, _), now) if now < from => Err(CertificateError::NotValidYet),
+            ((_, until), now) if now > until => Err(CertificateError::Expired),
+            _ => Ok(()),
+        }
+    }
+
+    /// Compares the host with the first common name. As in libpq, `*.` stands for one label.
+    pub(super) fn check_name(&self, host: &ServerName<'_>) -> Result<(), CertificateError> {
+        let (name, text) = (self.common_name().ok_or(CertificateError::NotValidForName)?, host.to_str());
+        let (name, text) = match (name.strip_prefix(b"*."), text.split_once('.')) {
+            (Some(domain), Some((_, own))) if matches!(host, ServerName::DnsName(_)) => (domain, own),
+            _ => (name, &*text),
+        };
+        if name.eq_ignore_ascii_case(text.as_bytes()) { Ok(()) } else { Err(CertificateError::NotValidForName) }
+    }
+
+    fn common_name(&self) -> Option<&'a [u8]> {
+        let mut names = self.subject;
+        loop {
+            let (set, rest) = split(names)?;
+            if let [COMMON_NAME, name] = elements(split(set)?.0)? {
+                return Some(name);
+            }
+            names = rest;
+        }
+    }
+}
+
+/// `key` is the contents of a SubjectPublicKeyInfo.
+fn verifies(algorithm: &dyn SignatureVerificationAlgorithm, key: &[u8], message: &[u8], signature: &[u8]) -> bool {
+    let Some([kind, [0, key @ ..]]) = elements(key) else { return false };
+    *algorithm.public_key_alg_id() == *kind && algorithm.verify_signature(key, message, signature).is_ok()
+}
+
+/// Reads `YYMMDDhhmmssZ` or `YYYYMMDDhhmmssZ`, as the time since 1970.
+fn time(text: &[u8]) -> Option<Duration> {
+    let century = match text {
+        [b'5'..=b'9', ..] if text.len() == 13 => "19",
+        _ if text.len() == 13 => "20",
+        _ => "",
+    };
+    let text = century.to_owned() + str::from_utf8(text).ok()?;
+    let [year, month, day, hour, minute, rest] =
+        [0..4, 4..6, 6..8, 8..10, 10..12, 12..text.len()].map(|at| text.get(at));
+    let time = humantime::parse_rfc3339(&format!("{}-{}-{}T{}:{}:{}", year?, month?, day?, hour?, minute?, rest?));
+    time.ok()?.duration_since(UNIX_EPOCH).ok()
+}
+
+/// Returns the contents of exactly `N` DER elements.
+fn elements<const N: usize>(mut der: &[u8]) -> Option<[&[u8]; N]> {
+    let mut contents = [&[][..]; N];
+    for content in &mut contents {
+        (*content, der) = split(der)?;
+    }
+    der.is_empty().then_some(contents)
 }
 
 /// Returns the contents of the first DER element, and what follows it.

@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -15,7 +16,7 @@ use crate::proto::store::transactions::Result;
 use crate::runtime::store::{invalid, schema};
 
 /// The parameters that are read, and their variables.
-const KNOWN: [(&str, &str); 24] = [
+const KNOWN: [(&str, &str); 26] = [
     ("host", "PGHOST"),
     ("hostaddr", "PGHOSTADDR"),
     ("port", "PGPORT"),
@@ -33,6 +34,8 @@ const KNOWN: [(&str, &str); 24] = [
     ("sslrootcert", "PGSSLROOTCERT"),
     ("sslcert", "PGSSLCERT"),
     ("sslkey", "PGSSLKEY"),
+    ("ssl_min_protocol_version", "PGSSLMINPROTOCOLVERSION"),
+    ("ssl_max_protocol_version", "PGSSLMAXPROTOCOLVERSION"),
     ("sslcrl", "PGSSLCRL"),
     ("sslcrldir", "PGSSLCRLDIR"),
     ("service", "PGSERVICE"),
@@ -92,6 +95,8 @@ pub(super) struct Settings {
     pub(super) connect_timeout: Duration,
     pub(super) ssl_mode: SslMode,
     pub(super) roots: Roots,
+    /// The minor versions of TLS 1 that may be used.
+    pub(super) tls_versions: RangeInclusive<u8>,
     /// The files of the client's certificate and of its key.
     pub(super) identity: Option<(PathBuf, PathBuf)>,
     pub(super) schema: String,
@@ -117,8 +122,8 @@ impl Settings {
             _ => return Err(invalid("sslcert and sslkey must be set together")),
         };
         let connect_timeout = seconds.map_or(CONNECT_TIMEOUT_DEFAULT, |it| Duration::from_secs(it.into()));
-        let login = values.login(ssl_mode)?;
-        Ok(Settings { hosts: values.hosts()?, login, connect_timeout, ssl_mode, roots, identity, schema })
+        let (login, tls_versions) = (values.login(ssl_mode)?, values.tls_versions()?);
+        Ok(Settings { hosts: values.hosts()?, login, connect_timeout, ssl_mode, roots, tls_versions, identity, schema })
     }
 }
 
@@ -135,7 +140,15 @@ impl Values {
             let (name, value) = match (&*name, &*value) {
                 // The JDBC form, which libpq accepts too.
                 ("ssl", "true") => ("sslmode", "require".to_owned()),
-                (name, _) => (name, value),
+                // The spellings of sqlx.
+                ("ssl-mode", _) => ("sslmode", value),
+                ("ssl-root-cert" | "ssl-ca", _) => ("sslrootcert", value),
+                ("ssl-cert", _) => ("sslcert", value),
+                ("ssl-key", _) => ("sslkey", value),
+                (name, _) => match name.strip_prefix("options[").and_then(|rest| rest.strip_suffix(']')) {
+                    Some(setting) => ("options", with_setting(values.get("options"), setting, &value)),
+                    None => (name, value),
+                },
             };
             let names = KNOWN.map(|(name, _)| name);
             match names.into_iter().find(|known| *known == name) {
@@ -170,7 +183,7 @@ impl Values {
     fn choice<T: Copy>(&self, name: &str, choices: &[(&str, T)]) -> Result<Option<T>> {
         let Some(value) = self.get(name) else { return Ok(None) };
         let names = || Vec::from_iter(choices.iter().map(|(name, _)| *name)).join(", ");
-        let choice = choices.iter().find(|(name, _)| *name == value);
+        let choice = choices.iter().find(|(name, _)| name.eq_ignore_ascii_case(value));
         choice.map(|(_, choice)| Some(*choice)).ok_or_else(|| invalid(format!("{name} must be one of {}", names())))
     }
 
@@ -220,6 +233,17 @@ impl Values {
         }
     }
 
+    /// rustls has nothing older than TLS 1.2.
+    fn tls_versions(&self) -> Result<RangeInclusive<u8>> {
+        let versions = [("TLSv1", 2), ("TLSv1.1", 2), ("TLSv1.2", 2), ("TLSv1.3", 3)];
+        let min = self.choice("ssl_min_protocol_version", &versions)?.unwrap_or(2);
+        let max = self.choice("ssl_max_protocol_version", &versions[2..])?.unwrap_or(3);
+        if min > max {
+            return Err(invalid("ssl_min_protocol_version must not be above ssl_max_protocol_version"));
+        }
+        Ok(min..=max)
+    }
+
     fn login(&self, ssl_mode: SslMode) -> Result<tokio_postgres::Config> {
         use ChannelBinding::{Disable, Prefer, Require};
         let mut login = tokio_postgres::Config::new();
@@ -240,6 +264,12 @@ impl Values {
         }
         Ok(login)
     }
+}
+
+/// Appends a setting to the value of `options`, in which a backslash escapes a space.
+fn with_setting(options: Option<&String>, name: &str, value: &str) -> String {
+    let setting = format!("{name}={value}").replace('\\', r"\\").replace(' ', r"\ ");
+    format!("{} -c {setting}", options.map_or("", String::as_str)).trim_start().to_owned()
 }
 
 fn default_host(port: u16) -> &'static str {

@@ -1,12 +1,14 @@
 //! The tests that concern only PostgreSQL. The ignored ones need the servers of `.ci/postgres`.
 
 mod connections;
+mod credentials;
 mod locks;
 mod outages;
 mod progress;
 mod proxy;
 mod renewals;
 mod standby;
+mod startup;
 mod urls;
 
 use std::sync::Arc;
@@ -80,7 +82,7 @@ fn with(parameters: &str) -> String {
 
 async fn create_role(name: &str, options: &str) {
     let sql = format!(
-        "DO $$ BEGIN CREATE ROLE {name} LOGIN PASSWORD 'test-password' {options}; EXCEPTION WHEN duplicate_object THEN END $$"
+        "DO $$ BEGIN CREATE ROLE {name} LOGIN PASSWORD 'test-password' {options}; EXCEPTION WHEN duplicate_object OR unique_violation THEN END $$"
     );
     admin().await.batch_execute(&sql).await.unwrap();
 }

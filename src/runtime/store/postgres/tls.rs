@@ -8,21 +8,23 @@ use std::task::{Context, Poll};
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
-use rustls::crypto::{self, WebPkiSupportedAlgorithms};
+use rustls::crypto::{self, CryptoProvider, WebPkiSupportedAlgorithms};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::version::{TLS12, TLS13};
 use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio_postgres::tls::{ChannelBinding, TlsConnect, TlsStream};
 
-use super::certificate;
+use super::certificate::{self, Version1};
 use super::connect::Traffic;
 use super::settings::{Roots, Settings, SslMode};
 use crate::error::StoreError;
 use crate::runtime::store::invalid;
 
-/// Reads the certificates that the settings name.
+/// Reads the certificates that the settings name. Each login calls this, so that it uses the files as they are then.
 pub(super) fn configure(settings: &Settings) -> Result<ClientConfig, StoreError> {
     #[allow(deprecated, reason = "the alternative with post-quantum key exchange, aws-lc, takes far longer to build")]
     let provider = Arc::new(crypto::ring::default_provider());
@@ -44,20 +46,33 @@ pub(super) fn configure(settings: &Settings) -> Result<ClientConfig, StoreError>
         checks_name: settings.ssl_mode == SslMode::VerifyFull,
         algorithms: provider.signature_verification_algorithms,
     };
-    let builder = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
+    let versions = [(2, &TLS12), (3, &TLS13)].into_iter().filter(|(minor, _)| settings.tls_versions.contains(minor));
+    let versions = Vec::from_iter(versions.map(|(_, version)| version));
+    let builder = ClientConfig::builder_with_provider(provider.clone()).with_protocol_versions(&versions);
     let builder = builder.map_err(|error| StoreError::Tls(error.to_string().into()))?;
     let builder = builder.dangerous().with_custom_certificate_verifier(Arc::new(verifier));
     let mut config = match &settings.identity {
         None => builder.with_no_client_auth(),
-        Some((chain, key)) => {
-            let key = PrivateKeyDer::from_pem_file(key)
-                .map_err(|_| invalid("sslkey must be a readable PEM file with an unencrypted key"))?;
-            let config = builder.with_client_auth_cert(read_certificates(chain, "sslcert")?, key);
-            config.map_err(|error| invalid(format!("sslcert and sslkey cannot be used ({error})")))?
-        }
+        Some((chain, key)) => builder.with_client_cert_resolver(Arc::new(read_identity(chain, key, &provider)?)),
     };
     config.alpn_protocols = vec![b"postgresql".to_vec()];
     Ok(config)
+}
+
+/// Compares the keys itself, because rustls would reject a certificate of version 1 when it does.
+fn read_identity(chain: &Path, key: &Path, provider: &CryptoProvider) -> Result<SingleCertAndKey, StoreError> {
+    let key = PrivateKeyDer::from_pem_file(key)
+        .map_err(|_| invalid("sslkey must be a readable PEM file with an unencrypted key"))?;
+    let key = provider
+        .key_provider
+        .load_private_key(key)
+        .map_err(|error| invalid(format!("sslkey cannot be used ({error})")))?;
+    let chain = read_certificates(chain, "sslcert")?;
+    let certified = chain.first().and_then(|own| certificate::public_key(own));
+    if certified.is_none_or(|certified| key.public_key().is_some_and(|own| *own != *certified)) {
+        return Err(invalid("sslcert must begin with the certificate of the key in sslkey"));
+    }
+    Ok(CertifiedKey::new(chain, key).into())
 }
 
 fn read_certificates(file: &Path, parameter: &str) -> Result<Vec<CertificateDer<'static>>, StoreError> {
@@ -87,7 +102,15 @@ impl ServerCertVerifier for Verifier {
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
         // A self-signed certificate is usually marked as an authority, which rustls does not accept from a server.
-        if let Some(roots) = self.roots.as_ref().filter(|_| !self.trusted.contains(own)) {
+        let roots = self.roots.as_ref().filter(|_| !self.trusted.contains(own));
+        if let Some(own) = Version1::parse(own) {
+            roots.map_or(Ok(()), |roots| own.check_issuer(&roots.roots, self.algorithms.all, now))?;
+            if self.checks_name {
+                own.check_name(name)?;
+            }
+            return Ok(ServerCertVerified::assertion());
+        }
+        if let Some(roots) = roots {
             let own = ParsedCertificate::try_from(own)?;
             verify_server_cert_signed_by_trust_anchor(&own, roots, intermediates, now, self.algorithms.all)?;
         }
@@ -103,7 +126,14 @@ impl ServerCertVerifier for Verifier {
         own: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        crypto::verify_tls12_signature(message, own, signature, &self.algorithms)
+        let Some(own) = Version1::parse(own) else {
+            return crypto::verify_tls12_signature(message, own, signature, &self.algorithms);
+        };
+        let mut schemes = self.algorithms.mapping.iter().filter(|(scheme, _)| *scheme == signature.scheme);
+        if schemes.any(|(_, algorithms)| own.has_signed(message, signature.signature(), algorithms)) {
+            return Ok(HandshakeSignatureValid::assertion());
+        }
+        Err(CertificateError::BadSignature.into())
     }
 
     /// Takes the key out itself, because rustls cannot parse the version 1 certificates that `openssl x509 -req` makes.

@@ -1,5 +1,8 @@
 //! Logins, rights, TLS, and several hosts.
 
+use rustls::CertificateError;
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, UnixTime};
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
@@ -7,6 +10,7 @@ use super::*;
 use crate::error::StoreError;
 use crate::proto::store::Operation;
 use crate::runtime::store::Store;
+use crate::runtime::store::postgres::certificate::Version1;
 use crate::runtime::store::tests::support::*;
 
 async fn connect(parameters: &str) -> Scope {
@@ -15,13 +19,17 @@ async fn connect(parameters: &str) -> Scope {
 
 /// Connects, and compares how that ends: with `TLS`, `plain`, or the name of an error.
 async fn check(parameters: &str, expected: &str) {
+    check_at(PRIMARY, parameters, expected).await;
+}
+
+async fn check_at(server: &str, parameters: &str, expected: &str) {
     let name = unique_name();
     let result = Store::connect(with(&format!("application_name={name} {parameters}"))).await;
     let is_encrypted = format!(
         "SELECT coalesce(bool_or(ssl), false) FROM pg_stat_ssl JOIN pg_stat_activity USING (pid) WHERE application_name = '{name}'"
     );
     let found = match &result {
-        Ok(_) if value(&admin().await, &is_encrypted).await == "t" => "TLS".to_owned(),
+        Ok(_) if value(&client(&required(server)).await, &is_encrypted).await == "t" => "TLS".to_owned(),
         Ok(_) => "plain".to_owned(),
         Err(error) => format!("{error:?}"),
     };
@@ -82,6 +90,67 @@ async fn each_sslmode_means_what_it_does_in_libpq() {
     ] {
         check(parameters, expected).await;
     }
+}
+
+/// Method: the server without a standby has a certificate of version 1, and only TLS 1.2.
+#[tokio::test]
+#[ignore = "needs .ci/postgres"]
+async fn old_certificates_and_protocol_versions_mean_what_they_do_in_libpq() {
+    create_role("by_certificate", "SUPERUSER").await;
+    for (parameters, expected) in [
+        ("", "TLS"),
+        ("sslmode=require channel_binding=require", "TLS"),
+        ("sslmode=verify-ca sslrootcert=DIR/ca.crt", "TLS"),
+        ("sslmode=verify-ca sslrootcert=DIR/other.crt", "Tls"),
+        ("sslmode=verify-full sslrootcert=DIR/ca.crt", "Tls"),
+        ("sslmode=verify-full sslrootcert=DIR/ca.crt host=localhost hostaddr=127.0.0.1", "TLS"),
+        ("sslmode=require ssl_min_protocol_version=TLSv1.2", "TLS"),
+        ("sslmode=require ssl_min_protocol_version=TLSv1.3", "Tls"),
+        ("ssl_min_protocol_version=TLSv1.3", "plain"),
+        ("ssl_min_protocol_version=TLSv1.3 ssl_max_protocol_version=TLSv1.2", "Config"),
+    ] {
+        check_at(NO_STANDBY, &format!("port={} {parameters}", port(NO_STANDBY)), expected).await;
+    }
+    check("user=by_certificate sslcert=DIR/client-v1.crt sslkey=DIR/client-v1.key", "TLS").await;
+    check("user=by_certificate sslcert=DIR/client-v1.crt sslkey=DIR/server-v1.key", "Config").await;
+}
+
+#[test]
+#[ignore = "needs .ci/postgres"]
+fn a_version_1_certificate_must_be_intact_and_current() {
+    let read =
+        |name| CertificateDer::from_pem_file(format!("{}/{name}", required("HAULOUT_TEST_POSTGRES_DIR"))).unwrap();
+    let (own, mut roots) = (read("server-v1.crt").to_vec(), rustls::RootCertStore::empty());
+    roots.add(read("ca.crt")).unwrap();
+    #[allow(deprecated, reason = "haulout uses this provider")]
+    let algorithms = rustls::crypto::ring::default_provider().signature_verification_algorithms.all;
+    let check = |der: &[u8], seconds| {
+        let now = UnixTime::since_unix_epoch(Duration::from_secs(seconds));
+        Version1::parse(der).map(|own| own.check_issuer(&roots.roots, algorithms, now))
+    };
+    let (now, week) = (UnixTime::now().as_secs(), 7 * 86_400);
+    assert_eq!(check(&own, now), Some(Ok(())));
+    assert_eq!(check(&own, now - week), Some(Err(CertificateError::NotValidYet)));
+    assert_eq!(check(&own, now + week), Some(Err(CertificateError::Expired)));
+    assert_eq!(check(&read("server.crt"), now), None);
+    let mut renamed = own.clone();
+    renamed[own.windows(9).position(|text| text == b"localhost").unwrap()] = b'x';
+    assert_eq!(check(&renamed, now), Some(Err(CertificateError::UnknownIssuer)));
+    assert!((0..own.len()).all(|len| check(&own[..len], now).is_none()));
+    assert!(!Version1::parse(&own).unwrap().has_signed(b"message", &[1; 256], algorithms));
+}
+
+#[tokio::test]
+#[ignore = "needs .ci/postgres"]
+async fn a_full_server_and_an_old_one_get_the_right_advice() {
+    let name = unique_name();
+    create_role(&name, "CONNECTION LIMIT 0").await;
+    check(&format!("user={name}"), "TooManyConnections").await;
+    // This function takes the place of the built-in one.
+    let function = "current_setting(name text) RETURNS text LANGUAGE sql AS \
+                    $$ SELECT CASE name WHEN 'server_version_num' THEN '120022' ELSE pg_catalog.current_setting(name) END $$";
+    admin().await.batch_execute(&format!("CREATE SCHEMA {name}; CREATE FUNCTION {name}.{function}")).await.unwrap();
+    check(&format!("options='-c search_path={name},pg_catalog'"), "Config(\"the server is PostgreSQL 12,").await;
 }
 
 #[tokio::test]

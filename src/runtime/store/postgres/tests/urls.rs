@@ -48,6 +48,16 @@ fn parameters_of_hosted_databases_are_accepted() {
 }
 
 #[test]
+fn the_spellings_of_sqlx_are_understood() {
+    let query =
+        "ssl-mode=VERIFY-CA&ssl-root-cert=a&ssl-cert=b&ssl-key=c&options=-c%20x%3D1&options[search_path]=d,%20e";
+    let settings = read(&format!("postgres://db?{query}"), &[]).unwrap();
+    assert_eq!((settings.ssl_mode, settings.roots), (SslMode::VerifyCa, Roots::File("a".into())));
+    assert_eq!(settings.identity, Some(("b".into(), "c".into())));
+    assert_eq!(settings.login.get_options(), Some(r"-c x=1 -c search_path=d,\ e"));
+}
+
+#[test]
 fn root_certificates_decide_what_is_verified() {
     let verification = |text| read(text, &[]).map(|settings| (settings.ssl_mode, settings.roots)).ok();
     assert_eq!(verification("host=db"), Some((SslMode::Prefer, Roots::None)));

@@ -1,0 +1,44 @@
+//! A store that is opened while its database is down.
+
+use std::sync::atomic::Ordering::Relaxed;
+
+use super::proxy::Proxy;
+use super::*;
+use crate::proto::store::ID_UNKNOWN;
+
+#[tokio::test]
+#[ignore = "needs .ci/postgres"]
+async fn a_lazy_store_connects_when_the_database_is_back() {
+    let (proxy, name) = (Proxy::to(PRIMARY), unique_name());
+    proxy.refuses.store(true, Relaxed);
+    let url = with(&format!("port={} user={name} schema={name}", proxy.port));
+    let scope = Scope::of(&Store::builder(&url).connect_lazy().unwrap(), "shop", "bank");
+    assert_eq!(scope.store.setup().id, ID_UNKNOWN);
+    assert!(matches!(scope.run(Operation::Identify).await, Err(StoreError::Unreachable(_))));
+    proxy.refuses.store(false, Relaxed);
+    assert!(matches!(scope.run(Operation::Close(1)).await, Err(StoreError::Authentication(_))));
+    create_role(&name, "").await;
+    assert!(matches!(scope.run(Operation::Scopes).await, Err(StoreError::Permission(_))));
+    admin().await.batch_execute(&format!("CREATE SCHEMA AUTHORIZATION {name}")).await.unwrap();
+
+    let jobs = [Operation::Scopes, Operation::Close(1)].map(|operation| submit(&scope, operation, PATIENCE));
+    let Ok(Answer::Identity(id)) = scope.run(Operation::Identify).await else { panic!("no id") };
+    for job in jobs {
+        job.result().await.unwrap();
+    }
+    assert_eq!(id, Store::connect(url).await.unwrap().setup().id);
+}
+
+#[test]
+fn a_lazy_store_reports_wrong_settings_at_once() {
+    for url in ["mysql://db", "postgres://127.0.0.1?sslmod=require", "host=127.0.0.1 sslrootcert=/missing/root.crt"] {
+        assert!(matches!(Store::builder(url).connect_lazy(), Err(StoreError::Config(_))), "{url}");
+    }
+}
+
+#[cfg(feature = "sqlite")]
+#[tokio::test]
+async fn a_lazy_sqlite_store_opens_at_once() {
+    assert_ne!(Store::builder("sqlite::memory:").connect_lazy().unwrap().setup().id, ID_UNKNOWN);
+    assert!(Store::builder("sqlite:/missing/store.db").connect_lazy().is_err());
+}
