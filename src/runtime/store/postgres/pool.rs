@@ -167,16 +167,15 @@ impl Pool {
                 self.log_in(lane, now);
             }
         }
-        if wants_inspector && self.logins.count() == 0 && !self.connections.expects_one(now) && self.logins.is_due(now)
-        {
-            self.connections.make_room_for_inspector(now);
+        let may_log_in = self.logins.count() == 0 && self.logins.is_due(now) && !self.connections.expects_one(now);
+        if wants_inspector && may_log_in && self.connections.make_room_for_inspector(now) {
             self.logins.start(&mut self.tasks, None, self.schema.clone());
         }
     }
 
     fn next_need(&self, lane: Lane, now: Instant) -> Need {
         let groups = self.queues.ready(lane, self.connections.busy(), now);
-        match groups.iter().any(|group| self.connections.has_room(group.class(), now)) {
+        match groups.iter().any(|group| self.connections.has_room(*group, now)) {
             true => Need::Connection,
             false if groups.is_empty() => Need::Nothing,
             false => Need::Room,
@@ -186,7 +185,7 @@ impl Pool {
     fn dispatch_lane(&mut self, lane: Lane, now: Instant) -> Need {
         loop {
             let groups = self.queues.ready(lane, self.connections.busy(), now);
-            let Some(&group) = groups.iter().find(|group| self.connections.has_room(group.class(), now)) else {
+            let Some(&group) = groups.iter().find(|group| self.connections.has_room(**group, now)) else {
                 return if groups.is_empty() { Need::Nothing } else { Need::Room };
             };
             let keeps_one = lane == Lane::Data && self.sessions_need_one(now);
@@ -349,13 +348,11 @@ impl Schema {
 
 /// Carries out one job, or several renewals.
 async fn run(connection: Arc<Connection>, schema: Arc<Schema>, requests: Vec<Arc<Request>>) -> Outcome {
-    let client = &connection.client;
-    let result = match &requests[..] {
-        [request] => {
-            let caller = Caller { client, schema: &schema.name, installed: &schema.installed, scope: &request.scope };
-            execute(&caller, &request.operation).await.map(|answer| vec![answer])
-        }
-        requests => renewals::renew_all(client, &schema, requests).await,
+    let (client, first) = (&connection.client, &requests[0]);
+    let caller = Caller { client, schema: &schema.name, installed: &schema.installed, scope: &first.scope };
+    let result = match requests.len() {
+        1 => execute(&caller, &first.operation).await.map(|answer| vec![answer]),
+        _ => renewals::renew_all(&caller, &requests).await,
     };
     Outcome::Executed(connection.confirm(result))
 }

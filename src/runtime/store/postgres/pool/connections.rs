@@ -24,7 +24,7 @@ const LANE_MAX: usize = 4;
 /// The most data connections that are not silent. One each for a save, a load and a command keeps them from waiting for each other.
 const DATA_ACTIVE_MAX: usize = 3;
 
-/// The most backends that may wait for the counter. So plain renewals always have one.
+/// The most backends that may wait for the counter. So plain renewals have one, and a spare.
 const COUNTER_MAX: usize = 2;
 
 /// Spares beyond this many connections are closed when they have been idle for [`SPARE_IDLE_MAX`].
@@ -69,7 +69,7 @@ impl Busy {
         }
     }
 
-    pub(super) fn class(&self) -> Option<Class> {
+    fn class(&self) -> Option<Class> {
         self.group().map(Group::class)
     }
 
@@ -94,7 +94,7 @@ struct Lost {
     serial: u64,
     backend: Option<Backend>,
     /// That of the jobs which it carried.
-    class: Option<Class>,
+    group: Option<Group>,
     began: Instant,
     moved_at: Instant,
     /// Whether the server has shown that the backend only waits for this client.
@@ -135,18 +135,18 @@ impl Connections {
         self.round_trip > CHECK_TIME
     }
 
-    /// Whether a transaction of this class may begin.
-    pub(super) fn has_room(&self, class: Class, now: Instant) -> bool {
-        let classes = || self.busy.iter().map(Busy::class).chain(self.lost.iter().map(|lost| lost.class)).flatten();
+    /// Whether a transaction of this group may begin.
+    pub(super) fn has_room(&self, group: Group, now: Instant) -> bool {
+        let groups = || self.busy.iter().map(Busy::group).chain(self.lost.iter().map(|lost| lost.group)).flatten();
+        let in_lane = || groups().filter(|it| it.class().lane() == group.class().lane());
         let is_active = |busy: &&Busy| busy.is_in(Lane::Data) && !self.is_silent(busy, now);
-        let has_own = match class {
-            Class::Plain => true,
-            Class::Counter => classes().filter(|it| *it == class).count() < COUNTER_MAX,
+        let has_own = match group.class() {
+            _ if group.is_routine() => true,
             Class::Data => self.busy.iter().filter(is_active).count() < DATA_ACTIVE_MAX,
+            Class::Counter if groups().filter(|it| it.class() == Class::Counter).count() >= COUNTER_MAX => false,
+            Class::Plain | Class::Counter => in_lane().filter(|it| !it.is_routine()).count() < LANE_MAX - 1,
         };
-        has_own
-            && classes().filter(|it| it.lane() == class.lane()).count() < LANE_MAX
-            && self.busy.len() + self.lost.len() < BACKENDS_MAX - 1
+        has_own && in_lane().count() < LANE_MAX && self.busy.len() + self.lost.len() < BACKENDS_MAX - 1
     }
 
     pub(super) fn may_log_in(&self, logins: usize) -> bool {
@@ -211,7 +211,7 @@ impl Connections {
         self.remember(Lost {
             serial,
             backend,
-            class: None,
+            group: None,
             began: now,
             moved_at: now,
             is_unused: false,
@@ -223,11 +223,11 @@ impl Connections {
     }
 
     fn lose(&mut self, busy: &Busy, is_unused: bool) {
-        let (serial, backend, class) = (busy.serial, busy.connection.backend, busy.class());
+        let (serial, backend, group) = (busy.serial, busy.connection.backend, busy.group());
         self.remember(Lost {
             serial,
             backend,
-            class,
+            group,
             began: busy.began,
             moved_at: busy.moved_at(),
             is_unused,
@@ -237,7 +237,7 @@ impl Connections {
 
     fn remember(&mut self, lost: Lost) {
         // Behind a pooler, only a job can have left a backend behind.
-        if (lost.backend.is_some() && self.lost.len() < LOST_MAX) || lost.class.is_some() {
+        if (lost.backend.is_some() && self.lost.len() < LOST_MAX) || lost.group.is_some() {
             self.lost.push(lost);
         }
     }
@@ -294,10 +294,10 @@ impl Connections {
 
     /// Returns the connections to ask the server about. A silent one may yet recover, so it is left alone until jobs need its place.
     pub(super) fn suspects(&self, is_starved: bool, now: Instant) -> Vec<Suspect> {
-        let suspect = |serial, backend, class: Option<Class>, began, moved_at, ends| Suspect {
+        let suspect = |serial, backend, group: Option<Group>, began, moved_at, ends| Suspect {
             serial,
             backend,
-            has_jobs: class.is_some(),
+            has_jobs: group.is_some(),
             age: now - began,
             silence: now - moved_at,
             ends,
@@ -309,19 +309,24 @@ impl Connections {
                 && !(busy.is_in(Lane::Data) && busy.is_awaited())
         });
         let silent =
-            silent.map(|it| suspect(it.serial, it.connection.backend, it.class(), it.began, it.moved_at(), false));
+            silent.map(|it| suspect(it.serial, it.connection.backend, it.group(), it.began, it.moved_at(), false));
         let lost =
-            self.lost.iter().map(|it| suspect(it.serial, it.backend, it.class, it.began, it.moved_at, it.is_unused));
+            self.lost.iter().map(|it| suspect(it.serial, it.backend, it.group, it.began, it.moved_at, it.is_unused));
         silent.chain(lost).collect()
     }
 
-    /// Closes a silent check if the budget is used up, so that a new connection can take its place.
-    pub(super) fn make_room_for_inspector(&mut self, now: Instant) {
-        let check = self.busy.iter().rposition(|busy| busy.group().is_none() && self.is_silent(busy, now));
-        if let Some(at) = check.filter(|_| !self.may_log_in(0)) {
-            let busy = self.abort(at);
-            self.lose(&busy, false);
+    /// Returns whether a login for an inspection may begin. If the budget is used up, it takes the place of a check that is silent or lost.
+    pub(super) fn make_room_for_inspector(&mut self, now: Instant) -> bool {
+        let is_check = |busy: &Busy| busy.group().is_none();
+        if self.may_log_in(0) || !self.busy.iter().any(is_check) {
+            return true;
         }
+        let Some(at) = self.busy.iter().rposition(|busy| is_check(busy) && self.is_silent(busy, now)) else {
+            return false;
+        };
+        let busy = self.abort(at);
+        self.lose(&busy, false);
+        true
     }
 
     fn abort(&mut self, at: usize) -> Busy {

@@ -28,9 +28,6 @@ const REFUSED_PAUSE_MAX: Duration = Duration::from_secs(2);
 /// A login that the server has not answered for this long gets a further attempt. After an outage of 4 s, a lease of 10 s has 2 s left.
 const REPEAT_AFTER: Duration = Duration::from_secs(1);
 
-/// The same for a login that no lease depends on.
-const DATA_REPEAT_AFTER: Duration = Duration::from_secs(2);
-
 pub(super) struct Logins {
     connector: Connector,
     under_way: Vec<UnderWay>,
@@ -56,9 +53,8 @@ impl Logins {
     }
 
     pub(super) fn start(&mut self, tasks: &mut JoinSet<Outcome>, lane: Option<Lane>, schema: Option<Arc<Schema>>) {
-        let repeat_after = if lane == Some(Lane::Data) { DATA_REPEAT_AFTER } else { REPEAT_AFTER };
         let sockets = Arc::<Sockets>::default();
-        let login = log_in(self.connector.clone(), sockets.clone(), Some(repeat_after), schema);
+        let login = log_in(self.connector.clone(), sockets.clone(), Some(REPEAT_AFTER), schema);
         let task = tasks.spawn(async { Outcome::LoggedIn(login.await) }).id();
         self.under_way.push(UnderWay { task, lane, sockets });
     }

@@ -66,11 +66,15 @@ impl Group {
         }
     }
 
+    /// Whether this is the group that keeps healthy leases alive, and that nothing else can hold up.
+    pub(super) fn is_routine(self) -> bool {
+        self == Group::Renewals { class: Class::Plain, is_repeat: false }
+    }
+
     fn of_session_job(waiter: &Waiter, busy: &[Busy]) -> Group {
         let Some(renewal) = waiter.request.renewal() else { return Group::OpenOrClose };
-        let earlier = busy.iter().filter(|busy| busy.renews(renewal.session)).filter_map(Busy::class).max();
-        let own = if renewal.acquire.is_empty() { Class::Plain } else { Class::Counter };
-        Group::Renewals { class: earlier.map_or(own, |class| class.max(own)), is_repeat: earlier.is_some() }
+        let class = if renewal.acquire.is_empty() { Class::Plain } else { Class::Counter };
+        Group::Renewals { class, is_repeat: busy.iter().any(|busy| busy.renews(renewal.session)) }
     }
 }
 

@@ -6,32 +6,31 @@
 use std::fmt::Write;
 use std::sync::Arc;
 
+use tokio_postgres::Row;
 use tokio_postgres::error::SqlState;
-use tokio_postgres::{Client, Row};
 
-use super::Schema;
 use super::waiter::Request;
 use crate::proto::store::transactions::Result;
 use crate::proto::store::{Answer, Grant, Renewal, Renewed, Session};
 use crate::runtime::store::columns::{self, SessionColumns, ordered};
 use crate::runtime::store::postgres::connect::ON_PRIMARY;
 use crate::runtime::store::postgres::errors::classify;
-use crate::runtime::store::postgres::statement::{BUSY, LOCKED, OVER, Parameter, array, dots, get, ids, malformed};
+use crate::runtime::store::postgres::statement::{
+    BUSY, Caller, LOCKED, OVER, Parameter, array, dots, get, ids, malformed,
+};
 use crate::runtime::store::{ScopeName, schema};
 
 type Arguments<'a> = Vec<Box<dyn Parameter + Send + 'a>>;
 
-/// The requests are renewals, ordered by their sessions. They all succeed, or none does.
-pub(super) async fn renew_all(client: &Client, schema: &Schema, requests: &[Arc<Request>]) -> Result<Vec<Answer>> {
+/// The requests are renewals, ordered by their sessions. They all succeed, or none does. The caller's scope is not used.
+pub(super) async fn renew_all(caller: &Caller<'_>, requests: &[Arc<Request>]) -> Result<Vec<Answer>> {
     let renewals = Vec::from_iter(requests.iter().filter_map(|it| Some((&*it.scope, it.renewal()?))));
-    let (sql, arguments) = statement(schema, &renewals);
-    let arguments = Vec::from_iter(arguments.iter().map(|argument| argument.typed()));
-    let rows = loop {
-        match client.query_typed(&sql, &arguments).await {
-            // The database's default isolation is above READ COMMITTED. Nothing was done.
-            Err(error) if error.code() == Some(&SqlState::T_R_SERIALIZATION_FAILURE) => {}
-            result => break result.map_err(|error| classify(&error))?,
-        }
+    let rows = if renewals.iter().all(|(_, renewal)| renewal.acquire.is_empty()) {
+        call(caller, "renew_session", false, &renewals).await?
+    } else {
+        // `renew_session` locks its session and then the counter. The second call would do it the other way round.
+        let without = call(caller, "renew_session", true, &renewals);
+        caller.by_additions(call(caller, "renew_and_acquire", false, &renewals), without).await?
     };
     if rows.len() != requests.len() {
         return Err(malformed());
@@ -39,26 +38,38 @@ pub(super) async fn renew_all(client: &Client, schema: &Schema, requests: &[Arc<
     rows.iter().zip(renewals).map(|(row, (_, renewal))| answer(row, renewal)).collect()
 }
 
-/// The server runs the branches of a union in order, because the function is not safe for parallel workers.
-fn statement<'a>(schema: &Schema, renewals: &[(&'a ScopeName, &'a Renewal)]) -> (String, Arguments<'a>) {
-    let (name, mut sql) = (&schema.name, ON_PRIMARY.to_owned());
-    let mut all: Arguments<'a> = vec![Box::new(schema.installed.id), Box::new(schema::VERSION.cast_signed())];
+/// Calls the function once for each renewal. The server runs the branches of the union in order, because the function is not safe for
+/// parallel workers. With `locks_first`, all the sessions are locked before the first call.
+async fn call(
+    caller: &Caller<'_>,
+    function: &str,
+    locks_first: bool,
+    renewals: &[(&ScopeName, &Renewal)],
+) -> Result<Vec<Row>> {
+    let (name, mut sql) = (caller.schema, ON_PRIMARY.to_owned());
+    let mut all: Arguments<'_> = vec![Box::new(caller.installed.id), Box::new(schema::VERSION.cast_signed())];
     for (at, (scope, renewal)) in renewals.iter().enumerate() {
         let union = if at == 0 { "" } else { " UNION ALL" };
-        let _ = write!(sql, "{union} SELECT * FROM \"{name}\".renew_session($1,$2");
+        let _ = write!(sql, "{union} SELECT * FROM \"{name}\".{function}($1,$2");
         for argument in arguments(scope, renewal) {
             all.push(argument);
             let _ = write!(sql, ",${}", all.len());
         }
         sql.push(')');
-        // Sessions are locked before the counter. So lock all of them before the first renewal can take it.
-        if at == 0 && renewals.iter().any(|(_, renewal)| !renewal.acquire.is_empty()) {
+        if at == 0 && locks_first {
             all.push(Box::new(Vec::from_iter(renewals.iter().map(|(_, renewal)| ordered(renewal.session)))));
             let rows = format!("SELECT FROM \"{name}\".sessions WHERE id = ANY (${}) ORDER BY id", all.len());
             let _ = write!(sql, " WHERE (SELECT count(*) FROM ({rows} FOR NO KEY UPDATE) locked) >= 0");
         }
     }
-    (sql, all)
+    let arguments = Vec::from_iter(all.iter().map(|argument| argument.typed()));
+    loop {
+        match caller.client.query_typed(&sql, &arguments).await {
+            // The database's default isolation is above READ COMMITTED. Nothing was done.
+            Err(error) if error.code() == Some(&SqlState::T_R_SERIALIZATION_FAILURE) => {}
+            result => return result.map_err(|error| classify(&error)),
+        }
+    }
 }
 
 fn arguments<'a>(scope: &'a ScopeName, renewal: &'a Renewal) -> Arguments<'a> {

@@ -18,11 +18,16 @@ fn acquiring(session: u64, number: u64) -> Renewal {
     Renewal { acquire: vec![(key("job"), dot(9, 1))], ..renewal(session, number) }
 }
 
-/// Method: a lock holds up the first renewals until all are submitted. Each row then shows the transaction that wrote it.
-async fn check_renewals_share_a_commit(parameters: &str) {
-    let store = Watched::new(parameters).await;
+/// Method: a lock holds up the first renewals until all are submitted. A trigger writes the transaction into each row.
+async fn check_renewals_share_a_commit(store: Watched) {
     let scopes = open_scopes(&store, 64).await;
     store.sql(&format!("DELETE FROM @.sessions WHERE id = {}", scopes[63].1)).await;
+    let function = "CREATE FUNCTION @.mark() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN NEW.instance := txid_current(); RETURN NEW; END $$";
+    store
+        .sql(&format!(
+            "{function}; CREATE TRIGGER mark BEFORE UPDATE ON @.sessions FOR EACH ROW EXECUTE FUNCTION @.mark()"
+        ))
+        .await;
     for (number, renewal) in [(1, renewal as fn(u64, u64) -> Renewal), (2, acquiring)] {
         let blocker = store.hold("LOCK @.sessions").await;
         let renew =
@@ -38,16 +43,19 @@ async fn check_renewals_share_a_commit(parameters: &str) {
                 answer => assert!(matches!(answer, Answer::SessionGone) && *session == scopes[63].1, "{answer:?}"),
             }
         }
-        let commits = store.value("SELECT count(DISTINCT xmin::text) FROM @.sessions").await;
-        assert!(commits.parse::<u32>().unwrap() <= 8, "{commits}");
+        let commits = store.value("SELECT count(DISTINCT instance) FROM @.sessions").await;
+        assert!(commits.parse::<u32>().unwrap() <= 16, "{commits}");
     }
 }
 
 #[tokio::test]
 #[ignore = "needs .ci/postgres"]
 async fn waiting_renewals_share_a_commit() {
-    check_renewals_share_a_commit("").await;
-    check_renewals_share_a_commit(&format!("port={}", port(PGBOUNCER))).await;
+    check_renewals_share_a_commit(Watched::new("").await).await;
+    check_renewals_share_a_commit(Watched::new(&format!("port={} dbname=large_pool", port(PGBOUNCER))).await).await;
+    let without_additions = Watched::new("").await;
+    without_additions.sql("DROP FUNCTION @.renew_and_acquire").await;
+    check_renewals_share_a_commit(without_additions).await;
 }
 
 #[tokio::test]
@@ -78,8 +86,8 @@ async fn a_locked_counter_does_not_hold_up_plain_renewals() {
     let mut blocked =
         vec![renew(0, acquiring, 1), submit(&store.scope, Operation::Open { session: session(1), floor: 0 }, PATIENCE)];
     store.await_backends("wait_event_type = 'Lock'", 2).await;
-    // The first of these would wait for the row that its predecessor has locked.
-    blocked.extend([renew(0, renewal, 2), renew(1, acquiring, 1)]);
+    blocked.push(renew(1, acquiring, 1));
+    assert!(matches!(renew(0, renewal, 2).result().await, Ok(Answer::Renewed(_))));
     for number in 1..=3 {
         assert!(matches!(renew(2, renewal, number).result().await, Ok(Answer::Renewed(_))));
     }

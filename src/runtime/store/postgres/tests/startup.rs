@@ -1,4 +1,4 @@
-//! A store that is opened while its database is down.
+//! A store that is opened while its database is down, and the warnings when it connects.
 
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -41,4 +41,28 @@ fn a_lazy_store_reports_wrong_settings_at_once() {
 async fn a_lazy_sqlite_store_opens_at_once() {
     assert_ne!(Store::builder("sqlite::memory:").connect_lazy().unwrap().setup().id, ID_UNKNOWN);
     assert!(Store::builder("sqlite:/missing/store.db").connect_lazy().is_err());
+}
+
+/// Method: a subscriber is global, so the test runs itself again in a process of its own.
+#[tokio::test]
+#[ignore = "needs .ci/postgres"]
+async fn weaknesses_of_a_connection_are_logged_once() {
+    const MARKER: &str = "HAULOUT_TEST_LOGS";
+    if variable(MARKER).is_none() {
+        let mut command = std::process::Command::new(std::env::current_exe().unwrap());
+        command.args(["weaknesses_of_a_connection", "--ignored", "--nocapture"]).env(MARKER, "1");
+        let log = String::from_utf8(command.output().unwrap().stdout).unwrap();
+        for text in ["so the connection is not encrypted", "in the schema public", "hides warnings", "1 passed"] {
+            assert_eq!(log.matches(text).count(), 1, "{text} in {log}");
+        }
+        return;
+    }
+    tracing_subscriber::fmt().init();
+    let name = unique_name();
+    admin().await.batch_execute(&format!("CREATE DATABASE {name}")).await.unwrap();
+    admin().await.batch_execute(&format!("ALTER DATABASE {name} SET client_min_messages = error")).await.unwrap();
+    let pooled = format!("dbname={name} port={}", port(PGBOUNCER));
+    for parameters in ["", "sslrootcert=DIR/other.crt", &format!("dbname={name} schema=public"), &pooled] {
+        Scope::of(&Store::connect(with(parameters)).await.unwrap(), "shop", "bank").snapshot().await;
+    }
 }
