@@ -88,6 +88,7 @@ step_released_api() {
 }
 
 step_mixed_versions() {
+  need sqlite3 sqlite3 || fail "the version of the store is read by sqlite3 (as root: apt-get install sqlite3)"
   tests/released/run.sh cluster
 }
 

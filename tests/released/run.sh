@@ -7,7 +7,7 @@
 #   run.sh types             cargo-semver-checks finds no breaking change since any release, where it is installed
 #   run.sh cluster           nodes of each release form one cluster with today's
 #   run.sh bench [REVISION]  builds the benchmark `cluster` of a release (a version or a commit; default: the first) and prints its path
-# Needs cargo, bash, coreutils, and git with the history.
+# Needs cargo, bash, coreutils, git with the history, sqlite3, and what .ci/postgres needs.
 set -euo pipefail
 # Before `cd`, since it may be relative.
 if [[ -n ${CARGO_TARGET_DIR-} && $CARGO_TARGET_DIR != /* ]]; then CARGO_TARGET_DIR=$PWD/$CARGO_TARGET_DIR; fi
@@ -18,6 +18,8 @@ work=$CARGO_TARGET_DIR/released
 here=(--manifest-path tests/released/Cargo.toml)
 # The packages whose sources are in this folder.
 own=(--package released-interface --package released-simulator --package mixed-cluster)
+# The manifest of `mixed-cluster` can't name these features, because releases before 0.1.2 lack them.
+with_store=--features=haulout/postgres,haulout/sqlite
 # Unoptimised, since the nodes mostly wait, but without debug assertions, as users run them.
 as_released=(--config profile.dev.package.haulout.debug-assertions=false)
 
@@ -36,12 +38,12 @@ main() {
 }
 
 program() {
-  cargo test "${here[@]}" --workspace --exclude mixed-cluster
+  .ci/postgres cargo test "${here[@]}" --workspace --exclude mixed-cluster
 }
 
 lint() {
-  cargo fmt "${here[@]}" "${own[@]}" --check
-  cargo clippy "${here[@]}" "${own[@]}" --all-targets --all-features -- -D warnings
+  cargo fmt "${here[@]}" "${own[@]}" --package released-operator --check
+  cargo clippy "${here[@]}" "${own[@]}" --package released-operator --all-targets --all-features -- -D warnings
 }
 
 baseline() {
@@ -49,9 +51,10 @@ baseline() {
 }
 
 baseline_of() {
-  local version=$1 tree=$2
+  local version=$1 tree=$2 packages=("${own[@]}")
+  if has_store "$version"; then packages+=(--package released-operator); fi
   echo "the program for $version against $version:"
-  cargo check --manifest-path "$tree/tests/released/Cargo.toml" "${own[@]}" --all-targets \
+  cargo check --manifest-path "$tree/tests/released/Cargo.toml" "${packages[@]}" --all-targets \
     --no-default-features --features "$(feature "$version")"
 }
 
@@ -65,27 +68,31 @@ types() {
 
 # The tool leaves out the hidden module `proto`, and Cargo.toml disables one of its rules.
 types_of() {
-  local version=$1 tree=$2
+  local version=$1 tree=$2 features=runtime,metrics,doctor
+  if has_store "$version"; then features+=,metrics-0-25,postgres,sqlite; fi
   echo "today's types against $version:"
   cargo semver-checks --package haulout --baseline-root "$tree" --release-type minor \
-    --only-explicit-features --features runtime,metrics,doctor
+    --only-explicit-features --features "$features"
 }
 
 cluster() {
-  # The manifest can't name `sqlite`, because the releases have no such feature.
-  local features=--features=unreleased,haulout/sqlite
-  cargo test "${as_released[@]}" "${here[@]}" --package mixed-cluster "$features"
-  build_services "$PWD" today "$features"
+  cargo test "${as_released[@]}" "${here[@]}" --package mixed-cluster "$with_store"
+  build_services "$PWD" today "$with_store"
   for_each_release cluster_with
 }
 
 cluster_with() {
   local version=$1 tree=$2
-  local released=$work/bin/$version today=$work/bin/today
-  build_services "$tree" "$version" --no-default-features --features "$(feature "$version")"
+  local released=$work/bin/$version today=$work/bin/today features=(--no-default-features --features "$(feature "$version")")
+  if has_store "$version"; then features+=("$with_store"); fi
+  build_services "$tree" "$version" "${features[@]}"
   echo "$version beside today's tree:"
   "$today/mixed-cluster" "$released/service" "$today/service" "$today/next"
-  "$today/mixed-cluster" --store "$released/service" "$today/stored"
+  if has_store "$version"; then
+    .ci/postgres "$today/mixed-cluster" --saves "$released/savers" "$today/savers"
+  else
+    "$today/mixed-cluster" --store "$released/service" "$today/stored"
+  fi
   # 0.1.0 has neither calls nor state transfer.
   if [[ $version != 0.1.0 ]]; then "$today/mixed-cluster" --calls "$released/counters" "$today/counters"; fi
 }
@@ -95,9 +102,10 @@ build_services() {
   local tree=$1 name=$2 programs
   shift 2
   case $name in
-    today) programs=(service counters next stored mixed-cluster) ;;
+    today) programs=(service counters next stored savers mixed-cluster) ;;
     0.1.0) programs=(service) ;;
-    *) programs=(service counters) ;;
+    0.1.1) programs=(service counters) ;;
+    *) programs=(service counters savers) ;;
   esac
   cargo build "${as_released[@]}" --manifest-path "$tree/tests/released/Cargo.toml" --package mixed-cluster \
     "${programs[@]/#/--bin=}" "$@"
@@ -124,6 +132,11 @@ bench() {
 # The cargo feature that enables the code for a release: v0_1_1 for 0.1.1.
 feature() {
   echo "v${1//./_}"
+}
+
+# Whether a release has the store, the console and the program `haulout`.
+has_store() {
+  [[ $1 != 0.1.[01] ]]
 }
 
 # Calls a function with the version and the tree of each release that the history has.
@@ -167,6 +180,12 @@ lay_out() {
   mkdir "$tree/tests/released"
   # Only the sources. Their times are kept, so that only what has changed is compiled again.
   cp -a tests/released/{Cargo.toml,clippy.toml,cluster,interface,programs,simulator} "$tree/tests/released/"
+  if [[ -d $tree/console ]]; then
+    cp -a tests/released/operator "$tree/tests/released/"
+  else
+    # That package and its dependencies need 0.1.2.
+    sed 's/"operator", //; /^postgres-protocol\./d; /^sha2\./d' tests/released/Cargo.toml >"$tree/tests/released/Cargo.toml"
+  fi
   cp "$tree/Cargo.lock" "$tree/tests/released/"
 }
 

@@ -12,9 +12,10 @@ async fn follow(cluster: &Cluster, line: &str) -> Printed {
 }
 
 pub(crate) async fn find_out_why_a_child_is_unplaced(cluster: &Cluster) {
+    let member = concat!("node-b up 1.4.0 ", env!("CARGO_PKG_VERSION"));
     follow(cluster, "haulout status")
         .await
-        .expect(0, &["Nothing needs attention", "30 running", "node-b up 1.4.0 0.1.2", "Store: works"]);
+        .expect(0, &["Nothing needs attention", "30 running", member, "Store: works"]);
     cluster
         .run(r#"haulout start report job '{"target": "x"}' --label zone=north"#)
         .await

@@ -25,9 +25,14 @@ pub(crate) fn play(cluster: &mut Cluster) -> Result<(), String> {
     let ledger = Ledger::create(&cluster.journal.path().with_file_name("ledger"))?;
     let mut story = Story { cluster, ledger, clients: Vec::new() };
     story.form()?;
-    story.use_new_features_through_a_released_node()?;
-    story.replace(NAMES[0], Todays)?;
-    story.use_new_features_beside_released_nodes()?;
+    if story.cluster.ask(NAMES[0], "has-streams")? == "true" {
+        story.replace(NAMES[0], Todays)?;
+        story.subscribe_across_revisions()?;
+    } else {
+        story.use_new_features_through_a_released_node()?;
+        story.replace(NAMES[0], Todays)?;
+        story.use_new_features_beside_released_nodes()?;
+    }
     NAMES[1..].iter().try_for_each(|name| story.replace(name, Todays))?;
     NAMES.iter().try_for_each(|name| story.replace(name, Released))?;
     story.audit()
@@ -55,6 +60,23 @@ impl Story<'_> {
         }
         NAMES.iter().try_for_each(|name| self.load(name))?;
         self.settle("nodes and clients call them")
+    }
+
+    /// Only the first node is of today's revision.
+    fn subscribe_across_revisions(&mut self) -> Result<(), String> {
+        let journal = &self.cluster.journal;
+        let first_on = |name: &str| ids().find(|id| journal.running(id).iter().any(|run| run.node == name));
+        let one_on_each: Vec<_> = NAMES.into_iter().filter_map(first_on).collect();
+        for request in one_on_each.iter().flat_map(|id| [format!("subscribe {id}"), format!("demand {id}")]) {
+            NAMES[..2].iter().try_for_each(|name| self.cluster.ask_for(name, &request, "read"))?;
+            // Both requests answer `read` or `unsupported`.
+            for client in &mut self.clients {
+                if client.call(&request)? != "read" {
+                    return Err(format!("{request:?} is not supported for {client}"));
+                }
+            }
+        }
+        self.settle("nodes and clients of both revisions have subscribed")
     }
 
     fn use_new_features_through_a_released_node(&mut self) -> Result<(), String> {

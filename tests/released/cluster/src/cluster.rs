@@ -53,6 +53,8 @@ pub(crate) struct Cluster {
     seeds: usize,
     /// The start-up children of the nodes that start from now on.
     pub(crate) startup: String,
+    /// The URL that nodes get in `HAULOUT_STORE`.
+    pub(crate) store: String,
     nodes: Vec<Process>,
     /// The paused processes.
     paused: Vec<Process>,
@@ -85,6 +87,7 @@ impl Cluster {
             addrs,
             seeds,
             startup,
+            store: String::new(),
             nodes,
             paused,
             started: 0,
@@ -102,6 +105,7 @@ impl Cluster {
         fs::write(&config, self.config(name)?).map_err(|error| format!("can't write {}: {error}", config.display()))?;
         let node = Process::start(&self.builds, revision, name, log, |command: &mut Command| {
             command.arg(config).arg(self.journal.path()).arg(zone).arg(&self.startup).env(KEY_VARIABLE, KEY);
+            command.env("HAULOUT_STORE", &self.store);
         })?;
         self.nodes.push(node);
         Ok(())

@@ -14,18 +14,23 @@ use std::fs::{self, File};
 use std::io::Read;
 use std::path::Path;
 
-pub(crate) struct Ledger {
+/// Checks the lines of a ledger.
+pub(crate) trait Checker: Default {
+    fn record(&mut self, line: &str) -> Result<(), String>;
+}
+
+pub(crate) struct Ledger<C = Calls> {
     file: File,
     /// The beginning of a line whose end has not been read yet.
     partial: String,
-    pub(crate) calls: Calls,
+    pub(crate) calls: C,
 }
 
-impl Ledger {
+impl<C: Checker> Ledger<C> {
     pub(crate) fn create(path: &Path) -> Result<Self, String> {
         let file = fs::write(path, "").and_then(|()| File::open(path));
         let file = file.map_err(|error| format!("can't create {}: {error}", path.display()))?;
-        Ok(Ledger { file, partial: String::new(), calls: Calls::default() })
+        Ok(Ledger { file, partial: String::new(), calls: C::default() })
     }
 
     /// Checks the lines that were added since the last read.
@@ -67,6 +72,20 @@ impl Calls {
         self.reached.get(&pid).map_or(0, BTreeSet::len)
     }
 
+    fn apply(&mut self, id: &str, token: &str, value: u64, node: &str) -> Result<(), String> {
+        if self.applied.insert(token.into(), (id.into(), value)).is_some() {
+            return Err(format!("call {token} was applied twice, the second time by {id} on {node}"));
+        }
+        let (before, earlier) = self.values.insert(id.into(), (value, node.into())).unwrap_or((0, node.into()));
+        if value != before + 1 {
+            return Err(format!("{id} lost its state: it counted {before} on {earlier}, and then {value} on {node}"));
+        }
+        self.moves += usize::from(earlier != node);
+        Ok(())
+    }
+}
+
+impl Checker for Calls {
     fn record(&mut self, line: &str) -> Result<(), String> {
         let malformed = || format!("the ledger has a line {line:?}");
         let number = |text: &str| text.parse::<u64>().map_err(|_| malformed());
@@ -84,18 +103,6 @@ impl Calls {
             ["disconnected" | "failed", ..] => return Err(format!("a call did not succeed: {line}")),
             _ => return Err(malformed()),
         }
-        Ok(())
-    }
-
-    fn apply(&mut self, id: &str, token: &str, value: u64, node: &str) -> Result<(), String> {
-        if self.applied.insert(token.into(), (id.into(), value)).is_some() {
-            return Err(format!("call {token} was applied twice, the second time by {id} on {node}"));
-        }
-        let (before, earlier) = self.values.insert(id.into(), (value, node.into())).unwrap_or((0, node.into()));
-        if value != before + 1 {
-            return Err(format!("{id} lost its state: it counted {before} on {earlier}, and then {value} on {node}"));
-        }
-        self.moves += usize::from(earlier != node);
         Ok(())
     }
 }

@@ -6,14 +6,19 @@
 //!
 //! `mixed-cluster --calls RELEASED TODAYS` takes two builds of `counters`, and upgrades and rolls back a cluster under load.
 //! `mixed-cluster --store RELEASED STORED` takes a released `service` and `stored`, and adds a store to a running cluster.
+//! `mixed-cluster --saves RELEASED TODAYS` takes two builds of `savers`, and upgrades and rolls back a cluster with a store under saves:
+//! on SQLite, and on the PostgreSQL server that `.ci/postgres` starts.
 
 mod addresses;
 mod calls;
 mod cluster;
+mod database;
 mod deployment;
 mod journal;
 mod ledger;
 mod process;
+mod saves;
+mod saves_ledger;
 mod store;
 mod story;
 
@@ -23,6 +28,7 @@ use std::time::Instant;
 use std::{env, fs};
 
 use cluster::{Cluster, Protection};
+use database::Database;
 use process::Builds;
 
 fn main() -> ExitCode {
@@ -31,6 +37,7 @@ fn main() -> ExitCode {
     let played = match &arguments[..] {
         [flag, released, todays] if flag.as_os_str() == "--calls" => play_calls(released, todays, &dir),
         [flag, released, stored] if flag.as_os_str() == "--store" => play_store(released, stored, &dir),
+        [flag, released, todays] if flag.as_os_str() == "--saves" => play_saves(released, todays, &dir),
         [released, todays, next] => {
             play(&Builds { released: released.clone(), todays: todays.clone(), next: next.clone() }, &dir)
         }
@@ -38,6 +45,7 @@ fn main() -> ExitCode {
             eprintln!("usage: mixed-cluster RELEASED TODAYS NEXT      two builds of `service` and one of `next`");
             eprintln!("       mixed-cluster --calls RELEASED TODAYS   two builds of `counters`");
             eprintln!("       mixed-cluster --store RELEASED STORED   a released build of `service`, and `stored`");
+            eprintln!("       mixed-cluster --saves RELEASED TODAYS   two builds of `savers`, under .ci/postgres");
             return ExitCode::from(2);
         }
     };
@@ -88,6 +96,18 @@ fn play_store(released: &Path, stored: &Path, dir: &Path) -> Result<(), String> 
     let builds = Builds { released: released.into(), todays: stored.into(), next: stored.into() };
     let (dir, names) = (made(dir.join("store"))?, &store::NAMES);
     store::play(&mut Cluster::new(builds, dir, Protection::Keyring, Instant::now(), names, names.len())?)?;
+    println!("all steps passed");
+    Ok(())
+}
+
+fn play_saves(released: &Path, todays: &Path, dir: &Path) -> Result<(), String> {
+    let builds = Builds { released: released.into(), todays: todays.into(), next: todays.into() };
+    for database in [Database::Sqlite(dir.join("store.db")), Database::postgres()?] {
+        println!("a rolling upgrade and a rollback under saves, on {database}");
+        let (dir, names) = (made(dir.join(database.to_string()))?, &saves::NAMES);
+        let mut cluster = Cluster::new(builds.clone(), dir, Protection::Keyring, Instant::now(), names, names.len())?;
+        saves::play(&mut cluster, &database)?;
+    }
     println!("all steps passed");
     Ok(())
 }

@@ -31,6 +31,11 @@ pub(crate) trait Version {
     /// Starts a child and waits until it runs, unless it ends by itself. Returns whether it is new.
     async fn start(supervisor: &Supervisor, spec: ChildSpec, running: Option<Duration>) -> Result<bool, BoxError>;
 
+    /// Whether a child is in the journal and in listings. One that comes and goes by itself is in neither.
+    fn is_listed(_id: &str) -> bool {
+        true
+    }
+
     /// Answers a request that only this service knows.
     async fn serve(_supervisor: &Supervisor, _words: &[&str]) -> Result<String, BoxError> {
         Err("no such request".into())
@@ -134,9 +139,11 @@ async fn serve<V: Version>(supervisor: &Supervisor, request: &str) -> Result<Str
         ["where", id] => Ok(supervisor.wait_until_running(id, RUNNING_TIMEOUT).await?.node.to_string()),
         ["list"] => {
             let children = supervisor.which_children(Which::Global).await?;
-            let listed = children.iter().map(|child| match (&child.node, &child.state) {
-                (Some(node), state) => format!("{}:{node}:{state}", child.id),
-                (None, state) => format!("{}:nowhere:{state}", child.id),
+            let listed = children.iter().filter(|child| V::is_listed(&child.id.to_string())).map(|child| {
+                match (&child.node, &child.state) {
+                    (Some(node), state) => format!("{}:{node}:{state}", child.id),
+                    (None, state) => format!("{}:nowhere:{state}", child.id),
+                }
             });
             Ok(listed.collect::<Vec<_>>().join(";"))
         }

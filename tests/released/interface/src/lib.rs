@@ -21,3 +21,5 @@ mod service;
 mod traits;
 #[cfg(feature = "v0_1_1")]
 mod v0_1_1;
+#[cfg(feature = "v0_1_2")]
+mod v0_1_2;

@@ -4,6 +4,8 @@
 
 #[cfg(feature = "v0_1_1")]
 mod v0_1_1;
+#[cfg(feature = "v0_1_2")]
+mod v0_1_2;
 
 use std::time::Duration;
 

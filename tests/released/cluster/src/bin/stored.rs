@@ -1,4 +1,4 @@
-//! The service with an SQLite store beside its journal, built only against the current tree. Children named `exclusive-*` are exclusive.
+//! The service with an SQLite store beside its journal. Children named `exclusive-*` are exclusive.
 
 #[path = "../serving.rs"]
 mod serving;

@@ -11,7 +11,7 @@ use haulout::{
 use super::fixture::account;
 
 #[track_caller]
-fn assert_distinct<E: Error + Send + Sync + 'static>(errors: &[E]) {
+pub(crate) fn assert_distinct<E: Error + Send + Sync + 'static>(errors: &[E]) {
     let messages: BTreeSet<String> = errors.iter().map(E::to_string).filter(|message| !message.is_empty()).collect();
     assert_eq!(messages.len(), errors.len(), "{messages:?}");
 }

@@ -74,7 +74,7 @@ pub(super) fn account(id: &str, balance: u64) -> ChildSpec {
 }
 
 /// The configuration of a node that joins through `seed`, or forms a cluster of its own.
-pub(super) fn config(name: &str, seed: Option<&Node>) -> Config {
+pub(crate) fn config(name: &str, seed: Option<&Node>) -> Config {
     let seeds = seed.iter().map(|seed| seed.addr().to_string()).collect();
     Config {
         name: Some(name.into()),
@@ -84,7 +84,7 @@ pub(super) fn config(name: &str, seed: Option<&Node>) -> Config {
     }
 }
 
-pub(super) async fn node(name: &str, seed: Option<&Node>) -> Node {
+pub(crate) async fn node(name: &str, seed: Option<&Node>) -> Node {
     Node::builder(config(name, seed)).start().await.unwrap()
 }
 
@@ -97,6 +97,6 @@ pub(super) async fn bank(name: &str) -> Supervisor {
 }
 
 /// Awaits a future, and panics if that takes longer than [`LONG`].
-pub(super) async fn soon<T>(future: impl IntoFuture<Output = T>) -> T {
+pub(crate) async fn soon<T>(future: impl IntoFuture<Output = T>) -> T {
     tokio::time::timeout(LONG, future).await.expect("it resolves in time")
 }

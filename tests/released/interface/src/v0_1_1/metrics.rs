@@ -24,6 +24,7 @@ macro_rules! numbered {
         }),*]
     }};
 }
+pub(crate) use numbered;
 
 #[test]
 fn every_new_field_is_listed_under_its_name() {

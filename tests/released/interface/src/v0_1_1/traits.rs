@@ -23,6 +23,7 @@ macro_rules! implement {
         };
     };
 }
+pub(crate) use implement;
 
 implement!([Debug + Send + 'static] CallChild<Deposit>, CallEach<Deposit>, CallEach<Deposit, ClientError>, ChildWatch);
 implement!([Debug + Send + Sync + 'static] Apply, Inbox, Received, Replies<Deposit>, ReplyTo<Deposit>, ReplyTo<()>);

@@ -14,9 +14,7 @@ use crate::ledger;
 
 /// Much longer than a move takes, even on a busy machine.
 pub(crate) const CALL_TIMEOUT: Duration = Duration::from_secs(20);
-/// Each task has one call in flight. There are several, so that the load continues while some wait for a child that moves.
-const TASKS: usize = 15;
-/// With `TASKS`, at most 300 calls a second from each process. Unoptimised nodes on two cores keep up with that.
+/// The pace of each task.
 const CALL_INTERVAL: Duration = Duration::from_millis(50);
 /// Ends the load after ten minutes if nobody stops it.
 const CALLS_PER_TASK_MAX: usize = 12_000;
@@ -25,9 +23,10 @@ static IS_STOPPING: AtomicBool = AtomicBool::new(false);
 static CALLS: AtomicU64 = AtomicU64::new(0);
 static RUNNING: Mutex<Vec<JoinHandle<()>>> = Mutex::new(Vec::new());
 
-pub(crate) fn start(counters: Vec<ChildRef>) {
+/// Each task has one call in flight. With several, the load continues while some wait for a child that moves.
+pub(crate) fn start(counters: Vec<ChildRef>, tasks: usize) {
     IS_STOPPING.store(false, Ordering::Relaxed);
-    let shares = counters.chunks(counters.len().div_ceil(TASKS).max(1));
+    let shares = counters.chunks(counters.len().div_ceil(tasks).max(1));
     RUNNING.lock().expect("no holder panics").extend(shares.map(|share| tokio::spawn(call_in_turn(share.to_vec()))));
 }
 

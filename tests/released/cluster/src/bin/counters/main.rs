@@ -7,14 +7,15 @@
 //! | `load COUNT` | starts calling `counter-0` to `counter-{COUNT - 1}` |
 //! | `unload` | stops that, and waits for the calls in flight |
 //! | `read ID` | returns the value of a counter |
+//! | `has-streams` | returns whether it was built for 0.1.2 or later |
 
 mod counter;
 mod ledger;
 mod load;
 #[path = "../../serving.rs"]
 mod serving;
-#[cfg(feature = "unreleased")]
-mod unreleased;
+#[cfg(feature = "v0_1_2")]
+mod v0_1_2;
 
 use std::time::Duration;
 
@@ -22,6 +23,9 @@ use counter::{Counter, Read};
 use haulout::{BoxError, ChildRef, ChildSpec, Client, ScopeBuilder, Started, Supervisor};
 use serving::Version;
 use tokio::io::{AsyncBufReadExt, BufReader};
+
+/// The calls in flight. They make at most 300 calls a second from each process, which unoptimised nodes on two cores keep up with.
+const TASKS: usize = 15;
 
 impl Version for Counter {
     const NAME: &'static str = "1";
@@ -39,8 +43,8 @@ impl Version for Counter {
     }
 
     async fn serve(supervisor: &Supervisor, words: &[&str]) -> Result<String, BoxError> {
-        #[cfg(feature = "unreleased")]
-        if let Some(answer) = unreleased::serve(|spec| supervisor.on_demand(spec), words).await {
+        #[cfg(feature = "v0_1_2")]
+        if let Some(answer) = v0_1_2::serve(|spec| supervisor.on_demand(spec), words).await {
             return answer;
         }
         serve(|id| supervisor.child(id), words).await
@@ -49,7 +53,10 @@ impl Version for Counter {
 
 async fn serve(child: impl Fn(&str) -> ChildRef, words: &[&str]) -> Result<String, BoxError> {
     match words {
-        ["load", count] => load::start((0..count.parse()?).map(|n: usize| child(&format!("counter-{n}"))).collect()),
+        ["load", count] => {
+            load::start((0..count.parse()?).map(|n: usize| child(&format!("counter-{n}"))).collect(), TASKS)
+        }
+        ["has-streams"] => return Ok(cfg!(feature = "v0_1_2").to_string()),
         ["unload"] => load::stop().await?,
         ["read", id] => return Ok(child(id).call(Read).within(load::CALL_TIMEOUT).await?.to_string()),
         _ => return Err("no such request".into()),
@@ -65,8 +72,8 @@ async fn run_client(config: &str) -> Result<(), BoxError> {
     let mut requests = BufReader::new(tokio::io::stdin()).lines();
     while let Some(request) = requests.next_line().await? {
         let words: Vec<_> = request.split(' ').collect();
-        #[cfg(feature = "unreleased")]
-        if let Some(answer) = unreleased::serve(|spec| client.on_demand(spec), &words).await {
+        #[cfg(feature = "v0_1_2")]
+        if let Some(answer) = v0_1_2::serve(|spec| client.on_demand(spec), &words).await {
             serving::answer(answer);
             continue;
         }

@@ -1,4 +1,4 @@
-//! Requests that use what no release has.
+//! Requests that need 0.1.2.
 //!
 //! | request | effect |
 //! |---|---|
