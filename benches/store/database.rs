@@ -1,5 +1,6 @@
 //! The benchmark's schema, the stores in it, and the bare statements that results are compared with. No connection uses TLS.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use haulout::{BoxError, Store};
@@ -11,12 +12,13 @@ use tokio_postgres::{Client, Config, NoTls};
 /// The size of each saved state, and of the value that a bare `UPDATE` writes.
 pub(crate) const STATE_BYTES: usize = 1_000;
 
+#[derive(Clone)]
 pub(crate) struct Database {
     login: Config,
     pub(crate) server: (String, u16),
     /// It is also the `application_name` of the stores' connections.
     schema: String,
-    client: Client,
+    client: Arc<Client>,
 }
 
 impl Database {
@@ -28,7 +30,12 @@ impl Database {
         socket.set_nodelay(true)?;
         let (client, connection) = login.connect_raw(socket, NoTls).await?;
         tokio::spawn(connection);
-        Ok(Database { login, server, schema: format!("haulout_bench_{}", std::process::id()), client })
+        Ok(Database { login, server, schema: format!("haulout_bench_{}", std::process::id()), client: client.into() })
+    }
+
+    /// Returns the same database with another schema, which is not created yet.
+    pub(crate) fn with_schema(&self, number: usize) -> Database {
+        Database { schema: format!("{}_{number}", self.schema), ..self.clone() }
     }
 
     pub(crate) async fn create_schema(&self) -> Result<(), BoxError> {
@@ -40,6 +47,30 @@ impl Database {
              CREATE TABLE {schema}.inserted (id bigserial PRIMARY KEY, spec bytea)"
         );
         Ok(self.client.batch_execute(&tables).await?)
+    }
+
+    /// Makes each transaction that writes to the schema sleep once, as it commits.
+    ///
+    /// A deferred trigger runs after the last statement and before any lock is released, like the wait for a disk or a standby. A delay
+    /// in the network would fall outside the locks, because each of haulout's transactions is a single statement.
+    pub(crate) async fn delay_commits(&self, delay: Duration) -> Result<(), BoxError> {
+        let (schema, seconds) = (&self.schema, delay.as_secs_f64());
+        let mut sql = format!(
+            "CREATE FUNCTION {schema}.delay_commit() RETURNS trigger LANGUAGE plpgsql
+             AS $$ BEGIN PERFORM pg_sleep({seconds}); RETURN NULL; END $$;"
+        );
+        for table in self.client.query("SELECT tablename::text FROM pg_tables WHERE schemaname = $1", &[schema]).await?
+        {
+            // The condition holds only for the first row that a transaction writes.
+            sql += &format!(
+                "CREATE CONSTRAINT TRIGGER delay_commit AFTER INSERT OR UPDATE OR DELETE ON {schema}.{} INITIALLY DEFERRED FOR EACH ROW
+                 WHEN (CASE current_setting('bench.delayed', true) WHEN 'yes' THEN false
+                       ELSE set_config('bench.delayed', 'yes', true) = 'yes' END)
+                 EXECUTE FUNCTION {schema}.delay_commit();",
+                table.get::<_, &str>(0)
+            );
+        }
+        Ok(self.client.batch_execute(&sql).await?)
     }
 
     pub(crate) async fn drop_schema(&self) -> Result<(), BoxError> {

@@ -13,7 +13,7 @@ use crate::table::{Row, median};
 /// The first calls and the bare statements of a pass.
 const CALLS: usize = 300;
 
-async fn echo(ctx: ChildContext, loads: Bytes) -> Result<(), BoxError> {
+pub(crate) async fn echo(ctx: ChildContext, loads: Bytes) -> Result<(), BoxError> {
     if !loads.is_empty() {
         ctx.load::<Bytes>().await?;
     }

@@ -3,6 +3,7 @@
 //! Each result is measured beside a bare statement on the same server, or beside the same work without a store. The two take turns, so that
 //! other load on the machine affects them equally.
 
+mod counter;
 mod database;
 mod first_calls;
 mod idle;
@@ -48,6 +49,7 @@ enum Part {
     Start,
     Apply,
     FirstCall,
+    Counter,
     Move,
     Failover,
     Idle,
@@ -61,6 +63,7 @@ async fn measure(part: Part, database: &Database, options: &Options) -> Result<V
         Part::Start => starts::one(database, passes).await,
         Part::Apply => starts::apply(database, passes, options.children).await,
         Part::FirstCall => first_calls::with_load(database, passes).await,
+        Part::Counter => counter::with_slow_commits(database, passes).await,
         Part::Move => moves::planned(database, passes).await,
         Part::Failover => moves::failover(database, passes).await,
         Part::Idle => idle::statements(database, options.children).await,
