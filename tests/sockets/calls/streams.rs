@@ -1,9 +1,14 @@
 //! Streaming replies, to the child's own node, to another one and to a client.
 
-use haulout::{ChildRef, InDoubt, SendItemError, StreamError, StreamSender, Subscription, Undelivered};
+use std::pin::pin;
+use std::task::{Context, Poll, Waker};
 
+use haulout::{ChildRef, Client, Config, InDoubt, SendItemError, StreamError, StreamSender, Subscription, Undelivered};
+use tokio::task::unconstrained;
+
+use crate::support::cluster::SCOPE;
 use crate::support::rooms::{Fail, Hold, LASTING, Post, Rooms, spec};
-use crate::support::{DEADLINE, soon};
+use crate::support::{DEADLINE, config, soon};
 
 /// Returns handles to one room from its own node, from another node and from a client.
 async fn handles(rooms: &Rooms) -> [ChildRef; 3] {
@@ -167,4 +172,78 @@ async fn calls_and_streams_mix() {
         rooms.next_held().await.1.stream().finish();
         assert_eq!(call.await.unwrap(), Err(InDoubt::Dropped.into()));
     }
+}
+
+/// The broadcast that `docs/streams.md` takes as its example.
+const SUBSCRIBERS: usize = 1_000;
+const ITEM_BYTES: usize = 50_000;
+
+async fn client_of_the_host(rooms: &Rooms) -> Client {
+    Client::connect(Config { seeds: vec![rooms.cluster[0].node.addr().to_string()], ..config() }, SCOPE).await.unwrap()
+}
+
+async fn open_many(rooms: &mut Rooms, handles: &[ChildRef]) -> (Vec<StreamSender<Hold>>, Vec<Subscription<Hold>>) {
+    let mut streams = Vec::new();
+    for room in handles.iter().cycle().take(SUBSCRIBERS) {
+        streams.push(open(rooms, room).await);
+    }
+    streams.into_iter().unzip()
+}
+
+/// Goal: the streams to another node and to its clients share 32 MiB for `try_send`, and a stream that is refused for that stays open.
+/// Method: the runtime has one thread, so nothing is transmitted during the broadcast.
+#[tokio::test]
+async fn try_send_shares_32_mib_among_the_subscribers_behind_one_node() {
+    let (mut rooms, item) = (Rooms::of(1, |scope| scope).await, "x".repeat(ITEM_BYTES));
+    let [local, behind_one_node @ ..] = handles(&rooms).await;
+    let (mut senders, mut subscriptions) = open_many(&mut rooms, &behind_one_node).await;
+    let (mut to_own_node, _subscription) = open(&mut rooms, &local).await;
+
+    let results: Vec<_> = senders.iter_mut().map(|sender| sender.try_send(&item)).collect();
+    let (sent, refused) = results.split_at(671);
+    assert!(sent.iter().all(Result::is_ok) && refused.iter().all(|result| *result == Err(SendItemError::Full)));
+    assert_eq!(to_own_node.try_send(&item), Ok(()));
+
+    for sender in &mut senders[sent.len()..] {
+        soon("there is room again", sender.send(&item)).await.unwrap();
+    }
+    for subscription in &mut subscriptions {
+        assert_eq!(soon("the item arrives", subscription.next()).await.unwrap().unwrap().len(), ITEM_BYTES);
+    }
+}
+
+/// Goal: `send` waits once 2 MiB are queued for a node. Method: as above, and each send is polled once.
+#[tokio::test]
+async fn send_shares_2_mib_among_the_subscribers_behind_one_node() {
+    let (mut rooms, item) = (Rooms::of(1, |scope| scope).await, "x".repeat(ITEM_BYTES));
+    let [_, behind_one_node @ ..] = handles(&rooms).await;
+    let (mut senders, _subscriptions) = open_many(&mut rooms, &behind_one_node).await;
+    let mut cx = Context::from_waker(Waker::noop());
+    // Without `unconstrained`, a send would also wait when the task has used up its budget.
+    let sends = senders.iter_mut().map(|sender| pin!(unconstrained(sender.send(&item))).poll(&mut cx));
+    assert_eq!(sends.filter(|polled| *polled == Poll::Ready(Ok(()))).count(), 42);
+}
+
+/// Goal: subscribers on the child's own node, and that node's clients, do not have the limit of 32 MiB. Method: as above.
+#[tokio::test]
+async fn a_broadcast_within_the_own_node_may_exceed_32_mib() {
+    let (mut rooms, item) = (Rooms::of(1, |scope| scope).await, "x".repeat(ITEM_BYTES));
+    let (host, client) = (&rooms.cluster[0], client_of_the_host(&rooms).await);
+    for room in [host.supervisor.on_demand(spec("room", LASTING)), client.on_demand(spec("room", LASTING))] {
+        let (mut senders, mut subscriptions) = open_many(&mut rooms, &[room]).await;
+        assert!(senders.iter_mut().all(|sender| sender.try_send(&item).is_ok()));
+        for subscription in &mut subscriptions {
+            assert_eq!(soon("the item arrives", subscription.next()).await.unwrap().unwrap().len(), ITEM_BYTES);
+        }
+    }
+}
+
+/// Goal: a node ends the streams of a client once 288 MiB of items are queued for it. Method: as above, with items of 1 MiB.
+#[tokio::test]
+async fn a_client_loses_its_streams_when_288_mib_are_queued_for_it() {
+    let (mut rooms, item) = (Rooms::of(1, |scope| scope).await, "x".repeat(1 << 20));
+    let client = client_of_the_host(&rooms).await;
+    let (mut senders, mut subscriptions) = open_many(&mut rooms, &[client.on_demand(spec("room", LASTING))]).await;
+    senders[..288].iter_mut().for_each(|sender| sender.try_send(&item).unwrap());
+    assert_eq!(rest(&mut subscriptions[0]).await.1, Some(StreamError::Lost));
 }
