@@ -152,8 +152,8 @@ impl Store {
 
     /// Returns the SQL that creates or migrates haulout's tables and functions in the PostgreSQL schema with this name.
     ///
-    /// An administrator runs it for a service that may not create tables. It is one statement, and is safe to run again. The default
-    /// schema is `haulout`.
+    /// An administrator runs it for a service that may not create tables. It is one statement, and is safe to run again, as is
+    /// needed when a release adds tables. The default schema is `haulout`.
     ///
     /// # Errors
     /// [`StoreError::Config`] unless the name is 1 to 63 lower-case letters, digits and underscores.

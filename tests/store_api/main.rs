@@ -5,4 +5,5 @@ mod durable;
 mod exclusive;
 mod on_demand;
 mod saved_state;
+mod stops;
 mod support;

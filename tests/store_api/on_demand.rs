@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use haulout::{BoxError, CallError, ChildContext, ChildSpec, Request};
+use haulout::{BoxError, CallError, ChildContext, ChildSpec, Client, Config, Request};
 use serde::{Deserialize, Serialize};
 
-use crate::support::{DEADLINE, Database, Member, config, until};
+use crate::support::{DEADLINE, Database, Member, SCOPE, config, until};
 
 #[derive(Serialize, Deserialize)]
 struct Add {}
@@ -66,4 +66,46 @@ async fn an_outage_postpones_idle_stops_and_fails_first_calls() {
     drop(outage);
     until("it has ended", async || member.ids().await.is_empty()).await;
     assert_eq!((add(&member, "a").await, add(&member, "b").await), (Ok(count + 2), Ok(1)));
+}
+
+#[tokio::test]
+async fn a_call_for_another_kind_reaches_neither_the_child_nor_its_state() {
+    let database = Database::new().await;
+    let member = member(&database).await;
+    let other = member.supervisor.on_demand(ChildSpec::raw("a", "puppet", "").unwrap());
+    let is_refused = async || {
+        let error = other.call(Add {}).within(DEADLINE).await.unwrap_err();
+        assert!(error.to_string().contains("counter") && !error.is_temporary(), "{error}");
+    };
+    assert_eq!(add(&member, "a").await, Ok(1));
+    is_refused().await;
+    until("it has ended", async || member.ids().await.is_empty()).await;
+    is_refused().await;
+    assert_eq!((member.ids().await, add(&member, "a").await), (Vec::new(), Ok(2)));
+}
+
+/// Goal: no last save brings a deleted state back. Method: children are deleted while they run, stop as idle, or have ended.
+#[tokio::test]
+async fn a_delete_removes_the_state_wherever_the_child_is() {
+    let database = Database::new().await;
+    let members = [member(&database).await, member(&database).await];
+    let seeds = vec![members[1].supervisor.node().addr().to_string()];
+    let client = Client::connect(Config { seeds, ..config() }, SCOPE).await.unwrap();
+    let delete = async |number: u64| {
+        let id = format!("child-{number}");
+        assert_eq!(add(&members[0], &id).await, Ok(1));
+        tokio::time::sleep(Duration::from_millis(2 * number)).await;
+        match number % 2 {
+            0 => members[0].supervisor.delete_child(id.as_str()).await.unwrap(),
+            _ => client.delete_child(id.as_str()).await.unwrap(),
+        }
+        assert_eq!(add(&members[1], &id).await, Ok(1), "{id}");
+    };
+    let delete_from = async |first| {
+        for number in first..first + 15 {
+            delete(number).await;
+        }
+    };
+    tokio::join!(delete_from(0), delete_from(15), delete_from(30));
+    members[0].supervisor.delete_child("never started").await.unwrap();
 }

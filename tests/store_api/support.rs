@@ -30,9 +30,17 @@ impl Database {
         url_in(&self.folder)
     }
 
+    pub(crate) fn path(&self) -> PathBuf {
+        self.folder.join("store.db")
+    }
+
     /// Makes every write wait until the returned connection is dropped.
     pub(crate) fn block_writes(&self) -> rusqlite::Connection {
-        let connection = rusqlite::Connection::open(self.folder.join("store.db")).unwrap();
+        Self::block_writes_to(&self.path())
+    }
+
+    pub(crate) fn block_writes_to(path: &Path) -> rusqlite::Connection {
+        let connection = rusqlite::Connection::open(path).unwrap();
         connection.busy_timeout(DEADLINE).unwrap();
         connection.execute_batch("BEGIN IMMEDIATE").unwrap();
         connection

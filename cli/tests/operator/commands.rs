@@ -65,6 +65,21 @@ async fn odd_text_is_shown_whole_and_stays_text() {
 }
 
 #[tokio::test]
+async fn a_delete_removes_a_child_with_its_state() {
+    let cluster = one_node().await;
+    for (id, is_running) in [("job-1", true), ("job-2", false)] {
+        cluster.run(&format!(r#"haulout call {id} count '{{"by": 1}}'"#)).await.expect(0, &[r#""total": 1"#]);
+        if !is_running {
+            cluster.run(&format!("haulout terminate {id}")).await.expect(0, &[]);
+        }
+        cluster.run(&format!("haulout state get {id}")).await.expect(0, &["total"]);
+        cluster.run(&format!("haulout delete {id}")).await.expect(0, &["deleted"]);
+        cluster.run(&format!("haulout describe {id}")).await.expect(3, &[]);
+        cluster.run(&format!("haulout state get {id}")).await.expect(3, &[]);
+    }
+}
+
+#[tokio::test]
 async fn a_closed_pipe_ends_the_program_quietly() {
     let cluster = one_node().await;
     for (line, code) in [

@@ -2,10 +2,11 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use tokio_postgres::Client;
 use tokio_postgres::error::SqlState;
-use tokio_postgres::types::Type;
+use tokio_postgres::types::{ToSql, Type};
+use tokio_postgres::{Client, Row};
 
+use super::connect::ON_PRIMARY;
 use super::errors::classify;
 use super::statement::get;
 use crate::error::StoreError;
@@ -96,7 +97,7 @@ async fn add(client: &Client, name: &str) -> Result<()> {
                    FROM unnest('{SELECT,INSERT,UPDATE,DELETE}'::text[]) r) AND bool_and(has_function_privilege(p.oid, 'EXECUTE')) \
                    FROM pg_catalog.pg_proc p JOIN pg_catalog.pg_namespace n ON n.oid = p.pronamespace \
                    WHERE n.nspname = $1 AND p.proname = ANY ($2)";
-    let rows = client.query_typed(may_use, &[(&name, Type::TEXT), (&&ADDED_FUNCTIONS[..], Type::TEXT_ARRAY)]).await;
+    let rows = select(client, may_use, &[(&name, Type::TEXT), (&&ADDED_FUNCTIONS[..], Type::TEXT_ARRAY)]).await;
     match rows.map_err(|error| classify(&error))?.first().map(|row| get(row, 0)).transpose()?.flatten() {
         Some(true) => Ok(()),
         Some(false) => Err(StoreError::Permission("for the table state_kinds or its functions".into())),
@@ -110,14 +111,14 @@ async fn has_additions(client: &Client, name: &str) -> Result<bool> {
         return Ok(false);
     }
     let sql = format!("SELECT FROM \"{name}\".schema_additions WHERE last_addition >= {}", schema::ADDITIONS);
-    Ok(!client.query_typed(&sql, &[]).await.map_err(|error| classify(&error))?.is_empty())
+    Ok(!select(client, &sql, &[]).await.map_err(|error| classify(&error))?.is_empty())
 }
 
 /// Asking before a table is read keeps errors out of the server's log.
 async fn has_table(client: &Client, name: &str, table: &str) -> Result<bool> {
     let exists = "SELECT FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace \
                   WHERE n.nspname = $1 AND c.relname = $2";
-    let rows = client.query_typed(exists, &[(&name, Type::TEXT), (&table, Type::TEXT)]).await;
+    let rows = select(client, exists, &[(&name, Type::TEXT), (&table, Type::TEXT)]).await;
     Ok(!rows.map_err(|error| classify(&error))?.is_empty())
 }
 
@@ -126,11 +127,20 @@ async fn read_store(client: &Client, name: &str) -> Result<Option<(i64, i64)>> {
     if !has_table(client, name, "store").await? {
         return Ok(None);
     }
-    let rows = client.query_typed(&format!("SELECT id, version::bigint FROM \"{name}\".store WHERE one"), &[]).await;
+    let rows = select(client, &format!("SELECT id, version::bigint FROM \"{name}\".store WHERE one"), &[]).await;
     let is_foreign = |error: &tokio_postgres::Error| error.code() == Some(&SqlState::UNDEFINED_COLUMN);
     let rows = rows.map_err(|error| if is_foreign(&error) { occupied() } else { classify(&error) })?;
     let row = rows.first().ok_or(StoreError::Replaced)?;
     Ok(Some((get(row, 0)?, get(row, 1)?)))
+}
+
+/// Reads from the primary, because a standby may not have the tables yet that were just created.
+async fn select(
+    client: &Client,
+    sql: &str,
+    arguments: &[(&(dyn ToSql + Sync), Type)],
+) -> std::result::Result<Vec<Row>, tokio_postgres::Error> {
+    client.query_typed(&format!("{ON_PRIMARY} {sql}"), arguments).await
 }
 
 fn occupied() -> StoreError {

@@ -7,6 +7,8 @@ use crate::proto::store::transactions::Result;
 use crate::proto::store::{Answer, Grant, Renewal, Renewed, Session};
 use crate::runtime::store::columns::{self, SessionColumns, ordered};
 
+pub(super) type Arguments<'a> = Vec<Box<dyn Parameter + Send + 'a>>;
+
 pub(super) async fn open(caller: &Caller<'_>, session: &Session, floor: u64) -> Result<Answer> {
     let (lease, instance) = (columns::lease_column(session.lease), columns::instance_column(session.instance));
     let (name, addr) = (session.name.as_bytes(), session.addr.to_string());
@@ -20,29 +22,47 @@ pub(super) async fn close(caller: &Caller<'_>, id: u64) -> Result<Answer> {
 }
 
 pub(super) async fn renew(caller: &Caller<'_>, renewal: &Renewal) -> Result<Answer> {
-    let Renewal { session, number, is_settled, floor, expire, release, acquire } = renewal;
-    let expired: (Vec<i64>, Vec<i64>) = expire.iter().map(|&(id, number)| (ordered(id), ordered(number))).unzip();
-    let (released, acquired) = (ids(release.iter()), ids(acquire.iter().map(|(key, _)| key)));
-    let (writers, serials) = dots(acquire.iter().map(|(_, version)| Some(*version)));
-    let own: [&dyn Parameter; 4] = [&ordered(*session), &ordered(*number), is_settled, &ordered(*floor)];
-    let changes: [&dyn Parameter; 6] = [&expired.0, &expired.1, &released, &acquired, &writers, &serials];
-    let arguments = [&own[..], &changes].concat();
+    let arguments = renewal_arguments(renewal);
+    let arguments = Vec::from_iter(arguments.iter().map(|it| &**it as &dyn Parameter));
     let plain = caller.call_one("renew_session", &arguments);
-    let result = if acquire.is_empty() {
+    let row = if renewal.acquire.is_empty() {
         plain.await?
     } else {
         caller.by_additions(caller.call_one("renew_and_acquire", &arguments), plain).await?
     };
-    let Some(previous) = get(&result, 3)? else { return Ok(Answer::SessionGone) };
+    renewed(&row, renewal)
+}
+
+/// Returns the arguments of a renewal that follow the common ones.
+pub(super) fn renewal_arguments(renewal: &Renewal) -> Arguments<'_> {
+    let Renewal { session, number, is_settled, floor, expire, release, acquire } = renewal;
+    let expired: (Vec<i64>, Vec<i64>) = expire.iter().map(|&(id, number)| (ordered(id), ordered(number))).unzip();
+    let (writers, serials) = dots(acquire.iter().map(|(_, version)| Some(*version)));
+    vec![
+        Box::new(ordered(*session)),
+        Box::new(ordered(*number)),
+        Box::new(*is_settled),
+        Box::new(ordered(*floor)),
+        Box::new(expired.0),
+        Box::new(expired.1),
+        Box::new(ids(release.iter())),
+        Box::new(ids(acquire.iter().map(|(key, _)| key))),
+        Box::new(writers),
+        Box::new(serials),
+    ]
+}
+
+pub(super) fn renewed(row: &Row, Renewal { number, release, acquire, .. }: &Renewal) -> Result<Answer> {
+    let Some(previous) = get(row, 3)? else { return Ok(Answer::SessionGone) };
     if previous >= ordered(*number) {
         return Ok(Answer::Ignored);
     }
-    let grants = array(&result, 6, acquire.len())?.into_iter().zip(array(&result, 7, acquire.len())?);
+    let grants = array(row, 6, acquire.len())?.into_iter().zip(array(row, 7, acquire.len())?);
     Ok(Answer::Renewed(Renewed {
         previous: columns::counter(previous, "the number of a session")?,
-        checksum: get::<i64>(&result, 4)?.cast_unsigned(),
-        sessions: sessions(&result)?,
-        released: array(&result, 5, release.len())?,
+        checksum: get::<i64>(row, 4)?.cast_unsigned(),
+        sessions: sessions(row)?,
+        released: array(row, 5, release.len())?,
         grants: grants.map(grant).collect::<Result<_>>()?,
     }))
 }

@@ -6,6 +6,7 @@ use tokio_postgres::error::SqlState;
 use tokio_postgres::types::{FromSql, ToSql, Type};
 use tokio_postgres::{Client, Row, SimpleQueryMessage};
 
+use super::connect::ON_PRIMARY;
 use super::errors::classify;
 use super::install::Installed;
 use crate::error::StoreError;
@@ -60,7 +61,7 @@ impl Caller<'_> {
         let (cluster, scope) = (self.scope.cluster.as_bytes(), self.scope.scope.as_bytes());
         let common: [&dyn Parameter; 4] = [&self.installed.id, &schema::VERSION.cast_signed(), &cluster, &scope];
         let arguments: Vec<_> = common.iter().chain(arguments).map(|argument| argument.typed()).collect();
-        let mut sql = format!("SELECT * FROM \"{}\".{function}($1", self.schema);
+        let mut sql = format!("{ON_PRIMARY} SELECT * FROM \"{}\".{function}($1", self.schema);
         (2..=arguments.len()).for_each(|n| _ = write!(sql, ",${n}"));
         sql.push(')');
         until_serialized(|| self.client.query_typed(&sql, &arguments)).await
@@ -116,7 +117,7 @@ impl Caller<'_> {
 
 /// Sends a statement again after a conflict with another transaction, which is frequent if the database's default isolation is above READ
 /// COMMITTED. Nothing was done then, and the job's timeout ends the loop.
-async fn until_serialized<T, F>(send: impl Fn() -> F) -> Result<T>
+pub(super) async fn until_serialized<T, F>(send: impl Fn() -> F) -> Result<T>
 where
     F: Future<Output = std::result::Result<T, tokio_postgres::Error>>,
 {

@@ -7,20 +7,15 @@ use std::fmt::Write;
 use std::sync::Arc;
 
 use tokio_postgres::Row;
-use tokio_postgres::error::SqlState;
 
 use super::waiter::Request;
 use crate::proto::store::transactions::Result;
-use crate::proto::store::{Answer, Grant, Renewal, Renewed, Session};
-use crate::runtime::store::columns::{self, SessionColumns, ordered};
+use crate::proto::store::{Answer, Renewal};
+use crate::runtime::store::columns::ordered;
 use crate::runtime::store::postgres::connect::ON_PRIMARY;
-use crate::runtime::store::postgres::errors::classify;
-use crate::runtime::store::postgres::statement::{
-    BUSY, Caller, LOCKED, OVER, Parameter, array, dots, get, ids, malformed,
-};
+use crate::runtime::store::postgres::sessions::{Arguments, renewal_arguments, renewed};
+use crate::runtime::store::postgres::statement::{Caller, malformed, until_serialized};
 use crate::runtime::store::{ScopeName, schema};
-
-type Arguments<'a> = Vec<Box<dyn Parameter + Send + 'a>>;
 
 /// The requests are renewals, ordered by their sessions. They all succeed, or none does. The caller's scope is not used.
 pub(super) async fn renew_all(caller: &Caller<'_>, requests: &[Arc<Request>]) -> Result<Vec<Answer>> {
@@ -35,7 +30,7 @@ pub(super) async fn renew_all(caller: &Caller<'_>, requests: &[Arc<Request>]) ->
     if rows.len() != requests.len() {
         return Err(malformed());
     }
-    rows.iter().zip(renewals).map(|(row, (_, renewal))| answer(row, renewal)).collect()
+    rows.iter().zip(renewals).map(|(row, (_, renewal))| renewed(row, renewal)).collect()
 }
 
 /// Calls the function once for each renewal. The server runs the branches of the union in order, because the function is not safe for
@@ -51,7 +46,8 @@ async fn call(
     for (at, (scope, renewal)) in renewals.iter().enumerate() {
         let union = if at == 0 { "" } else { " UNION ALL" };
         let _ = write!(sql, "{union} SELECT * FROM \"{name}\".{function}($1,$2");
-        for argument in arguments(scope, renewal) {
+        let names: Arguments<'_> = vec![Box::new(scope.cluster.as_bytes()), Box::new(scope.scope.as_bytes())];
+        for argument in names.into_iter().chain(renewal_arguments(renewal)) {
             all.push(argument);
             let _ = write!(sql, ",${}", all.len());
         }
@@ -63,66 +59,5 @@ async fn call(
         }
     }
     let arguments = Vec::from_iter(all.iter().map(|argument| argument.typed()));
-    loop {
-        match caller.client.query_typed(&sql, &arguments).await {
-            // The database's default isolation is above READ COMMITTED. Nothing was done.
-            Err(error) if error.code() == Some(&SqlState::T_R_SERIALIZATION_FAILURE) => {}
-            result => return result.map_err(|error| classify(&error)),
-        }
-    }
-}
-
-fn arguments<'a>(scope: &'a ScopeName, renewal: &'a Renewal) -> Arguments<'a> {
-    let Renewal { session, number, is_settled, floor, expire, release, acquire } = renewal;
-    let expired: (Vec<i64>, Vec<i64>) = expire.iter().map(|&(id, number)| (ordered(id), ordered(number))).unzip();
-    let (writers, serials) = dots(acquire.iter().map(|(_, version)| Some(*version)));
-    vec![
-        Box::new(scope.cluster.as_bytes()),
-        Box::new(scope.scope.as_bytes()),
-        Box::new(ordered(*session)),
-        Box::new(ordered(*number)),
-        Box::new(*is_settled),
-        Box::new(ordered(*floor)),
-        Box::new(expired.0),
-        Box::new(expired.1),
-        Box::new(ids(release.iter())),
-        Box::new(ids(acquire.iter().map(|(key, _)| key))),
-        Box::new(writers),
-        Box::new(serials),
-    ]
-}
-
-fn answer(row: &Row, Renewal { number, release, acquire, .. }: &Renewal) -> Result<Answer> {
-    let Some(previous) = get(row, 3)? else { return Ok(Answer::SessionGone) };
-    if previous >= ordered(*number) {
-        return Ok(Answer::Ignored);
-    }
-    let grants = array(row, 6, acquire.len())?.into_iter().zip(array(row, 7, acquire.len())?);
-    Ok(Answer::Renewed(Renewed {
-        previous: columns::counter(previous, "the number of a session")?,
-        checksum: get::<i64>(row, 4)?.cast_unsigned(),
-        sessions: sessions(row)?,
-        released: array(row, 5, release.len())?,
-        grants: grants.map(grant).collect::<Result<_>>()?,
-    }))
-}
-
-fn grant((verdict, holder): (i64, i64)) -> Result<Grant> {
-    match verdict {
-        BUSY => Ok(Grant::Busy),
-        OVER => Ok(Grant::Over),
-        LOCKED => columns::token(holder).map(Grant::HeldBy),
-        token => columns::token(token).map(Grant::Token),
-    }
-}
-
-fn sessions(row: &Row) -> Result<Vec<Session>> {
-    let names: Vec<&[u8]> = get(row, 1)?;
-    let (numbers, addrs) = (array::<i64>(row, 0, names.len() * 5)?, array::<&str>(row, 2, names.len())?);
-    let sessions = numbers.as_chunks().0.iter().zip(names).zip(addrs);
-    sessions
-        .map(|((&[id, number, lease_ms, instance, is_settled], name), addr)| {
-            SessionColumns { id, number, lease_ms, instance, name, addr, is_settled: is_settled != 0 }.decode()
-        })
-        .collect()
+    until_serialized(|| caller.client.query_typed(&sql, &arguments)).await
 }
