@@ -24,6 +24,7 @@ macro_rules! numbered {
         }),*]
     }};
 }
+#[cfg(feature = "v0_1_2")]
 pub(crate) use numbered;
 
 #[test]

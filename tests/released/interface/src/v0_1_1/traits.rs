@@ -23,6 +23,7 @@ macro_rules! implement {
         };
     };
 }
+#[cfg(feature = "v0_1_2")]
 pub(crate) use implement;
 
 implement!([Debug + Send + 'static] CallChild<Deposit>, CallEach<Deposit>, CallEach<Deposit, ClientError>, ChildWatch);
