@@ -84,8 +84,11 @@ impl From<StopReason> for StreamError {
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum SendItemError {
-    /// The subscriber has not taken enough of the earlier items. The stream is still open: send the item again later, or drop the stream.
-    #[error("the subscriber is too slow, so the item was not sent: send it later, or drop the stream")]
+    /// The subscriber has not taken enough of the earlier items, or too much is queued for its node. The stream is still open: send the
+    /// item again later, or drop the stream.
+    #[error(
+        "the subscriber is too slow or the queue to its node is full, so the item was not sent: send it later, or drop the stream"
+    )]
     Full,
     /// The subscriber is gone, or the run is over. Drop the stream.
     #[error("the stream is closed, so the item was not sent: drop the stream")]

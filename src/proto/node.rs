@@ -657,10 +657,11 @@ impl Node {
         Some((seen.len(), seen.ranges()))
     }
 
-    /// Whether this node is idle: no start round, stop or backoff is pending in any scope, and no address conflict mutes it.
+    /// Whether this node is idle: no start round, stop, backoff or healthy period is pending in any scope, and no address conflict mutes it.
     pub fn is_quiet(&self) -> bool {
         !self.cx.membership.is_muted(self.cx.now)
             && self.scopes.values().all(|scope| scope.is_settled() && scope.table().unstable_len() == 0)
+            && self.scopes.values().all(|scope| !scope.runner_state().is_unfit_for_store())
     }
 
     /// Returns the fill level of every table and queue.

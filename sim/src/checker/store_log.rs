@@ -49,7 +49,7 @@ pub struct Access {
     pub has_store_failed: bool,
 }
 
-/// The stop of a run that has loaded, for idleness, a move or a leave.
+/// The stop of a run that uses the store, for idleness, a move or a leave.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct OwnStop {
     pub(crate) at: Time,
@@ -57,6 +57,9 @@ pub(crate) struct OwnStop {
     pub(crate) committed: Option<Time>,
     /// The index of the save that the run made because of it.
     pub(crate) last_save: Option<usize>,
+    pub(crate) has_loaded: bool,
+    /// Whether the run is exclusive, and its lease began to end before it did.
+    pub(crate) is_lease_ending: bool,
 }
 
 /// What a run asks of the store.

@@ -22,7 +22,10 @@ const DROP_DELAY: Duration = Duration::from_millis(20);
 /// Sends the items with which a child answers a subscription. Returned by [`ReplyTo::stream`](crate::ReplyTo::stream).
 ///
 /// Items arrive in order. Each stream may have 256 KiB that its subscriber has not taken, where an item counts as its size plus 64 bytes.
-/// Beyond that, [`send`](Self::send) waits and [`try_send`](Self::try_send) fails. Other streams and calls are not affected.
+/// Beyond that, [`send`](Self::send) waits and [`try_send`](Self::try_send) fails.
+///
+/// All streams to one other node and its clients also share a send queue. `send` waits while that holds 2 MiB, and `try_send` fails from
+/// 32 MiB until less than 16 MiB are left, however fast the subscriber reads.
 ///
 /// Only [`finish`](Self::finish) ends a stream as complete. If the sender is dropped or its run ends, the subscriber gets a
 /// [`StreamError`]. While a subscriber waits for items, the child is not idle.
@@ -48,8 +51,8 @@ pub struct StreamSender<R> {
 }
 
 impl<R: Request> StreamSender<R> {
-    /// Sends an item, and waits while the subscriber is too far behind. The item is serialized at once. If the future is dropped before it
-    /// has completed, the item is not sent.
+    /// Sends an item, and waits while the subscriber is too far behind or its node's queue is full. The item is serialized at once. If the
+    /// future is dropped before it has completed, the item is not sent.
     ///
     /// A child takes no requests while it awaits this, so use it in a task of its own, and [`try_send`](Self::try_send) in the child's
     /// loop.
@@ -85,6 +88,7 @@ impl<R: Request> StreamSender<R> {
     /// # #[derive(serde::Serialize, serde::Deserialize)] struct Follow {}
     /// # impl Request for Follow { const NAME: &'static str = "follow"; type Reply = String; }
     /// /// Drops the subscribers that are gone or too slow. A slow one gets an error, and can subscribe again.
+    /// /// So does a fast one, if the copies for its node exceed 32 MiB.
     /// fn broadcast(subscribers: &mut Vec<StreamSender<Follow>>, text: &String) {
     ///     subscribers.retain_mut(|subscriber| subscriber.try_send(text).is_ok());
     /// }

@@ -15,8 +15,8 @@ use crate::checker::verdict::Violation;
 use crate::invariants::{Cases, Checked, Evidence};
 use crate::results::describe::child_called;
 
-/// How old the last committed save or probe may be at a stop: 250 ms on a clock that is 5 % slow.
-const COMMITTED_WITHIN: Duration = Duration::from_millis(264);
+/// How old the last committed save or probe may be at a stop: 10 ms on a clock that is 5 % slow.
+const COMMITTED_WITHIN: Duration = Duration::from_millis(11);
 /// A child that can't load on its node has loaded on another one after this time.
 const SERVES_WITHIN: Duration = Duration::from_secs(25);
 
@@ -41,9 +41,16 @@ fn is_commanded(view: &View<'_>, run: &Run, from: Time, to: Time) -> bool {
     })
 }
 
+/// Whether the store had another version of a run's child at this time, or none.
+fn is_replaced(view: &View<'_>, run: &Run, at: Time) -> bool {
+    let changes = view.cluster.store_log().rows.get(&(run.scope, run.id.clone()));
+    let last = changes.into_iter().flatten().rfind(|change| change.at <= at);
+    last.is_some_and(|last| last.record.as_ref().is_none_or(|it| it.is_ended() || it.value.spec != run.spec))
+}
+
 pub(in crate::invariants) fn stops_await_the_store(evidence: &Evidence<'_>) -> Checked {
     let (view, mut cases) = (evidence.view, Cases::default());
-    for (entry, stop) in &view.cluster.store_log().own_stops {
+    for (entry, stop) in view.cluster.store_log().own_stops.iter().filter(|(_, stop)| stop.has_loaded) {
         let run = &view.cluster.journal().runs()[*entry];
         let deadline = leave_deadline(view, run);
         let is_excused = stop.at >= deadline
@@ -70,8 +77,9 @@ pub(in crate::invariants) fn stops_await_their_save(evidence: &Evidence<'_>) -> 
         let is_other = |other: &Run| other.instance != run.instance && other.began <= ended && other.began >= run.began;
         let is_excused = ended >= leave_deadline(view, run)
             || run.ending == Some(Ending::Killed)
-            || log.lease_stops.contains_key(entry)
+            || stop.is_lease_ending
             || is_commanded(view, run, run.began, ended)
+            || is_replaced(view, run, ended)
             || view.journal.of(&run.id).any(is_other)
             || log.may_be_lost(run.began, ended);
         if cases.judges(is_excused) && (save.has_store_failed || save.answered.is_none()) {

@@ -72,6 +72,8 @@ fn a_late_delete_leaves_no_slot() {
     });
     let is_deleting = |access: &Access| access.kind == AccessKind::Delete && access.answered.is_none();
     cluster.expect(secs(600), "a delete", |cluster| cluster.store_log().accesses.iter().any(is_deleting));
+    // The run then ends without a last save.
+    cluster.set_save_interval(None);
     terminate(&mut cluster, A, "x");
     cluster.run_for(SOON / 2);
     cluster.release_store_messages();

@@ -206,7 +206,7 @@ impl Durability<'_> {
 
     /// Publishes whether loads and saves work, updates the status, and emits an event if it is of another kind than before.
     pub(super) fn report_status(&mut self, cx: &mut Context) {
-        let is_failing = self.store.saves.health.failing().is_some() || self.runner().is_unfit_for_store();
+        let is_failing = self.store.saves.health.failing().is_some() || self.runner.is_unfit_for_store();
         self.roster.change_store(cx, self.table, |store| store.is_failing = is_failing);
         let new = self.current_status(cx);
         let status = &mut self.state.status;

@@ -174,7 +174,8 @@ impl Runner<'_> {
     ) {
         let (Some(child), Some(claim)) = (key.child(), record.value.claim()) else { return };
         // A decline ends a run only if the member had one. Its claim on that may have been skipped, but the decline names it.
-        let had_run = old.and_then(|old| old.value.claim()).map_or(record.over.is_some(), Claim::is_live);
+        let is_of_run = |claim: &Claim| claim.is_live() && !claim.is_waiting_to_start();
+        let had_run = old.and_then(|old| old.value.claim()).map_or(record.over.is_some(), is_of_run);
         if had_run && !claim.is_live() {
             self.table.set_previous_run(child, claim.version, self.roster.ended_run(cx, key.instance()));
         }

@@ -47,6 +47,10 @@ impl Runner<'_> {
     pub(super) fn decline_run(&mut self, cx: &mut Context, key: &ChildKey, error: Arc<str>) {
         let Some(run) = self.table.run_mut(key) else { return };
         run.history().last_error = Some(error.clone());
+        if run.start_wait().is_some() {
+            // A decline that replaces a claim says that a run has ended, and this one has not begun.
+            self.release_claim(cx, key);
+        }
         self.write_claim(cx, key, ClaimState::Declined);
         if let Some(mut run) = self.table.take_run(key, &mut cx.budget) {
             let _ = self.state.downtimes.end(&mut run.downtime, cx.now);

@@ -28,7 +28,7 @@ pub(crate) struct InFlight {
     pub(crate) ticket: u64,
     pub(crate) sent: Time,
     /// When it was sent or last made progress.
-    progressed: Time,
+    pub(crate) progressed: Time,
     timeout: Duration,
 }
 

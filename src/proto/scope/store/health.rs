@@ -7,8 +7,8 @@ use crate::proto::Time;
 
 /// A failure counts once it has lasted this long. A single broken connection says nothing about the node.
 const FAILING_MIN: Duration = Duration::from_secs(1);
-/// How long after a committed save or probe a run may be stopped.
-const CAN_SAVE_FOR: Duration = Duration::from_millis(250);
+/// How long after a committed save or probe a run may be stopped. One that is stopped in an outage is down until that ends.
+const CAN_SAVE_FOR: Duration = Duration::from_millis(10);
 /// How long after any successful request a running child may be taken over.
 const CONFIRMED_FOR: Duration = Duration::from_secs(5);
 /// The pause between two probes while requests fail.

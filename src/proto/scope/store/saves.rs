@@ -254,8 +254,10 @@ impl Saves {
             };
             let (Some(operation), lane) = (operation, &mut self.lanes[lane]) else { continue };
             let bytes: usize = lane.batch.iter().filter_map(Pending::state).map(Bytes::len).sum();
+            // The last attempt may have timed out on the other lane.
+            let least = REQUEST_TIMEOUT * if lane.batch.iter().any(|it| it.is_in_doubt) { 2 } else { 1 };
             // The server needs time to write them, which shows no progress: a second for each megabyte.
-            let timeout = lane.channel.stretched(REQUEST_TIMEOUT) + Duration::from_micros(bytes as u64);
+            let timeout = lane.channel.stretched(REQUEST_TIMEOUT).max(least) + Duration::from_micros(bytes as u64);
             lane.class = class;
             lane.channel.send(cx, table.scope(), timeout, operation);
         }

@@ -8,7 +8,7 @@ use crate::error::StoreError;
 use crate::logging::line;
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
-use crate::proto::scope::runner::Runner;
+use crate::proto::scope::runner::{Runner, RunnerState};
 use crate::proto::scope::store::Health;
 use crate::proto::scope::table::Phase;
 use crate::proto::{Rule, Time};
@@ -46,24 +46,26 @@ enum Standing {
     Unfit { error: StoreError, healthy_since: Option<Time>, period: Duration },
 }
 
+impl RunnerState {
+    /// Whether this node is at fault, and has not been healthy for long enough since.
+    pub(crate) fn is_unfit_for_store(&self) -> bool {
+        matches!(self.fitness.store.standing, Standing::Unfit { .. })
+    }
+}
+
 impl Runner<'_> {
     fn health(&self) -> Option<&Health> {
         self.store.as_ref().map(|store| &store.saves.health)
     }
 
-    /// Whether this node is at fault, and has not been healthy for long enough since.
-    pub(crate) fn is_unfit_for_store(&self) -> bool {
-        matches!(self.state.fitness.store.standing, Standing::Unfit { .. })
-    }
-
     pub(super) fn is_store_failing_for(&self, kind: &Kind) -> bool {
-        let is_failing = self.is_unfit_for_store() || self.health().is_some_and(Health::has_failure);
+        let is_failing = self.state.is_unfit_for_store() || self.health().is_some_and(Health::has_failure);
         is_failing && self.roster.kinds().uses_store(kind)
     }
 
     /// Whether a child of this kind might not be able to load here now.
     pub(super) fn doubts_store_for(&self, cx: &Context, kind: &Kind) -> bool {
-        self.health().is_some_and(|health| !health.is_confirmed(cx.now) || self.is_unfit_for_store())
+        self.health().is_some_and(|health| !health.is_confirmed(cx.now) || self.state.is_unfit_for_store())
             && self.roster.kinds().uses_store(kind)
             && !cx.rules.lacks(Rule::MovesAwaitStore)
     }
@@ -71,7 +73,7 @@ impl Runner<'_> {
     /// Leaves a child where it is until a request to the store has succeeded.
     pub(super) fn defer_for_store(&mut self, cx: &Context) -> Course {
         self.state.fitness.store.has_deferred = true;
-        if !self.is_unfit_for_store() {
+        if !self.state.is_unfit_for_store() {
             self.store.iter_mut().for_each(|store| store.saves.health.probe_at(cx.now));
         }
         Course::Defer
@@ -79,7 +81,7 @@ impl Runner<'_> {
 
     /// Declines a child that would have to start again, if only other members can load it. Returns whether it has.
     pub(in crate::proto::scope::runner) fn decline_if_unfit(&mut self, cx: &mut Context, key: &ChildKey) -> bool {
-        self.is_unfit_for_store()
+        self.state.is_unfit_for_store()
             && self.table.run(key).is_some_and(|run| self.state.fitness.cause(&run.spec.kind) == Some(Cause::Store))
             && self.decline_of_broken(cx, key)
     }

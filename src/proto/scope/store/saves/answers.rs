@@ -28,7 +28,8 @@ impl Saves {
         let mut findings = Findings::default();
         let Some(lane) = self.lanes.iter_mut().find(|lane| lane.channel.awaits(ticket)) else { return findings };
         let (batch, forgetting) = (std::mem::take(&mut lane.batch), std::mem::take(&mut lane.forgetting));
-        let (class, sent) = (lane.class.take(), lane.channel.in_flight().map_or(cx.now, |request| request.sent));
+        // The time of a transfer does not count as a failure, even if the request then fails.
+        let (class, sent) = (lane.class.take(), lane.channel.in_flight().map_or(cx.now, |request| request.progressed));
         let result = result.and_then(|answer| fits(&batch, &answer).then_some(answer).ok_or_else(unexpected));
         let Some((_, answer)) = lane.channel.finish(cx, result) else {
             let error = lane.channel.error(cx.now);
