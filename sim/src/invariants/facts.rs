@@ -86,12 +86,14 @@ impl<'a> Facts<'a> {
         })
     }
 
-    /// Returns for how long a run has saved after a stop that waits for its saves.
-    pub(super) fn time_in_saves(&self, run: &Run) -> Duration {
+    /// Returns by how much the saves that a stop waits for have prolonged its timeout. The node computes the rest on its own clock.
+    pub(super) fn timeout_extension(&self, run: &Run, timeout: Duration) -> Duration {
         let Some(cluster) = self.cluster else { return Duration::ZERO };
+        let (log, runs) = (cluster.store_log(), cluster.journal().runs());
         let key = |run: &Run| (run.instance, run.scope, run.id.clone(), run.began);
-        let entry = cluster.store_log().own_stops.keys().find(|it| key(&cluster.journal().runs()[**it]) == key(run));
-        entry.map_or(Duration::ZERO, |entry| cluster.store_log().time_in_saves(*entry, run.ended.unwrap_or(self.now)))
+        let Some(entry) = log.own_stops.keys().find(|it| key(&runs[**it]) == key(run)) else { return Duration::ZERO };
+        let slowness = f64::from(-cluster.drift_ppm(run.node).min(0)) / 1e6;
+        log.time_in_saves(*entry, run.ended.unwrap_or(self.now)) + timeout.mul_f64(slowness / (1.0 - slowness))
     }
 
     /// Returns since when a run had waited for the store. Its start permission is that old.

@@ -231,6 +231,7 @@ pub const OF_STORE: &[FaultKind] = &[
     ),
     fault("store-half", Family::Network, "loads and saves fail for one node or all, while everything else works"),
     fault("store-lazy", Family::Process, "nodes start before they have connected to the store (any number but 0)"),
+    fault("store-outcast", Family::Plot, "children start while one node can't load or save (any number but 0)"),
     fault("full-stop", Family::Plot, "all nodes lose power just after users have sent commands"),
     fault(
         "contention",
@@ -253,6 +254,7 @@ pub(super) const STORE_PROFILE: &[(&str, f64)] = &[
     ("store-degrade", 0.5),
     ("store-slow", 0.25),
     ("store-half", 0.25),
+    ("store-outcast", 0.1),
     ("store-lazy", 0.2),
     ("full-stop", 0.25),
     ("contention", 0.45),

@@ -184,7 +184,7 @@ fn stops_are_timely(facts: &Facts<'_>, abort_delay_max: Duration) -> Checked {
         let paused = || paused_within(facts.history, run.node, signalled, ended);
         let budget = timeout + abort_delay_max;
         let took = ended.since(signalled);
-        if took > budget && took.saturating_sub(paused() + facts.time_in_saves(run)) > budget {
+        if took > budget && took.saturating_sub(paused() + facts.timeout_extension(run, timeout)) > budget {
             return violation(format!(
                 "{} ran for {took:?} after the stop signal, with a budget of {budget:?}",
                 run.id

@@ -17,6 +17,8 @@ use crate::results::describe::child_called;
 
 /// How old the last committed save or probe may be at a stop: 10 ms on a clock that is 5 % slow.
 const COMMITTED_WITHIN: Duration = Duration::from_millis(11);
+/// For how long a request that an earlier fault has lost may hold up later ones.
+const TIMEOUT_MAX: Duration = Duration::from_secs(10);
 /// A child that can't load on its node has loaded on another one after this time.
 const SERVES_WITHIN: Duration = Duration::from_secs(25);
 
@@ -37,7 +39,10 @@ fn is_commanded(view: &View<'_>, run: &Run, from: Time, to: Time) -> bool {
         let changes =
             matches!(call.command, Start { .. } | Update { .. } | Terminate { .. } | Delete { .. } | Restart { .. });
         let is_about_it = changes && child_called(&call.command) == Some(&run.id);
-        is_about_it && scope_of(&call.command) == Some(run.scope) && call.called <= to && call.called >= from
+        is_about_it
+            && scope_of(&call.command) == Some(run.scope)
+            && call.called <= to
+            && call.answer.as_ref().is_none_or(|(at, _)| *at >= from)
     })
 }
 
@@ -95,12 +100,12 @@ pub(in crate::invariants) fn slow_is_not_down(evidence: &Evidence<'_>) -> Checke
     for access in &log.accesses {
         let run = &view.cluster.journal().runs()[access.run];
         let Some(lease) = view.cluster.lease_of(run.instance).filter(|_| run.scope == view.scope) else { continue };
-        let (from, to) = (access.asked - lease * 2, access.answered.unwrap_or(view.cluster.now()));
-        // A first load also waits for the lock of an earlier, exclusive version.
-        let is_locked = || view.journal.of(&run.id).any(|it| it.spec.is_exclusive() && it.spec != run.spec);
+        let (from, to) = (access.asked - lease * 2 - TIMEOUT_MAX, access.answered.unwrap_or(view.cluster.now()));
         if log.faults_of(run.node, access.asked, to).next().is_none() {
             continue;
         }
+        // A first load also waits for the lock of an earlier, exclusive version.
+        let is_locked = || view.journal.of(&run.id).any(|it| it.spec.is_exclusive() && it.spec != run.spec);
         let is_excused = !log.faults_of(run.node, from, to).all(|fault| is_only_slow(fault, lease))
             || is_process_disturbed(view, run.node, from, to)
             || access.kind == AccessKind::Load && is_locked();

@@ -37,7 +37,7 @@ const CALM: [&str; 12] = [
 ];
 
 /// The faults of a seed in which nothing disturbs a child that has to leave a node without saved state.
-const HALF: [&str; 2] = ["store-half", "drift"];
+const OUTCAST: [&str; 2] = ["store-outcast", "drift"];
 
 /// What the parts of the generator share.
 struct Setting<'a> {
@@ -155,16 +155,16 @@ impl Draw {
     /// Returns every fault of this seed's [`store_scenario`](Self::store_scenario), with its number.
     pub fn store_faults(&self) -> BTreeMap<String, f64> {
         let is_calm = self.stream("store: calm").chance(0.15);
-        let is_half = self.stream("store: half").chance(0.05);
+        let is_outcast = self.stream("store: only outcast").chance(0.05);
         let mut faults = BTreeMap::new();
         for &(name, odds) in STORE_PROFILE {
             let mut random = self.stream(&format!("store: whether {name}"));
             let family = named(name).map_or(Family::Child, |fault| fault.family);
             let odds = if is_calm { f64::from(u8::from(CALM.contains(&name))) / 2.0 } else { odds };
-            let odds = if is_half { f64::from(u8::from(HALF.contains(&name))) } else { odds };
+            let odds = if is_outcast { f64::from(u8::from(OUTCAST.contains(&name))) } else { odds };
             if random.chance(odds) {
                 let number = number(name, family, random.bits(), super::Profile::Gentle);
-                faults.insert(name.to_owned(), if is_calm || is_half { number.min(2.0) } else { number });
+                faults.insert(name.to_owned(), if is_calm || is_outcast { number.min(2.0) } else { number });
             }
         }
         faults.extend(self.faults.clone());

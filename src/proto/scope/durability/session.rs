@@ -187,10 +187,10 @@ impl Durability<'_> {
         late: (Time, u64),
         result: Result<Answer, StoreError>,
     ) {
-        if let Ok(Answer::Renewed(renewed)) = result
-            && are_valid(&renewed.sessions)
-            && !self.store.lease.has_lost_commits(cx, &renewed)
-        {
+        let Ok(Answer::Renewed(renewed)) = result else { return };
+        if self.store.lease.has_lost_commits(cx, &renewed) {
+            self.store.lease.note_lost_commits();
+        } else if are_valid(&renewed.sessions) {
             self.extend_lease(cx, late, renewed.sessions);
         }
     }

@@ -226,6 +226,11 @@ impl Lease {
         self.own.is_some_and(|own| renewed.previous < own.acknowledged) || self.is_taken(cx, renewed)
     }
 
+    /// Makes every later answer show lost commits too. Only the first renewal after a restore finds the old number.
+    pub(crate) fn note_lost_commits(&mut self) {
+        self.own.iter_mut().for_each(|own| own.acknowledged = u64::MAX);
+    }
+
     /// Whether the id of this node's session belongs to another node.
     pub(crate) fn is_taken(&self, cx: &Context, renewed: &Renewed) -> bool {
         renewed.sessions.iter().any(|it| Some(it.id) == self.id() && it.instance != cx.me().instance)

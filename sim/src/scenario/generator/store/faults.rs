@@ -4,16 +4,24 @@ use std::time::Duration;
 
 use super::{Setting, pick};
 use crate::base::random::{Random, Range};
-use crate::cluster::Resume;
+use crate::cluster::{Resume, SAVES};
 use crate::network::{Class, Link};
 use crate::scenario::generator::{lasting, round};
-use crate::scenario::{Act, How, LinkName, STORE_HOST, Timed};
+use crate::scenario::{Act, How, LinkName, STORE_HOST, SpecPlan, Timed};
 
 /// The length of a fault that children have to be moved for, or must not be.
 const LONG: Range = Range::millis(10_000, 50_000);
 
 pub(super) fn events(setting: &Setting<'_>) -> Vec<Timed> {
-    [of_database(setting), of_paths(setting), of_network(setting), of_processes(setting), deploys(setting)].concat()
+    [
+        of_database(setting),
+        of_paths(setting),
+        outcast(setting),
+        of_network(setting),
+        of_processes(setting),
+        deploys(setting),
+    ]
+    .concat()
 }
 
 impl Setting<'_> {
@@ -103,10 +111,7 @@ fn of_paths(setting: &Setting<'_>) -> Vec<Timed> {
     let half = |random: &mut Random| {
         let links = setting.store_links(random);
         let lasting = if random.chance(0.5) { Some(round(random.duration(LONG))) } else { setting.lasting(random) };
-        match random.chance(0.5) {
-            true => Act::Cut { links, class: Class::Streams, flap: None, lasting },
-            false => Act::Reject { links, datagrams_pass: true, lasting },
-        }
+        without_states(random, links, lasting)
     };
     [
         setting.single("store-slow", slow),
@@ -116,6 +121,25 @@ fn of_paths(setting: &Setting<'_>) -> Vec<Timed> {
         setting.single("store-degrade", degrade),
     ]
     .concat()
+}
+
+/// Children start while one node can't load or save. No command is about them, so it shows whether they find another node.
+fn outcast(setting: &Setting<'_>) -> Vec<Timed> {
+    let mut random = setting.draw.stream("store: outcast");
+    let (links, at) = (vec![LinkName::both(&setting.node(&mut random), STORE_HOST)], setting.draw.duration / 4);
+    let spec = SpecPlan { kind: "steady".into(), args: SAVES.into(), ..SpecPlan::default() };
+    let start = Act::StartMany { id: "late".into(), on: setting.node(&mut random), count: 6, spec };
+    let events =
+        [Timed::new(at, without_states(&mut random, links, None)), Timed::new(at + Duration::from_secs(1), start)];
+    events.into_iter().filter(|_| setting.has("store-outcast")).collect()
+}
+
+/// Returns a fault that makes loads and saves fail, silently or at once.
+fn without_states(random: &mut Random, links: Vec<LinkName>, lasting: Option<Duration>) -> Act {
+    match random.chance(0.5) {
+        true => Act::Cut { links, class: Class::Streams, flap: None, lasting },
+        false => Act::Reject { links, datagrams_pass: true, lasting },
+    }
 }
 
 fn of_network(setting: &Setting<'_>) -> Vec<Timed> {

@@ -107,12 +107,6 @@ pub(super) fn events(setting: &Setting<'_>, ids: usize) -> Vec<Timed> {
     }
     let all = times(&mut random, rate, setting.draw.duration);
     events.extend(all.into_iter().map(|at| users.any_command(&mut random, at)));
-    // No later command is about these children, so it shows whether they find a node on which they can load.
-    events.extend(setting.each("store-half", |random, at| {
-        let (id, on) = (format!("late-{}", at.as_millis()), pick(random, &setting.names));
-        let spec = SpecPlan { kind: "steady".into(), args: SAVES.into(), ..SpecPlan::default() };
-        [Timed::new(at + Duration::from_secs(1), Act::StartMany { id, on, count: 3, spec })]
-    }));
     events.extend(setting.each("conflict", |random, at| users.race(random, at)));
     events.extend(setting.each("full-stop", |random, at| users.last_words(random, at)));
     events.extend(setting.each("errands", |random, at| {
