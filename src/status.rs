@@ -173,7 +173,7 @@ pub enum NotRunning {
     /// The child is exclusive, and no member that could run it has a lease in the store.
     NoLease,
     /// The store is the cause: it keeps the queried node from settling, fails on the child's node, or has not committed the last save of
-    /// an earlier run. Contains a sentence that says which, in the first case with the message of the [`StoreStatus`].
+    /// an earlier run. Contains the message of the [`StoreStatus`] in the first case, and otherwise a sentence that says which.
     StoreBlocks(Arc<str>),
     /// The child is on demand, and is new or has backed off. Its node has reached `on_demand_max`, and too few of its children are idle.
     WaitingForRoom {
@@ -194,7 +194,7 @@ impl fmt::Display for NotRunning {
                 return write!(f, "it is waiting for room on {node}, which has reached on_demand_max for its kind");
             }
             NotRunning::NoLease => return f.write_str("no member that could run it has a lease: check the store"),
-            NotRunning::StoreBlocks(why) => return f.write_str(why),
+            NotRunning::StoreBlocks(why) => return write!(f, "the store blocks it: {why}"),
             NotRunning::Pending { node } => return write!(f, "it is waiting to be started on {node}"),
             NotRunning::Stopping { node } => return write!(f, "an earlier run of it has not ended yet on {node}"),
             NotRunning::WaitingForNode { node, left } => {

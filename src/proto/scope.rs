@@ -421,7 +421,7 @@ impl Scope {
     pub(crate) fn why_not_running(&self, cx: &Context, key: &ChildKey) -> Option<NotRunning> {
         match self.store_status().filter(|status| **status != StoreStatus::Starting) {
             _ if self.is_settled() => self.listing().explain(cx.now, key),
-            Some(status) => Some(NotRunning::StoreBlocks(format!("the queried node has not settled: {status}").into())),
+            Some(status) => Some(NotRunning::StoreBlocks(status.to_string().into())),
             None => Some(NotRunning::NotSettled(cx.standing.clone())),
         }
     }

@@ -310,9 +310,7 @@ impl Dispatcher {
                 |why: &NotRunning| *timeout == Undelivered::NotReached || matches!(why, NotRunning::StoreBlocks(_));
             node.why_not_running(to.scope(), to.id()).ok()?.filter(fits).or_else(|| {
                 let node = node.store_fails_for(to.scope(), to.id())?;
-                Some(NotRunning::StoreBlocks(
-                    format!("it waits for the store on {node}, whose loads and saves fail").into(),
-                ))
+                Some(NotRunning::StoreBlocks(format!("it is on {node}, whose loads and saves fail").into()))
             })
         };
         self.view.peek(explain).flatten().map_or(error, |why| Undelivered::NotRunning(why).into())

@@ -102,7 +102,7 @@ fn a_child_that_another_waits_for_may_exceed_the_limit() {
     needs(Rule::AwaitedStartsExceedLimit, |rules| {
         let (mut cluster, ids) = (with(rules, |cluster| cluster.set_on_demand_max(Some(8))), of_b(20));
         let plan = StreamPlan { items: 1, large_bytes: 0, is_finished: false, pause: millis(1), lifetime: secs(600) };
-        ids[..8].iter().for_each(|id| _ = cluster.subscribe(A, spec(id, ""), secs(2), plan.clone()));
+        ids[..8].iter().for_each(|id| _ = cluster.subscribe(A, spec(id, ""), secs(2), plan));
         cluster.run_for(SOON);
         assert!(call(&mut cluster, spec(&ids[8], "")).is_err(), "the node is full");
         let calls: Vec<_> =

@@ -1,5 +1,6 @@
 //! P1 to P3, F1 to F4, T1 and L8: a store that is slow or half working costs no state, and keeps no child down.
 
+use std::cell::Cell;
 use std::time::Duration;
 
 use haulout::proto::store::{ID_UNKNOWN, Operation, StoreSetup};
@@ -84,11 +85,11 @@ fn a_node_that_has_not_connected_yet_joins_and_waits() {
     run_all(&mut cluster, &ids_owned(&["a", "b"], "b", 5), SAVES);
     cluster.use_store(Some(StoreSetup { id: ID_UNKNOWN, ..STORE }));
     cluster.add_node("b");
-    [A, B].map(|node| cluster.set_store_path(node, StorePath::with(Passage::Refused, Passage::Open)));
+    [A, B].into_iter().for_each(|node| cluster.set_store_path(node, StorePath::with(Passage::Refused, Passage::Open)));
     cluster.run_for(secs(60));
     assert_eq!((cluster.members(A).len(), cluster.journal().runs().len()), (2, 5));
     assert!(cluster.journal().runs().iter().all(|run| run.signalled.is_none()));
-    [A, B].map(|node| cluster.set_store_path(node, StorePath::default()));
+    [A, B].into_iter().for_each(|node| cluster.set_store_path(node, StorePath::default()));
     cluster.run_for(secs(20));
     assert_eq!((saved(&cluster), loaded_on(&cluster, B)), (5, 5));
     assert_eq!(cluster.node(B).and_then(|node| node.store_status(cluster.scope())), Some(StoreStatus::Durable));
@@ -109,8 +110,9 @@ fn a_stop_waits_for_its_save() {
 /// Goal: a user's command ends the wait, and the loss is counted.
 #[test]
 fn a_command_ends_the_wait_for_a_save() {
-    let commands: [fn(&mut Cluster, &str); 3] = [
+    let commands: [fn(&mut Cluster, &str); 4] = [
         |cluster, id| _ = cluster.terminate(B, id),
+        |cluster, id| _ = cluster.send(A, Command::Restart { scope: cluster.scope(), id: child(id) }),
         |cluster, id| _ = cluster.update(B, spec(id, "other")),
         |cluster, id| _ = cluster.send(B, Command::Delete { scope: cluster.scope(), id: child(id) }),
     ];
@@ -118,6 +120,8 @@ fn a_command_ends_the_wait_for_a_save() {
         let (mut cluster, id) = waiting_for_save(Rules::default(), |id| spec(id, SAVES));
         cluster.run_for(secs(30));
         assert!(runs(&cluster, &id)[0].is_alive());
+        let why = cluster.node(B).and_then(|node| node.why_not_running(cluster.scope(), &child(&id)).ok()?);
+        assert!(why.as_ref().is_some_and(|why| why.to_string().contains("its last save")), "{why:?}");
         command(&mut cluster, &id);
         cluster.run_for(secs(6));
         assert_eq!((runs(&cluster, &id)[0].is_alive(), cluster.total_stats().stops_unsaved), (false, 1));
@@ -202,7 +206,7 @@ fn the_healthy_period_doubles_with_each_relapse() {
     let mut waits = Vec::new();
     for id in ids_owned(&["a", "b"], "a", 3) {
         cluster.set_store_path(A, StorePath::for_states(Passage::Refused));
-        cluster.start(A, spec(&id, SAVES));
+        let _ = cluster.start(A, spec(&id, SAVES));
         cluster.expect(secs(25), "it has moved", |cluster| runs_on(cluster, &id, B));
         cluster.run_for(secs(3));
         cluster.set_store_path(A, StorePath::default());
@@ -244,4 +248,21 @@ fn a_lease_survives_slow_answers() {
             Ok(())
         });
     }
+}
+
+/// Goal: a node notices a restore. Method: only the first renewal afterwards shows it, and the answer to that one is late.
+#[test]
+fn a_late_answer_can_show_a_restore() {
+    let mut cluster = cluster(Rules::default(), &["a"]);
+    run_child(&mut cluster, A, exclusive(""));
+    let backup = cluster.back_up_store();
+    cluster.run_for(millis(2_500));
+    cluster.restore_store(backup);
+    let is_first = Cell::new(true);
+    cluster.on_store_message(move |message| match (message.operation, message.answer) {
+        (Operation::Renew(_), Some(_)) if is_first.replace(false) => Treatment::Delay(secs(2)),
+        (Operation::Renew(_), Some(_)) => Treatment::Delay(millis(700)),
+        _ => Treatment::Pass,
+    });
+    cluster.expect(secs(30), "a run with a new session", |cluster| runs(cluster, &of_a()).len() == 2);
 }

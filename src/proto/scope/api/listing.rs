@@ -138,7 +138,7 @@ impl Listing<'_> {
                 NotRunning::StoreBlocks(format!("its last run on {node} is {}", Claim::WAITING_FOR_SAVE).into())
             }
             NotRunning::Starting { node, last_error: None } if self.store_fails_for(key).is_some() => {
-                NotRunning::StoreBlocks(format!("it is starting on {node}, which can't load from the store").into())
+                NotRunning::StoreBlocks(format!("it is starting on {node}, whose loads fail").into())
             }
             NotRunning::Unplaced(Unplaced::NotReady) if self.0.roster.iter().any(|(_, it)| lacks_only_lease(it)) => {
                 NotRunning::NoLease

@@ -106,6 +106,9 @@ impl Runner<'_> {
             spec.is_on_demand() && store.saves.state_bytes(run).is_none() && !cx.rules.lacks(Rule::KindsDoNotMix);
         let other_kinds = self.roster.kinds().others().get(&spec.kind).filter(|_| is_checked).cloned();
         store.saves.push(cx, (run, key), store.locks.token_of(key, run), Action::Load(other_kinds.unwrap_or_default()));
+        if self.state.is_unfit_for_store() {
+            self.review_store(cx);
+        }
     }
 
     /// Passes a save of a run to the store.

@@ -131,6 +131,11 @@ impl Channel {
         }
     }
 
+    /// Ends the request in flight without a result. Its answer is ignored.
+    pub(crate) fn abandon(&mut self) {
+        self.in_flight = None;
+    }
+
     /// Delays the next request, because it could not make progress now.
     pub(crate) fn pause(&mut self, now: Time) {
         self.ready_at = now + RETRY_MIN;

@@ -211,14 +211,22 @@ impl Saves {
         self.lanes.iter_mut().map(|lane| &mut lane.channel)
     }
 
-    /// Returns the runs that have not loaded yet and wait for another attempt, with their children.
+    /// Returns the runs that wait for their first load, with their children.
     pub(crate) fn first_loads(&self) -> Vec<(RunId, ChildKey)> {
         let is_first = |pending: &&Pending| self.users.get(&pending.run).is_some_and(|user| !user.is_loaded);
-        self.loads.iter().filter(is_first).map(|pending| (pending.run, pending.key.clone())).collect()
+        let sent = self.lanes.iter().filter(|lane| lane.class == Some(Class::Load)).flat_map(|lane| &lane.batch);
+        self.loads.iter().chain(sent).filter(is_first).map(|pending| (pending.run, pending.key.clone())).collect()
     }
 
-    /// Fails the queued loads of the runs for which `is_given_up` holds.
+    /// Fails the loads of the runs for which `is_given_up` holds. Other loads of their requests are sent again.
     pub(crate) fn fail_loads(&mut self, cx: &mut Context, is_given_up: impl Fn(RunId) -> bool, error: &StoreError) {
+        for lane in &mut self.lanes {
+            if lane.class == Some(Class::Load) && lane.batch.iter().any(|pending| is_given_up(pending.run)) {
+                lane.class = None;
+                lane.channel.abandon();
+                self.loads.extend(lane.batch.drain(..));
+            }
+        }
         self.loads.retain(|Pending { run, .. }| {
             let result = || Err(LoadError::Store(error.clone()));
             is_given_up(*run).then(|| cx.outputs.push_back(Output::Loaded { run: *run, result: result() })).is_none()
