@@ -105,7 +105,8 @@ impl MemberStatus {
             Report::TooOld => [None, None],
             Report::Answered(it) => [
                 it.store.as_ref().filter(|_| it.has_store_problem).map(|why| format!("the store, on {name}: {why}")),
-                (it.kinds_declined > 0).then(|| format!("{name} can't start a kind that others run: see its log")),
+                (it.kinds_declined > 0 && !it.has_store_problem)
+                    .then(|| format!("{name} can't start a kind that others run: see its log")),
             ],
         };
         problems.into_iter().flatten()

@@ -133,7 +133,7 @@ pub struct RequestOptions {
     pub start: Option<Arc<Spec>>,
     /// What the caller has attached for the child.
     pub metadata: Metadata,
-    /// The [hash](kind_hash) of the kind in `start`, on its way to the child's node. It travels in [`Question::AskKind`].
+    /// The hash of the kind in `start`, on its way to the child's node. It travels in [`Question::AskKind`].
     #[serde(skip)]
     pub kind: Option<u32>,
     /// The run on this node that makes the call, if the call may start its child.
@@ -238,7 +238,7 @@ pub enum Question {
         request: Request,
         /// Its options.
         options: RequestOptions,
-        /// See [`RequestOptions::kind`].
+        /// The hash of the kind that the call is for.
         kind: u32,
     },
 }

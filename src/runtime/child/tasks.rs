@@ -474,6 +474,8 @@ impl Report {
     }
 
     fn event_of(&self, ended: Result<Result<(), Failure>, String>) -> ChildEvent {
+        // A run that could not load had nothing to lose, and the store's status has the error.
+        let has_not_loaded = matches!(&ended, Ok(Err(Failure::Error(error))) if matches!(error.downcast_ref(), Some(LoadError::Store(_))));
         let outcome = match ended {
             Ok(Err(Failure::Declined(why))) => return ChildEvent::Declined(shortened(&why)),
             Ok(Ok(())) => Outcome::Success,
@@ -486,7 +488,7 @@ impl Report {
             StopLevel::Stop | StopLevel::Abort => {
                 // The loads and saves of such a run fail, and it should return their errors.
                 let is_replaced = matches!(self.ctx.stop_reason(), Some(StopReason::Superseded { .. }));
-                if let Some(error) = outcome.error().filter(|_| !is_replaced) {
+                if let Some(error) = outcome.error().filter(|_| !is_replaced && !has_not_loaded) {
                     warn!(target: target::SCOPE, child = %Escaped(self.ctx.id()), error = %Escaped(&error), "child failed while it was stopping; see its error");
                 }
                 Outcome::Stopped

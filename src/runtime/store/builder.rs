@@ -35,7 +35,7 @@ impl StoreBuilder {
     }
 
     /// Calls `fetch` before each login to PostgreSQL, and uses its result as the password. By default the password is that of the URL,
-    /// or `PGPASSWORD`. SQLite ignores it.
+    /// or `PGPASSWORD`. Line breaks at its end are ignored. SQLite ignores the function.
     ///
     /// Use it for IAM tokens, Vault, or a file that is rotated. The future is polled on a thread of its own, in the context of the tokio
     /// runtime in which the store was opened, so it may use that runtime's timers, sockets and tasks. Open connections keep working

@@ -48,7 +48,8 @@ impl Password {
             }
         });
         match tokio::time::timeout(patience, password).await {
-            Ok(Ok(password)) => password.map_err(Into::into),
+            // Files and the output of commands usually end with a line break.
+            Ok(Ok(password)) => Ok(password?.trim_end_matches(['\r', '\n']).to_owned()),
             Ok(Err(_)) => Err("it panicked".into()),
             Err(_) => Err("it did not return within connect_timeout".into()),
         }

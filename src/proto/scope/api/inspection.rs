@@ -82,7 +82,7 @@ impl Listing<'_> {
         let node = child.info.node.as_deref().filter(|_| child.condition != Condition::Doubled)?;
         if self.store_fails_for(key).is_some() {
             return Some(format!(
-                "it runs on {node}, whose loads and saves fail, and stays until it fails itself: check the store"
+                "it runs on {node}, whose loads and saves fail, and moves if it fails or has not loaded: check the store"
             ));
         }
         let owner = self.store_fails_on(self.0.table.owner(key)?, spec)?;

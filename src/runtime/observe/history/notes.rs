@@ -107,7 +107,7 @@ impl Note {
             Command::Update { scope, spec, .. } => (Updated, Some(*scope), Some(spec.id())),
             Command::Terminate { scope, id, .. } => (Terminated, Some(*scope), Some(id)),
             Command::Delete { scope, id } => {
-                let detail = format!("{}, with its saved state", by.as_deref().unwrap_or("the service"));
+                let detail = format!("{}, including the saved state", by.as_deref().unwrap_or("the service"));
                 return Some((Some(*scope), Note::new(Terminated, Some(id), Some(detail.into()))));
             }
             Command::Restart { scope, id } => (RestartRequested, Some(*scope), Some(id)),

@@ -57,7 +57,7 @@ async fn each_login_asks_for_the_password() {
 #[test]
 #[ignore = "needs .ci/postgres"]
 fn a_password_function_works_without_a_runtime_of_the_user() {
-    let fetch = || async { tokio::task::spawn_blocking(|| "test-password".to_owned()).await };
+    let fetch = || async { tokio::task::spawn_blocking(|| "test-password\r\n".to_owned()).await };
     let store = Store::builder(with("password=unused")).password(fetch).connect_lazy().unwrap();
     tokio::runtime::Runtime::new().unwrap().block_on(Scope::of(&store, "shop", "bank").snapshot());
 }
