@@ -384,6 +384,7 @@ impl SingleNode {
             Output::Frame { conn, bytes } => self.peers.handle_frame(conn, &bytes),
             Output::ReadArguments { run, .. } => self.node.handle_child(self.now, run, ChildEvent::Readable),
             Output::RevokeChild { .. }
+            | Output::SetShutdownTimeout { .. }
             | Output::Lease { .. }
             | Output::Store(_)
             | Output::Loaded { .. }
