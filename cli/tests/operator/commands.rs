@@ -74,7 +74,10 @@ async fn a_delete_removes_a_child_with_its_state() {
         }
         cluster.run(&format!("haulout state get {id}")).await.expect(0, &["total"]);
         cluster.run(&format!("haulout delete {id}")).await.expect(0, &["its saved state are gone"]);
-        cluster.run(&format!("haulout describe {id}")).await.expect(3, &[]);
+        cluster
+            .run(&format!("haulout describe {id}"))
+            .await
+            .expect(0, &["does not exist any more", "saved state none"]);
         cluster.run(&format!("haulout state get {id}")).await.expect(3, &[]);
     }
 }
