@@ -35,14 +35,20 @@ fn leave_deadline(view: &View<'_>, run: &Run) -> Time {
 /// Whether a command may have ended or changed the child of a run at any time from `from` to `to`.
 fn is_commanded(view: &View<'_>, run: &Run, from: Time, to: Time) -> bool {
     view.history.calls.iter().any(|call| {
-        use Command::{Delete, Restart, Start, Terminate, Update};
-        let changes =
-            matches!(call.command, Start { .. } | Update { .. } | Terminate { .. } | Delete { .. } | Restart { .. });
-        let is_about_it = changes && child_called(&call.command) == Some(&run.id);
-        is_about_it
-            && scope_of(&call.command) == Some(run.scope)
-            && call.called <= to
-            && call.answer.as_ref().is_none_or(|(at, _)| *at >= from)
+        let may_act = match &call.command {
+            // The one that has led to this run may be answered after the run has begun.
+            Command::Start { spec, .. } | Command::Update { spec, .. } if *spec.spec() == *run.spec => {
+                call.called >= from
+            }
+            Command::Start { .. }
+            | Command::Update { .. }
+            | Command::Terminate { .. }
+            | Command::Delete { .. }
+            | Command::Restart { .. } => call.answer.as_ref().is_none_or(|(at, _)| *at >= from),
+            _ => false,
+        };
+        let is_about_it = child_called(&call.command) == Some(&run.id) && scope_of(&call.command) == Some(run.scope);
+        may_act && is_about_it && call.called <= to
     })
 }
 
